@@ -7,19 +7,19 @@ use thiserror::Error;
 
 use crate::tls_error::TlsError;
 
-/// Why a transport could not be opened. Nothing stays open after any of these.
+/// An error returned when a transport fails to open. No socket stays open.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum BindError {
-    /// The text is no address.
+    /// The address is not of the form `IP:PORT`.
     #[error(
         "{0:?} is no address: write IP:PORT, such as 0.0.0.0:7790, [::]:7790, or 127.0.0.1:0 for any port"
     )]
     Syntax(String),
-    /// Somebody else has the port.
+    /// The port is already in use.
     #[error("address {addr} is in use: choose another port, or 0 for any")]
     InUse {
-        /// The address asked for.
+        /// The requested address.
         addr: SocketAddr,
     },
     /// No interface of this machine has the address.
@@ -27,18 +27,18 @@ pub enum BindError {
         "address {addr} belongs to no interface of this machine: use one that does, or 0.0.0.0 or [::] for all"
     )]
     NotHere {
-        /// The address asked for.
+        /// The requested address.
         addr: SocketAddr,
     },
-    /// The system forbids it, or refuses for another reason.
+    /// The operating system refused for another reason, such as missing permission.
     #[error("address {addr} can't be opened: {reason}")]
     System {
-        /// The address asked for.
+        /// The requested address.
         addr: SocketAddr,
-        /// The system's words.
+        /// The operating system's error message.
         reason: String,
     },
-    /// The thread, or what it waits with, could not be made.
+    /// The transport's thread or runtime could not start.
     #[error(
         "the transport's thread can't start: {0}: raise the limits of threads and descriptors (ulimit -n)"
     )]

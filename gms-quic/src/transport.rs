@@ -41,11 +41,13 @@ const IDLE_MIN: Duration = Duration::from_secs(10);
 /// See [`Limits::dial_wait`]: little against a heartbeat interval, much against a handshake.
 const DIAL_WAIT_SHARE: u32 = 50;
 
-/// A [`Transport`] over QUIC. It also listens on the TCP port of the same number, so that others soon notice if the process
-/// dies. A firewall may block that port.
+/// A [`Transport`] over QUIC.
 ///
-/// It has a thread of its own, so a busy or blocked runtime delays neither reading nor the time stamps of what is
-/// read. Dropping it closes it.
+/// It also listens on the TCP port of the same number, so that peers notice a crash sooner. It
+/// still works if a firewall blocks that port.
+///
+/// It runs on its own thread, so a busy application doesn't delay it. Dropping it closes its
+/// sockets.
 #[derive(Debug)]
 pub struct QuicTransport {
     shared: Arc<Shared>,
@@ -55,7 +57,7 @@ pub struct QuicTransport {
     spare_sockets: Vec<std::os::fd::OwnedFd>,
 }
 
-/// How to open a [`QuicTransport`]. Everything has a default.
+/// Configures a [`QuicTransport`]. Create one with [`QuicTransport::builder`].
 #[derive(Clone, Debug)]
 pub struct QuicBuilder {
     cluster: String,
@@ -70,50 +72,61 @@ pub struct QuicBuilder {
 }
 
 impl QuicBuilder {
-    /// Who this member is. Default: nobody in particular, which lets in everybody.
+    /// Sets this member's certificates.
+    ///
+    /// Defaults to [`Identity::SelfSigned`], with which anyone who reaches the port can join.
     #[must_use]
     pub fn identity(mut self, identity: Identity) -> Self {
         self.identity = identity;
         self
     }
 
-    /// The member timeout, as far as it is known. Default 5 s. Connections that carry nothing for four times as long are
-    /// closed, and made again when they are needed. Too small: handshakes between heartbeats.
+    /// Tells the transport the cluster's member timeout. Defaults to 5 s.
+    ///
+    /// Idle connections close after four times this value, but not before 10 s. Too small a value
+    /// causes needless handshakes.
     #[must_use]
     pub fn member_timeout(mut self, timeout: Duration) -> Self {
         self.member_timeout = timeout;
         self
     }
 
-    /// Bytes to ask for the receive buffer of the socket. Default 4 MiB; the kernel cuts it to its own bound.
+    /// Sets the size of the UDP receive buffer in bytes. Defaults to 4 MiB.
+    ///
+    /// Linux caps it at `net.core.rmem_max`. A small buffer loses heartbeats during a pause.
     #[must_use]
     pub fn receive_buffer(mut self, bytes: usize) -> Self {
         self.receive_buffer = bytes;
         self
     }
 
-    /// Bytes to ask for the send buffer of the socket. Default 4 MiB; the kernel cuts it to its own bound.
+    /// Sets the size of the UDP send buffer in bytes. Defaults to 4 MiB.
+    ///
+    /// Linux caps it at `net.core.wmem_max`. In a small buffer, datagrams to lost hosts can hold up
+    /// the others.
     #[must_use]
     pub fn send_buffer(mut self, bytes: usize) -> Self {
         self.send_buffer = bytes;
         self
     }
 
-    /// Where peers reach this transport, if that is not the address it is bound to (translation, containers).
+    /// Sets the address at which peers reach this transport, as behind NAT. Defaults to the bound
+    /// address.
     #[must_use]
     pub fn advertise(mut self, endpoint: Endpoint) -> Self {
         self.advertise = Some(endpoint);
         self
     }
 
-    /// Bounds on connections and queues.
+    /// Sets the limits on connections and queues.
     #[must_use]
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// Whether [`QuicTransport::take_spare_sockets`] has something to give. Default: no.
+    /// Sets whether to keep copies of the sockets for [`QuicTransport::take_spare_sockets`].
+    /// Defaults to `false`.
     #[cfg(unix)]
     #[must_use]
     pub fn spare_sockets(mut self, spare: bool) -> Self {
@@ -121,12 +134,15 @@ impl QuicBuilder {
         self
     }
 
-    /// Opens the transport at `addr` (`IP:PORT`). Port 0 takes a free one; `[::]` takes IPv4 too. An address in use is
-    /// tried again for a quarter of a second, for which tokio's timer must be enabled.
+    /// Binds the UDP and TCP ports at `addr`, given as `IP:PORT`, and starts the transport.
+    ///
+    /// Port 0 picks a free port, and `[::]` also accepts IPv4. If the address is in use, this
+    /// retries for 250 ms, which needs tokio's timers.
     ///
     /// # Errors
     ///
-    /// [`BindError`]; nothing stays open.
+    /// Fails if the address is invalid or can't be bound, or if the certificates are unusable. No
+    /// socket stays open.
     pub async fn bind(self, addr: &str) -> Result<QuicTransport, BindError> {
         let addr: SocketAddr = addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?;
         let idle = (self.member_timeout.saturating_mul(IDLE_TIMEOUTS)).max(IDLE_MIN);
@@ -193,16 +209,18 @@ impl QuicBuilder {
 }
 
 impl QuicTransport {
-    /// Opens a transport of the named cluster with all defaults; see [`QuicBuilder::bind`].
+    /// Opens a transport that checks no certificates, so **anyone who reaches the port can join**.
+    ///
+    /// Beyond loopback, use [`QuicBuilder::identity`].
     ///
     /// # Errors
     ///
-    /// [`BindError`]; nothing stays open.
+    /// Fails like [`QuicBuilder::bind`].
     pub async fn bind(cluster: &str, addr: &str) -> Result<Self, BindError> {
         Self::builder(cluster).bind(addr).await
     }
 
-    /// The way to anything but the defaults.
+    /// Creates a builder for the named cluster, with the default settings.
     pub fn builder(cluster: &str) -> QuicBuilder {
         QuicBuilder {
             cluster: cluster.to_owned(),
@@ -217,14 +235,16 @@ impl QuicTransport {
         }
     }
 
-    /// Duplicates of the sockets that show others that this process lives, once. While anybody keeps them open, no other process can take
-    /// the port, and members do not take this process for gone although it is.
+    /// Takes the copies of the sockets that show peers that this process is alive.
+    ///
+    /// While any process holds them, the port stays open and peers don't judge this member dead.
+    /// The list is empty without [`QuicBuilder::spare_sockets`], and after the first call.
     #[cfg(unix)]
     pub fn take_spare_sockets(&mut self) -> Vec<std::os::fd::OwnedFd> {
         std::mem::take(&mut self.spare_sockets)
     }
 
-    /// The way to replace certificates later, when the transport is no longer at hand.
+    /// Returns a handle that reloads the certificates while the transport runs.
     pub fn certificates(&self) -> Certificates {
         self.certificates.clone()
     }
@@ -235,7 +255,8 @@ impl QuicTransport {
     }
 }
 
-/// Replaces a running transport's certificates. Clones are for the same transport.
+/// A handle to the certificates of a running transport, returned by
+/// [`QuicTransport::certificates`].
 #[derive(Clone, Debug)]
 pub struct Certificates {
     shared: Arc<Shared>,
@@ -245,12 +266,13 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    /// Reads the files again; connections made from here on use what they hold. Those that are there go on. Certificates of
-    /// another CA than before are taken with a warning in the log.
+    /// Rereads the certificate files for new connections. Existing connections stay open.
+    ///
+    /// Logs a warning if the CA has changed.
     ///
     /// # Errors
     ///
-    /// [`TlsError`]; the certificates in use stay.
+    /// Fails if the files are unusable. The transport then keeps its old certificates.
     pub fn reload(&self) -> Result<(), TlsError> {
         let (tls, _) = tls::prepare(&self.identity, &self.cluster, self.idle)?;
         if let Some(trouble) = self.shared.tls().replaced_by(&tls) {

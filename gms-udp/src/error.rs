@@ -23,21 +23,21 @@ impl std::fmt::Display for Protocol {
     }
 }
 
-/// Why a transport could not be opened. Nothing stays open after any of these.
+/// An error returned when a transport fails to open. No socket stays open.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum BindError {
-    /// The text is no address.
+    /// The address is not of the form `IP:PORT`.
     #[error(
         "{0:?} is no address: write IP:PORT, such as 0.0.0.0:7790, [::]:7790, or 127.0.0.1:0 for any port"
     )]
     Syntax(String),
-    /// Somebody else has the port.
+    /// The port is already in use.
     #[error("address {addr} is in use over {protocol}: choose another port, or 0 for any")]
     InUse {
-        /// The address asked for.
+        /// The requested address.
         addr: SocketAddr,
-        /// Which socket.
+        /// The socket that failed.
         protocol: Protocol,
     },
     /// No interface of this machine has the address.
@@ -45,38 +45,38 @@ pub enum BindError {
         "address {addr} belongs to no interface of this machine: use one that does, or 0.0.0.0 or [::] for all"
     )]
     NotHere {
-        /// The address asked for.
+        /// The requested address.
         addr: SocketAddr,
     },
-    /// The system forbids it.
+    /// The process lacks permission to bind the address.
     #[error(
         "address {addr} is forbidden over {protocol}: choose a port above 1023, or run with the right to bind it"
     )]
     Forbidden {
-        /// The address asked for.
+        /// The requested address.
         addr: SocketAddr,
-        /// Which socket.
+        /// The socket that failed.
         protocol: Protocol,
     },
     /// No port was free over both protocols in several tries.
     #[error("no port of {addr} was free over both UDP and TCP in {tries} tries: name a free port")]
     NoCommonPort {
-        /// The address asked for, with port 0.
+        /// The requested address, with port 0.
         addr: SocketAddr,
-        /// How often it was tried.
+        /// The number of attempts.
         tries: u32,
     },
     /// The system refused for another reason.
     #[error("address {addr} can't be opened over {protocol}: {reason}")]
     System {
-        /// The address asked for.
+        /// The requested address.
         addr: SocketAddr,
-        /// Which socket.
+        /// The socket that failed.
         protocol: Protocol,
-        /// The system's words.
+        /// The operating system's error message.
         reason: String,
     },
-    /// The event loop's thread, or what it waits with, could not be made.
+    /// The transport's thread or poller could not be created.
     #[error("the event loop can't start: {0}: raise the limits of threads and descriptors (ulimit -n)")]
     Loop(String),
 }

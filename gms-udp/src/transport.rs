@@ -26,8 +26,8 @@ use crate::socket::{self, RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES};
 
 /// A [`Transport`] over one UDP port and the TCP port of the same number.
 ///
-/// It has a thread of its own, so a busy or blocked runtime delays neither reading nor the time stamps of what is
-/// read. Dropping it closes it.
+/// It runs on its own thread, so a busy application doesn't delay it. Dropping it closes its
+/// sockets.
 #[derive(Debug)]
 pub struct UdpTransport {
     shared: Arc<Shared>,
@@ -36,7 +36,7 @@ pub struct UdpTransport {
     spare_sockets: Vec<std::os::fd::OwnedFd>,
 }
 
-/// How to open a [`UdpTransport`]. Everything has a default.
+/// Configures a [`UdpTransport`]. Create one with [`UdpTransport::builder`].
 #[derive(Clone, Debug)]
 pub struct UdpBuilder {
     receive_buffer: usize,
@@ -49,7 +49,8 @@ pub struct UdpBuilder {
 }
 
 impl UdpBuilder {
-    /// Whether [`UdpTransport::take_spare_sockets`] has something to give. Default: no.
+    /// Sets whether to keep copies of the sockets for [`UdpTransport::take_spare_sockets`].
+    /// Defaults to `false`.
     #[cfg(unix)]
     #[must_use]
     pub fn spare_sockets(mut self, spare: bool) -> Self {
@@ -57,49 +58,57 @@ impl UdpBuilder {
         self
     }
 
-    /// Bytes to ask for the receive buffer of datagrams. Default 4 MiB; the kernel cuts it to its own bound
-    /// (`net.core.rmem_max`). Too small: a pause loses heartbeats.
+    /// Sets the size of the UDP receive buffer in bytes. Defaults to 4 MiB.
+    ///
+    /// Linux caps it at `net.core.rmem_max`. A small buffer loses heartbeats during a pause.
     #[must_use]
     pub fn receive_buffer(mut self, bytes: usize) -> Self {
         self.receive_buffer = bytes;
         self
     }
 
-    /// Bytes to ask for the send buffer of datagrams. Default 4 MiB; the kernel cuts it to its own bound
-    /// (`net.core.wmem_max`). Too small: datagrams to a few vanished hosts hold up those to all others.
+    /// Sets the size of the UDP send buffer in bytes. Defaults to 4 MiB.
+    ///
+    /// Linux caps it at `net.core.wmem_max`. In a small buffer, datagrams to lost hosts can hold up
+    /// the others.
     #[must_use]
     pub fn send_buffer(mut self, bytes: usize) -> Self {
         self.send_buffer = bytes;
         self
     }
 
-    /// Where peers reach this transport, if that is not the address it is bound to (translation, containers).
+    /// Sets the address at which peers reach this transport, as behind NAT. Defaults to the bound
+    /// address.
     #[must_use]
     pub fn advertise(mut self, endpoint: Endpoint) -> Self {
         self.advertise = Some(endpoint);
         self
     }
 
-    /// Keys of the cluster, such as [`KeyRing::read`] gives. Default: none, and anyone who reaches the port can join.
+    /// Sets the cluster keys, usually from [`KeyRing::read`].
+    ///
+    /// Without keys, traffic is unencrypted and anyone who reaches the port can join.
     #[must_use]
     pub fn keys(mut self, keys: KeyRing) -> Self {
         self.keys = Arc::new(keys);
         self
     }
 
-    /// Bounds on connections and queues.
+    /// Sets the limits on connections and queues.
     #[must_use]
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// Opens the transport at `addr` (`IP:PORT`). Port 0 takes one that is free over both protocols; `[::]` takes
-    /// IPv4 too. An address in use is tried again for a quarter of a second, for which tokio's timer must be enabled.
+    /// Binds the UDP and TCP ports at `addr`, given as `IP:PORT`, and starts the transport.
+    ///
+    /// Port 0 picks a free port, and `[::]` also accepts IPv4. If the address is in use, this
+    /// retries for 250 ms, which needs tokio's timers.
     ///
     /// # Errors
     ///
-    /// [`BindError`]; nothing stays open.
+    /// Fails if the address is invalid or can't be bound. No socket stays open.
     pub async fn bind(self, addr: &str) -> Result<UdpTransport, BindError> {
         let addr: SocketAddr = addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?;
         let bind = || socket::bind(addr, self.receive_buffer, self.send_buffer);
@@ -132,16 +141,18 @@ impl UdpBuilder {
 }
 
 impl UdpTransport {
-    /// Opens a transport with all defaults; see [`UdpBuilder::bind`].
+    /// Opens a transport without a key, so **anyone who reaches the port can join**.
+    ///
+    /// Beyond loopback, use [`UdpBuilder::keys`].
     ///
     /// # Errors
     ///
-    /// [`BindError`]; nothing stays open.
+    /// Fails like [`UdpBuilder::bind`].
     pub async fn bind(addr: &str) -> Result<Self, BindError> {
         Self::builder().bind(addr).await
     }
 
-    /// The way to anything but the defaults.
+    /// Creates a builder with the default settings.
     pub fn builder() -> UdpBuilder {
         UdpBuilder {
             receive_buffer: RECEIVE_BUFFER_BYTES,
@@ -154,35 +165,37 @@ impl UdpTransport {
         }
     }
 
-    /// Its keys, to be looked at and replaced while it runs.
+    /// Returns a handle that inspects and replaces the keys while the transport runs.
     pub fn keys(&self) -> Keys {
         Keys(Arc::clone(&self.shared))
     }
 
-    /// Duplicates of the sockets that show others that this process lives, once. While anybody keeps them open, no other process can take
-    /// the port, and members do not take this process for gone although it is.
+    /// Takes the copies of the sockets that show peers that this process is alive.
+    ///
+    /// While any process holds them, the port stays open and peers don't judge this member dead.
+    /// The list is empty without [`UdpBuilder::spare_sockets`], and after the first call.
     #[cfg(unix)]
     pub fn take_spare_sockets(&mut self) -> Vec<std::os::fd::OwnedFd> {
         std::mem::take(&mut self.spare_sockets)
     }
 }
 
-/// The keys of a transport that runs.
+/// A handle to the keys of a running transport, returned by [`UdpTransport::keys`].
 #[derive(Clone, Debug)]
 pub struct Keys(Arc<Shared>);
 
-/// Who uses which key.
+/// The keys that a transport and its peers use.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct KeyStatus {
-    /// What protects messages of this transport: the first one those that it sends, all of them those that it accepts.
+    /// This transport's keys. It sends with the first and accepts all of them.
     pub own: Vec<Protection>,
     /// What protected the last datagram from each address since the keys were last replaced.
     pub heard: Vec<(SocketAddr, Protection)>,
 }
 
 impl Keys {
-    /// Uses other keys from here on. Connections under a key that is not among them are closed.
+    /// Replaces the keys, and closes connections that use a removed one.
     pub fn replace(&self, keys: KeyRing) {
         let keys = Arc::new(keys);
         self.0.datagram_crypto().set_keys(Arc::clone(&keys));
@@ -190,7 +203,7 @@ impl Keys {
         let _ = self.0.push(Command::SetKeys(keys));
     }
 
-    /// Who uses which key.
+    /// Returns the keys that this transport and its peers use.
     pub fn status(&self) -> KeyStatus {
         let crypto = self.0.datagram_crypto();
         KeyStatus { own: crypto.keys().protections(), heard: crypto.heard() }

@@ -28,7 +28,7 @@ const CLOSING: Duration = Duration::from_secs(1);
 /// The member's address until the transport is there: nobody uses it.
 const NOWHERE: Endpoint = Endpoint::single(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1));
 
-/// Why a member did not start. Nothing runs, and the transport is closed.
+/// An error returned by [`Builder::start`] and [`Builder::check`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -38,7 +38,7 @@ pub enum StartError {
     /// A seed is malformed.
     #[error(transparent)]
     Seed(#[from] SeedError),
-    /// The member's name, tags or address are out of bounds.
+    /// The member's name, tags or address are invalid.
     #[error("member {name:?}: {fault}")]
     Member {
         /// The member's name.
@@ -49,17 +49,20 @@ pub enum StartError {
     /// The token file can't be used.
     #[error("the token file {path} can't be used: {error}")]
     TokenFile {
-        /// Which.
+        /// The path of the file.
         path: String,
-        /// Why.
+        /// The underlying error.
         error: io::Error,
     },
-    /// The system gives no thread or no randomness.
-    #[error("the system gives no thread or randomness: {0}")]
+    /// The operating system could not provide a thread or random numbers.
+    #[error("can't get a thread or random numbers from the system: {0}")]
     System(#[from] io::Error),
 }
 
-/// The settings of a member that is to be started.
+/// Configures and starts a member.
+///
+/// Create one with [`Gms::builder`], name the seeds with [`join`](Self::join), and call
+/// [`start`](Self::start). The [crate documentation](crate) has an example.
 #[derive(Debug)]
 #[must_use = "a member runs once it is started"]
 pub struct Builder {
@@ -87,101 +90,121 @@ impl Builder {
         }
     }
 
-    /// The member's name, unique among live members. Default: `member-` and the start of its id.
+    /// Sets the member's name, which must be unique among running members.
+    ///
+    /// Defaults to `member-` followed by the start of its id.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.setup.name = Some(name.into());
         self
     }
 
-    /// Seeds, in addition to those set before: `HOST:PORT`, `IP:PORT` or `[IPV6]:PORT`; the port is 7790 if it is left out. Give every
-    /// member the same list. A majority of the seeds founds the cluster and keeps it going. Without any, this member is the only seed.
+    /// Adds seeds, each as `HOST:PORT`, `IP:PORT` or `[IPV6]:PORT`. The port defaults to 7790.
+    ///
+    /// Give every member the same list, usually of three or five seeds. The cluster works while a
+    /// majority of them does. Without seeds, this member starts a cluster of its own.
     pub fn join<S: Into<String>>(mut self, seeds: impl IntoIterator<Item = S>) -> Self {
         self.seeds.extend(seeds.into_iter().map(Into::into));
         self
     }
 
-    /// The member timeout T; stronger than [`Builder::timing`].
+    /// Sets how long a member may be silent before the others check it.
+    ///
+    /// Defaults to the cluster's value, or to 5 s in a new cluster. A cluster refuses a member that
+    /// sets a different value. This overrides the value in [`Builder::timing`].
     pub const fn member_timeout(mut self, timeout: Duration) -> Self {
         self.member_timeout = Some(timeout);
         self
     }
 
-    /// Timing values; those that are not set derive from T, or are the cluster's.
+    /// Overrides individual timing values.
+    ///
+    /// The others come from the cluster, or derive from the member timeout.
     pub fn timing(mut self, timing: TimingOverrides) -> Self {
         self.setup.config.timing = timing;
         self
     }
 
-    /// A further tag of the member.
+    /// Adds a tag that other members can read in the view.
     pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.setup.tags.push((key.into(), value.into()));
         self
     }
 
-    /// The seed that this member is, for one that can't reach its own name. Others find it out by themselves.
+    /// Names the entry of the seed list that leads to this member.
+    ///
+    /// A seed needs this only if it can't reach itself under that name, as behind NAT.
     pub fn seat(mut self, name: impl Into<String>) -> Self {
         self.seat = Some(name.into());
         self
     }
 
-    /// Keeps the largest token in this file. Needed only where every process of the cluster may restart while all their clocks are
-    /// set back: without a battery clock, before the network gives the time.
+    /// Stores the largest known fencing token in this file.
+    ///
+    /// Use it if all members may restart with their clocks set back, as on hosts without a battery
+    /// clock.
     pub fn token_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.token_file = Some(path.into());
         self
     }
 
-    /// How long joining is tried. Default: for ever.
+    /// Sets how long the member tries to join before it stops. By default it never gives up.
     pub const fn join_timeout(mut self, timeout: Duration) -> Self {
         self.setup.config.join_timeout = Some(timeout);
         self
     }
 
-    /// How long leaving waits for a view without the member. Default T.
+    /// Sets how long [`Gms::leave`] waits for the cluster to confirm. Defaults to the member
+    /// timeout.
     pub const fn leave_timeout(mut self, timeout: Duration) -> Self {
         self.setup.config.leave_timeout = Some(timeout);
         self
     }
 
-    /// Whether the member joins again, as a new incarnation, after it was excluded. Default: yes.
+    /// Sets whether the member joins again, with a new id, after the cluster removes it. Defaults
+    /// to `true`.
     pub const fn rejoin(mut self, rejoin: bool) -> Self {
         self.setup.rejoin = rejoin;
         self
     }
 
-    /// Where peers reach the member. Default: where its transport is bound; if that is any address, that of the
-    /// interface towards the first seed, else towards the default route, else loopback.
+    /// Sets the address at which other members reach this one.
+    ///
+    /// Defaults to the transport's address. If that is a wildcard, the member uses the interface
+    /// towards the first seed. Failing that, it uses the default route, and then loopback.
     pub const fn advertise(mut self, advertise: Advertise) -> Self {
         self.advertise = Some(advertise);
         self
     }
 
-    /// How many events a reader may be behind before it loses some. Default 1024.
+    /// Sets how far an [`EventStream`] may fall behind before it loses events. Defaults to 1024.
     pub const fn event_capacity(mut self, events: usize) -> Self {
         self.event_capacity = events;
         self
     }
 
-    /// Records every protocol step.
+    /// Sends every protocol step to `sink`.
     pub fn trace(mut self, sink: Box<dyn TraceSink>) -> Self {
         self.trace = Tracer(Some(sink));
         self
     }
 
-    /// Checks the settings and opens nothing. [`Builder::start`] checks them, too.
+    /// Validates the settings without starting the member. [`Builder::start`] does this too.
     ///
     /// # Errors
     ///
-    /// [`StartError`] for the first setting that is malformed or out of bounds.
+    /// Returns the error for the first invalid setting.
     pub fn check(&self) -> Result<(), StartError> {
         self.complete_setup()?.incarnation().map(drop)
     }
 
-    /// Starts the member, and returns when its loop runs. It joins in the background: see [`Gms::joined`].
+    /// Starts the member on its own thread, and returns its handle and events.
+    ///
+    /// The member joins in the background. Use [`Gms::joined`] to wait for that.
     ///
     /// # Errors
     ///
-    /// [`StartError`]; nothing runs then.
+    /// Fails if a setting is invalid, the token file is unusable, or the thread can't start. The
+    /// transport is then closed.
     pub async fn start(self, transport: impl Transport) -> Result<(Gms, EventStream), StartError> {
         let transport: Arc<dyn Transport> = Arc::new(transport);
         let (ready, started) = oneshot::channel();

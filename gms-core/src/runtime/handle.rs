@@ -20,33 +20,33 @@ use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedName};
 use crate::view::View;
 use crate::wire::{WireVersion, WireVersions};
 
-/// Why the seed list stays as it is.
+/// An error returned by [`Gms::change_seeds`] and [`Gms::recover`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SeedsError {
     /// The change is not allowed now.
     #[error(transparent)]
     Change(#[from] SeedChangeRefusal),
-    /// The seeds can't be given up.
+    /// The cluster can't recover without these seeds.
     #[error(transparent)]
     Recovery(#[from] RecoveryRefusal),
-    /// The member can't be asked for it.
+    /// This member can't make the request in its current state.
     #[error(transparent)]
     Command(#[from] CommandError),
 }
 
-/// Why a member did not join.
+/// An error returned by [`Gms::joined`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JoinError {
-    /// It could not join.
+    /// The cluster refused the member, or the join timeout passed.
     #[error("{0}")]
     Failed(JoinFailure),
-    /// It stopped for another reason.
+    /// The member stopped for another reason.
     #[error("the member stopped before it joined: {0}")]
     Stopped(StopReason),
 }
 
-/// Why a command was refused.
+/// An error returned when a member refuses a command. The command had no effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CommandError {
     /// No member of the view has that id.
@@ -55,7 +55,7 @@ pub enum CommandError {
     /// The member is in no view, isolated or leaving.
     #[error("not possible while the member is joining, isolated, excluded or leaving: try again later")]
     NotNow,
-    /// It holds a seed without which the others would be no majority.
+    /// The member to remove is a seed that the majority needs.
     #[error(
         "the cluster needs this member for a majority of its seeds: first bring back a seed that is down, or change the seeds"
     )]
@@ -71,7 +71,14 @@ pub enum CommandError {
     Stopped,
 }
 
-/// A running member. Clones are the same member; dropping the last one makes it leave in the background.
+/// A handle to a running member, created with [`Gms::builder`].
+///
+/// The member runs on its own thread, so a busy application doesn't delay its heartbeats. Use
+/// [`role`](Self::role) or [`shards`](Self::shards) for exclusive work, and [`view`](Self::view)
+/// for the member list.
+///
+/// Clones are cheap and refer to the same member. Dropping the last one makes it leave in the
+/// background. Call [`leave`](Self::leave) to wait for that.
 #[derive(Clone, Debug)]
 pub struct Gms {
     inner: Arc<Inner>,
@@ -91,7 +98,7 @@ impl Drop for Inner {
 }
 
 impl Gms {
-    /// A builder of a member of the cluster with this name.
+    /// Creates a builder for a member of the named cluster.
     pub fn builder(cluster: impl Into<String>) -> Builder {
         Builder::new(cluster.into())
     }
@@ -100,18 +107,23 @@ impl Gms {
         Self { inner: Arc::new(Inner { shared, requests }) }
     }
 
-    /// The record of the current incarnation; a rejoin is a new one.
+    /// Returns this member's record. Its id changes each time the member rejoins.
     pub fn me(&self) -> Arc<Member> {
         Arc::clone(&self.inner.shared.published().me)
     }
 
-    /// The installed view, or `None` while the member is in none. Takes no lock.
+    /// Returns the current view, or `None` while the member is not in a cluster. Never blocks.
+    ///
+    /// An isolated member keeps its last view, which may be out of date.
     pub fn view(&self) -> Option<Arc<View>> {
         self.inner.shared.published().view.clone()
     }
 
-    /// The view as a value that says when it changes, for code that needs the latest list and not each step to it. `None` while the
-    /// member is in no view. Closed when it has stopped.
+    /// Returns a receiver that always holds the latest [`view`](Self::view).
+    ///
+    /// It skips views if you read slowly, and closes when the member stops.
+    ///
+    /// # Examples
     ///
     /// ```
     /// # async fn wait_for_three(gms: gms_core::Gms) -> Result<(), Box<dyn std::error::Error>> {
@@ -124,22 +136,24 @@ impl Gms {
         self.inner.shared.watch_view()
     }
 
-    /// Where the member stands. Takes no lock.
+    /// Returns the member's current state. Never blocks.
     pub fn state(&self) -> State {
         self.inner.shared.published().state
     }
 
-    /// The right to act for the cluster, as it stands now: its token and its validity as one value. Invalid from the start while
-    /// the member has none. Takes no lock.
+    /// Returns the member's current right to act for the cluster. Never blocks.
+    ///
+    /// If the member has no lease now, the result stays invalid. Many members hold leases at once,
+    /// so use a [`role`](Self::role) for exclusive work.
     pub fn lease(&self) -> Lease {
         Lease::current(&self.inner.shared)
     }
 
-    /// Waits until a view contains the member.
+    /// Waits until the member is in a cluster, and returns its view.
     ///
     /// # Errors
     ///
-    /// [`JoinError`]: why none ever will.
+    /// Fails if the member is refused, times out or stops.
     pub async fn joined(&self) -> Result<Arc<View>, JoinError> {
         let end = |published: &Published| match (&published.stopped, &published.view) {
             (Some(StopReason::JoinFailed(failure)), _) => Some(Err(JoinError::Failed(failure.clone()))),
@@ -149,21 +163,23 @@ impl Gms {
         self.inner.shared.wait_for(end).await
     }
 
-    /// The member's account of itself, asked from the loop: an answer also proves that the loop runs.
+    /// Returns a snapshot of what the member knows. An answer also shows that its thread runs.
     ///
     /// # Errors
     ///
-    /// [`CommandError::Stopped`].
+    /// Returns [`CommandError::Stopped`] if the member has stopped.
     pub async fn status(&self) -> Result<Status, CommandError> {
         self.inner.requests.ask(|driver, now| driver.node.status(now)).await
     }
 
-    /// Accuses a member: a final check follows, and its removal only if it fails that. The reason appears in this member's
-    /// log and in [`StampedEvent::note`](crate::StampedEvent::note).
+    /// Asks the cluster to check a member, and to remove it if the check fails.
+    ///
+    /// The reason appears in this member's log and in
+    /// [`StampedEvent::note`](crate::StampedEvent::note).
     ///
     /// # Errors
     ///
-    /// [`CommandError`]; nobody was accused.
+    /// Fails if `member` is not in the view, or if this member can't make requests now.
     pub async fn suspect(&self, member: MemberId, reason: impl Into<String>) -> Result<(), CommandError> {
         let reason = reason.into();
         let name = self.view().map_or_else(|| member.to_string(), |view| view.name_of(&member));
@@ -175,11 +191,12 @@ impl Gms {
         self.command(member, Command::Suspect { member }).await
     }
 
-    /// Has a member checked, and returns the verdict of this member's own check.
+    /// Checks whether a member answers, and returns the verdict.
     ///
     /// # Errors
     ///
-    /// [`CommandError`]; [`CommandError::NotNow`] also if the member was excluded before the check ended.
+    /// Fails like [`Gms::suspect`], and with [`CommandError::NotNow`] if this member is removed
+    /// meanwhile.
     pub async fn check(&self, member: MemberId) -> Result<Verdict, CommandError> {
         let (done, result) = oneshot::channel();
         self.inner.requests.tell(move |driver, now| driver.check(now, member, done))?;
@@ -189,20 +206,21 @@ impl Gms {
         })
     }
 
-    /// Has a member removed, whatever its health; the reason is recorded.
+    /// Asks the cluster to remove a member, even a healthy one, and records the reason.
     ///
     /// # Errors
     ///
-    /// [`CommandError`]; nobody was removed.
+    /// Fails like [`Gms::suspect`], and with [`CommandError::Needed`] if the majority needs that
+    /// member.
     pub async fn remove(&self, member: MemberId, reason: impl Into<String>) -> Result<(), CommandError> {
         self.command(member, Command::Remove { member, reason: reason.into() }).await
     }
 
-    /// Gives this member other tags, in place of all that it has. Returns once the change is under way; a view with them follows.
+    /// Replaces all tags of this member. They appear in a later view.
     ///
     /// # Errors
     ///
-    /// [`CommandError`]; the tags stay as they are.
+    /// Fails if the tags are invalid, or if this member can't make requests now.
     pub async fn set_tags(&self, tags: Vec<(String, String)>) -> Result<(), CommandError> {
         let me = self.me();
         let record = Member { tags: tags.clone(), ..Member::clone(&me) };
@@ -212,30 +230,34 @@ impl Gms {
         self.command(me.id, Command::SetTags(tags)).await
     }
 
-    /// Prepares this member to leave: its roles go to others as soon as the application gives them up, and it gets no more.
+    /// Starts to hand over all roles of this member, and takes no new ones.
+    ///
+    /// Each role moves when you drop its turn: see
+    /// [`Turn::handover_asked`](crate::Turn::handover_asked).
     ///
     /// # Errors
     ///
-    /// [`CommandError`]; nothing changed.
+    /// Fails if this member can't make requests now.
     pub async fn drain(&self) -> Result<(), CommandError> {
         self.command(self.me().id, Command::Drain(true)).await
     }
 
-    /// Lets this member have roles again after [`Gms::drain`].
+    /// Lets this member take roles again after [`Gms::drain`].
     ///
     /// # Errors
     ///
-    /// [`CommandError`]; nothing changed.
+    /// Fails if this member can't make requests now.
     pub async fn undrain(&self) -> Result<(), CommandError> {
         self.command(self.me().id, Command::Drain(false)).await
     }
 
-    /// Keeps the whole cluster at `newest` or below, so that older builds can join it again. `None` ends that. The limit belongs
-    /// to this member: it is gone when the member leaves.
+    /// Keeps the cluster's wire version at or below `newest`, so that older builds can join.
+    ///
+    /// The limit ends when you pass `None`, or when this member leaves.
     ///
     /// # Errors
     ///
-    /// [`CommandError`]; nothing changed.
+    /// Fails if a member doesn't speak that version, or if this member can't make requests now.
     //= docs/protocol.md#wr-7
     pub async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError> {
         let spoken = WireVersions::of_this_build();
@@ -247,31 +269,34 @@ impl Gms {
         self.command(self.me().id, Command::LimitWire(newest)).await
     }
 
-    /// Has one seed added or removed. Returns once the change is under way; a view with the new list follows.
+    /// Asks the cluster to add or remove one seed. The new list appears in a later view.
     ///
-    /// `confirmed` names seeds that don't run, or were removed last: the caller vouches that they will start with the cluster's
-    /// list, which nobody else can see.
+    /// The cluster can't check the settings of seeds that are down, or of the one removed last.
+    /// List them in `confirmed` to vouch that they will start with the current list.
     ///
     /// # Errors
     ///
-    /// [`SeedsError`]: what has to be done first.
+    /// Fails if the change is not safe yet. The error says what to do first.
     pub async fn change_seeds(&self, change: SeedChange, confirmed: Vec<SeedName>) -> Result<(), SeedsError> {
         self.inner.requests.ask(|driver, now| driver.change_seeds(now, change, confirmed)).await?
     }
 
-    /// Goes on without seeds that are off for good, after the majority was lost with them. This member and other survivors found
-    /// a new cluster with the seeds that are left.
+    /// Starts a new cluster with the surviving seeds, after a majority was lost for good.
     ///
-    /// Never call this while one of the lost seeds may still run behind a partition: there would be two clusters.
+    /// **Make sure that the `lost` seeds are off.** If they still run behind a partition, there
+    /// will be two clusters.
     ///
     /// # Errors
     ///
-    /// [`SeedsError`]; nothing changed.
+    /// Fails, and changes nothing, for the reasons in [`RecoveryRefusal`].
     pub async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError> {
         self.inner.requests.ask(|driver, now| driver.recover(now, lost)).await?
     }
 
-    /// Leaves, and returns when the member has stopped: at most the leave timeout and a little later.
+    /// Leaves the cluster, and waits until the member has stopped.
+    ///
+    /// This takes little more than the [leave timeout](Builder::leave_timeout) at worst. Drop your
+    /// turns first, or their roles wait for 1.25 member timeouts.
     pub async fn leave(&self) -> StopReason {
         let _ = self.inner.requests.tell(|driver, now| driver.leave(now));
         self.stopped().await
@@ -282,22 +307,24 @@ impl Gms {
         self.inner.shared.wait_for(|published| published.stopped.clone()).await
     }
 
-    /// Stops at once, without a word to anybody: to the others it looks like a crash.
+    /// Stops the member at once, without leaving. The others record a crash.
     pub fn abort(&self) {
         let _ = self.inner.requests.tell(|driver, _| driver.ended = Some(StopReason::Aborted));
     }
 
-    /// A watchdog: not fed for `timeout`, the member tells the others that it is sick.
+    /// Creates a watchdog that you must [feed](Watchdog::feed) at least once per `timeout`.
+    ///
+    /// Otherwise the member reports itself as sick, and the cluster removes it.
     pub fn watchdog(&self, timeout: Duration) -> Watchdog {
         Watchdog::new(timeout, &self.inner.requests)
     }
 
-    /// A further stream of events, from now on.
+    /// Returns a new stream of the events from now on.
     pub fn events(&self) -> EventStream {
         self.inner.shared.subscriptions.subscribe()
     }
 
-    /// The member's counters.
+    /// Returns a snapshot of the member's counters.
     pub fn stats(&self) -> Stats {
         self.inner.shared.counters.snapshot(self.inner.shared.transport.stats())
     }

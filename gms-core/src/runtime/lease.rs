@@ -11,10 +11,10 @@ use crate::token::Token;
 /// A lease without an end, as a single member has, is looked at so often.
 const LOOK_AGAIN: Duration = Duration::from_secs(3600);
 
-/// The right to act as a member of the cluster, as it was when [`Gms::lease`](crate::Gms::lease) was called.
+/// A member's right to act for the cluster, returned by [`Gms::lease`](crate::Gms::lease).
 ///
-/// Look at it right before each step that must not be done by a member which is out. Once it has ended it never becomes valid again;
-/// ask for a new one, which has a token of its own.
+/// Check it right before each action that a removed member must not take. A lease that has ended
+/// never becomes valid again, so ask for a new one.
 #[derive(Clone, Debug)]
 pub struct Lease {
     shared: Arc<Shared>,
@@ -50,7 +50,7 @@ impl Lease {
         lease.map_or(Duration::ZERO, |lease| lease.until.since(clock::now()))
     }
 
-    /// Waits until the lease has ended, be it that the member's own loop is held up and says nothing.
+    /// Waits until the lease has ended, even if the member's own thread is stuck.
     pub async fn ended(&self) {
         while self.is_valid() {
             tokio::select! {

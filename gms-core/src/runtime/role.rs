@@ -1,4 +1,4 @@
-//! The application's hold on a role: whoever has a [`Turn`] owns it.
+//! The application's handles for roles, shards and turns.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,32 +17,32 @@ use crate::token::Token;
 /// Longest name of a group: its shards add a slash and up to four digits.
 const GROUP_BYTES_MAX: usize = NAME_BYTES_MAX - 5;
 
-/// Why a role can't be taken.
+/// An error returned by [`Gms::role`], [`Gms::shards`] and [`Shards::next`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RoleError {
-    /// The name is empty, too long or has control characters.
-    #[error("{0:?} is no name for a role: it needs 1 to 64 bytes, and no control characters")]
+    /// The name is empty, too long or contains control characters.
+    #[error("invalid role name {0:?}: use 1 to 64 bytes (59 for shards) without control characters")]
     Name(String),
-    /// This process has taken the role already.
+    /// This member already has a [`Role`], [`Shards`] or [`Turn`] that covers the name.
     #[error("this process has taken the role {0:?} already: drop the first `Role` before you take it again")]
     Taken(String),
-    /// This process wants too many.
+    /// This member already asks for 64 roles or groups of shards.
     #[error("a member takes at most 64 roles: {0:?} is one too many")]
     TooMany(String),
-    /// The number of shards is out of bounds.
+    /// The number of shards is not between 1 and 4096.
     #[error("a group has 1 to 4096 shards, not {0}")]
     NoShardCount(u16),
-    /// The others want another number of shards.
+    /// The cluster uses a different number of shards for this group.
     #[error(
-        "{group:?} has {there} shards in this cluster, not {asked}: take as many here, or stop the others first"
+        "{group:?} has {there} shards in this cluster, not {asked}: use the same number, or stop the other members first"
     )]
     ShardCount {
-        /// The group.
+        /// The name of the group.
         group: String,
-        /// What was asked for here.
+        /// The number that this member asked for.
         asked: u16,
-        /// What holds in the cluster.
+        /// The number that the cluster uses.
         there: u16,
     },
     /// The member has stopped.
@@ -50,19 +50,23 @@ pub enum RoleError {
     Stopped,
 }
 
-/// Why a role was not moved.
+/// An error returned by [`Gms::move_role`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum MoveError {
-    /// It can't be moved there.
+    /// The role can't move to that member.
     #[error(transparent)]
     Refused(#[from] MoveRefusal),
-    /// The member can't be asked for it.
+    /// This member can't make the request in its current state.
     #[error(transparent)]
     Command(#[from] CommandError),
 }
 
 impl Gms {
-    /// Makes this member a candidate for a role: a job that exactly one member of the cluster does at a time.
+    /// Makes this member a candidate for a role: a job that one member does at a time.
+    ///
+    /// Call [`Role::next`] to wait until this member owns it.
+    ///
+    /// # Examples
     ///
     /// ```no_run
     /// # async fn compact(_: gms_core::Token) {}
@@ -70,24 +74,31 @@ impl Gms {
     /// let mut role = gms.role("compactor")?;
     /// while let Some(turn) = role.next().await {   // this member owns the role
     ///     tokio::select! {
-    ///         () = compact(turn.token()) => {}     // storage can refuse an old owner by its token
-    ///         () = turn.ended() => {}              // before anybody else can own the role
+    ///         () = compact(turn.token()) => {}     // send the token with every write
+    ///         () = turn.handover_asked() => {}     // a move or a drain
+    ///         () = turn.ended() => {}              // the role is lost: stop now
     ///     }
-    /// }                                            // dropping the turn says: my work has stopped
+    /// }                                            // dropping the turn lets the next owner start
     /// # Ok(())
     /// # }
     /// ```
     ///
     /// # Errors
     ///
-    /// [`RoleError`].
+    /// Fails if the name is invalid or already in use by this member, or if the member has stopped.
+    /// A name has 1 to 64 bytes. A member can ask for at most 64 roles and groups of shards.
     pub fn role(&self, name: impl Into<String>) -> Result<Role, RoleError> {
         let (claim, news) = self.claim(name.into(), None)?;
         Ok(Role { claim, news })
     }
 
-    /// Makes this member a candidate for its share of a group of roles: `tenants/0` to `tenants/63`, for example. The shards are
-    /// spread evenly over all members that ask for them, and move when members come and go.
+    /// Makes this member a candidate for a share of `count` roles, named `group/0`, `group/1` and
+    /// so on.
+    ///
+    /// The cluster spreads these shards evenly over the members that ask for them, and moves them
+    /// as members come and go.
+    ///
+    /// # Examples
     ///
     /// ```no_run
     /// # async fn serve(shard: u16, turn: &gms_core::Turn) {}
@@ -97,7 +108,7 @@ impl Gms {
     ///     tokio::spawn(async move {                // this member owns the shard
     ///         tokio::select! {
     ///             () = serve(shard, &turn) => {}
-    ///             () = turn.handover_asked() => {} // another member is to have it: finish, and drop the turn
+    ///             () = turn.handover_asked() => {} // the shard is moving to another member
     ///             () = turn.ended() => {}
     ///         }
     ///     });
@@ -108,7 +119,8 @@ impl Gms {
     ///
     /// # Errors
     ///
-    /// [`RoleError`]; [`RoleError::ShardCount`] if the other members have another number of shards.
+    /// Fails like [`Gms::role`], except that a group's name has at most 59 bytes. Also fails if
+    /// `count` is not between 1 and 4096, or differs from the number that the cluster uses.
     pub fn shards(&self, group: impl Into<String>, count: u16) -> Result<Shards, RoleError> {
         let group = group.into();
         if count == 0 || usize::from(count) > ROLES_MAX {
@@ -122,12 +134,14 @@ impl Gms {
         Ok(Shards { claim, count, news })
     }
 
-    /// Has a role handed over to another member. Its owner is asked to finish first, and goes on until then. Returns once the request
-    /// is under way.
+    /// Asks the owner of a role to hand it over to the member `to`.
+    ///
+    /// This returns once the request is under way. The owner sees [`Turn::handover_asked`]
+    /// complete, and keeps the role until it drops its turn.
     ///
     /// # Errors
     ///
-    /// [`MoveError`]; nothing changed.
+    /// Fails if the role can't move to that member, or if this member can't make requests now.
     pub async fn move_role(&self, role: impl Into<String>, to: MemberId) -> Result<(), MoveError> {
         let (role, (_, requests)) = (role.into(), self.parts());
         requests.ask(move |driver, now| driver.move_role(now, role, to)).await?
@@ -147,7 +161,9 @@ impl Gms {
     }
 }
 
-/// A role that this member wants. Dropping it gives the role up.
+/// A member's candidacy for a role, created by [`Gms::role`].
+///
+/// The member stays a candidate until you have dropped both this value and its [`Turn`].
 #[derive(Debug)]
 pub struct Role {
     claim: Arc<Claim>,
@@ -155,13 +171,19 @@ pub struct Role {
 }
 
 impl Role {
-    /// Its name.
+    /// Returns the name of the role.
     pub fn name(&self) -> &str {
         &self.claim.name
     }
 
-    /// Waits until this member owns the role. There is no next turn before the last one was dropped, and none at all once the
-    /// member has stopped.
+    /// Waits until this member owns the role.
+    ///
+    /// Drop the previous [`Turn`] first, or no new one begins. Returns `None` once the member has
+    /// stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future loses no turn.
     pub async fn next(&mut self) -> Option<Turn> {
         loop {
             match self.news.recv().await? {
@@ -172,8 +194,10 @@ impl Role {
     }
 }
 
-/// This member's share of a group of roles. Once it is dropped, no further shards come. Those that this member still works on stay until
-/// their turns are dropped.
+/// A member's candidacy for a group of shards, created by [`Gms::shards`].
+///
+/// After you drop it, the member gets no new shards. It keeps those that it has until you drop
+/// their turns.
 #[derive(Debug)]
 pub struct Shards {
     claim: Arc<Claim>,
@@ -182,16 +206,23 @@ pub struct Shards {
 }
 
 impl Shards {
-    /// The group's name.
+    /// Returns the name of the group.
     pub fn group(&self) -> &str {
         &self.claim.name
     }
 
-    /// Waits until this member owns another shard: its number, from 0, and the turn. Nothing follows once the member has stopped.
+    /// Waits until this member owns another shard, and returns its number and turn.
+    ///
+    /// Shards are numbered from 0. Returns `Ok(None)` once the member has stopped.
     ///
     /// # Errors
     ///
-    /// [`RoleError::ShardCount`]: the other members have another number of shards, and this one gets none.
+    /// Returns [`RoleError::ShardCount`] if the cluster uses a different number of shards. This
+    /// member then gets none.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future loses no turn.
     pub async fn next(&mut self) -> Result<Option<(u16, Turn)>, RoleError> {
         loop {
             match self.news.recv().await {
@@ -217,8 +248,14 @@ impl Drop for Shards {
     }
 }
 
-/// The ownership of a role, for once. Keep it for as long as you work on the role: dropping it says that your work has stopped, and
-/// lets somebody else begin.
+/// One period in which this member owns a role, returned by [`Role::next`] or [`Shards::next`].
+///
+/// Hold the turn while you work, like a lock guard. Dropping it tells the cluster that your work
+/// has stopped, and lets the next owner start.
+///
+/// Unlike a lock guard, a turn can end while you hold it, for example when the network fails. Stop
+/// when [`ended`](Self::ended) completes, and send the [`token`](Self::token) with every write.
+/// `docs/guarantees.md` in the repository lists what exclusive ownership assumes.
 #[derive(Debug)]
 pub struct Turn {
     pub(super) claim: Arc<Claim>,
@@ -229,27 +266,35 @@ pub struct Turn {
 }
 
 impl Turn {
-    /// The role's name. A shard's name ends with its number: `tenants/7`.
+    /// Returns the name of the role. A shard's name ends with its number, as in `tenants/7`.
     pub fn role(&self) -> &str {
         &self.role
     }
 
-    /// The fencing token: larger than that of every earlier turn of this role. Hand it to stores that refuse outdated ones.
+    /// Returns the fencing token, which is larger than that of every earlier turn of this role.
+    ///
+    /// A store that refuses tokens below the largest it has seen is safe from late writes by old
+    /// owners.
     pub const fn token(&self) -> Token {
         self.token
     }
 
-    /// Whether this member owns the role at this moment.
+    /// Returns `true` if this member still owns the role.
+    ///
+    /// A turn that has ended never becomes valid again.
     pub fn is_valid(&self) -> bool {
         !self.remaining().is_zero()
     }
 
-    /// How long the turn lasts if nothing more is heard from the others; zero once it has ended.
+    /// Returns how long the turn lasts unless its lease is renewed, or zero if it has ended.
     pub fn remaining(&self) -> Duration {
         if self.is_over() { Duration::ZERO } else { self.lease.remaining() }
     }
 
-    /// Waits until the turn has ended. Stop your work within a quarter of the member timeout, and drop the turn.
+    /// Waits until the turn has ended.
+    ///
+    /// Stop your work at once and drop the turn. The next owner may start a quarter of the member
+    /// timeout later, or sooner if clocks drift. This method is cancel safe.
     pub async fn ended(&self) {
         let mut course = self.course.clone();
         tokio::select! {
@@ -259,7 +304,11 @@ impl Turn {
         }
     }
 
-    /// Waits until somebody else is to have the role, or the turn has ended. The turn goes on: finish what you are doing, and drop it.
+    /// Waits until the cluster asks this member to hand the role over, or the turn has ended.
+    ///
+    /// A move, a drain or a rebalancing of shards causes such a request. The turn stays valid, so
+    /// you can finish your work before you drop it. Keep waiting for [`ended`](Self::ended)
+    /// meanwhile. This method is cancel safe.
     pub async fn handover_asked(&self) {
         // An error says that the member has stopped.
         let _ = self.course.clone().wait_for(|course| *course != Course::GoesOn).await;
