@@ -1,4 +1,4 @@
-# Alerts for a GMS cluster. `gms status` says what is wrong, and docs/operations.md what to do.
+# Alerts for a GMS cluster. `gms status` says what is wrong, and docs/guide/runbooks.md what to do.
 groups:
   - name: gms
     rules:

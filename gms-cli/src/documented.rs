@@ -9,18 +9,22 @@ use regex::Regex;
 
 use crate::testing::alone;
 
-const OPERATIONS: &str = "docs/operations.md";
-const MONITORING: &str = "docs/monitoring.md";
-/// What users of the program read.
-const PAGES: [&str; 8] = [
-    OPERATIONS,
-    MONITORING,
-    "docs/deploy.md",
+const API: &str = "docs/reference/api.md";
+/// The hand-written pages that show commands. The upgrade page is left out, because it names retired flags.
+const PAGES: &[&str] = &[
+    API,
     "README.md",
-    "docs/seeds.md",
-    "docs/transports.md",
-    "docs/exactly-one.md",
-    "docs/simulate.md",
+    "SECURITY.md",
+    "docs/geode.md",
+    "docs/guarantees.md",
+    "docs/guide/deploy.md",
+    "docs/guide/embedding.md",
+    "docs/guide/exactly-one.md",
+    "docs/guide/monitoring.md",
+    "docs/guide/runbooks.md",
+    "docs/guide/security.md",
+    "docs/reference/simulator.md",
+    "docs/testing.md",
 ];
 
 fn read(file: &str) -> String {
@@ -30,7 +34,7 @@ fn read(file: &str) -> String {
 
 /// All pages, without what they say of another program.
 fn pages() -> String {
-    let text = PAGES.map(read).join("\n");
+    let text = PAGES.iter().map(|page| read(page)).collect::<String>().replace("\\\n", "");
     text.lines().filter(|line| !line.contains("gms-bench")).map(|line| format!("{line}\n")).collect()
 }
 
@@ -48,13 +52,19 @@ fn table(file: &str, heading: &str) -> BTreeSet<String> {
     cells.flat_map(|cell| found("`([^`]+)`", cell)).collect()
 }
 
+/// The flags that the help shows for `command` and its subcommands.
+fn flags_of(command: &clap::Command) -> BTreeSet<String> {
+    let own = command.get_arguments().filter(|it| !it.is_hide_set()).filter_map(clap::Arg::get_long);
+    own.map(|name| format!("--{name}")).chain(command.get_subcommands().flat_map(flags_of)).collect()
+}
+
 #[test]
 fn every_event_is_documented() {
     let mut events = found(r#"=>\s*\{?\s*\(\s*"([a-z_]+)","#, &read("gms-cli/src/event_json.rs"));
     events.remove("unknown");
     events.insert("started".into());
     assert!(events.len() > 25, "{events:?}");
-    assert_eq!(table(OPERATIONS, "Events"), events, "docs/operations.md (left), the program (right)");
+    assert_eq!(table(API, "Events"), events, "{API} (left), the program (right)");
 }
 
 #[test]
@@ -64,26 +74,22 @@ fn every_request_is_documented() {
     let routes = routes.captures_iter(&source);
     let routes: BTreeSet<String> = routes.map(|it| format!("{} {}", it[2].to_uppercase(), &it[1])).collect();
     assert!(routes.len() > 20, "{routes:?}");
-    assert_eq!(table(MONITORING, "HTTP"), routes, "docs/monitoring.md (left), the program (right)");
+    assert_eq!(table(API, "HTTP"), routes, "{API} (left), the program (right)");
 }
 
 #[test]
 fn every_metric_is_documented_as_its_help_says() {
     let metrics = Metrics::of(&Stats::default(), &alone()).0;
     let rows: Vec<String> = metrics.iter().map(|it| format!("| `{}` | {} |", it.name, it.help)).collect();
-    let page = read(MONITORING);
+    let page = read(API);
     let documented: Vec<&str> = page.lines().filter(|line| line.starts_with("| `gms_")).collect();
-    assert_eq!(documented, rows, "the table of docs/monitoring.md should be:\n{}", rows.join("\n"));
+    assert_eq!(documented, rows, "the table of {API} should be:\n{}", rows.join("\n"));
 }
 
 #[test]
 fn every_cause_of_unwanted_traffic_is_documented() {
     let causes: BTreeSet<String> = DropReason::ALL.iter().map(|reason| reason.name().to_owned()).collect();
-    assert_eq!(
-        table(MONITORING, "Unwanted traffic"),
-        causes,
-        "docs/monitoring.md (left), the program (right)"
-    );
+    assert_eq!(table(API, "Dropped traffic"), causes, "{API} (left), the program (right)");
 }
 
 #[test]
@@ -100,16 +106,30 @@ fn alerts_and_the_dashboard_use_metrics_that_exist() {
 
 #[test]
 fn documented_commands_and_flags_exist() {
-    let help = read("gms-cli/tests/snapshots/help.txt");
-    let commands = found(r"==== gms ([a-z]+)", &help);
+    let program = crate::args::command();
+    let commands = program.get_subcommands().map(|it| it.get_name().to_owned()).collect();
     let named = found(r"(?m)(?:`|^|\$ )gms ([a-z]+)\b", &pages());
     assert!(named.len() > 15, "{named:?}");
     let unknown: Vec<_> = named.difference(&commands).collect();
     assert!(unknown.is_empty(), "commands that do not exist: {unknown:?}");
-    let flags = found(r"(--[a-z][a-z-]+)", &help);
+    let flags = &flags_of(&program) | &BTreeSet::from(["--help".to_owned()]);
     let named = found(r"(?:`|gms [^`\n]*)(--[a-z][a-z-]+)", &pages());
     let unknown: Vec<_> = named.difference(&flags).collect();
     assert!(unknown.is_empty(), "flags that do not exist: {unknown:?}");
+}
+
+#[test]
+fn the_command_lines_in_examples_parse() {
+    let blocks: String = found(r"(?s)```(?:sh|text)\n(.*?)```", &pages()).into_iter().collect();
+    let lines = found(r"(?m)^(?:\$ )?(gms [^#>|\n]+)", &blocks);
+    assert!(lines.len() > 25, "{lines:?}");
+    let word = Regex::new(r#""[^"]*"|\S+"#).unwrap();
+    for line in &lines {
+        let words = word.find_iter(line).map(|it| it.as_str().trim_matches('"'));
+        if let Err(error) = crate::args::command().try_get_matches_from(words) {
+            panic!("{line}\n{error}");
+        }
+    }
 }
 
 #[test]

@@ -58,9 +58,9 @@ mod token;
 #[cfg(test)]
 pub(crate) mod testing;
 
-/// Compiles the example of docs/driving.md.
+/// Compiles the example of docs/guide/extending.md.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/driving.md")]
+#[doc = include_str!("../../docs/guide/extending.md")]
 struct Driving;
 
 #[doc(inline)]

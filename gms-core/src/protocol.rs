@@ -2,7 +2,7 @@
 //!
 //! [`Node`] is a state machine. It has no sockets, threads, clock or randomness: you tell it what arrived and what time it
 //! is, and it tells you what to send and when to call again. [`Gms`](crate::Gms) drives one for you, so most programs need
-//! nothing from this module. `docs/driving.md` in the repository shows how to drive one yourself.
+//! nothing from this module. `docs/guide/extending.md` in the repository shows how to drive one yourself.
 //!
 //! ```text
 //!    datagrams, frames,    ┌──────────┐   datagrams, frames,

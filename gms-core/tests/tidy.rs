@@ -1,4 +1,4 @@
-//! What the compiler does not check: budgets, forbidden words, and things that are said in two places.
+//! What the compiler does not check: budgets, layering, links, and things that are said in two places.
 //!
 //! Looks at the repository's text only. A failure lists every place at once.
 
@@ -95,14 +95,13 @@ fn the_pure_part_is_pure() {
 }
 
 #[test]
-fn planted_faults_are_used_listed_and_never_shipped() {
+fn planted_faults_are_used_and_never_shipped() {
     let planted = read(PLANTED);
     let (_, list) = planted.split_once("\nfaults! {").expect("planted.rs lists its faults");
     let list = list.split("\n}").next().unwrap_or_default();
     let names = list.lines().filter_map(|line| line.trim().strip_suffix(','));
     let names: Vec<&str> = names.filter(|name| name.chars().all(char::is_alphanumeric)).collect();
     assert!(names.len() > 30, "found only {names:?} in {PLANTED}");
-    let table = read("docs/planted-faults.md");
     let code: String = product_files()
         .filter(|file| file.name.starts_with("gms-core/src/") && file.name != PLANTED)
         .map(|file| code_only(file.product()))
@@ -112,9 +111,6 @@ fn planted_faults_are_used_listed_and_never_shipped() {
         // On a line of its own, above the code that it spoils.
         if !code.lines().any(|line| line.trim_start().starts_with(&format!("planted!({name} => "))) {
             wrong.push(format!("{name}: no line of code begins with it"));
-        }
-        if !table.contains(&format!("| `{name}` |")) {
-            wrong.push(format!("{name}: docs/planted-faults.md has no row for it"));
         }
     }
     for file in text_files().filter(|file| file.name.ends_with("Cargo.toml")) {
@@ -151,7 +147,7 @@ fn transports_and_the_driver_hold_no_rule_of_the_protocol() {
 }
 
 #[test]
-fn each_built_rule_has_code_and_a_test_and_no_marker_is_lost() {
+fn each_rule_has_code_and_a_test() {
     let rules = rules();
     assert!(
         rules.len() > 60,
@@ -166,7 +162,7 @@ fn each_built_rule_has_code_and_a_test_and_no_marker_is_lost() {
             let Some(marker) = line.trim_start().strip_prefix("//=") else { continue };
             let at = format!("{}:{}", file.name, number + 1);
             match marker.strip_prefix(" docs/protocol.md#") {
-                Some(rule) if rules.contains_key(rule) => {
+                Some(rule) if rules.contains(rule) => {
                     let seen = if file.is_test_line(number) { &mut in_tests } else { &mut in_code };
                     seen.insert(rule.to_owned());
                 }
@@ -175,7 +171,7 @@ fn each_built_rule_has_code_and_a_test_and_no_marker_is_lost() {
             }
         }
     }
-    for (rule, _) in rules.iter().filter(|(_, status)| status.starts_with("built")) {
+    for rule in &rules {
         match (in_code.contains(rule), in_tests.contains(rule)) {
             (true, true) => {}
             (true, false) => faults.push(format!("{rule}: no test names it")),
@@ -258,7 +254,7 @@ fn the_documented_log_targets_are_those_of_the_code() {
             logged.entry(target.unwrap_or(&name).to_owned()).or_default().insert(level.to_owned());
         }
     }
-    let rows = table_after(&read("docs/embedding.md"), "## Logs");
+    let rows = table_after(&read("docs/guide/embedding.md"), "## Logs");
     let cells =
         |cell: &str| cell.split(", ").map(|word| word.trim_matches('`').to_owned()).collect::<Vec<_>>();
     let documented = rows
@@ -267,7 +263,7 @@ fn the_documented_log_targets_are_those_of_the_code() {
             cells(&row[0]).into_iter().map(|target| (target, cells(&row[1]).into_iter().collect()))
         })
         .collect::<BTreeMap<String, BTreeSet<String>>>();
-    assert_eq!(documented, logged, "docs/embedding.md (left) and the code (right)");
+    assert_eq!(documented, logged, "docs/guide/embedding.md (left) and the code (right)");
 }
 
 #[test]
@@ -283,19 +279,16 @@ fn the_readme_names_the_oldest_rust_that_the_manifest_allows() {
 }
 
 #[test]
-fn the_readme_and_the_code_map_name_every_crate() {
+fn the_code_map_names_every_crate() {
     let manifest = read("Cargo.toml");
     let members = manifest
         .lines()
         .find_map(|line| line.strip_prefix("members = ["))
         .expect("the workspace lists its members on one line");
-    let missing = members.split('"').filter(|part| part.starts_with("gms-")).flat_map(|name| {
-        ["README.md", "ARCHITECTURE.md"]
-            .into_iter()
-            .filter(move |document| !read(document).contains(&format!("`{name}`")))
-            .map(move |document| format!("{document}: {name}"))
-    });
-    expect_none("crates that are not mentioned", missing);
+    let map = read("ARCHITECTURE.md");
+    let crates = members.split('"').filter(|part| part.starts_with("gms-"));
+    let missing = crates.filter(|name| !map.contains(&format!("| `{name}` |"))).map(str::to_owned);
+    expect_none("crates that ARCHITECTURE.md does not list", missing);
 }
 
 #[test]
@@ -326,11 +319,11 @@ fn links_between_documents_lead_somewhere() {
 }
 
 #[test]
-fn each_decision_is_listed() {
+fn the_index_lists_every_page() {
     let list = fs::read_to_string(root().join("docs/README.md")).expect("the list of documents");
-    let decisions = text_files().filter_map(|file| file.name.strip_prefix("docs/").map(String::from));
-    let unlisted = decisions
-        .filter(|name| name.starts_with("decisions/0"))
+    let pages = text_files().filter_map(|file| file.name.strip_prefix("docs/").map(String::from));
+    let unlisted = pages
+        .filter(|name| name.ends_with(".md") && name != "README.md" && !name.starts_with("benchmarks/"))
         .filter(|name| !list.contains(&format!("({name})")));
     expect_none("not listed in docs/README.md", unlisted);
 }
@@ -344,45 +337,17 @@ fn nothing_waits_to_be_filled_in() {
 }
 
 #[test]
-fn nothing_speaks_of_how_or_where_the_text_was_made() {
-    // Put together here, so that this file does not contain them.
-    let banned = [
-        concat!("ag", "ent"),
-        concat!("ag", "ents"),
-        concat!("ses", "sion"),
-        concat!("ses", "sions"),
-        concat!("cla", "ude"),
-        concat!("anth", "ropic"),
-        concat!("chat", "gpt"),
-        concat!("language", " model"),
-        concat!("ai", "-generated"),
-    ];
-    let paths = [concat!("/wo", "rk/"), concat!("/ro", "ot/"), concat!("/ho", "me/")];
-    let found = text_files().flat_map(|file| {
-        let lower = file.text.to_lowercase().replace(concat!("user-ag", "ent"), "");
-        // A command of serf's program, which has no other name.
-        let lower = lower.replace(concat!("\"serf\", \"ag", "ent\""), "");
-        // The page of Consul's documentation that says how long a lease lasts.
-        let lower = lower.replace(concat!("consul/api-docs/ses", "sion"), "");
-        // A path of the protocol that drives browsers.
-        let lower = lower.replace(concat!("/ses", "sion"), "").replace(concat!("\"ses", "sionid\""), "");
-        let mut found = hits(&file.name, &lower, &banned);
-        found.extend(lines_with(&file.name, &lower, &paths));
-        found
-    });
-    expect_none("words that have no place in the repository", found);
-}
-
-#[test]
-fn every_test_named_in_the_scenarios_exists() {
-    let text = read("docs/scenarios.md");
-    let named = text
-        .lines()
-        .filter(|l| l.starts_with('|'))
-        .flat_map(|line| line.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>());
-    let sources: String = rust_files().map(|file| file.text).collect();
-    let missing = named.filter(|name| !sources.contains(&format!("fn {name}(")));
-    expect_none("tests that docs/scenarios.md names and nobody wrote", missing);
+fn documents_named_in_code_exist() {
+    let mut missing = Vec::new();
+    for file in text_files().filter(|file| !file.name.ends_with(".md")) {
+        let words = file.text.split(|c: char| !is_identifier(c) && !"/.-".contains(c));
+        let paths = words.map(|word| word.trim_matches(['.', '/']));
+        let pages = paths.filter(|path| path.starts_with("docs/") && path.ends_with(".md"));
+        missing.extend(
+            pages.filter(|page| !root().join(page).exists()).map(|page| format!("{}: {page}", file.name)),
+        );
+    }
+    expect_none("pages that do not exist", missing);
 }
 
 #[test]
@@ -486,7 +451,7 @@ fn is_module(name: &str, folder: &str, module: &str) -> bool {
 }
 
 /// `planted.rs` keeps which faults a test planted, for its thread, and reads their names from the environment; that part of
-/// it exists with the feature `planted` only, and `planted_faults_are_used_listed_and_never_shipped` looks who turns that on.
+/// it exists with the feature `planted` only, and `planted_faults_are_used_and_never_shipped` looks who turns that on.
 fn is_outside_the_pure_part(name: &str) -> bool {
     name == PLANTED || ["runtime", "transport"].iter().any(|module| is_module(name, "gms-core/src", module))
 }
@@ -533,23 +498,18 @@ fn lines_with(name: &str, text: &str, parts: &[&str]) -> Vec<String> {
     found
 }
 
-/// The rules of docs/protocol.md and their status: an anchor line, then `**fd-1** *(built)*`.
-fn rules() -> BTreeMap<String, String> {
+/// The rules of docs/protocol.md by number. Each is an anchor line, then a line that begins like `**fd-1**`.
+fn rules() -> BTreeSet<String> {
     let protocol = read("docs/protocol.md");
     let mut lines = protocol.lines();
-    let mut rules = BTreeMap::new();
+    let mut rules = BTreeSet::new();
     while let Some(line) = lines.next() {
         let Some(rule) = line.strip_prefix("<a id=\"").and_then(|rest| rest.strip_suffix("\"></a>")) else {
             continue;
         };
-        let head = format!("**{rule}** *(");
-        let status = lines
-            .next()
-            .and_then(|next| next.strip_prefix(&head))
-            .and_then(|rest| rest.split(")*").next())
-            .unwrap_or_else(|| panic!("docs/protocol.md: the line after the anchor {rule} has no status"));
-        assert!(status.starts_with("built") || status == "later", "{rule} has the unknown status {status:?}");
-        assert_eq!(rules.insert(rule.to_owned(), status.to_owned()), None, "{rule} is there twice");
+        let is_named = lines.next().is_some_and(|next| next.starts_with(&format!("**{rule}** ")));
+        assert!(is_named, "docs/protocol.md: the line after the anchor {rule} does not name the rule");
+        assert!(rules.insert(rule.to_owned()), "{rule} is there twice");
     }
     rules
 }

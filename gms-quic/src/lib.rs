@@ -76,3 +76,8 @@ pub use limits::{CHECK_BYTES_MAX, Limits};
 pub use naming::certificate_name;
 pub use tls_error::{TlsError, TlsFault, TlsPart};
 pub use transport::{Certificates, QuicBuilder, QuicTransport};
+
+/// Compiles the example of docs/guide/security.md, which needs both transports.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/security.md")]
+struct Security;

@@ -2,7 +2,7 @@
 //!
 //! A [`Scenario`] and its seed define a run: the same steps, every time. [`World`] moves real [`Node`](gms_core::protocol::Node)s
 //! through it; their messages pass the real codec. Observers watch every step; those in [`invariants`] say what must
-//! hold. `docs/simulation.md` tells how to use it.
+//! hold. `docs/testing.md` tells how to use it.
 
 mod clock;
 pub mod invariants;

@@ -58,14 +58,14 @@ pub use keys::{Fingerprint, Key, KeyError, KeyFault, KeyRing, NotAKey, Protectio
 pub use limits::{CHECK_BYTES_MAX, Limits};
 pub use transport::{KeyStatus, Keys, UdpBuilder, UdpTransport};
 
-/// Compiles the examples of docs/embedding.md, which need a transport.
+/// Compiles the examples of docs/guide/embedding.md, which need a transport.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/embedding.md")]
+#[doc = include_str!("../../docs/guide/embedding.md")]
 struct Embedding;
 
-/// Compiles the examples of docs/exactly-one.md, which need a transport.
+/// Compiles the examples of docs/guide/exactly-one.md, which need a transport.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/exactly-one.md")]
+#[doc = include_str!("../../docs/guide/exactly-one.md")]
 struct ExactlyOne;
 
 /// Compiles the example of the README.

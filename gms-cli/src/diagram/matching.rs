@@ -24,7 +24,7 @@ enum Key<'a> {
     Stranger { sender: &'a str, recipient: &'a str, channel: &'a str, message: &'a str },
 }
 
-/// Matches and orders the lines, by the rules under "Merging" in `docs/trace.md`.
+/// Matches and orders the lines, by the rules under "Merging" in `docs/reference/api.md`.
 pub(super) fn matched(traces: &[Vec<Line>]) -> Matched<'_> {
     let senders = pair(traces);
     let total = traces.iter().map(Vec::len).sum();

@@ -1,4 +1,4 @@
-//! Traces: a member's protocol steps as JSON lines. `docs/trace.md` fixes the format.
+//! Traces: a member's protocol steps as JSON lines. `docs/reference/api.md` fixes the format.
 
 mod fields;
 mod line;

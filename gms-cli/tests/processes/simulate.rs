@@ -62,9 +62,9 @@ fn the_same_seeds_are_the_same_sum_whichever_core_is_first() {
     assert_eq!((&report["done"], &report["simulated_ms"]), (&5.into(), &75_000.into()));
 }
 
-/// The fields that docs/simulate.md names in the tables beneath a sentence.
+/// The fields that docs/reference/simulator.md names in the tables beneath a sentence.
 fn documented(after: &str) -> Vec<String> {
-    let text = include_str!("../../../docs/simulate.md");
+    let text = include_str!("../../../docs/reference/simulator.md");
     let (_, table) = text.split_once(after).unwrap();
     let rows =
         table.lines().skip_while(|line| !line.starts_with("| `")).take_while(|line| line.starts_with("| `"));

@@ -1,4 +1,4 @@
-//! A member without the runtime: `Node`, plain sockets and threads. `docs/driving.md` explains it.
+//! A member without the runtime: `Node`, plain sockets and threads. `docs/guide/extending.md` explains it.
 //!
 //! It speaks the wire format of `gms-udp`, so it can join a cluster of `gms run`:
 //! `cargo run -p gms-core --no-default-features --example drive -- d 127.0.0.1:7793 \

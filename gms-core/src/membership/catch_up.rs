@@ -1,7 +1,7 @@
 //! Asking for views that one has missed: numbers in heads are reasons to ask, never truth.
 //!
 //! Members of the own view are asked first. Where none of them is left to answer, because all have gone on to views that
-//! this member missed, whoever showed the higher number is asked too. docs/decisions/0010-asking-strangers.md says why its answer can be believed.
+//! this member missed, whoever showed the higher number is asked too. Rule vw-18 says why its answer can be believed.
 
 use crate::facts::Facts;
 use crate::member::{MemberId, ShortId};

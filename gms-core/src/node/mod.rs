@@ -35,7 +35,7 @@ use in_view::{End, InView};
 ///
 /// Methods come in families: `handle_*` take what happened, `poll_*` give what follows, the rest only look. After each
 /// `handle_*` call, drain [`Node::poll_output`] to the end, then ask [`Node::poll_timeout`] when to call
-/// [`Node::handle_timeout`]. `docs/driving.md` shows a whole loop.
+/// [`Node::handle_timeout`]. `docs/guide/extending.md` shows a whole loop.
 #[derive(Debug)]
 pub struct Node {
     config: Config,

@@ -150,7 +150,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[JoinersLive], &LARGE, 8, "who never got its view is out after R"),
 ];
 
-/// Faults that another rule makes harmless, as far as anything that a cluster does can tell; `docs/planted-faults.md` says
+/// Faults that another rule makes harmless, as far as anything that a cluster does can tell; `docs/testing.md` says
 /// which.
 pub(crate) static MASKED: &[Planted] = &[
     BehindForEver,

@@ -1,6 +1,6 @@
 //! Planted faults: each rule whose loss would hurt is broken on purpose, and an invariant must notice.
 //!
-//! `docs/planted-faults.md` has the table and says how to measure it anew.
+//! `docs/testing.md` says how to print a table of what notices each.
 
 mod cases;
 mod restarts;

@@ -1,4 +1,4 @@
-//! Situations that must end well, in the simulated world with all invariants: see docs/scenarios.md.
+//! Situations that must end well, in the simulated world with all invariants: see docs/testing.md.
 
 mod agreement;
 mod machines;

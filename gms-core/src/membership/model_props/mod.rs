@@ -1,4 +1,4 @@
-//! Model checks: every order of events, within bounds, with the real machines. docs/model.md says what is modelled, what is left
+//! Model checks: every order of events, within bounds, with the real machines. docs/testing.md says what is modelled, what is left
 //! out, and what the runs found.
 //!
 //! The models copy no rule. They hold the machines, hand them messages in any order, and state what must hold in every state. They

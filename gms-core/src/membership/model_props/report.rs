@@ -12,7 +12,7 @@ use stateright::{Checker, CheckerBuilder, HasDiscoveries, Model};
 /// Threads of a run: as many as a small machine has.
 const THREADS: usize = 2;
 
-/// Prints what a run explored, for the table in docs/model.md: `cargo test -- --nocapture` shows it.
+/// Prints what a run explored: `cargo test -- --nocapture` shows it.
 struct Summary<'a>(&'a str);
 
 impl<M: Model> Reporter<M> for Summary<'_> {
