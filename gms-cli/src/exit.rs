@@ -36,6 +36,7 @@ impl Code {
             Self::Usage | Self::NoMajority => 2,
             Self::NotJoined | Self::NoAnswer => 3,
             Self::Excluded => 4,
+            // 5 is reserved: scripts for an earlier release read it as "the majority is lost".
             Self::Isolated => 6,
             Self::Interrupted => 130,
         }

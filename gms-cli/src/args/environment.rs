@@ -3,9 +3,9 @@
 
 use std::ffi::{OsStr, OsString};
 
-use clap::Command;
 use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue};
+use clap::{Arg, Command};
 
 use crate::exit::Failure;
 
@@ -18,6 +18,19 @@ fn without(command: Command, is_empty: &dyn Fn(&OsStr) -> bool) -> Command {
     command
         .mut_args(|arg| if arg.get_env().is_some_and(is_empty) { arg.env(Resettable::Reset) } else { arg })
         .mut_subcommands(|command| without(command, is_empty))
+}
+
+/// Reads `GMS_HTTP_TOKEN`, the former name of `GMS_HTTP_SECRET`, if only that one is set.
+pub(super) fn with_former_variable(arg: Arg) -> Arg {
+    const FORMER: &str = "GMS_HTTP_TOKEN";
+    match arg.get_env() {
+        Some(name) if name == "GMS_HTTP_SECRET" && !is_set(name) && is_set(FORMER) => arg.env(FORMER),
+        _ => arg,
+    }
+}
+
+fn is_set(variable: impl AsRef<OsStr>) -> bool {
+    std::env::var_os(variable).is_some_and(|value| !value.is_empty())
 }
 
 /// The failure, which begins with the variable instead of the flag if the wrong value came from there.
@@ -53,8 +66,7 @@ fn variable(command: &Command, text: &str, args: &[OsString]) -> Option<String> 
         return None;
     }
     let variable = find(command, flag.trim_start_matches('-'))?;
-    let is_set = std::env::var_os(variable).is_some_and(|value| !value.is_empty());
-    is_set.then(|| variable.to_string_lossy().into_owned())
+    is_set(variable).then(|| variable.to_string_lossy().into_owned())
 }
 
 /// The variable of a flag, at whatever command it is.

@@ -94,6 +94,7 @@ pub(crate) fn usual_file() -> Option<PathBuf> {
 /// The flags that a file may set.
 pub(crate) fn known(run: &Command) -> impl Iterator<Item = &Arg> {
     run.get_arguments()
+        .filter(|arg| !arg.is_hide_set())
         .filter(|arg| arg.get_long().is_some_and(|flag| flag != "config") && arg.get_env().is_some())
 }
 

@@ -9,12 +9,14 @@ pub(crate) mod environment;
 pub(crate) mod file;
 mod keys;
 mod lead;
+mod retired;
 mod roles;
 mod run;
 mod seeds;
 mod sentinel;
 mod simulate;
 mod status;
+mod tasks;
 mod transport;
 mod values;
 mod versions;
@@ -56,11 +58,12 @@ impl Cli {
     /// The arguments of this process, completed by its environment and its configuration file.
     pub(crate) fn read() -> Result<Self, Misread> {
         let args: Vec<_> = std::env::args_os().collect();
-        let command = environment::without_empty_variables(command());
+        let command = environment::without_empty_variables(retired::accept(command()));
         let mut command = file::configured(command, &args).map_err(Misread::File)?;
         let mut matches = command
             .try_get_matches_from_mut(args)
             .map_err(|error| Misread::Args(environment::blame_usage(error, &command)))?;
+        retired::warn(&matches);
         Self::from_arg_matches_mut(&mut matches).map_err(|error| Misread::Args(error.format(&mut command)))
     }
 }
@@ -95,6 +98,7 @@ Exit codes:
   2    Bad usage or configuration
   3    run: could not join
   4    run: removed from the cluster (with --no-rejoin)
+  5    Reserved: no command uses it
   6    members, view: the member is cut off from the majority
   130  simulate: interrupted
 
@@ -105,11 +109,14 @@ pub(crate) fn command() -> clap::Command {
     fn tidy(command: clap::Command) -> clap::Command {
         // `gms run` has a variable for each flag: its help says so once, not forty times.
         let is_run = matches!(command.get_name(), "run" | "doctor");
-        command.mut_args(|arg| arg.hide_env(is_run).hide_env_values(true)).mut_subcommands(tidy)
+        command
+            .mut_args(environment::with_former_variable)
+            .mut_args(|arg| arg.hide_env(is_run).hide_env_values(true))
+            .mut_subcommands(tidy)
     }
     let command =
         Cli::command().mut_subcommand("doctor", |it| it.mut_arg("json", |arg| arg.help("Print JSON")));
-    tidy(command)
+    tasks::group(tidy(command))
 }
 
 /// What to do.

@@ -151,6 +151,8 @@ pub(super) fn json(args: &RunArgs, me: &Member) -> Value {
             HttpAddr::At(addr) => addr.to_string().into(),
         },
         "http_secret": file(&args.outside.http_secret),
+        // The former name of `http_secret`.
+        "http_token": file(&args.outside.http_secret),
         "http_cert": file(&args.outside.http_cert),
         "on_event": file(&args.outside.on_event),
         "trace": file(&args.outside.trace),

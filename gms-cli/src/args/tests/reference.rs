@@ -1,0 +1,129 @@
+//! Generates `docs/reference/cli.md` from the argument definitions.
+
+use clap::{Arg, Command};
+
+use crate::args::retired::RETIRED;
+use crate::args::tasks::TASKS;
+
+const HEAD: &str = "\
+# Command line
+
+<!-- Generated from gms-cli/src/args by: GMS_UPDATE_SNAPSHOTS=1 cargo test -p gms-cli --lib reference -->
+
+This page lists every command, flag, variable and [exit code](#exit-codes). `gms COMMAND --help` adds examples.
+A flag wins over its variable, and a variable over `gms.toml`. Times look like `250ms`, `5s` or `2m`.
+
+| task | commands |
+| --- | --- |
+";
+const TABLE: &str = "\n| argument | variable | meaning |\n| --- | --- | --- |\n";
+
+#[test]
+fn the_reference_is_current() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/cli.md");
+    let page = page();
+    if std::env::var_os("GMS_UPDATE_SNAPSHOTS").is_some() {
+        std::fs::write(file, &page).unwrap();
+    }
+    let stored = std::fs::read_to_string(file).unwrap();
+    let changed = stored.lines().zip(page.lines()).find(|(old, new)| old != new);
+    assert!(stored == page, "run this test with GMS_UPDATE_SNAPSHOTS=1; {file} differs: {changed:#?}");
+}
+
+/// The table rows that many commands share. The page has each of them once.
+struct Shared {
+    member: Vec<String>,
+    client: Vec<String>,
+}
+
+fn page() -> String {
+    let mut root = crate::args::command();
+    root.build();
+    let command = |name| root.find_subcommand(name).unwrap();
+    let rows = |name| arguments(command(name)).map(row).collect::<Vec<_>>();
+    let mut shared = Shared { member: rows("run"), client: rows("leave") };
+    shared.client.extend(arguments(command("status")).filter(|arg| arg.get_id() == "json").map(row));
+
+    let mut page = String::from(HEAD);
+    for (task, names) in TASKS {
+        let links: Vec<_> = names.iter().map(|name| format!("[{name}](#gms-{name})")).collect();
+        page += &format!("| {task} | {} |\n", links.join(", "));
+    }
+    page += &format!("\n## Exit codes\n{}", closing_block(&root, "Exit codes"));
+    page += "\nA command that lists its own codes below uses those.\n";
+    page += &format!("\n## Client flags\n\nCommands that ask a running member share these.\n{TABLE}");
+    page += &shared.client.concat();
+    for name in TASKS.iter().flat_map(|(_, names)| *names) {
+        page += &section("## gms", command(name), &shared);
+    }
+    page += "\n## Retired flags\n\nThese flags and their variables only print a warning. `--quorum-loss leave` is an error.\n";
+    page += "\n| flag | what replaced it |\n| --- | --- |\n";
+    page.extend(RETIRED.map(|(flag, replacement)| format!("| `--{flag}` | {replacement} |\n")));
+    page
+}
+
+fn section(parent: &str, command: &Command, shared: &Shared) -> String {
+    let heading = format!("{parent} {}", command.get_name());
+    let about = command.get_long_about().or_else(|| command.get_about()).unwrap();
+    let mut text = format!("\n{heading}\n\n{}\n", sentences(&about.to_string()));
+    let mut own: Vec<&Arg> = arguments(command).collect();
+    if ["lead", "doctor"].contains(&command.get_name()) {
+        own.retain(|arg| !shared.member.contains(&row(arg)));
+        text += "It also takes all flags of [gms run](#gms-run).\n";
+    } else {
+        let client = own.extract_if(.., |arg| shared.client.contains(&row(arg)));
+        let client: Vec<_> = client.map(|arg| format!("`--{}`", arg.get_long().unwrap())).collect();
+        if !client.is_empty() {
+            text += &format!("[Client flags](#client-flags): {}.\n", client.join(", "));
+        }
+    }
+    if !own.is_empty() {
+        text += TABLE;
+        text.extend(own.into_iter().map(row));
+    }
+    text.extend(["The program finds", "Signals", "Exit"].map(|title| closing_block(command, title)));
+    let subcommands = command.get_subcommands().filter(|sub| sub.get_name() != "help");
+    text.extend(subcommands.map(|sub| section(&format!("#{heading}"), sub, shared)));
+    text
+}
+
+fn arguments(command: &Command) -> impl Iterator<Item = &Arg> {
+    command.get_arguments().filter(|arg| !arg.is_hide_set() && arg.get_id() != "help")
+}
+
+fn row(arg: &Arg) -> String {
+    let mut words = Vec::from_iter(arg.get_short().map(|short| format!("-{short},")));
+    words.extend(arg.get_long().or_else(|| arg.is_last_set().then_some("")).map(|long| format!("--{long}")));
+    let mut meaning = sentences(&arg.get_long_help().or_else(|| arg.get_help()).unwrap().to_string());
+    if arg.get_action().takes_values() {
+        words.extend(arg.get_value_names().into_iter().flatten().map(ToString::to_string));
+        for default in arg.get_default_values().iter().filter(|value| !value.is_empty()) {
+            meaning += &format!(" Default: `{}`.", default.display());
+        }
+        if arg.is_required_set() && !arg.is_positional() {
+            meaning += " Required.";
+        }
+        for value in arg.get_possible_values() {
+            let help = value.get_help().map(|help| format!(": {help}")).unwrap_or_default();
+            meaning += &format!("<br>`{}`{help}", value.get_name());
+        }
+    }
+    let variable = arg.get_env().map(|name| format!("`{}` ", name.display())).unwrap_or_default();
+    format!("| `{}` | {variable}| {} |\n", words.join(" "), meaning.replace('|', "\\|"))
+}
+
+/// Joins the paragraphs of a help text into one line.
+fn sentences(help: &str) -> String {
+    let sentence = |text: &str| match text.strip_suffix(']').and_then(|text| text.split_once(" [default")) {
+        Some((text, default)) => format!("{text}. Default{default}."),
+        None => format!("{}.", text.trim_end_matches('.')),
+    };
+    help.split("\n\n").map(sentence).collect::<Vec<_>>().join(" ")
+}
+
+/// The paragraph that begins with `title` at the end of `--help`, if there is one.
+fn closing_block(command: &Command, title: &str) -> String {
+    let end = command.get_after_long_help().or_else(|| command.get_after_help()).unwrap().to_string();
+    let block = end.split("\n\n").find(|block| block.starts_with(title));
+    block.map(|block| format!("\n```text\n{block}\n```\n")).unwrap_or_default()
+}
