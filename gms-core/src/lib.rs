@@ -36,24 +36,38 @@ pub mod transport;
 pub mod view;
 pub mod wire;
 
-mod codec;
+mod deprecated;
 mod facts;
 mod health;
-mod input;
 mod membership;
-mod message;
-mod node;
 mod outbox;
-mod output;
-mod quorum;
 mod reach;
 mod rejoin;
-mod ring;
-#[cfg(feature = "runtime")]
-mod runtime;
-mod time;
-mod timer;
 mod token;
+
+// Public only because an earlier release exported these paths. `#[deprecated]` on a module would also mark its
+// items under their current paths.
+#[doc(hidden)]
+pub mod codec;
+#[doc(hidden)]
+pub mod input;
+#[doc(hidden)]
+pub mod message;
+#[doc(hidden)]
+pub mod node;
+#[doc(hidden)]
+pub mod output;
+#[doc(hidden)]
+pub mod quorum;
+#[doc(hidden)]
+pub mod ring;
+#[cfg(feature = "runtime")]
+#[doc(hidden)]
+pub mod runtime;
+#[doc(hidden)]
+pub mod time;
+#[doc(hidden)]
+pub mod timer;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -63,6 +77,7 @@ pub(crate) mod testing;
 #[doc = include_str!("../../docs/guide/extending.md")]
 struct Driving;
 
+pub use deprecated::root::*;
 #[doc(inline)]
 pub use event::Event;
 #[doc(inline)]

@@ -70,6 +70,7 @@ pub struct Builder {
     seeds: Vec<String>,
     seat: Option<String>,
     member_timeout: Option<Duration>,
+    pub(super) preset: Option<Duration>,
     token_file: Option<PathBuf>,
     advertise: Option<Advertise>,
     event_capacity: usize,
@@ -83,6 +84,7 @@ impl Builder {
             seeds: Vec::new(),
             seat: None,
             member_timeout: None,
+            preset: None,
             token_file: None,
             advertise: None,
             event_capacity: CAPACITY_DEFAULT,
@@ -277,7 +279,7 @@ impl Builder {
         let config = &mut setup.config;
         config.seeds = SeedList::new(names)?;
         config.seat = self.seat.as_deref().map(SeedName::parse).transpose()?;
-        config.timing.member_timeout = self.member_timeout.or(config.timing.member_timeout);
+        config.timing.member_timeout = self.member_timeout.or(config.timing.member_timeout).or(self.preset);
         config.validate()?;
         Ok(setup)
     }

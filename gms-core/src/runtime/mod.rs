@@ -18,6 +18,7 @@ pub mod trace;
 
 mod advertise;
 mod builder;
+mod deprecated;
 mod driver;
 mod effects;
 mod events;
@@ -47,3 +48,7 @@ pub use measures::Measured;
 pub use role::{MoveError, Role, RoleError, Shards, Turn};
 pub use stats::Stats;
 pub use watchdog::Watchdog;
+
+// An earlier release exported these here.
+pub use crate::seeds::SeedError;
+pub use trace::{StepKind, TraceSink, TraceStep};
