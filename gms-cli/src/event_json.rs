@@ -116,6 +116,10 @@ fn about_a_suspect(event: &Event, names: &Names) -> (&'static str, Value) {
         Event::MemberCleared { member, by } => {
             ("member_cleared", json!({ "member": member.name, "by": by.name }))
         }
+        Event::TakeoverWaits { member, watcher, why, .. } => (
+            "takeover_waits",
+            json!({ "member": member.name, "watcher": watcher.name, "cause": variant_name(why), "reason": why.to_string() }),
+        ),
         other => ("unknown", json!({ "debug": format!("{other:?}") })),
     }
 }

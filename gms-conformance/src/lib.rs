@@ -22,6 +22,8 @@ pub mod addresses;
 pub mod checks;
 pub mod datagrams;
 pub mod frames;
+pub mod proof_of_death;
+mod proxy;
 pub mod tools;
 pub mod victim;
 pub mod watches;
@@ -58,6 +60,18 @@ pub trait Kind: Send + Sync {
     /// Whether one hears of a killed process by itself: from a watch, or from a datagram that comes back. Default: yes.
     fn sees_crashes(&self) -> bool {
         true
+    }
+
+    /// Whether it proves deaths over TCP, by [`Transport::open_watch`]. Default: no, and the cases
+    /// check that it claims no proof.
+    fn proves_deaths(&self) -> bool {
+        false
+    }
+
+    /// Opens one that passes accepted watch connections to `share`. Default: it can't.
+    #[cfg(unix)]
+    async fn open_sharing(&self, _share: proof_of_death::Share) -> Option<Self::Transport> {
+        None
     }
 
     /// Those who listen where a member is expected, and answer what no member answers. Default: nobody, and the case has
@@ -97,6 +111,7 @@ macro_rules! suite {
         $crate::suite!($kind; frames: order, size, slow_reader, answers, refusal, broken_midway, deadline);
         $crate::suite!($kind; checks: answered, other_incarnation, refused, accepted_but_silent, garbage, given_up);
         $crate::suite!($kind; watches: goodbye, crash, silence);
+        $crate::suite!($kind; proof_of_death: killed, nobody_there, other_incarnation, closed, proxy_dies, shared);
         $crate::suite!($kind; addresses: ipv6, both_families);
         $crate::suite!($kind; whole: flood, close_while_busy, many_peers, giving_up_loses_nothing);
     };

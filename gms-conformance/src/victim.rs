@@ -4,6 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 
+use gms_core::MemberId;
 use gms_core::transport::{Incoming, Transport};
 
 use crate::tools::addr;
@@ -13,6 +14,9 @@ const WORD: &str = "GMS_TEST_VICTIM";
 
 /// What it answers to every check.
 pub const ANSWER: &str = "the victim";
+
+/// The incarnation that it serves.
+pub(crate) const MEMBER: MemberId = MemberId::from_bytes([7; 16]);
 
 /// A process with a transport. Killed when it is dropped, at the latest.
 #[derive(Debug)]
@@ -126,6 +130,7 @@ pub fn word() -> Option<String> {
 ///
 /// Where nobody hears that.
 pub async fn serve(transport: &impl Transport) {
+    transport.identify(MEMBER);
     std::io::stderr().write_all(format!("\nlistens at {}\n", addr(transport)).as_bytes()).unwrap();
     let mut arrived = Vec::new();
     while transport.receive(&mut arrived).await.is_ok() {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::evidence::{Evidence, Reason, Verdict};
 use crate::member::{Member, MemberId};
+use crate::proof::NoProof;
 use crate::seeds::SeedName;
 use crate::token::Token;
 use crate::view::{Change, View, ViewId};
@@ -335,6 +336,16 @@ pub enum Event {
     },
     /// The reader was too slow: this many events are missing before the next one.
     Lagged(u64),
+    /// An owner was removed without proof of its death, so its roles wait for 1.25 member timeouts.
+    #[non_exhaustive]
+    TakeoverWaits {
+        /// The former owner.
+        member: Subject,
+        /// The member before it in the ring. Only the watcher knows how its connection ended.
+        watcher: Subject,
+        /// The condition that failed, as far as this member knows.
+        why: NoProof,
+    },
 }
 
 /// A link as one member measures it from numbers and echoes.

@@ -29,10 +29,10 @@ pub enum Reason {
     SilentBesideAnother,
     /// It is before the checker in office and silent, so that the checker has to look for itself.
     InOffice,
-    /// A fresh connection to its address was refused, after a datagram had found nobody there.
+    /// A fresh connection to its address was refused, and the accuser has no proof of death.
     Refused,
-    /// A connection that the accuser held to it broke, and its address refused the next one: both ends of that at once are hard to
-    /// mistake for anything but the end of its process.
+    /// The accuser's watch connection proved that the process has died, and the next connection
+    /// found it gone. Builds that speak only wire version 1 say this of any broken connection.
     Disconnected,
 }
 

@@ -41,6 +41,7 @@ mod facts;
 mod health;
 mod membership;
 mod outbox;
+mod proof;
 mod reach;
 mod rejoin;
 mod token;

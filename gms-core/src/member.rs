@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::roles::{RoleWish, WISHES_MAX};
+use crate::roles::{RoleWish, WISHES_MAX, extension_bytes_max};
 use crate::seeds::{SeedName, SeedsTag};
 use crate::wire::WireVersions;
 
@@ -25,7 +25,7 @@ pub const TAGS_MAX: usize = 16;
 pub const BUILD_BYTES_MAX: usize = 32;
 /// Most extensions of one record.
 pub const EXTENSIONS_MAX: usize = 8;
-/// Longest extension, in bytes.
+/// Longest extension, in bytes. From wire version 2, extension 1 may be longer.
 pub const EXTENSION_BYTES_MAX: usize = 64;
 
 /// One incarnation of a process: a random 128-bit id drawn at start. A restart is a new member.
@@ -169,7 +169,7 @@ impl Member {
         if self.roles.len() > WISHES_MAX || !self.roles.iter().all(RoleWish::is_plausible) {
             return Some(RecordFault::Roles);
         }
-        let is_long = |(_, bytes): &(u8, Vec<u8>)| bytes.len() > EXTENSION_BYTES_MAX;
+        let is_long = |(number, bytes): &(u8, Vec<u8>)| bytes.len() > extension_bytes_max(self, *number);
         if self.build.len() > BUILD_BYTES_MAX
             || self.wire.is_empty()
             || self.extensions.len() > EXTENSIONS_MAX

@@ -87,6 +87,7 @@ pub enum Output {
     },
     /// Open a connection to a member's check address and keep it open; report
     /// [`Input::WatchEnded`](crate::protocol::Input::WatchEnded) when it ends or can't be opened.
+    /// For fast takeovers, see [`Node::watched_member`](crate::protocol::Node::watched_member).
     StartWatch {
         /// Names it in the report.
         watch: WatchId,

@@ -16,6 +16,7 @@ pub use crate::input::{Command, Input};
 pub use crate::membership::past::Past;
 pub use crate::node::Node;
 pub use crate::output::Output;
+pub use crate::proof::{NoProof, WatchReport};
 pub use crate::rejoin::RejoinBackoff;
 pub use crate::timer::WakeReason;
 

@@ -7,7 +7,9 @@
 mod assignment;
 mod keeper;
 mod loads;
+mod marks;
 mod moves;
+mod stopped;
 mod table;
 #[cfg(test)]
 mod testing;
@@ -16,8 +18,10 @@ mod wishes;
 
 pub(crate) use assignment::assign;
 pub(crate) use keeper::Keeper;
+pub(crate) use marks::extension_bytes_max;
 pub(crate) use moves::can_move;
 pub use moves::{Move, MoveRefusal};
+pub(crate) use stopped::explain_waits;
 #[cfg(feature = "runtime")]
 pub(crate) use table::shard_of;
 pub use table::{Owner, ROLES_MAX, Role, RoleChange};

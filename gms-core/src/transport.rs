@@ -5,6 +5,7 @@
 //! read.
 
 mod dropped;
+mod watch;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,14 +13,16 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-use crate::member::Endpoint;
+use crate::member::{Endpoint, MemberId};
 use crate::time::Timestamp;
 
 pub use dropped::{DropReason, Dropped};
+pub use watch::Watch;
 
 pub use crate::input::{CheckHandle, Misfit, ReplyHandle, SendFailure, WatchEnd};
 pub use crate::message::{DATAGRAM_BYTES_MAX, FRAME_BYTES_MAX};
 pub use crate::output::Destination;
+pub use crate::proof::{NoProof, WatchReport};
 #[cfg(any(test, feature = "testing"))]
 pub use crate::runtime::memory;
 
@@ -192,6 +195,23 @@ pub trait Transport: Send + Sync + 'static {
     async fn watch(&self, address: SocketAddr) -> WatchEnd {
         let _ = address;
         std::future::pending().await
+    }
+
+    /// Tells the transport which incarnation it serves, for the handshakes of watchers. The
+    /// runtime calls it at the start, and each time the member rejoins under a new id.
+    fn identify(&self, member: MemberId) {
+        let _ = member;
+    }
+
+    /// Opens a watch connection whose end can prove the death of `member`. Returns when the
+    /// handshake is over or the connection has failed.
+    ///
+    /// Rules fd-34 and fd-35 of `docs/protocol.md` say what both ends must do. The default calls
+    /// [`watch`](Self::watch) and proves nothing, so the roles of a dead member wait for 1.25
+    /// member timeouts.
+    async fn open_watch<'a>(&'a self, address: SocketAddr, member: MemberId) -> Watch<'a> {
+        let _ = member;
+        Watch::unproved(self.watch(address))
     }
 
     /// Whether [`watch`](Self::watch) ends when the process at the other end dies. Where it does not, members take turns with

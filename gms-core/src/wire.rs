@@ -14,6 +14,8 @@ impl WireVersion {
     /// What processes speak that are not in one view. Every build understands it, also those to come.
     //= docs/protocol.md#wr-7
     pub const COMMON: Self = Self(1);
+    /// Adds proof of death and marks.
+    pub(crate) const V2: Self = Self(2);
 }
 
 impl Default for WireVersion {
@@ -40,8 +42,8 @@ pub struct WireVersions {
 impl WireVersions {
     /// What this build speaks.
     pub fn of_this_build() -> Self {
-        planted!(NextBuild => return Self { oldest: WireVersion(1), newest: WireVersion(2) });
-        Self { oldest: WireVersion(1), newest: WireVersion(1) }
+        planted!(NextBuild => return Self { oldest: WireVersion(1), newest: WireVersion(3) });
+        Self { oldest: WireVersion(1), newest: WireVersion::V2 }
     }
 
     /// Whether `version` is one of these.

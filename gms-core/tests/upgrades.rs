@@ -15,7 +15,7 @@ use world::World;
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// A field that the next build adds to its record.
-const NEW_FIELD: (u8, &[u8]) = (1, b"new");
+const NEW_FIELD: (u8, &[u8]) = (9, b"new");
 
 /// Starts a process that wants two roles.
 fn start(world: &mut World, host: usize) -> usize {
@@ -75,7 +75,7 @@ fn refusal(world: &mut World, joiner: usize) -> String {
 fn the_last_upgrade_raises_the_wire_version() {
     let mut world = cluster(false);
     world.starts_next_build = true;
-    assert_eq!(replace(&mut world, 0..5), [1, 1, 1, 1, 2]);
+    assert_eq!(replace(&mut world, 0..5), [2, 2, 2, 2, 3]);
 }
 
 #[test]
@@ -98,26 +98,26 @@ fn an_upgraded_cluster_refuses_old_builds() {
     world.starts_next_build = false;
     let old = start(&mut world, 5);
     let refusal = refusal(&mut world, old);
-    assert!(refusal.contains("wire version 1, and the cluster uses 2"), "{refusal}");
+    assert!(refusal.contains("wire version 1 to 2, and the cluster uses 3"), "{refusal}");
 }
 
 #[test]
 fn a_limit_lets_old_builds_return() {
     let mut world = cluster(true);
-    world.command(0, Command::LimitWire(Some(WireVersion(1))));
+    world.command(0, Command::LimitWire(Some(WireVersion(2))));
     assert!(
         world
-            .run_until(MINUTE, |w| w.alive().all(|p| p.node.view().expect("a member").wire_version().0 == 1))
+            .run_until(MINUTE, |w| w.alive().all(|p| p.node.view().expect("a member").wire_version().0 == 2))
     );
     world.starts_next_build = false;
     // The limit goes with the member that has it. An old build is there by then.
-    assert_eq!(replace(&mut world, (0..5).rev()), [1; 5]);
+    assert_eq!(replace(&mut world, (0..5).rev()), [2; 5]);
 }
 
 #[test]
 fn builds_without_a_common_version_stay_apart() {
     let mut world = cluster(false);
-    let wire = WireVersions { oldest: WireVersion(2), newest: WireVersion(3) };
+    let wire = WireVersions { oldest: WireVersion(3), newest: WireVersion(4) };
     let far = world.start_with(5, |_, me| me.wire = wire);
-    assert!(refusal(&mut world, far).contains("wire version 2 to 3, and the cluster uses 1"));
+    assert!(refusal(&mut world, far).contains("wire version 3 to 4, and the cluster uses 2"));
 }

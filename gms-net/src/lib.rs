@@ -3,7 +3,7 @@
 //! `gms-udp` and `gms-quic` do not know each other. Both hand arrivals to one reader ([`inbox`]), count ([`counters`]), say when they have ended ([`ended`]),
 //! bound what strangers may take ([`admission`], [`answers`]), count what they drop by cause ([`drops`]), cut streams into frames ([`frames`]), open datagram sockets
 //! ([`socket`]), read what errors say about a peer ([`fault`], and on Linux [`error_queue`]), and recognise each other's
-//! members ([`strangers`]). Not meant for others:
+//! members ([`strangers`]). Both prove deaths in the same way ([`watch`]). Not meant for others:
 //! it changes as these two need it.
 
 pub mod admission;
@@ -18,6 +18,7 @@ pub mod frames;
 pub mod inbox;
 pub mod socket;
 pub mod strangers;
+pub mod watch;
 
 /// Bytes of a check's question and of its answer, without the length.
 ///

@@ -6,6 +6,8 @@
 //! over QUIC answers a datagram of the other format with one, too, which the other recognises. Neither answer is
 //! longer than what it answers, and both go where that came from.
 
+use gms_core::wire::{WireVersion, WireVersions};
+
 /// First bit of a packet with a long header, and the one that is set in all packets of QUIC version 1.
 const LONG: u8 = 0x80;
 const FIXED: u8 = 0x40;
@@ -53,10 +55,15 @@ fn id(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     (length <= ID_BYTES_MAX && length <= rest.len()).then(|| rest.split_at(length))
 }
 
+/// Whether a packet begins like a member's datagram without a key: with a wire version.
+pub fn is_plain_datagram(packet: &[u8]) -> bool {
+    packet.first().is_some_and(|first| WireVersions::of_this_build().contain(WireVersion(*first)))
+}
+
 /// The answer to a datagram of a member over UDP; nothing for anything else.
 //= docs/protocol.md#wr-4
 pub fn answer_to_udp(packet: &[u8]) -> Option<[u8; 11]> {
-    let is_one = matches!(packet.first(), Some(&(DATAGRAM_LEAD | SEALED_DATAGRAM_LEAD)))
+    let is_one = (is_plain_datagram(packet) || packet.first() == Some(&SEALED_DATAGRAM_LEAD))
         && packet.len() >= DATAGRAM_BYTES_MIN;
     let [a, b, c, d] = VERSION_OF_NOBODY;
     is_one.then_some([LONG | FIXED, 0, 0, 0, 0, 0, 0, a, b, c, d])
@@ -104,5 +111,6 @@ mod tests {
         assert_eq!(answer_to_udp(&datagram[..27]), None);
         assert!(!is_from_quic(&datagram));
         assert!(answer_to_udp(&[SEALED_DATAGRAM_LEAD; 40]).is_some());
+        assert!(answer_to_udp(&[2; 40]).is_some());
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use gms_core::transport::TransportError;
 use gms_net::answers::Answers;
+use gms_net::watch::Sharing;
 use quinn::{Endpoint, TokioRuntime};
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
@@ -30,13 +31,14 @@ pub(crate) struct Opening {
     pub(crate) keys: Keys,
     pub(crate) tls: Tls,
     pub(crate) limits: Limits,
+    pub(crate) sharing: Sharing,
 }
 
 /// Starts the thread.
 pub(crate) fn start(opening: Opening) -> io::Result<Arc<Shared>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let entered = runtime.enter();
-    let Opening { socket, listener, mapped, own, keys, tls, limits } = opening;
+    let Opening { socket, listener, mapped, own, keys, tls, limits, sharing } = opening;
     let socket = Arc::new(SharedSocket::new(socket, Answers::new(limits.answers_per_second))?);
     #[cfg(target_os = "linux")]
     let io = socket.io();
@@ -45,7 +47,8 @@ pub(crate) fn start(opening: Opening) -> io::Result<Arc<Shared>> {
     let config = keys.endpoint_config();
     let endpoint =
         Endpoint::new_with_abstract_socket(config, server, abstract_socket, Arc::new(TokioRuntime))?;
-    let shared = Arc::new(Shared::new(endpoint.clone(), mapped, own, runtime.handle().clone(), tls, limits));
+    let shared =
+        Arc::new(Shared::new(endpoint.clone(), mapped, own, runtime.handle().clone(), tls, limits, sharing));
     runtime.spawn(accept::accept(Arc::clone(&shared), endpoint));
     runtime.spawn(warn_of_expiry(Arc::clone(&shared)));
     #[cfg(target_os = "linux")]

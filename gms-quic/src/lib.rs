@@ -58,6 +58,7 @@ mod naming;
 mod outbox;
 mod peers;
 mod report;
+mod running;
 mod share;
 mod shared;
 mod socket;

@@ -10,6 +10,7 @@ use gms_core::transport::{CheckHandle, SendFailure, TransportError};
 use gms_net::counters::Counters;
 use gms_net::inbox::Inbox;
 use gms_net::socket::for_socket;
+use gms_net::watch::{Responder, Sharing};
 use quinn::{Connecting, Endpoint};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -28,6 +29,7 @@ pub(crate) struct Shared {
     pub(crate) inbox: Inbox,
     pub(crate) limits: Limits,
     pub(crate) life: Life,
+    pub(crate) responder: Responder,
     /// The thread's runtime.
     pub(crate) runtime: Handle,
     /// A new connection stays open.
@@ -66,6 +68,7 @@ impl Shared {
         runtime: Handle,
         tls: Tls,
         limits: Limits,
+        sharing: Sharing,
     ) -> Self {
         Self {
             counters: Counters::default(),
@@ -85,6 +88,7 @@ impl Shared {
             checks: Mutex::default(),
             room_again: Notify::new(),
             life: Life::new(),
+            responder: Responder::new(sharing),
             serials: AtomicU64::new(0),
             limits,
         }

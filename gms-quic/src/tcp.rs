@@ -15,10 +15,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use gms_core::member::canonical;
-use gms_core::transport::{DropReason, WatchEnd};
+use gms_core::member::{MemberId, canonical};
+use gms_core::transport::{DropReason, NoProof, Watch, WatchEnd, WatchReport};
 use gms_net::fault::Fault;
 use gms_net::strangers::LEAD_QUIC;
+use gms_net::watch::{self, Handshake};
 use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -81,7 +82,7 @@ async fn greet(shared: Arc<Shared>, mut stream: TcpStream, peer: SocketAddr) {
         Some(access(&shared, &password).await)
     };
     match timeout(shared.limits.first_words, asked).await {
-        Ok(Some(access)) => drop(tokio::spawn(hold(shared, access, stream))),
+        Ok(Some(access)) => drop(tokio::spawn(hold(shared, access, stream, peer))),
         // It may only have looked whether the port is open. Checks do that.
         Ok(None) => {}
         Err(_) => {
@@ -105,7 +106,7 @@ async fn access(shared: &Shared, password: &Password) -> Arc<TcpAccess> {
 }
 
 /// Keeps a connection until the other side closes it or this process ends.
-async fn hold(shared: Arc<Shared>, access: Arc<TcpAccess>, mut stream: TcpStream) {
+async fn hold(shared: Arc<Shared>, access: Arc<TcpAccess>, mut stream: TcpStream, peer: SocketAddr) {
     let Ok(_place) = access.places.try_acquire() else {
         shared.counters.cut(DropReason::TooManyConnections);
         return;
@@ -116,8 +117,20 @@ async fn hold(shared: Arc<Shared>, access: Arc<TcpAccess>, mut stream: TcpStream
     if stream.write_all(&access.welcome).await.is_err() {
         return;
     }
+    // The guard's reset would discard a goodbye that waits for an acknowledgement.
+    let _ = stream.set_nodelay(true);
+    let mut _guard = None;
+    // A watcher of wire version 1 sends no question.
+    let held = async {
+        let mut question = Handshake::default();
+        stream.read_exact(&mut question).await?;
+        let answer;
+        (answer, _guard) = shared.responder.answer(&SockRef::from(&stream), peer, &question);
+        stream.write_all(&answer).await?;
+        stream.read_u8().await
+    };
     tokio::select! {
-        _ = stream.read_u8() => {}
+        _ = held => {}
         () = goodbye => {
             // Where it does not get through the other side takes a second look.
             let _ = stream.write_all(&access.goodbye).await;
@@ -129,7 +142,7 @@ async fn hold(shared: Arc<Shared>, access: Arc<TcpAccess>, mut stream: TcpStream
 async fn connect(shared: &Shared, link: &Link) -> Option<TcpStream> {
     let access = &link.tcp;
     let connected = async {
-        let mut stream = TcpStream::connect(link.peer).await.ok()?;
+        let mut stream = watch::connect(link.peer).and_then(TcpStream::from_std).ok()?;
         stream.write_u8(LEAD_QUIC).await.ok()?;
         stream.write_all(&access.hello).await.ok()?;
         let mut answer = Password::default();
@@ -161,19 +174,39 @@ pub(crate) async fn watch(shared: Arc<Shared>, link: Arc<Link>) -> WatchEnd {
     let (access, peer) = (Arc::clone(&link.tcp), link.peer);
     let stream = connect(&shared, &link).await;
     drop(link);
-    let mut stream = match stream {
+    let stream = match stream {
         Some(stream) => stream,
         None if access.is_open() => {
             return if fault(peer).await == Fault::Refused { WatchEnd::Refused } else { WatchEnd::Broken };
         }
         None => pending().await,
     };
-    let mut said = Password::default();
-    match stream.read_exact(&mut said).await {
-        Ok(_) if said == access.goodbye => WatchEnd::Goodbye,
-        Err(error) if Fault::of(&error) == Fault::Local => WatchEnd::Failed,
-        _ => WatchEnd::Broken,
+    ended(stream, access.goodbye).await.end
+}
+
+/// Opens a connection to the other end of `link` and shakes hands with `member`. `None` if there
+/// is no way.
+pub(crate) async fn open_watch(shared: &Shared, link: &Link, member: MemberId) -> Option<Watch<'static>> {
+    let mut stream = connect(shared, link).await?;
+    stream.write_all(&watch::question(member)).await.ok()?;
+    let mut answer = Handshake::default();
+    timeout(shared.limits.connect, stream.read_exact(&mut answer)).await.ok()?.ok()?;
+    let handshake = watch::check_answer(&SockRef::from(&stream), &answer);
+    Some(Watch::new(handshake, ended(stream, link.tcp.goodbye)))
+}
+
+//= docs/protocol.md#fd-34
+async fn ended(mut stream: TcpStream, goodbye: Password) -> WatchReport {
+    // Part of a goodbye is no proof either, so look for end of file before the first byte.
+    if matches!(stream.peek(&mut [0]).await, Ok(0)) {
+        return watch::end_of_file(&SockRef::from(&stream));
     }
+    let mut said = Password::default();
+    let end = match stream.read_exact(&mut said).await {
+        Ok(_) if said == goodbye => WatchEnd::Goodbye,
+        _ => WatchEnd::Broken,
+    };
+    WatchReport::unproved(end, NoProof::Reset)
 }
 
 /// Waits until the port at `to` shows that its process is gone, or about to go.

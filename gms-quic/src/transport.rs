@@ -9,15 +9,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use gms_core::clock;
-use gms_core::member::{Endpoint, canonical};
+use gms_core::member::{Endpoint, MemberId, canonical};
 use gms_core::transport::{
-    CheckHandle, Destination, Incoming, Outgoing, ProbeReply, SendFailure, Transport, TransportError,
-    TransportStats, WatchEnd,
+    CheckHandle, Destination, Incoming, NoProof, Outgoing, ProbeReply, SendFailure, Transport,
+    TransportError, TransportStats, Watch, WatchEnd,
 };
 use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, bind_udp, patiently};
+use gms_net::watch::Sharing;
 use socket2::Socket;
 use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::check;
@@ -27,6 +27,7 @@ use crate::event_loop::{self, Opening};
 use crate::identity::Identity;
 use crate::limits::{CHECK_BYTES_MAX, Limits};
 use crate::outbox::Queued;
+use crate::running::Running;
 use crate::shared::Shared;
 use crate::tcp;
 use crate::tls;
@@ -67,6 +68,7 @@ pub struct QuicBuilder {
     send_buffer: usize,
     advertise: Option<Endpoint>,
     limits: Limits,
+    sharing: Sharing,
     #[cfg(unix)]
     spare_sockets: bool,
 }
@@ -122,6 +124,24 @@ impl QuicBuilder {
     #[must_use]
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
+        self
+    }
+
+    /// Passes each accepted watch connection to `share` before its handshake is answered.
+    ///
+    /// The end of that connection proves that this member's work has stopped. If the work runs in
+    /// other processes, give them copies to hold. They must not read from a copy, and can drop it
+    /// when it polls `POLLHUP`.
+    ///
+    /// `share` runs on the transport's thread and must not block. If it fails, the connection
+    /// proves nothing, and a takeover waits.
+    #[cfg(unix)]
+    #[must_use]
+    pub fn share_watches(
+        mut self,
+        share: impl Fn(std::os::fd::BorrowedFd<'_>) -> std::io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        self.sharing = Sharing::new(share);
         self
     }
 
@@ -183,7 +203,16 @@ impl QuicBuilder {
             let duplicates = sockets.map(|socket| socket.try_clone_to_owned());
             duplicates.collect::<Result<_, _>>().map_err(|error| BindError::from_io(addr, &error))?
         };
-        let opening = Opening { socket: socket.into(), listener, mapped, own, keys, tls, limits };
+        let opening = Opening {
+            socket: socket.into(),
+            listener,
+            mapped,
+            own,
+            keys,
+            tls,
+            limits,
+            sharing: self.sharing,
+        };
         let shared = event_loop::start(opening).map_err(|error| BindError::Thread(error.to_string()))?;
         let certificates = Certificates {
             shared: Arc::clone(&shared),
@@ -237,6 +266,7 @@ impl QuicTransport {
             send_buffer: SEND_BUFFER_BYTES,
             advertise: None,
             limits: Limits::default(),
+            sharing: Sharing::default(),
             #[cfg(unix)]
             spare_sockets: false,
         }
@@ -290,22 +320,6 @@ impl Certificates {
     }
 }
 
-/// A task that is ended when nobody waits for it.
-struct Running<T>(JoinHandle<T>);
-
-impl<T> Running<T> {
-    /// Its result, or nothing where the transport closed before.
-    async fn result(mut self) -> Option<T> {
-        (&mut self.0).await.ok()
-    }
-}
-
-impl<T> Drop for Running<T> {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
 #[async_trait]
 impl Transport for QuicTransport {
     fn endpoint(&self) -> Endpoint {
@@ -355,6 +369,17 @@ impl Transport for QuicTransport {
     async fn watch(&self, address: SocketAddr) -> WatchEnd {
         let watch = watch::watch(Arc::clone(&self.shared), canonical(address));
         self.run(watch).result().await.unwrap_or(WatchEnd::Failed)
+    }
+
+    fn identify(&self, member: MemberId) {
+        self.shared.responder.identify(member);
+    }
+
+    async fn open_watch<'a>(&'a self, address: SocketAddr, member: MemberId) -> Watch<'a> {
+        let (done, handshake) = oneshot::channel();
+        let watch = self.run(watch::prove(Arc::clone(&self.shared), canonical(address), member, done));
+        let end = async { watch.result().await.unwrap_or_else(|| WatchEnd::Failed.into()) };
+        Watch::new(handshake.await.unwrap_or(Err(NoProof::NoHandshake)), end)
     }
 
     async fn answer_check(&self, handle: CheckHandle, answer: Bytes) {

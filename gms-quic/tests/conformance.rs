@@ -5,6 +5,7 @@ mod support;
 use std::net::SocketAddr;
 
 use async_trait::async_trait;
+use gms_conformance::proof_of_death::Share;
 use gms_conformance::victim::{self, Victim};
 use gms_conformance::{Babbler, Kind};
 use gms_quic::QuicTransport;
@@ -21,6 +22,20 @@ impl Kind for Quic {
         raise_descriptors();
         let at = at.map_or_else(|| "127.0.0.1:0".into(), |at| at.to_string());
         QuicTransport::bind(CLUSTER, &at).await.expect("a free port")
+    }
+
+    fn proves_deaths(&self) -> bool {
+        true
+    }
+
+    async fn open_sharing(&self, share: Share) -> Option<QuicTransport> {
+        Some(
+            QuicTransport::builder(CLUSTER)
+                .share_watches(share)
+                .bind("127.0.0.1:0")
+                .await
+                .expect("a free port"),
+        )
     }
 
     fn victim(&self) -> Option<Victim> {

@@ -1,5 +1,7 @@
 //! One connection: what it is for, how far it has come, and what moves it on. Knows nothing of other connections.
 
+mod watch;
+
 use std::io::{self, IoSlice, Read, Write};
 use std::net::SocketAddr;
 
@@ -15,7 +17,8 @@ use crate::inbox::Room;
 use crate::keys::KeyRing;
 use crate::limits::{CHECK_BYTES_MAX, Limits};
 use crate::outbox::{Outbox, Written};
-use crate::role::{CheckStage, GOODBYE, LEAD_CHECK, LEAD_FRAMES, LEAD_WATCH, Role};
+use crate::role::{CheckStage, LEAD_CHECK, LEAD_FRAMES, LEAD_PROOF, LEAD_WATCH, Role};
+use crate::shared::Shared;
 use crate::socket;
 use crate::turn::Turn;
 
@@ -71,7 +74,7 @@ pub(crate) struct Connection {
     active_at: Timestamp,
     /// Since when a frame, or the first frame of an incoming connection, is awaited.
     frame_awaited_since: Option<Timestamp>,
-    /// It carried a whole frame, or was made by this side.
+    /// It carried a whole frame or a handshake for this member, or was made by this side.
     pub(crate) proven: bool,
     /// Not read from because the reader is behind; its time to speak does not run.
     pub(crate) held: bool,
@@ -95,7 +98,7 @@ impl Connection {
         let incoming = matches!(role, Role::Fresh);
         let outbox = match role {
             Role::Fresh => Outbox::default(),
-            Role::Watch { .. } => Outbox::with_lead_alone(role.lead()),
+            Role::Watch { handshake: None, .. } => Outbox::with_lead_alone(role.lead()),
             _ => Outbox::with_lead(role.lead()),
         };
         let frame_bytes_max = if matches!(role, Role::Frames) { FRAME_BYTES_MAX } else { CHECK_BYTES_MAX };
@@ -161,17 +164,12 @@ impl Connection {
 
     /// Does what can be done without waiting: reads before it writes, so that a connection which the peer has
     /// closed is noticed before a frame is entrusted to it.
-    pub(crate) fn drive(
-        &mut self,
-        turn: &mut Turn,
-        limits: &Limits,
-        counters: &Counters,
-    ) -> Result<Progress, End> {
+    pub(crate) fn drive(&mut self, turn: &mut Turn, shared: &Shared) -> Result<Progress, End> {
         if self.connecting && !self.finish_connecting(turn.now)? {
             return Ok(Progress::Waits);
         }
-        let read = self.read(turn, limits, counters)?;
-        let written = self.write(turn, counters)?;
+        let read = self.read(turn, shared)?;
+        let written = self.write(turn, &shared.counters)?;
         Ok(if written == Written::BudgetSpent { Progress::Again } else { read })
     }
 
@@ -192,8 +190,8 @@ impl Connection {
         Ok(true)
     }
 
-    fn read(&mut self, turn: &mut Turn, limits: &Limits, counters: &Counters) -> Result<Progress, End> {
-        self.hand_over(turn, limits, counters)?;
+    fn read(&mut self, turn: &mut Turn, shared: &Shared) -> Result<Progress, End> {
+        self.hand_over(turn, shared)?;
         loop {
             if !self.has_room(&turn.room) {
                 return Ok(Progress::Held);
@@ -210,7 +208,7 @@ impl Connection {
                     if matches!(self.role, Role::Fresh) {
                         self.begin(turn.now)?;
                     }
-                    self.hand_over(turn, limits, counters)?;
+                    self.hand_over(turn, shared)?;
                 }
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(Progress::Waits),
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
@@ -229,7 +227,8 @@ impl Connection {
             Role::Check(CheckStage::Asked | CheckStage::Answering)
             | Role::Probe { .. }
             | Role::Watch { .. }
-            | Role::Watched => true,
+            | Role::Greeting
+            | Role::Watched { .. } => true,
         }
     }
 
@@ -243,20 +242,18 @@ impl Connection {
                 self.frame_awaited_since = Some(now);
             }
             LEAD_CHECK => self.role = Role::Check(CheckStage::Reading),
-            LEAD_WATCH => {
-                self.role = Role::Watched;
-                socket::notice_lost_host(&self.stream);
-            }
+            LEAD_WATCH => self.be_watched(None),
+            LEAD_PROOF => self.role = Role::Greeting,
             _ => return Err(End::Malformed),
         }
         Ok(())
     }
 
     /// Delivers what is whole, as far as there is room.
-    fn hand_over(&mut self, turn: &mut Turn, limits: &Limits, counters: &Counters) -> Result<(), End> {
+    fn hand_over(&mut self, turn: &mut Turn, shared: &Shared) -> Result<(), End> {
         match &self.role {
             Role::Fresh => Ok(()),
-            Role::Frames => self.hand_over_frames(turn, counters),
+            Role::Frames => self.hand_over_frames(turn, &shared.counters),
             Role::Check(CheckStage::Reading) => {
                 if !turn.room.for_check() {
                     return Ok(());
@@ -266,7 +263,7 @@ impl Connection {
                     return Err(End::Malformed);
                 }
                 self.role = Role::Check(CheckStage::Asked);
-                self.due = turn.now + limits.unanswered_check;
+                self.due = turn.now + shared.limits.unanswered_check;
                 turn.deliver(Incoming::Check {
                     from: self.peer,
                     handle: CheckHandle(self.serial as u64),
@@ -276,9 +273,9 @@ impl Connection {
             }
             Role::Check(CheckStage::Asked | CheckStage::Answering) if self.reader.is_empty() => Ok(()),
             Role::Check(CheckStage::Asked | CheckStage::Answering) => Err(End::Malformed),
-            Role::Watch { .. } if self.reader.starts_with(GOODBYE) => Err(End::Goodbye),
-            Role::Watch { .. } | Role::Watched if self.reader.is_empty() => Ok(()),
-            Role::Watch { .. } | Role::Watched => Err(End::Malformed),
+            Role::Watch { .. } => self.read_as_watcher(),
+            Role::Greeting => self.answer_watcher(shared),
+            Role::Watched { .. } => self.expect_silence(),
             Role::Probe { .. } => match self.reader.next_frame()? {
                 Some(_) if !self.reader.is_empty() => Err(End::Malformed),
                 Some(answer) => Err(End::Answered(answer)),
@@ -334,9 +331,10 @@ impl Connection {
         let never = Timestamp::FAR_FUTURE;
         match self.role {
             Role::Fresh | Role::Check(CheckStage::Reading) if self.held => never,
-            Role::Fresh | Role::Check(_) | Role::Probe { .. } => self.due,
+            Role::Fresh | Role::Greeting | Role::Check(_) | Role::Probe { .. } => self.due,
             Role::Frames | Role::Watch { .. } if self.connecting => self.due,
-            Role::Watch { .. } | Role::Watched => never,
+            Role::Watch { handshake: Some(_), .. } => self.due,
+            Role::Watch { .. } | Role::Watched { .. } => never,
             Role::Frames if self.held => never,
             Role::Frames => match self.frame_awaited_since {
                 Some(since) => since + limits.half_frame,
@@ -356,15 +354,6 @@ impl Connection {
         // Nobody waits for it any more: the next frame gets a fresh attempt instead of the kernel's slow repetition.
         let useless = self.connecting && matches!(self.role, Role::Frames) && self.outbox.is_empty();
         useless.then_some(End::Finished)
-    }
-
-    /// Tells the other side that this one closes in order, as far as that goes without waiting.
-    //= docs/protocol.md#fd-29
-    pub(crate) fn say_goodbye(&mut self) {
-        if matches!(self.role, Role::Watched) {
-            // Where it does not get through the other side takes a second look.
-            let _ = self.crypto.write(&[IoSlice::new(&[GOODBYE])], &self.stream);
-        }
     }
 
     /// Tells the other side that another key is needed, as far as that goes without waiting.

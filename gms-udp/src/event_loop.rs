@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use gms_core::transport::{Incoming, TransportError};
 use gms_core::{Timestamp, clock};
+use gms_net::watch::Sharing;
 use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token, Waker};
 
@@ -48,13 +49,19 @@ pub(crate) struct EventLoop {
 
 impl EventLoop {
     /// Registers the sockets.
-    pub(crate) fn new(mut sockets: Sockets, limits: Limits, keys: SharedRing) -> io::Result<Self> {
+    pub(crate) fn new(
+        mut sockets: Sockets,
+        limits: Limits,
+        keys: SharedRing,
+        sharing: Sharing,
+    ) -> io::Result<Self> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKER)?;
         poll.registry().register(&mut sockets.udp, UDP, Interest::READABLE)?;
         poll.registry().register(&mut sockets.tcp, LISTENER, Interest::READABLE)?;
         let datagrams = DatagramReader::new(&sockets.udp, &limits);
-        let shared = Arc::new(Shared::new(sockets.udp, sockets.mapped, waker, limits, Arc::clone(&keys)));
+        let shared =
+            Arc::new(Shared::new(sockets.udp, sockets.mapped, waker, limits, Arc::clone(&keys), sharing));
         let streams = Streams::new(poll.registry().try_clone()?, Arc::clone(&shared), keys, FIRST_CONNECTION);
         let turn = Turn {
             now: clock::now(),

@@ -7,8 +7,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
 use gms_core::Timestamp;
-use gms_core::transport::{CheckHandle, Destination, Misfit, ProbeReply, SendFailure, WatchEnd};
+use gms_core::transport::{CheckHandle, Destination, Misfit, ProbeReply, SendFailure, WatchReport};
 use gms_net::ended::Ended;
+use gms_net::watch::{Responder, Sharing};
 use mio::Waker;
 use mio::net::UdpSocket;
 use tokio::sync::oneshot;
@@ -22,6 +23,7 @@ use crate::limits::{COMMAND_BYTES_MAX, COMMANDS_MAX, Limits};
 use crate::misfits::Misfits;
 use crate::outbox::Queued;
 use crate::report::Reports;
+use crate::role::Handshake;
 
 /// Something that a caller wants from the loop.
 #[derive(Debug)]
@@ -37,7 +39,12 @@ pub(crate) enum Command {
         done: oneshot::Sender<ProbeReply>,
     },
     /// Make a connection and hold it until it ends.
-    StartWatch { id: u64, address: SocketAddr, done: oneshot::Sender<WatchEnd> },
+    StartWatch {
+        id: u64,
+        address: SocketAddr,
+        handshake: Option<Handshake>,
+        done: oneshot::Sender<WatchReport>,
+    },
     /// Nobody waits for that probe or watch any more.
     Stop { id: u64 },
     /// Answer a check.
@@ -70,6 +77,7 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) inbox: Inbox,
     pub(crate) limits: Limits,
+    pub(crate) responder: Responder,
     /// Callers send on it themselves: a hop to the loop's thread costs 70 µs, a send 1 µs. Empty once closed.
     pub(crate) udp: RwLock<Option<UdpSocket>>,
     /// IPv4 travels mapped over the datagram socket.
@@ -86,7 +94,14 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(udp: UdpSocket, mapped: bool, waker: Waker, limits: Limits, keys: SharedRing) -> Self {
+    pub(crate) fn new(
+        udp: UdpSocket,
+        mapped: bool,
+        waker: Waker,
+        limits: Limits,
+        keys: SharedRing,
+        sharing: Sharing,
+    ) -> Self {
         Self {
             counters: Counters::default(),
             inbox: Inbox::new(limits.room()),
@@ -96,6 +111,7 @@ impl Shared {
                 limits.answers_per_second,
             )),
             limits,
+            responder: Responder::new(sharing),
             udp: RwLock::new(Some(udp)),
             mapped,
             commands: Mutex::default(),

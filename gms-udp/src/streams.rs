@@ -95,9 +95,9 @@ impl Streams {
                     self.start_probe(now, id, canonical(address), question, deadline, done);
                 }
             }
-            Command::StartWatch { id, address, done } => {
+            Command::StartWatch { id, address, handshake, done } => {
                 if !done.is_closed() {
-                    self.start_watch(now, id, canonical(address), done);
+                    self.start_watch(now, id, canonical(address), handshake, done);
                 }
             }
             Command::Stop { id } => {
@@ -219,7 +219,7 @@ impl Streams {
         connection.queued = false;
         let was_proven = connection.proven;
         let before = connection.memory();
-        let driven = connection.drive(turn, &self.shared.limits, &self.shared.counters);
+        let driven = connection.drive(turn, &self.shared);
         self.memory = self.memory + connection.memory() - before;
         match driven {
             Ok(progress) => {
@@ -345,13 +345,10 @@ impl Streams {
         connection.count_end(&end, &self.shared.counters);
         self.tell_of_keys(now, &mut connection, &end);
         match &mut connection.role {
-            Role::Fresh | Role::Check(_) | Role::Watched => {}
-            Role::Watch { id, done } => {
+            Role::Fresh | Role::Check(_) | Role::Greeting | Role::Watched { .. } => {}
+            Role::Watch { id, .. } => {
                 self.waited_for.remove(id);
-                if let Some(done) = done.take() {
-                    // Whoever asked may have stopped waiting.
-                    let _ = done.send(end.watch_end(connection.connecting));
-                }
+                connection.report_watch(&end);
             }
             Role::Probe { id, done } => {
                 self.waited_for.remove(id);

@@ -7,12 +7,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use gms_core::clock;
-use gms_core::member::Endpoint;
+use gms_core::member::{Endpoint, MemberId};
 use gms_core::transport::{
-    CheckHandle, Destination, FRAME_BYTES_MAX, Incoming, Outgoing, ProbeReply, SendFailure, Transport,
-    TransportError, TransportStats, WatchEnd,
+    CheckHandle, Destination, FRAME_BYTES_MAX, Incoming, NoProof, Outgoing, ProbeReply, SendFailure,
+    Transport, TransportError, TransportStats, Watch, WatchEnd, WatchReport,
 };
 use gms_net::socket::patiently;
+use gms_net::watch::Sharing;
 use tokio::sync::oneshot;
 
 use crate::datagrams;
@@ -21,6 +22,7 @@ use crate::event_loop::EventLoop;
 use crate::keys::{KeyRing, Protection, SharedRing};
 use crate::limits::{CHECK_BYTES_MAX, Limits};
 use crate::outbox::Queued;
+use crate::role::Handshake;
 use crate::shared::{Command, Shared};
 use crate::socket::{self, RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES};
 
@@ -44,6 +46,7 @@ pub struct UdpBuilder {
     advertise: Option<Endpoint>,
     limits: Limits,
     keys: SharedRing,
+    sharing: Sharing,
     #[cfg(unix)]
     spare_sockets: bool,
 }
@@ -101,6 +104,24 @@ impl UdpBuilder {
         self
     }
 
+    /// Passes each accepted watch connection to `share` before its handshake is answered.
+    ///
+    /// The end of that connection proves that this member's work has stopped. If the work runs in
+    /// other processes, give them copies to hold. They must not read from a copy, and can drop it
+    /// when it polls `POLLHUP`.
+    ///
+    /// `share` runs on the transport's thread and must not block. If it fails, the connection
+    /// proves nothing, and a takeover waits.
+    #[cfg(unix)]
+    #[must_use]
+    pub fn share_watches(
+        mut self,
+        share: impl Fn(std::os::fd::BorrowedFd<'_>) -> std::io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        self.sharing = Sharing::new(share);
+        self
+    }
+
     /// Binds the UDP and TCP ports at `addr`, given as `IP:PORT`, and starts the transport.
     ///
     /// Port 0 picks a free port, and `[::]` also accepts IPv4. If the address is in use, this
@@ -124,8 +145,8 @@ impl UdpBuilder {
             let spare = self.spare_sockets.then(duplicate).transpose();
             spare.map_err(|error| BindError::Loop(error.to_string()))?.into_iter().collect()
         };
-        let event_loop =
-            EventLoop::new(sockets, self.limits, self.keys).map_err(|e| BindError::Loop(e.to_string()))?;
+        let event_loop = EventLoop::new(sockets, self.limits, self.keys, self.sharing)
+            .map_err(|e| BindError::Loop(e.to_string()))?;
         let shared = event_loop.shared();
         std::thread::Builder::new()
             .name("gms-udp".into())
@@ -160,6 +181,7 @@ impl UdpTransport {
             advertise: None,
             limits: Limits::default(),
             keys: SharedRing::default(),
+            sharing: Sharing::default(),
             #[cfg(unix)]
             spare_sockets: false,
         }
@@ -177,6 +199,26 @@ impl UdpTransport {
     #[cfg(unix)]
     pub fn take_spare_sockets(&mut self) -> Vec<std::os::fd::OwnedFd> {
         std::mem::take(&mut self.spare_sockets)
+    }
+
+    /// Starts a watch connection at once. The future waits for its end, and closes it if dropped.
+    fn start_watch(
+        &self,
+        address: SocketAddr,
+        handshake: Option<Handshake>,
+    ) -> impl Future<Output = WatchReport> {
+        let (done, end) = oneshot::channel();
+        let id = self.shared.draw_id();
+        // A command that is refused drops its senders, which ends the watch.
+        let running =
+            self.shared.push(Command::StartWatch { id, address, handshake, done }).ok().map(|()| id);
+        let guard = StopGuard { shared: &self.shared, running };
+        async move {
+            let mut guard = guard;
+            let report = end.await.unwrap_or_else(|_| WatchEnd::Failed.into());
+            guard.running = None;
+            report
+        }
     }
 }
 
@@ -262,15 +304,17 @@ impl Transport for UdpTransport {
 
     /// See [`Transport::watch`]. The connection carries nothing: what tells is its end.
     async fn watch(&self, address: SocketAddr) -> WatchEnd {
-        let (done, end) = oneshot::channel();
-        let id = self.shared.draw_id();
-        if self.shared.push(Command::StartWatch { id, address, done }).is_err() {
-            return WatchEnd::Failed;
-        }
-        let mut guard = StopGuard { shared: &self.shared, running: Some(id) };
-        let end = end.await.unwrap_or(WatchEnd::Failed);
-        guard.running = None;
-        end
+        self.start_watch(address, None).await.end
+    }
+
+    fn identify(&self, member: MemberId) {
+        self.shared.responder.identify(member);
+    }
+
+    async fn open_watch<'a>(&'a self, address: SocketAddr, member: MemberId) -> Watch<'a> {
+        let (done, result) = oneshot::channel();
+        let end = self.start_watch(address, Some(Handshake { member, done }));
+        Watch::new(result.await.unwrap_or(Err(NoProof::NoHandshake)), end)
     }
 
     async fn answer_check(&self, handle: CheckHandle, answer: Bytes) {

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use async_trait::async_trait;
+use gms_conformance::proof_of_death::Share;
 use gms_conformance::victim::{self, Victim};
 use gms_conformance::{Babbler, Kind};
 use gms_udp::{Key, KeyRing, UdpTransport};
@@ -18,6 +19,12 @@ const PLAIN: Udp = Udp { keyed: false };
 const KEYED: Udp = Udp { keyed: true };
 const KEY: &str = "gms-key-1:AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
 
+impl Udp {
+    fn keys(&self) -> KeyRing {
+        if self.keyed { KeyRing::from(KEY.parse::<Key>().expect("a key")) } else { KeyRing::default() }
+    }
+}
+
 #[async_trait]
 impl Kind for Udp {
     type Transport = UdpTransport;
@@ -25,9 +32,22 @@ impl Kind for Udp {
     async fn open_at(&self, at: Option<SocketAddr>) -> UdpTransport {
         raise_descriptors();
         let at = at.map_or_else(|| "127.0.0.1:0".into(), |at| at.to_string());
-        let key = KEY.parse::<Key>().expect("a key");
-        let keys = if self.keyed { KeyRing::from(key) } else { KeyRing::default() };
-        UdpTransport::builder().keys(keys).bind(&at).await.expect("a free port")
+        UdpTransport::builder().keys(self.keys()).bind(&at).await.expect("a free port")
+    }
+
+    fn proves_deaths(&self) -> bool {
+        true
+    }
+
+    async fn open_sharing(&self, share: Share) -> Option<UdpTransport> {
+        Some(
+            UdpTransport::builder()
+                .keys(self.keys())
+                .share_watches(share)
+                .bind("127.0.0.1:0")
+                .await
+                .expect("a free port"),
+        )
     }
 
     fn victim(&self) -> Option<Victim> {

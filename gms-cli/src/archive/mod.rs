@@ -157,6 +157,7 @@ fn worth_keeping(event: &Object) -> Option<Object> {
             | "paused"
             | "stopped"
             | "view_installed"
+            | "takeover_waits"
             | "member_suspected"
             | "member_cleared"
             | "final_check_started"

@@ -98,12 +98,23 @@ fn sentence(name: &str, event: &Object) -> Option<String> {
             format!("{name} learned that it is not in view {view}. The others had seen this:")
         }
         "excluded" => format!("{name} learned that it is not in view {view}."),
+        "takeover_waits" => takeover_waits(name, event),
         "started" => format!("{} started.", text(event, "me")),
         _ => {
             let said = event_sentence(event);
             format!("{}: {said}.", text(event, "me"))
         }
     })
+}
+
+fn takeover_waits(name: &str, event: &Object) -> String {
+    let said = format!("Its roles had to wait, because its death was not proved: {}.", text(event, "reason"));
+    match text(event, "watcher") {
+        watcher if text(event, "cause") == "unreported" && watcher != text(event, "me") => {
+            format!("{said} That was {watcher}: unless it failed too, gms why {name} there names the cause.")
+        }
+        _ => said,
+    }
 }
 
 /// Where an operator asked for the removal of `name`, and why.

@@ -18,6 +18,7 @@ pub(crate) fn event_tone(event: &Map<String, Value>) -> Tone {
         | "joiner_refused"
         | "member_suspected"
         | "final_check_started"
+        | "takeover_waits"
         | "paused"
         | "link_degraded"
         | "lagged" => Tone::Warn,
@@ -73,6 +74,9 @@ fn sentence(event: &Map<String, Value>) -> String {
                 n("seeds_total"),
                 n("seeds_needed")
             )
+        }
+        "takeover_waits" => {
+            format!("the roles of {} wait, because its death is not proved: {}", t("member"), t("reason"))
         }
         "isolated" => isolated(event),
         "connected" => String::from("connected: in contact with a majority of the seeds again"),

@@ -174,7 +174,7 @@ fn bytes_that_are_no_message_are_refused() {
     };
     let kind_at = good.len() - 2;
     assert_eq!(decode_datagram(&[]), Err(DecodeError::Truncated));
-    assert_eq!(with(0, 2), DecodeError::UnknownVersion(2));
+    assert_eq!(with(0, 3), DecodeError::UnknownVersion(3));
     assert_eq!(with(26, 254), DecodeError::Malformed);
     assert_eq!(with(kind_at, DATAGRAM_KINDS), DecodeError::UnknownKind(DATAGRAM_KINDS));
     assert_eq!(with(kind_at + 1, 3), DecodeError::Malformed);

@@ -1,12 +1,13 @@
 //! Signs of death that the network gives at once: a watch connection that breaks, a datagram that finds nobody.
 //!
 //! A sign proves nothing: middleboxes drop idle connections, and anybody can forge an ICMP error. It makes this member
-//! look for itself, on one fresh connection; what that brings is evidence.
+//! look for itself, on one fresh connection; what that brings is evidence. A watch connection with a handshake can also
+//! bring proof of death, which goes into the accusation.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::evidence::{Finding, ProbeOutcome, Reason};
+use crate::evidence::{Finding, ProbeOutcome};
 use crate::facts::Facts;
 use crate::health::inquiry::{check_target, finding};
 use crate::health::peers::{Peer, Peers};
@@ -14,7 +15,9 @@ use crate::input::WatchEnd;
 use crate::member::MemberId;
 use crate::outbox::Outbox;
 use crate::output::{ProbeId, WatchId};
+use crate::proof::{NoProof, WatchReport};
 use crate::time::Timestamp;
+use crate::wire::WireVersion;
 
 /// Most fresh connections made because of signs at once: more than die together in most clusters, so few that forged
 /// errors can't make a member connect to everybody.
@@ -30,6 +33,7 @@ const AGAIN_MAX: u32 = 6;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Watched {
     member: MemberId,
+    has_handshake: bool,
     /// `None` while it waits to be opened again.
     watch: Option<WatchId>,
     reopen_at: Timestamp,
@@ -40,8 +44,6 @@ struct Watched {
 pub(super) struct Look {
     /// Whom it is about.
     pub(super) member: MemberId,
-    /// Why it is accused if it refuses.
-    reason: Reason,
     resets: u32,
 }
 
@@ -50,17 +52,22 @@ pub(super) struct Look {
 pub(super) struct Signs {
     watched: Option<Watched>,
     looks: BTreeMap<ProbeId, Look>,
+    /// What ended watch connections prove about members that have not answered since.
+    proofs: BTreeMap<MemberId, Result<(), NoProof>>,
 }
 
 impl Signs {
     /// Lets the watch connection lead to `subject`, and opens it again where that is due.
     //= docs/protocol.md#fd-29
     pub(super) fn follow(&mut self, facts: &Facts, subject: Option<MemberId>, out: &mut Outbox) {
-        if self.watched.map(|w| w.member) != subject {
+        // An old build would close a connection that begins with a handshake.
+        let has_handshake = facts.view.wire_version() >= WireVersion::V2;
+        if self.watched.map(|w| (w.member, w.has_handshake)) != subject.map(|id| (id, has_handshake)) {
             if let Some(watch) = self.watched.and_then(|w| w.watch) {
                 out.stop_watch(watch);
             }
-            self.watched = subject.map(|member| Watched { member, watch: None, reopen_at: facts.now });
+            self.watched =
+                subject.map(|member| Watched { member, has_handshake, watch: None, reopen_at: facts.now });
         }
         let Some(watched) = &mut self.watched else { return };
         if watched.watch.is_none()
@@ -71,18 +78,38 @@ impl Signs {
         }
     }
 
+    /// The member to which a watch connection is open, or being opened.
+    pub(super) fn connected_to(&self) -> Option<MemberId> {
+        self.watched.filter(|w| w.watch.is_some()).map(|w| w.member)
+    }
+
+    /// The incarnation that the handshake of `watch` must reach, if it has a handshake.
+    pub(super) fn handshake_of(&self, watch: WatchId) -> Option<MemberId> {
+        self.watched.filter(|w| w.watch == Some(watch) && w.has_handshake).map(|w| w.member)
+    }
+
+    /// What this member's own watch connection proves about the death of `member`.
+    pub(super) fn proof(&self, member: &MemberId) -> Result<(), NoProof> {
+        self.proofs.get(member).copied().unwrap_or(Err(NoProof::Unreported))
+    }
+
     /// A watch connection ended. Returns the member of which that is a sign.
     //= docs/protocol.md#fd-29
     pub(super) fn handle_watch_ended(
         &mut self,
         facts: &Facts,
         watch: WatchId,
-        end: WatchEnd,
+        report: WatchReport,
     ) -> Option<MemberId> {
         let watched = self.watched.as_mut().filter(|w| w.watch == Some(watch))?;
         watched.watch = None;
         watched.reopen_at = facts.now + facts.timing().heartbeat_interval;
-        match end {
+        let proof = if watched.has_handshake { report.proof } else { Err(NoProof::OldWire) };
+        // A failed attempt to reopen must not hide how the connection before it ended.
+        if proof != Err(NoProof::NoHandshake) || !self.proofs.contains_key(&watched.member) {
+            self.proofs.insert(watched.member, proof);
+        }
+        match report.end {
             WatchEnd::Broken | WatchEnd::Refused => Some(watched.member),
             // One that leaves says so on its streams, and silence has its own clock.
             WatchEnd::Goodbye | WatchEnd::Failed => None,
@@ -90,19 +117,13 @@ impl Signs {
     }
 
     /// Looks at a member on a fresh connection, unless that was done a moment ago.
-    pub(super) fn look(
-        &mut self,
-        facts: &Facts,
-        peers: &mut Peers,
-        (member, reason): (MemberId, Reason),
-        out: &mut Outbox,
-    ) {
+    pub(super) fn look(&mut self, facts: &Facts, peers: &mut Peers, member: MemberId, out: &mut Outbox) {
         let peer = peers.of_mut(member);
-        if let Some(look) = self.looks.values_mut().find(|look| look.member == member) {
-            look.reason = if reason == Reason::Disconnected { reason } else { look.reason };
-        } else if facts.now >= peer.look_from {
+        let is_looking = self.looks.values().any(|look| look.member == member);
+        // The limit is for signs that anybody can forge.
+        if !is_looking && (facts.now >= peer.look_from || self.proof(&member).is_ok()) {
             peer.look_from = facts.now + facts.timing().heartbeat_interval;
-            self.connect(facts, Look { member, reason, resets: 0 }, out);
+            self.connect(facts, Look { member, resets: 0 }, out);
         }
     }
 
@@ -116,7 +137,7 @@ impl Signs {
         self.looks.insert(probe, look);
     }
 
-    /// `None` if the probe was not one of these; else whom it was about, why that one is accused if it refused, and what was found.
+    /// `None` if the probe was not one of these; else whom it was about, and what was found.
     //= docs/protocol.md#fd-29
     pub(super) fn handle_probe_done(
         &mut self,
@@ -124,18 +145,21 @@ impl Signs {
         peers: &mut Peers,
         probe: ProbeId,
         outcome: ProbeOutcome,
-    ) -> Option<(MemberId, Reason, Option<Finding>)> {
-        let Look { member, reason, resets } = self.looks.remove(&probe)?;
+    ) -> Option<(MemberId, Option<Finding>)> {
+        let Look { member, resets } = self.looks.remove(&probe)?;
         if outcome == ProbeOutcome::Reset && resets < AGAIN_MAX {
             let at = facts.now + AGAIN_AFTER * 2_u32.pow(resets);
-            peers.of_mut(member).repeated_look = Some((at, Look { member, reason, resets: resets + 1 }));
+            peers.of_mut(member).repeated_look = Some((at, Look { member, resets: resets + 1 }));
         }
         if outcome == ProbeOutcome::Ok
             && let Some(watched) = self.watched.as_mut().filter(|w| w.member == member)
         {
             watched.reopen_at = watched.reopen_at.min(facts.now);
         }
-        Some((member, reason, finding(facts, outcome)))
+        if matches!(outcome, ProbeOutcome::Ok | ProbeOutcome::Sick | ProbeOutcome::Joining) {
+            self.proofs.remove(&member);
+        }
+        Some((member, finding(facts, outcome)))
     }
 
     /// When a watch connection is to be opened again, or a look to be repeated.
@@ -153,6 +177,7 @@ impl Signs {
             }
             stays
         });
+        self.proofs.retain(|member, _| facts.view.contains(member));
         let gone = self.watched.is_some_and(|w| !facts.view.contains(&w.member));
         if gone {
             self.follow(facts, None, out);

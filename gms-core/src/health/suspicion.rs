@@ -21,7 +21,7 @@ const EVERYONE_VIEW_MAX: usize = 9;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Suspicion {
     pub(super) since: Timestamp,
-    reason: Reason,
+    pub(super) reason: Reason,
     replaced_by: Option<MemberId>,
     round: AccusationId,
 }
@@ -60,7 +60,7 @@ pub(super) struct Suspicions {
 }
 
 impl Suspicions {
-    /// Suspects members that it did not suspect. They are told of when time is next believed.
+    /// Suspects members anew, or for a better reason. They are told of when time is next believed.
     pub(super) fn raise(
         &mut self,
         facts: &Facts,
@@ -75,6 +75,7 @@ impl Suspicions {
             peers.of_mut(*id).suspicion = Some(Suspicion { since: facts.now, reason, replaced_by, round });
         }
         self.rounds.push(Round { id: round, repeat_at: facts.now, is_answered: false });
+        self.drop_empty_rounds(peers);
     }
 
     /// Somebody in office got the accusation.

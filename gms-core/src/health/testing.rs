@@ -8,13 +8,13 @@ use crate::evidence::{Finding, ProbeOutcome, Reason};
 use crate::facts::Facts;
 use crate::health::contacts::Contact;
 use crate::health::{Health, VerdictInForce};
-use crate::input::WatchEnd;
 use crate::member::MemberId;
 use crate::message::{
     AccusationId, Answers, CheckId, DatagramBody, Echo, Flags, FrameBody, Head, RequestId, SuspectRequest,
 };
 use crate::outbox::{Action, Outbox};
 use crate::output::{Output, ProbeId};
+use crate::proof::WatchReport;
 use crate::reach;
 use crate::seeds::SEEDS_MAX;
 use crate::testing::{addr, id, member, timing, view_with};
@@ -177,13 +177,13 @@ impl Desk {
     }
 
     /// The newest watch connection ends.
-    pub(crate) fn watch_ends(&mut self, end: WatchEnd) {
+    pub(crate) fn watch_ends(&mut self, end: impl Into<WatchReport>) {
         let found = self.actions.iter().rev().find_map(|action| match action {
             Action::Output(Output::StartWatch { watch, .. }) => Some(*watch),
             _ => None,
         });
         let watch = found.expect("a watch connection was opened");
-        self.with(|h, facts, out| h.handle_watch_ended(facts, watch, end, out));
+        self.with(|h, facts, out| h.handle_watch_ended(facts, watch, end.into(), out));
     }
 
     /// A datagram to member `n` finds nobody.

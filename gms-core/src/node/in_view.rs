@@ -54,7 +54,7 @@ pub(super) struct InView {
 
     // Who is alive.
     heartbeats: Heartbeats,
-    health: Health,
+    pub(super) health: Health,
     standing: Standing,
 
     // Who is in: the next view, and who waits for it.
@@ -126,7 +126,7 @@ impl InView {
             }
             Input::Command(command) => self.handle_command(command, out),
             Input::WatchEnded { watch, end } => {
-                self.health.handle_watch_ended(&self.facts, watch, end, out);
+                self.health.handle_watch_ended(&self.facts, watch, end.into(), out);
             }
             Input::Unreachable { to } => {
                 self.seeds.note_refusal(self.facts.now, canonical(to));

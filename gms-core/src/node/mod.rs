@@ -7,6 +7,7 @@ mod outgoing;
 mod roles;
 mod sharing;
 mod status;
+mod watches;
 
 use std::collections::VecDeque;
 use std::sync::Arc;

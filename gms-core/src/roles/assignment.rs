@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::evidence::{Evidence, Reason, Verdict};
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
-use crate::token::Token;
 use crate::view::{Change, ViewId};
 
 use super::keeper::Keeper;
 use super::loads::{Held, Loads, even_out};
 use super::moves::Move;
+use super::stopped::has_stopped;
 use super::table::{Owner, ROLES_MAX, Role, RoleChange, shard_count, shard_of};
 use super::wishes::{agrees, has_given_up, suits};
 
@@ -191,22 +190,6 @@ fn record<'a>(facts: &'a Facts, change: &'a Change, id: &MemberId) -> Option<&'a
     }
     let new = change.updated.iter().find(|new| new.id == *id);
     new.map(|new| &**new).or_else(|| facts.view.member(id))
-}
-
-/// Whether an owner that the change removes has stopped working for certain.
-//= docs/protocol.md#ro-6
-fn has_stopped(facts: &Facts, change: &Change, (owner, role, turn): (MemberId, &str, Token)) -> bool {
-    planted!(RemovedHasStopped => return true);
-    let crashed = change.crashed.iter().find(|crashed| crashed.member == owner);
-    crashed.is_some_and(|crashed| is_at_rest(&crashed.evidence))
-        || facts.view.member(&owner).is_some_and(|record| has_given_up(record, role, turn))
-}
-
-/// Whether a member removed for this has stopped. One that was silent lost its lease before the fences were granted. A refused
-/// connection alone may come from a firewall that speaks for a living host.
-fn is_at_rest(evidence: &Evidence) -> bool {
-    evidence.verdict == Verdict::Silent
-        || evidence.accusations.iter().any(|accusation| accusation.reason == Reason::Disconnected)
 }
 
 /// Whether a member can begin to work at this moment, as far as this one can tell.

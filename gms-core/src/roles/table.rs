@@ -8,6 +8,7 @@ use crate::member::{Member, MemberId, NAME_BYTES_MAX};
 use crate::token::Token;
 use crate::view::{View, ViewId, ViewMember};
 
+use super::marks::{ROLE_MARK_BYTES_MAX, is_role_mark};
 use super::wishes::suits;
 
 /// Most roles of one view.
@@ -73,7 +74,7 @@ impl Role {
 impl View {
     /// The roles, in the order of their names.
     pub fn roles(&self) -> &[Role] {
-        &self.roles
+        &self.roles[self.roles.partition_point(|row| is_role_mark(&row.name))..]
     }
 
     /// The role with this name, if somebody wants it or may still work on it.
@@ -189,8 +190,12 @@ pub(crate) fn is_plausible(roles: &[Role], id: ViewId, members: &[ViewMember]) -
         Some(owner) => ids.contains(&owner),
         None => role.to.is_none(),
     };
-    let is_named = |role: &Role| !role.name.is_empty() && role.name.len() <= NAME_BYTES_MAX;
-    roles.len() <= ROLES_MAX
+    let is_named = |row: &Role| {
+        let longest = if is_role_mark(&row.name) { ROLE_MARK_BYTES_MAX } else { NAME_BYTES_MAX };
+        (1..=longest).contains(&row.name.len())
+    };
+    let marks = roles.iter().filter(|row| is_role_mark(&row.name)).count();
+    marks.max(roles.len() - marks) <= ROLES_MAX
         && roles.is_sorted_by(|one, next| one.name < next.name)
         && roles.iter().all(|role| is_named(role) && role.since <= id && is_owned(role))
 }

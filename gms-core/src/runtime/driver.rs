@@ -5,6 +5,7 @@
 
 mod life;
 mod outcome;
+mod reports;
 mod requests;
 mod seeds;
 
@@ -96,6 +97,7 @@ impl Driver {
         let token = token_file.as_ref().map_or(Token::NONE, TokenFile::newest);
         let mut life = Life::new(setup)?;
         let (me, node) = life.begin(now, Past { token, ..Past::default() })?;
+        transport.identify(me.id);
         let events = EventSink::new(&me.name, event_capacity);
         let stream = events.subscriptions().subscribe();
         let me = Arc::new(me);
@@ -283,29 +285,6 @@ impl Driver {
         })
     }
 
-    fn take_reports(&mut self, now: Timestamp) {
-        let mut reports = std::mem::take(&mut self.reports);
-        for report in reports.drain(..) {
-            let input = match report {
-                Report::FrameFailed { token, to, name, failure } => {
-                    self.shared.counters.frames_failed.add_one();
-                    self.trace.record(now, &self.me, StepKind::FrameFailed { to, name, failure });
-                    Input::FrameFailed { token, failure }
-                }
-                Report::WatchEnded { watch, address, end } => {
-                    self.trace.record(now, &self.me, StepKind::WatchEnded { address, end });
-                    Input::WatchEnded { watch, end }
-                }
-                Report::ProbeDone { probe, target, outcome } => {
-                    self.trace.record(now, &self.me, StepKind::ProbeDone { target: &target, outcome });
-                    Input::ProbeDone { probe, outcome }
-                }
-            };
-            self.hand_over(now, input);
-        }
-        self.reports = reports;
-    }
-
     /// The driver's own deadlines.
     fn look_after(&mut self, now: Timestamp) {
         if let Some(sick) = self.watch.look(now) {
@@ -328,6 +307,7 @@ impl Driver {
 
     fn begin_again(&mut self, now: Timestamp, me: Member, node: Node) {
         self.shared.counters.incarnations.add_one();
+        self.transport.identify(me.id);
         self.me = Arc::new(me);
         self.node = node;
         self.resolver.again();

@@ -12,9 +12,11 @@ use tokio::time::timeout;
 
 use crate::codec::{self, EncodeError};
 use crate::evidence::ProbeOutcome;
-use crate::input::{CheckHandle, SendFailure, WatchEnd};
+use crate::input::{CheckHandle, SendFailure};
+use crate::member::MemberId;
 use crate::message::{CheckAnswer, CheckRequest, Datagram, Frame};
 use crate::output::{CheckTarget, Destination, FrameToken, ProbeId, WatchId};
+use crate::proof::WatchReport;
 use crate::transport::{Outgoing, ProbeReply, Transport, TransportError};
 
 /// Most frames on their way at once: a proposal to each member of the largest view, twice.
@@ -34,7 +36,7 @@ pub(super) enum Report {
     /// A probe ended.
     ProbeDone { probe: ProbeId, target: CheckTarget, outcome: ProbeOutcome },
     /// A watch connection ended.
-    WatchEnded { watch: WatchId, address: SocketAddr, end: WatchEnd },
+    WatchEnded { watch: WatchId, address: SocketAddr, report: WatchReport },
 }
 
 /// How a task beside the loop ended.
@@ -153,12 +155,15 @@ impl Effects {
         }
     }
 
-    /// Opens a watch connection beside the loop.
-    pub(super) fn start_watch(&mut self, watch: WatchId, address: SocketAddr) {
+    /// Opens a watch connection beside the loop, with a handshake if `member` is given.
+    pub(super) fn start_watch(&mut self, watch: WatchId, address: SocketAddr, member: Option<MemberId>) {
         let transport = Arc::clone(&self.transport);
         let task = self.tasks.spawn(async move {
-            let end = transport.watch(address).await;
-            Done::Watch { watch, report: Report::WatchEnded { watch, address, end } }
+            let report = match member {
+                Some(member) => transport.open_watch(address, member).await.ended().await,
+                None => transport.watch(address).await.into(),
+            };
+            Done::Watch { watch, report: Report::WatchEnded { watch, address, report } }
         });
         self.watches.insert(watch, task);
     }

@@ -10,6 +10,7 @@ use crate::member::{Member, MemberId};
 use crate::roles::{self, Owner, RoleChange};
 use crate::seeds::{SeedList, SeedName};
 use crate::token::Token;
+use crate::wire::WireVersion;
 
 /// A member that leaves a view because it is dead or silent, and why.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -212,7 +213,11 @@ impl View {
             next.retired_seed = self.seeds.names().iter().find(|name| seeds.seat(name).is_none()).cloned();
             next.seeds = seeds.decided_by(Token(self.epoch.saturating_add(id.0)));
         }
-        let next = next.indexed();
+        let mut next = next.indexed();
+        if next.wire_version() < WireVersion::V2 && self.wire_version() >= WireVersion::V2 {
+            // An old build would take the marks for roles.
+            next.roles = Arc::new(next.roles().to_vec());
+        }
         let claims = next.members.iter().filter(|m| next.claims_seat(&m.member)).count();
         if claims != next.holders().flatten().count() {
             return Err(ChangeError::SeatTaken);

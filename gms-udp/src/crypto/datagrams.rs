@@ -17,7 +17,7 @@ use bytes::Bytes;
 use gms_core::Timestamp;
 use gms_core::transport::DATAGRAM_BYTES_MAX;
 use gms_net::answers::Answers;
-use gms_net::strangers::DATAGRAM_LEAD;
+use gms_net::strangers::is_plain_datagram;
 use ring::aead::{Aad, LessSafeKey};
 
 use super::window::Window;
@@ -204,7 +204,7 @@ impl DatagramCrypto {
     fn take_plain<'a>(&mut self, from: SocketAddr, bytes: &'a [u8]) -> Opened<'a> {
         if !self.keys.accepts_insecure() {
             // An operator who hears of a member without a key looks for one: noise is none.
-            let is_of_member = bytes.first() == Some(&DATAGRAM_LEAD);
+            let is_of_member = is_plain_datagram(bytes);
             let insecure = Cause::OtherKey(Protection::Insecure);
             return Opened::Dropped(if is_of_member { insecure } else { Cause::Forged });
         }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use gms_core::Timestamp;
-use gms_core::transport::{ProbeReply, WatchEnd};
+use gms_core::transport::{ProbeReply, WatchReport};
+use gms_net::watch;
 use mio::net::TcpStream;
 use tokio::sync::oneshot;
 
@@ -17,7 +18,7 @@ use crate::crypto::stream::StreamCrypto;
 use crate::end::End;
 use crate::limits::{CHECK_BYTES_MAX, OUTGOING_MAX};
 use crate::outbox::Queued;
-use crate::role::Role;
+use crate::role::{Handshake, Role};
 use crate::socket;
 
 impl Streams {
@@ -53,19 +54,25 @@ impl Streams {
         now: Timestamp,
         id: u64,
         to: SocketAddr,
-        done: oneshot::Sender<WatchEnd>,
+        handshake: Option<Handshake>,
+        done: oneshot::Sender<WatchReport>,
     ) {
         let due = now + self.shared.limits.connect;
-        match self.dial(now, to, Role::Watch { id, done: None }, due) {
+        let question = handshake.as_ref().map(|handshake| watch::question(handshake.member));
+        match self.dial(now, to, Role::Watch { id, handshake, done: None }, due) {
             Ok(serial) => {
                 self.waited_for.insert(id, serial);
-                if let Some(connection) = self.connections.get_mut(&serial) {
-                    connection.role = Role::Watch { id, done: Some(done) };
+                let Some(connection) = self.connections.get_mut(&serial) else { return };
+                if let Role::Watch { done: waiting, .. } = &mut connection.role {
+                    *waiting = Some(done);
+                }
+                if let Some(question) = question {
+                    connection.send_handshake(&question, &self.shared.limits);
                 }
             }
             Err(end) => {
                 // Whoever asked may have stopped waiting.
-                let _ = done.send(end.watch_end(true));
+                let _ = done.send(end.watch_end(true).into());
             }
         }
     }
@@ -80,7 +87,11 @@ impl Streams {
         if self.outgoing >= OUTGOING_MAX {
             return Err(End::Failed(io::Error::other("too many connections of our own")));
         }
-        let stream = TcpStream::connect(to).map_err(End::Failed)?;
+        let stream = match role {
+            Role::Watch { .. } => watch::connect(to).map(TcpStream::from_std),
+            _ => TcpStream::connect(to),
+        };
+        let stream = stream.map_err(End::Failed)?;
         socket::set_prompt(&stream);
         if matches!(role, Role::Frames) {
             socket::bound_silence(&stream);

@@ -3,6 +3,7 @@
 mod ask;
 mod machine;
 mod seeds;
+mod takeover;
 
 use gms_core::transport::{Misfit, SendFailure, Transport};
 use serde_json::{Value, json};
@@ -124,10 +125,12 @@ async fn look_around(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     let mut addresses: Vec<_> = seeds.iter().filter_map(seeds::Seed::address).collect();
     addresses.push(seeds::reachable(own));
     let mut heard = ask(&*transport, &question, &addresses).await;
-    transport.close().await;
     let own_port = heard.pop().unwrap_or_default();
+    let takeover = takeover::look(&*transport, &addresses, &heard).await;
+    transport.close().await;
     let mut findings = vec![port(args, taken, &own_port)];
     findings.extend(seeds::judge(args, &question, &seeds, heard));
+    findings.extend(takeover);
     Ok(findings)
 }
 

@@ -113,6 +113,10 @@ impl FinalCheck {
         }
         if self.accusations.len() == ACCUSATIONS_MAX {
             self.more_accusations = self.more_accusations.saturating_add(1);
+            // Proof must be in the record, however many members were faster.
+            if accusation.reason == Reason::Disconnected {
+                self.accusations[ACCUSATIONS_MAX - 1] = accusation;
+            }
         } else {
             self.accusations.push(accusation);
         }

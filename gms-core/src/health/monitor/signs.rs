@@ -8,11 +8,12 @@ use crate::facts::Facts;
 use crate::health::final_check;
 use crate::health::signs;
 use crate::health::watch;
-use crate::input::WatchEnd;
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody};
 use crate::outbox::Outbox;
 use crate::output::{ProbeId, WatchId};
+use crate::proof::{NoProof, WatchReport};
+use crate::wire::WireVersion;
 
 use super::Health;
 
@@ -22,15 +23,40 @@ impl Health {
         &mut self,
         facts: &Facts,
         watch: WatchId,
-        end: WatchEnd,
+        report: WatchReport,
         out: &mut Outbox,
     ) {
-        if let Some(member) = self.signs.handle_watch_ended(facts, watch, end) {
-            // Others may accuse it already, and yet know less: they did not hold a connection to it.
-            if self.may_accuse(facts, &member) {
-                self.signs.look(facts, &mut self.peers, (member, Reason::Disconnected), out);
-            }
+        let Some(member) = self.signs.handle_watch_ended(facts, watch, report) else { return };
+        // Others may accuse it already, and yet know less: they did not hold a connection to it.
+        if self.may_accuse(facts, &member) {
+            self.signs.look(facts, &mut self.peers, member, out);
+        } else if self.awaits_proof(&member)
+            && self.has_proof(facts, &member)
+            && !facts.isolated
+            && !facts.sick
+        {
+            self.raise(facts, &[member], Reason::Disconnected, None, out);
         }
+    }
+
+    /// The incarnation that the handshake of `watch` must reach, if it has a handshake.
+    pub(crate) fn handshake_of(&self, watch: WatchId) -> Option<MemberId> {
+        self.signs.handshake_of(watch)
+    }
+
+    /// Why this member's own watch connection gave the coordinator no proof against `member`.
+    pub(crate) fn missing_proof(&self, member: &MemberId) -> NoProof {
+        self.signs.proof(member).err().unwrap_or(NoProof::Unreported)
+    }
+
+    //= docs/protocol.md#fd-34
+    fn has_proof(&self, facts: &Facts, member: &MemberId) -> bool {
+        facts.view.wire_version() >= WireVersion::V2 && self.signs.proof(member).is_ok()
+    }
+
+    /// Whether this member has accused `member` on a refused connection alone.
+    fn awaits_proof(&self, member: &MemberId) -> bool {
+        self.peers.of(member).suspicion.is_some_and(|suspicion| suspicion.reason == Reason::Refused)
     }
 
     /// A datagram to that address found nobody.
@@ -42,12 +68,16 @@ impl Health {
             return self.conclude(facts, ended, facts.me.id, out);
         }
         if self.is_worth_a_look(facts, member) {
-            self.signs.look(facts, &mut self.peers, (member, Reason::Refused), out);
+            self.signs.look(facts, &mut self.peers, member, out);
         }
     }
 
     /// Lets the watch connection follow the subject.
     pub(super) fn follow_subject(&mut self, facts: &Facts, out: &mut Outbox) {
+        // A dying process may close its listener first. Moving on would lose the proof that follows.
+        if self.signs.connected_to().is_some_and(|member| self.awaits_proof(&member)) {
+            return;
+        }
         let subject = watch::subject(facts, &self.peers);
         let subject = subject.filter(|_| is_fast(facts)).map(|place| facts.contacts.at(place).id());
         self.signs.follow(facts, subject, out);
@@ -63,12 +93,17 @@ impl Health {
         out: &mut Outbox,
     ) -> bool {
         let found = self.signs.handle_probe_done(facts, &mut self.peers, probe, outcome);
-        let Some((member, reason, finding)) = found else { return false };
+        let Some((member, finding)) = found else { return false };
         match finding {
             Some(Finding::Alive) => self.peers.reconsider(),
+            Some(Finding::Refused | Finding::Other(_))
+                if self.has_proof(facts, &member) && self.may_accuse(facts, &member) =>
+            {
+                self.raise(facts, &[member], Reason::Disconnected, None, out);
+            }
             Some(Finding::Other(other)) => self.handle_replaced(facts, member, other, out),
             Some(Finding::Refused) if self.may_accuse(facts, &member) => {
-                self.raise(facts, &[member], reason, None, out);
+                self.raise(facts, &[member], Reason::Refused, None, out);
             }
             Some(Finding::Refused | Finding::Silent) => {}
             // The ordinary check has to find out.
@@ -102,9 +137,9 @@ impl Health {
     fn is_worth_a_look(&self, facts: &Facts, member: MemberId) -> bool {
         let peer = self.peers.of(&member);
         let is_checked = peer.final_check.is_some() || self.verifications.is_running(&member);
-        self.may_accuse(facts, &member)
-            && !is_checked
-            && !peer.accusations.is_any_recent(facts.now, facts.timing().heartbeat_interval)
+        let is_accused = peer.accusations.is_any_recent(facts.now, facts.timing().heartbeat_interval);
+        // Only the watcher can bring proof, so it goes on whatever the others do.
+        self.may_accuse(facts, &member) && (self.has_proof(facts, &member) || !is_checked && !is_accused)
     }
 }
 

@@ -1,3 +1,5 @@
+mod proof;
+
 use std::time::Duration;
 
 use crate::config::{CrashDetection, Timing};
@@ -6,6 +8,7 @@ use crate::health::peers::Peers;
 use crate::health::testing::{Desk, request};
 use crate::input::WatchEnd;
 use crate::message::{AccusationId, Answers, CheckId, Flags};
+use crate::proof::WatchReport;
 use crate::testing::{id, timing, view_with};
 
 /// Member `me` of `len`, at rest after a heartbeat of everybody.
@@ -77,7 +80,7 @@ fn a_watch_that_keeps_breaking_costs_little() {
 //= docs/protocol.md#fd-29
 fn who_is_refused_then_accuses_at_once() {
     let mut desk = resting(5, 2);
-    desk.watch_ends(WatchEnd::Broken);
+    desk.watch_ends(WatchReport::proved());
     desk.lines();
     desk.probe_brings(ProbeOutcome::Refused);
     desk.settle();
@@ -199,7 +202,7 @@ fn looks_are_bounded_however_many_errors_are_forged() {
     let mut other = Desk::in_view(view.clone(), 0);
     other.with(|_, facts, out| {
         for member in view.members().iter().skip(1) {
-            signs.look(facts, &mut peers, (member.member.id, Reason::Refused), out);
+            signs.look(facts, &mut peers, member.member.id, out);
         }
     });
     assert_eq!(other.lines_with("connect").len(), super::LOOKS_MAX);

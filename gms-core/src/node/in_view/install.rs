@@ -7,6 +7,7 @@ use crate::input::ReplyHandle;
 use crate::member::MemberId;
 use crate::message::{Asked, Decided, FrameBody, Head, Installation};
 use crate::outbox::Outbox;
+use crate::roles;
 use crate::view::View;
 
 use super::{End, InView};
@@ -100,6 +101,9 @@ impl InView {
         if self.has_joined() {
             let change = ViewChange::between(&old, &self.facts.view, decided.as_ref().map(|d| &d.change));
             out.event(Event::ViewInstalled(Arc::new(change)));
+            if let Some(decided) = &decided {
+                roles::explain_waits(&old, &decided.change, |owner| self.health.missing_proof(owner), out);
+            }
             if old.coordinator().id != self.facts.view.coordinator().id {
                 let (from, to) =
                     (Subject::from(old.coordinator()), Subject::from(self.facts.view.coordinator()));

@@ -2,11 +2,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::*;
-use crate::evidence::Accusation;
+use crate::evidence::{Accusation, Evidence, Reason, Verdict};
 use crate::roles::RoleWish;
+use crate::roles::marks::WISH_MARKS;
 use crate::roles::testing::Desk;
 use crate::testing::id;
 use crate::view::{Crashed, Expelled};
+use crate::wire::WireVersion;
 
 /// m0 of four members that want one role.
 fn four() -> Desk {
@@ -56,6 +58,24 @@ fn the_first_owner_is_named_r_after_the_first_view() {
     desk.hear(r, None);
     let Some(Owner::Member(owner)) = owner_after(&desk, &desk.empty()) else { panic!("nobody owns it") };
     assert!(desk.facts.view.contains(&owner));
+}
+
+#[test]
+//= docs/protocol.md#ro-6
+//= docs/protocol.md#wr-10
+fn untrusted_proof_blocks_the_role() {
+    let setups: [fn(&Desk) -> Change; 3] = [
+        |desk| desk.amended(&id(3), |old_build| old_build.wire.newest = WireVersion(1)),
+        |desk| desk.amended(&id(2), |owner| owner.extensions = vec![(WISH_MARKS, vec![0])]),
+        // The accuser may have been the last old build.
+        |desk| Change { left: vec![id(1)], ..desk.empty() },
+    ];
+    for setup in setups {
+        let (mut desk, owner) = owned(10_000);
+        desk.install(setup(&desk));
+        let crashed = vec![crashed(owner, Verdict::Gone, Reason::Disconnected)];
+        assert_eq!(owner_after(&desk, &Change { crashed, ..desk.empty() }), Some(Owner::Blocked));
+    }
 }
 
 #[test]

@@ -62,7 +62,7 @@ impl Driver {
             Output::StopProbe { probe } => self.effects.stop_probe(probe),
             Output::StartWatch { watch, address } => {
                 self.trace.record(now, &self.me, StepKind::WatchStarted { address });
-                self.effects.start_watch(watch, address);
+                self.effects.start_watch(watch, address, self.node.watched_member(watch));
             }
             Output::StopWatch { watch } => self.effects.stop_watch(watch),
             Output::AnswerCheck { handle, answer } => {

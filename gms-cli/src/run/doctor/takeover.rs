@@ -1,0 +1,41 @@
+//! Whether this host could prove the death of a seed. Without proof, takeovers are slow.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use gms_core::transport::{NoProof, Transport};
+use tokio::time::timeout;
+
+use super::ask::Heard;
+use super::{Finding, Grade};
+
+/// Time for a few round trips. The seed has just answered, so only a firewall takes longer.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Opens a watch connection to each seed that has answered, as a member would.
+pub(super) async fn look(transport: &dyn Transport, seeds: &[SocketAddr], heard: &[Heard]) -> Vec<Finding> {
+    let answered = seeds.iter().zip(heard).filter_map(|(at, heard)| Some((*at, heard.info.as_ref()?.sender)));
+    let results = join_all(answered.map(|(at, member)| async move {
+        let watch = timeout(PATIENCE, transport.open_watch(at, member)).await;
+        watch.map_or(Err(NoProof::NoHandshake), |watch| watch.handshake()).err().map(|why| slow(at, why))
+    }))
+    .await;
+    if !results.is_empty() && results.iter().all(Option::is_none) {
+        return vec![Finding::ok(
+            "takeover",
+            "connections to the seeds are direct, so they can prove a death",
+        )];
+    }
+    results.into_iter().flatten().collect()
+}
+
+fn slow(at: SocketAddr, why: NoProof) -> Finding {
+    let next = match why {
+        NoProof::NotDirect => "connect the members directly, or forward the port with DNAT alone",
+        NoProof::NotShared => "look for frozen guardians or a lack of file descriptors there",
+        _ => "open its port for TCP, and upgrade it if it speaks only wire version 1 (gms versions)",
+    };
+    let what = format!("if the process at {at} dies, its roles will wait for 1.25 member timeouts: {why}");
+    Finding::new(Grade::Warning, "takeover", what, next)
+}

@@ -1,0 +1,65 @@
+//! Proof of death: what the end of a watch connection says about the process at the other end.
+//!
+//! Firewalls and proxies also break and refuse connections. That is enough to remove a member,
+//! but its roles pass on at once only with proof.
+
+use crate::input::WatchEnd;
+
+/// Why nothing proves that a member's process has died.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error, strum::IntoStaticStr)]
+#[non_exhaustive]
+#[strum(serialize_all = "snake_case")]
+pub enum NoProof {
+    /// The watch connection never opened, reached another incarnation, or has no handshake.
+    #[error("no watch connection completed a handshake with it")]
+    NoHandshake,
+    /// The watched member saw another source address or port than the watcher's own.
+    #[error("the watch connection is not direct: a proxy or NAT changes its source address")]
+    NotDirect,
+    /// The connection ended in another way than by FIN without a goodbye.
+    #[error("the watch connection was reset or given up, which also happens to living members")]
+    Reset,
+    /// The watched member could not pass the connection to the processes that do its work.
+    #[error("it could not keep the watch connection open for as long as its work can run")]
+    NotShared,
+    /// The cluster's wire version has no handshake.
+    #[error("the cluster uses wire version 1, which has no proof of death")]
+    OldWire,
+    /// The cluster is set to distrust connections.
+    #[error("crash detection is strict")]
+    Strict,
+    /// The coordinator had no proof from the watcher when it removed the member.
+    #[error("its watcher reported no proof before the removal")]
+    Unreported,
+}
+
+/// How a watch connection ended, and whether that proves the death of the watched process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct WatchReport {
+    /// How it ended.
+    pub end: WatchEnd,
+    /// `Ok` if the process has died for certain.
+    pub proof: Result<(), NoProof>,
+}
+
+impl WatchReport {
+    /// A direct connection to the watched incarnation ended with FIN and without a goodbye.
+    ///
+    /// The member's roles pass on at once. A false report gives a role two owners.
+    pub const fn proved() -> Self {
+        Self { end: WatchEnd::Broken, proof: Ok(()) }
+    }
+
+    /// The connection ended, and the process may be alive.
+    pub const fn unproved(end: WatchEnd, why: NoProof) -> Self {
+        Self { end, proof: Err(why) }
+    }
+}
+
+/// The end of a connection without a handshake proves nothing.
+impl From<WatchEnd> for WatchReport {
+    fn from(end: WatchEnd) -> Self {
+        Self::unproved(end, NoProof::NoHandshake)
+    }
+}

@@ -1,0 +1,73 @@
+//! Whether a removed owner has stopped for certain. If not, its roles wait.
+
+use crate::config::CrashDetection;
+use crate::event::{Event, Subject};
+use crate::evidence::{Reason, Verdict};
+use crate::facts::Facts;
+use crate::member::MemberId;
+use crate::outbox::Outbox;
+use crate::proof::NoProof;
+use crate::ring;
+use crate::token::Token;
+use crate::view::{Change, Crashed, View};
+use crate::wire::WireVersion;
+
+use super::marks::has_wish_marks;
+use super::table::Owner;
+use super::wishes::has_given_up;
+
+/// Whether an owner that the change removes has stopped working for certain.
+//= docs/protocol.md#ro-6
+pub(super) fn has_stopped(
+    facts: &Facts,
+    change: &Change,
+    (owner, role, turn): (MemberId, &str, Token),
+) -> bool {
+    planted!(RemovedHasStopped => return true);
+    let crashed = change.crashed.iter().find(|crashed| crashed.member == owner);
+    // A silent member lost its lease before the holders granted their fences.
+    crashed.is_some_and(|c| c.evidence.verdict == Verdict::Silent || proof(&facts.view, c).is_ok())
+        || facts.view.member(&owner).is_some_and(|record| has_given_up(record, role, turn))
+}
+
+/// Whether the evidence proves that all work of a member that is `gone` has ended.
+fn proof(view: &View, crashed: &Crashed) -> Result<(), NoProof> {
+    if view.timing().crash_detection == CrashDetection::Strict {
+        return Err(NoProof::Strict);
+    }
+    if view.wire_version() < WireVersion::V2 {
+        return Err(NoProof::OldWire);
+    }
+    if view.member(&crashed.member).is_some_and(has_wish_marks) {
+        return Err(NoProof::NotShared);
+    }
+    // A verdict outlives views, so an accuser that has left may have been an old build.
+    let mut accusations = crashed.evidence.accusations.iter().filter(|a| view.contains(&a.by));
+    if accusations.any(|a| a.reason == Reason::Disconnected) { Ok(()) } else { Err(NoProof::Unreported) }
+}
+
+/// Tells the application why `change` blocks the roles of crashed owners. `seen_here` gives what
+/// this member's own watch connection lacked.
+pub(crate) fn explain_waits(
+    base: &View,
+    change: &Change,
+    seen_here: impl Fn(&MemberId) -> NoProof,
+    out: &mut Outbox,
+) {
+    for crashed in &change.crashed {
+        let mut blocked = change.roles.iter().filter(|role| role.owner == Some(Owner::Blocked));
+        if !blocked.any(|role| base.turn_of(&crashed.member, &role.role).is_some()) {
+            continue;
+        }
+        let why = match proof(base, crashed) {
+            Ok(()) | Err(NoProof::Unreported) => seen_here(&crashed.member),
+            Err(why) => why,
+        };
+        let subject = |place: usize| Subject::from(&*base.members()[place].member);
+        if let Some(place) = base.place(&crashed.member)
+            && let Some(watcher) = ring::before(base.len(), place).next()
+        {
+            out.event(Event::TakeoverWaits { member: subject(place), watcher: subject(watcher), why });
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Both ends of a TCP connection that can prove a death.
+//!
+//! ```text
+//! watcher   incarnation (16), zeros (3)                   ─▶  watched
+//!           ◀─ status (1), source address (16) and port (2) as seen there
+//! ```
+//!
+//! After that, a living process says goodbye or resets. Only its kernel sends a bare FIN.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use std::{fmt, io};
+
+use gms_core::MemberId;
+use gms_core::transport::{NoProof, WatchEnd, WatchReport};
+use rustix::io::Errno;
+use socket2::{Domain, Socket, Type};
+
+/// The question or the answer. Both have one size, so a stranger gets no more than it sent.
+pub type Handshake = [u8; 19];
+
+const HELD: u8 = 0;
+const OTHER_INCARNATION: u8 = 1;
+const NOT_SHARED: u8 = 2;
+
+/// Starts the watcher's connection to `to`, without waiting for it.
+///
+/// # Errors
+///
+/// The attempt failed at once.
+pub fn connect(to: SocketAddr) -> io::Result<TcpStream> {
+    let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
+    socket.set_nonblocking(true)?;
+    // The port must not keep a server from starting.
+    socket.set_reuse_address(true)?;
+    // `connect` shares source ports between destinations, so a proxy on this host could get the
+    // same one and pass for direct. It never picks a port that `bind` has taken.
+    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    socket.bind(&SocketAddr::new(any, 0).into())?;
+    match rustix::net::connect(&socket, &to) {
+        Ok(()) | Err(Errno::INPROGRESS) => Ok(socket.into()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The watcher's question to `member`.
+pub fn question(member: MemberId) -> Handshake {
+    let mut question = Handshake::default();
+    question[..16].copy_from_slice(member.as_bytes());
+    question
+}
+
+/// Checks the answer that arrived on the watcher's `socket`.
+///
+/// # Errors
+///
+/// The reason why the end of this connection will prove nothing.
+//= docs/protocol.md#fd-34
+pub fn check_answer(socket: &Socket, answer: &[u8]) -> Result<(), NoProof> {
+    match (answer.first(), crate::socket::local_addr(socket)) {
+        (Some(&HELD), Ok(own)) if answer == encode_answer(HELD, own) => Ok(()),
+        (Some(&HELD), Ok(_)) => Err(NoProof::NotDirect),
+        (Some(&NOT_SHARED), _) => Err(NoProof::NotShared),
+        _ => Err(NoProof::NoHandshake),
+    }
+}
+
+/// What it means that the watcher read end of file, and no byte of a goodbye.
+//= docs/protocol.md#fd-34
+pub fn end_of_file(socket: &Socket) -> WatchReport {
+    // A reset also reads as end of file once its error was consumed. But only FIN leaves the
+    // socket in CLOSE_WAIT, where it still has a peer.
+    match socket.peer_addr() {
+        Ok(_) => WatchReport::proved(),
+        Err(_) => WatchReport::unproved(WatchEnd::Broken, NoProof::Reset),
+    }
+}
+
+fn encode_answer(status: u8, source: SocketAddr) -> Handshake {
+    let ip = match source.ip() {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+        IpAddr::V6(ip) => ip,
+    };
+    let mut answer = [status; size_of::<Handshake>()];
+    answer[1..17].copy_from_slice(&ip.octets());
+    answer[17..].copy_from_slice(&source.port().to_be_bytes());
+    answer
+}
+
+type ShareFn = dyn Fn(&Socket) -> io::Result<()> + Send + Sync;
+
+/// Passes accepted watch connections to other processes. The default passes them to nobody.
+// The builders that hold it are unwind safe, which is part of their API.
+#[derive(Clone, Default)]
+pub struct Sharing(Option<Arc<AssertUnwindSafe<Box<ShareFn>>>>);
+
+impl Sharing {
+    /// Calls `share` with each connection.
+    #[cfg(unix)]
+    pub fn new(
+        share: impl Fn(std::os::fd::BorrowedFd<'_>) -> io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        let share = move |socket: &Socket| share(std::os::fd::AsFd::as_fd(socket));
+        Self(Some(Arc::new(AssertUnwindSafe(Box::new(share)))))
+    }
+}
+
+impl fmt::Debug for Sharing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Sharing").field(&self.0.is_some()).finish()
+    }
+}
+
+/// The watched side: answers handshakes in the name of one incarnation at a time.
+#[derive(Debug)]
+pub struct Responder {
+    member: Mutex<Option<MemberId>>,
+    sharing: Sharing,
+}
+
+impl Responder {
+    /// A responder that serves no incarnation yet.
+    pub const fn new(sharing: Sharing) -> Self {
+        Self { member: Mutex::new(None), sharing }
+    }
+
+    /// Answers in the name of `member` from here on.
+    pub fn identify(&self, member: MemberId) {
+        *self.member.lock().unwrap_or_else(PoisonError::into_inner) = Some(member);
+    }
+
+    /// Returns the answer to send, and a guard to keep for as long as the connection.
+    //= docs/protocol.md#fd-35
+    pub fn answer(
+        &self,
+        socket: &Socket,
+        peer: SocketAddr,
+        asked: &[u8],
+    ) -> (Handshake, Option<ResetOnDrop>) {
+        let member = *self.member.lock().unwrap_or_else(PoisonError::into_inner);
+        if member.is_none_or(|member| asked != question(member)) {
+            return (encode_answer(OTHER_INCARNATION, peer), None);
+        }
+        let guard = socket.try_clone().ok().map(ResetOnDrop);
+        let is_held =
+            guard.is_some() && self.sharing.0.as_ref().is_none_or(|share| (share.0)(socket).is_ok());
+        (encode_answer(if is_held { HELD } else { NOT_SHARED }, peer), guard)
+    }
+}
+
+/// Resets a connection when it is dropped, also by a panic. It holds a copy of the socket, so
+/// closing the original first sends no FIN.
+#[derive(Debug)]
+pub struct ResetOnDrop(Socket);
+
+impl Drop for ResetOnDrop {
+    //= docs/protocol.md#fd-35
+    fn drop(&mut self) {
+        // Linger 0 is portable, but resets only when the last copy closes. Disconnecting does it
+        // at once, and shows the other holders that they can drop theirs.
+        let _ = self.0.set_linger(Some(Duration::ZERO));
+        #[cfg(target_os = "linux")]
+        let _ = rustix::net::connect_unspec(&self.0);
+    }
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use std::io::Read as _;
+    use std::net::TcpListener;
+
+    use super::*;
+
+    fn connection() -> (Socket, Socket) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let watcher = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        watcher.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+        (watcher.into(), listener.accept().unwrap().0.into())
+    }
+
+    #[test]
+    //= docs/protocol.md#fd-34
+    fn fin_is_proof() {
+        let (mut watcher, watched) = connection();
+        drop(watched);
+        assert_eq!(watcher.read(&mut [0]).unwrap(), 0);
+        assert_eq!(end_of_file(&watcher), WatchReport::proved());
+    }
+
+    #[test]
+    //= docs/protocol.md#fd-35
+    fn a_shed_connection_never_looks_like_fin() {
+        let (mut watcher, watched) = connection();
+        let _copy = watched.try_clone().unwrap();
+        drop(ResetOnDrop(watched));
+        assert_eq!(watcher.read(&mut [0]).unwrap_err().kind(), io::ErrorKind::ConnectionReset);
+        assert_eq!(watcher.read(&mut [0]).unwrap(), 0);
+        assert_eq!(end_of_file(&watcher).proof, Err(NoProof::Reset));
+    }
+}
