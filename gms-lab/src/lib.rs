@@ -7,6 +7,8 @@
 //!
 //! Needs Linux, root, `ip`, `nft` and `nsenter`: see [`Lab::obstacle`].
 
+mod filters;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -14,6 +16,8 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
+
+pub use filters::{Filter, Firewall, Packets};
 
 /// Most hosts of one network.
 pub const HOSTS_MAX: usize = 250;
@@ -244,9 +248,7 @@ impl Lab {
     }
 
     fn write_rules(&self) -> Result<(), LabError> {
-        let mut command = enter(&self.bridge());
-        command.args(["nft", "-f", "-"]);
-        run(command, &self.rules())
+        nft(&self.bridge(), &self.rules())
     }
 }
 
@@ -281,6 +283,13 @@ fn enter(namespace: &str) -> Command {
     let mut command = Command::new("nsenter");
     command.arg(format!("--net=/run/netns/{namespace}")).arg("--");
     command
+}
+
+/// Runs a script of `nft` in a namespace, as one transaction.
+fn nft(namespace: &str, script: &str) -> Result<(), LabError> {
+    let mut command = enter(namespace);
+    command.args(["nft", "-f", "-"]);
+    run(command, script)
 }
 
 fn ip(arguments: &[&str]) -> Result<(), LabError> {

@@ -1,0 +1,107 @@
+//! What stands between hosts beyond a plain cut: losses of one protocol, firewalls that answer, redirected ports.
+
+use crate::{Lab, LabError, nft};
+
+/// The packets that a [`Filter`] applies to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Packets {
+    /// Everything, including ICMP.
+    All,
+    /// UDP only.
+    Udp,
+    /// TCP only.
+    Tcp,
+}
+
+/// Silently drops packets on their way from one host to another.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Filter {
+    /// The sender.
+    pub from: usize,
+    /// The recipient.
+    pub to: usize,
+    /// Which packets it drops.
+    pub packets: Packets,
+    /// How many of them; 100 is a cut.
+    pub percent: u8,
+}
+
+/// What a host's firewall does to packets from other hosts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Firewall {
+    /// Resets new TCP connections.
+    ResetNew,
+    /// Resets new TCP connections, and open ones at their next packet.
+    ResetAll,
+    /// Answers UDP with "port unreachable".
+    RejectUdp,
+    /// Answers everything with "port unreachable".
+    RejectAll,
+    /// Resets new TCP connections and drops everything else.
+    DropOld,
+}
+
+impl Lab {
+    /// Replaces all filters in one transaction. They are independent of cuts and of [`Lab::heal`].
+    ///
+    /// # Errors
+    ///
+    /// The command failed, and nothing changed.
+    pub fn set_filters(&self, filters: &[Filter]) -> Result<(), LabError> {
+        let rules: String = filters.iter().map(Filter::rule).collect();
+        nft(&self.bridge(), &table("bridge filters", "filter hook forward priority 0", &rules))
+    }
+
+    /// Replaces the firewall of a host. The first rule that matches a packet applies.
+    ///
+    /// # Errors
+    ///
+    /// The command failed, and nothing changed.
+    pub fn set_firewall(&self, host: usize, rules: &[Firewall]) -> Result<(), LabError> {
+        let rules: String = rules.iter().map(|firewall| firewall.rule()).collect();
+        let rules = format!("iifname \"lo\" accept\n{rules}");
+        nft(&self.namespace(host), &table("ip firewall", "filter hook input priority 0", &rules))
+    }
+
+    /// Sends the TCP connections that other hosts make to `port` of this host to its port `to`.
+    ///
+    /// # Errors
+    ///
+    /// The command failed, and nothing changed.
+    pub fn redirect(&self, host: usize, port: u16, to: u16) -> Result<(), LabError> {
+        let rule = format!("iifname \"eth0\" tcp dport {port} redirect to {to}\n");
+        nft(&self.namespace(host), &table("ip ports", "nat hook prerouting priority -100", &rule))
+    }
+}
+
+impl Filter {
+    fn rule(&self) -> String {
+        let Self { from, to, packets, percent } = *self;
+        let protocol = match packets {
+            Packets::All => "",
+            Packets::Udp => "ip protocol udp",
+            Packets::Tcp => "ip protocol tcp",
+        };
+        let chance = if percent < 100 { format!("numgen random mod 100 < {percent}") } else { String::new() };
+        format!("iifname \"v{from}\" oifname \"v{to}\" {protocol} {chance} drop\n")
+    }
+}
+
+impl Firewall {
+    const fn rule(self) -> &'static str {
+        match self {
+            Self::ResetNew => "tcp flags & (syn | ack) == syn reject with tcp reset\n",
+            Self::ResetAll => "ip protocol tcp reject with tcp reset\n",
+            Self::RejectUdp => "ip protocol udp reject\n",
+            Self::RejectAll => "reject\n",
+            Self::DropOld => "tcp flags & (syn | ack) == syn reject with tcp reset\ndrop\n",
+        }
+    }
+}
+
+/// A script that replaces a table of one chain. Adding it first lets the deletion succeed the first time, too.
+fn table(name: &str, kind: &str, rules: &str) -> String {
+    format!(
+        "add table {name}\ndelete table {name}\ntable {name} {{\nchain main {{\ntype {kind};\n{rules}}}\n}}\n"
+    )
+}
