@@ -1,13 +1,16 @@
 //! The command line.
 
 use std::ffi::OsString;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 
 use crate::failure::Failure;
+use crate::job::ProgramArgs;
 use crate::member::MemberArgs;
+use crate::nemesis::NemesisArgs;
 use crate::scenario::Scenario;
 use crate::system::Peer;
 use crate::takeover::Fault;
@@ -31,6 +34,8 @@ pub(crate) enum Command {
     /// How long a job has nobody after its owner fails, and whether two ever work on it at once
     #[command(after_help = TAKEOVER_EXAMPLES)]
     Takeover(TakeoverArgs),
+    /// Whether a job keeps exactly one owner under random, overlapping faults
+    Nemesis(NemesisArgs),
     /// Whether a flood from outside hides the death of a member, or harms the one that it hits
     #[command(after_help = FLOOD_EXAMPLES)]
     Flood(FloodArgs),
@@ -43,14 +48,9 @@ pub(crate) enum Command {
     /// A member as a process, for `compare`
     #[command(hide = true)]
     Member(MemberArgs),
-    /// The program that `gms lead` runs, for `takeover`
+    /// The program that `gms lead` runs, for `takeover` and `nemesis`
     #[command(hide = true)]
-    WriteLines {
-        /// Where it writes
-        file: PathBuf,
-        /// The number of its member
-        place: usize,
-    },
+    WriteLines(ProgramArgs),
     /// Becomes another program that ends with its parent, for `compare`
     #[command(hide = true)]
     Tethered {
@@ -123,6 +123,7 @@ const TAKEOVER_EXAMPLES: &str = "Examples:
   gms-bench takeover
   gms-bench takeover --faults kill --repeats 100
   gms-bench takeover --all --repeats 23 --member-timeout 1s
+  gms-bench takeover --faults kill,kill-tree --gms new/gms --baseline old/gms
 
 Three members run gms lead. Ends with 1 if two programs ever worked at once.";
 
@@ -144,6 +145,15 @@ pub(crate) struct TakeoverArgs {
     /// All members on loopback, also where network namespaces can be had
     #[arg(long)]
     pub(crate) loopback: bool,
+    /// The build of gms to measure. Default: the one inside this program
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    pub(crate) gms: Option<PathBuf>,
+    /// Another build of gms; the two are measured in interleaved pairs
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    pub(crate) baseline: Option<PathBuf>,
+    /// What carries the messages
+    #[arg(long, value_enum, default_value = "udp")]
+    pub(crate) transport: Carrier,
 }
 
 const FLOOD_EXAMPLES: &str = "Examples:
@@ -232,6 +242,13 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let span = humantime::parse_duration(text)
         .map_err(|_| String::from("not a duration: write it like 5s, 250ms or 1m"))?;
     if span <= SPAN_MAX { Ok(span) } else { Err(String::from("longer than a week: name a shorter span")) }
+}
+
+/// Parses the path of an executable file.
+pub(crate) fn program(text: &str) -> Result<PathBuf, String> {
+    let file = std::fs::metadata(text).map_err(|error| format!("{error}: name a build of gms"))?;
+    let is_executable = file.is_file() && file.permissions().mode() & 0o111 != 0;
+    is_executable.then(|| text.into()).ok_or_else(|| "not an executable file: name a build of gms".into())
 }
 
 /// Checks that members accept this timeout.

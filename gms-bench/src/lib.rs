@@ -3,6 +3,7 @@
 //! - `gms-bench compare` ([`compare`]) does the same to clusters of several systems and says how long each took to
 //!   notice, what it costs, and whom it accuses wrongly. Each member is a process; see [`cluster`].
 //! - `gms-bench takeover` ([`takeover`]) takes the job away from members that run `gms lead`.
+//! - `gms-bench nemesis` ([`nemesis`]) hits such members with overlapping faults, and judges what their programs write.
 //! - `gms-bench flood` (`flood`) attacks a member from outside while another one is killed.
 //! - `gms-bench followers` lets programs follow a member's events, and looks whether its heartbeats are late.
 //! - `gms-bench limits` ([`limits`]) compares the way of a heartbeat through a whole member with a bare loop over the
@@ -19,10 +20,12 @@ pub mod failure;
 mod flood;
 mod followers;
 pub mod interrupt;
+pub mod job;
 pub mod limits;
 pub mod line;
 pub mod measure;
 mod member;
+pub mod nemesis;
 mod net;
 pub mod outcome;
 mod process;
@@ -37,7 +40,7 @@ pub mod together;
 pub mod transport;
 
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Parser as _;
@@ -61,12 +64,13 @@ pub fn main() -> ExitCode {
     let result = match cli.command {
         Command::Compare(args) => compare::command(&args),
         Command::Takeover(args) => takeover::command(&args),
+        Command::Nemesis(args) => nemesis::command(&args),
         Command::Flood(args) => flood::command(&args),
         Command::Followers(args) => followers::command(&args),
         Command::Limits(args) => limits::command(&args),
         Command::Render(args) => compare::render(&args),
         Command::Member(args) => member::run(&args),
-        Command::WriteLines { file, place } => takeover::write_lines(&file, place),
+        Command::WriteLines(args) => job::write_lines(&args),
         Command::Tethered { words } => tethered::become_program(&words),
     };
     match result {
@@ -77,6 +81,12 @@ pub fn main() -> ExitCode {
             failure.code()
         }
     }
+}
+
+/// The file of this program.
+pub(crate) fn myself() -> Result<PathBuf, Failure> {
+    std::env::current_exe()
+        .map_err(|error| Failure::fault(format!("gms-bench can't find its own file: {error}")))
 }
 
 /// Says something to who watches; what can't be written nobody reads.

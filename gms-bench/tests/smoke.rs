@@ -62,9 +62,20 @@ fn a_job_is_never_done_twice_at_once() {
     let run = gms_bench(&["takeover", "--all", "--repeats", "1", "--member-timeout", "1s", "--loopback"]);
     let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
     assert!(run.status.success(), "{said}\n{complained}");
-    for fault in ["kill", "stop", "drain", "leave", "remove", "restart", "freeze", "guardians"] {
+    for fault in ["kill", "stop", "drain", "leave", "remove", "restart", "freeze", "guardians", "kill-tree"] {
         assert!(said.contains(&format!("| {fault} | 1 | ")), "{said}");
     }
+}
+
+#[test]
+fn two_builds_are_measured_in_pairs() {
+    let build = env!("CARGO_BIN_EXE_gms-bench");
+    let flags = ["takeover", "--faults=kill", "--repeats=2", "--member-timeout=1s", "--loopback"];
+    let run = gms_bench(&[&flags[..], &["--gms", build, "--baseline", build]].concat());
+    let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
+    assert!(run.status.success() && said.contains(" of 2 pairs |"), "{said}\n{complained}");
+    let order: Vec<bool> = complained.lines().map(|line| line.contains("baseline")).collect();
+    assert_eq!(order, [false, true, true, false], "{complained}");
 }
 
 #[test]
@@ -85,6 +96,7 @@ fn bad_usage_ends_with_2_and_says_what_to_do() {
             "--member-timeout 1ms is out of bounds: from 100ms to 10m",
         ),
         (&["compare", "--loopback", "--scenarios", "host-loss"], "none of these scenarios can be run here"),
+        (&["nemesis", "--gms", "/"], "not an executable file: name a build of gms"),
         (&["render", "/nowhere/report.json", "--out", "/tmp"], "/nowhere/report.json is no report"),
     ] {
         let run = gms_bench(words);

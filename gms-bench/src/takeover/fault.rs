@@ -1,5 +1,7 @@
 //! What is done to the owner of a job.
 
+use crate::job::{Hit, guardian_hits};
+
 /// A fault, or a planned end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Fault {
@@ -21,14 +23,8 @@ pub enum Fault {
     Freeze,
     /// SIGKILL or SIGSTOP of one or two of `gms lead` and its guardians, each combination in turn
     Guardians,
-}
-
-/// What is done to one process.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Hit {
-    Nothing,
-    Kill,
-    Stop,
+    /// SIGKILL of `gms lead` together with its guardians and the program
+    KillTree,
 }
 
 impl Fault {
@@ -44,6 +40,7 @@ impl Fault {
             Self::Restart => "restart",
             Self::Freeze => "freeze",
             Self::Guardians => "guardians",
+            Self::KillTree => "kill-tree",
         }
     }
 
@@ -53,9 +50,10 @@ impl Fault {
         match self {
             Self::Kill => [Kill, Nothing, Nothing, Nothing],
             Self::Stop => [Stop, Nothing, Nothing, Nothing],
+            Self::KillTree => [Kill; 4],
             Self::Freeze => [Stop; 4],
             Self::Guardians => {
-                let all: Vec<[Hit; 4]> = combinations().collect();
+                let all = guardian_hits();
                 all[repeat % all.len()]
             }
             _ => [Nothing; 4],
@@ -65,27 +63,5 @@ impl Fault {
     /// Whether somebody else must get the job.
     pub(super) fn moves_the_job(self, repeat: usize) -> bool {
         self != Self::Guardians || self.hits(repeat)[0] != Hit::Nothing
-    }
-}
-
-/// All ways to hit at least one guardian and to leave one of the three alone.
-fn combinations() -> impl Iterator<Item = [Hit; 4]> {
-    // The first is the hardest.
-    let hits = [Hit::Stop, Hit::Kill, Hit::Nothing];
-    let all = hits.into_iter().flat_map(move |member| {
-        hits.into_iter().flat_map(move |outer| hits.into_iter().map(move |inner| [member, outer, inner]))
-    });
-    let fits = |hit: &[Hit; 3]| hit.contains(&Hit::Nothing) && hit[1..] != [Hit::Nothing; 2];
-    all.filter(fits).map(|[member, outer, inner]| [member, outer, inner, Hit::Nothing])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_combination_leaves_one_alone() {
-        assert_eq!(combinations().count(), 3 * 3 * 3 - 2 * 2 * 2 - 3);
-        assert!(combinations().all(|hits| hits[..3].contains(&Hit::Nothing)));
     }
 }

@@ -1,27 +1,26 @@
 //! `gms-bench takeover`: how long a job has nobody after a fault, and whether two programs ever work on it at once.
 //!
-//! Three members run `gms lead` with a program that writes a line every millisecond. What it writes tells both. The program `gms` is
-//! this one, called by that name.
+//! Three members run `gms lead` with a program that writes a line every millisecond ([`crate::job`]). What it writes tells both.
+//! With a baseline, two clusters stand side by side and get each fault one after the other, so that both see the same machine.
 
-mod cluster;
 mod fault;
-mod turns;
-
-use std::time::Duration;
+mod round;
 
 use clap::ValueEnum as _;
 use gms_lab::Lab;
 
 pub use fault::Fault;
-pub(crate) use turns::write_lines;
 
 use crate::args::{TakeoverArgs, check_timeout};
 use crate::failure::Failure;
 use crate::interrupt::Interrupt;
-use crate::line::now;
+use crate::job::{Cluster, Setup};
 use crate::stats::Spread;
-use crate::{print, tell};
-use cluster::{Cluster, PATIENCE};
+use crate::{myself, print, tell};
+use round::{SIZE, round, until_ready};
+
+/// Milliseconds that the build and its baseline took in one repetition.
+type Pair = [Option<f64>; 2];
 
 /// `gms-bench takeover`
 pub(crate) fn command(args: &TakeoverArgs) -> Result<(), Failure> {
@@ -34,47 +33,90 @@ pub(crate) fn command(args: &TakeoverArgs) -> Result<(), Failure> {
         tell(&format!("left out: partition: {why}"));
         faults.retain(|fault| *fault != Fault::Partition);
     }
-    let mut cluster = Cluster::start(args.member_timeout, obstacle.is_none(), Interrupt::on_signals()?)?;
+    let setup = Setup {
+        bench: myself()?,
+        gms: None,
+        out: std::env::temp_dir(),
+        hosts: SIZE,
+        in_lab: obstacle.is_none(),
+        transport: args.transport,
+        timeout: args.member_timeout,
+    };
+    let interrupt = Interrupt::on_signals()?;
+    let mut clusters = Vec::new();
+    for gms in std::iter::once(args.gms.clone()).chain(args.baseline.clone().map(Some)) {
+        let mut cluster = Cluster::new(Setup { gms, ..setup.clone() }, interrupt.clone())?;
+        until_ready(&mut cluster)?;
+        clusters.push(cluster);
+    }
     let mut times = vec![Vec::new(); faults.len()];
     for repeat in 0..args.repeats.into() {
         for (fault, times) in faults.iter().zip(&mut times) {
-            let name = format!("{:>3}  {:<9}", repeat + 1, fault.name());
-            let took =
-                round(&mut cluster, *fault, repeat, args.member_timeout).map_err(
-                    |failure| match failure {
-                        Failure::Fault(why) => Failure::Fault(format!("{name}  {why}")),
-                        other => other,
-                    },
-                )?;
-            tell(&took.map_or_else(|| format!("{name}  no takeover"), |ms| format!("{name}  {ms:.0} ms")));
-            times.extend(took);
+            times.push(measure(&mut clusters, *fault, repeat, args)?);
         }
     }
-    print(&table(&faults, &times))
+    let pairs = if args.baseline.is_some() { pairs_table(&faults, &times) } else { String::new() };
+    print(&format!("{}{pairs}\nNo two programs were at work at once.\n", table(&faults, &times)))
 }
 
-/// Returns after how long the next owner's program wrote its first line, in milliseconds.
-fn round(cluster: &mut Cluster, fault: Fault, repeat: usize, t: Duration) -> Result<Option<f64>, Failure> {
-    let owner = cluster.until_ready()?;
-    let begun = now();
-    let stopped = cluster.inflict(fault, repeat, owner)?;
-    let must_move = fault.moves_the_job(repeat);
-    // Where the job stays, something may still go wrong until its owner's time would be over.
-    let next = cluster.next_turn(owner, if must_move { PATIENCE } else { t * 2 })?;
-    if must_move && next.is_none() {
-        return Err(cluster.stuck("somebody else runs the program"));
+fn measure(
+    clusters: &mut [Cluster],
+    fault: Fault,
+    repeat: usize,
+    args: &TakeoverArgs,
+) -> Result<Pair, Failure> {
+    let mut pair = [None; 2];
+    for turn in 0..clusters.len() {
+        // The builds take turns at going first.
+        let build = (turn + repeat) % clusters.len();
+        let name = format!("{:>3}  {:<9}{}", repeat + 1, fault.name(), ["", "  baseline"][build]);
+        let took = round(&mut clusters[build], fault, repeat, args.member_timeout);
+        pair[build] = took.map_err(|failure| match failure {
+            Failure::Fault(why) => Failure::Fault(format!("{name}  {why}")),
+            other => other,
+        })?;
+        tell(&pair[build].map_or_else(|| format!("{name}  no takeover"), |ms| format!("{name}  {ms:.0} ms")));
     }
-    cluster.heal(fault, owner, stopped)?;
-    Ok(next.map(|next| next.at.saturating_sub(begun) as f64 / 1e6))
+    Ok(pair)
 }
 
-fn table(faults: &[Fault], times: &[Vec<f64>]) -> String {
+fn table(faults: &[Fault], times: &[Vec<Pair>]) -> String {
     let mut text = String::from("| fault | takeovers | median | largest |\n| --- | --- | --- | --- |\n");
     for (fault, times) in faults.iter().zip(times) {
-        if let Some(Spread { count, median, max, .. }) = Spread::of(times.iter().copied()) {
+        if let Some(Spread { count, median, max, .. }) = Spread::of(times.iter().filter_map(|pair| pair[0])) {
             text.push_str(&format!("| {} | {count} | {median:.0} ms | {max:.0} ms |\n", fault.name()));
         }
     }
-    text.push_str("\nNo two programs were at work at once.\n");
     text
+}
+
+fn pairs_table(faults: &[Fault], times: &[Vec<Pair>]) -> String {
+    let mut text = String::from(
+        "\n| fault | baseline's median | baseline's largest | median difference | slower than the baseline |\n\
+         | --- | --- | --- | --- | --- |\n",
+    );
+    for (fault, times) in faults.iter().zip(times) {
+        let differences = || times.iter().filter_map(|pair| Some(pair[0]? - pair[1]?));
+        if let Some(Spread { median, max, .. }) = Spread::of(times.iter().filter_map(|pair| pair[1]))
+            && let Some(Spread { count, median: difference, .. }) = Spread::of(differences())
+        {
+            let (name, slower) = (fault.name(), differences().filter(|ms| *ms > 0.0).count());
+            text.push_str(&format!(
+                "| {name} | {median:.0} ms | {max:.0} ms | {difference:+.1} ms | {slower} of {count} pairs |\n"
+            ));
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn builds_are_compared_pair_by_pair() {
+        let pairs = [[10.0, 12.0], [50.0, 20.0], [29.0, 30.0]].map(|pair| pair.map(Some));
+        let table = pairs_table(&[Fault::Kill], &[pairs.to_vec()]);
+        assert!(table.ends_with("| kill | 20 ms | 30 ms | -1.0 ms | 1 of 3 pairs |\n"), "{table}");
+    }
 }

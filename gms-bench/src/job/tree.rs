@@ -1,0 +1,108 @@
+//! The processes of one host, and the signals that they get.
+
+use std::os::fd::OwnedFd;
+
+use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+
+/// What is done to one process. Four of them apply to `gms lead`, its outer guardian, its inner guardian and the program.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Hit {
+    /// It is left alone.
+    Nothing,
+    /// SIGKILL
+    Kill,
+    /// SIGSTOP
+    Stop,
+}
+
+/// All ways to hit at least one guardian and to leave one of the three alone.
+pub(crate) fn guardian_hits() -> Vec<[Hit; 4]> {
+    // The first is the hardest.
+    let hits = [Hit::Stop, Hit::Kill, Hit::Nothing];
+    let all = hits.into_iter().flat_map(move |member| {
+        hits.into_iter().flat_map(move |outer| hits.into_iter().map(move |inner| [member, outer, inner]))
+    });
+    let fits = |hit: &[Hit; 3]| hit.contains(&Hit::Nothing) && hit[1..] != [Hit::Nothing; 2];
+    all.filter(fits).map(|[member, outer, inner]| [member, outer, inner, Hit::Nothing]).collect()
+}
+
+/// A process, held by a descriptor: a late signal can't reach a stranger that got the same id.
+#[derive(Debug)]
+pub(crate) struct Process {
+    pub(crate) pid: u32,
+    handle: OwnedFd,
+}
+
+impl Process {
+    pub(crate) fn open(pid: u32) -> Option<Self> {
+        let handle = pidfd_open(Pid::from_raw(pid.try_into().ok()?)?, PidfdFlags::empty()).ok()?;
+        Some(Self { pid, handle })
+    }
+
+    /// Returns whether the process was still there.
+    pub(crate) fn signal(&self, signal: Signal) -> bool {
+        pidfd_send_signal(&self.handle, signal).is_ok()
+    }
+
+    /// Whether it is neither frozen nor dead.
+    pub(super) fn is_running(&self) -> bool {
+        self.status("State:").is_some_and(|state| state.starts_with(['R', 'S', 'D']))
+    }
+
+    /// Whether it has a handler for SIGHUP.
+    pub(crate) fn catches_hangup(&self) -> bool {
+        let mask = self.status("SigCgt:").and_then(|mask| u64::from_str_radix(&mask, 16).ok());
+        mask.is_some_and(|mask| mask & 1 != 0)
+    }
+
+    /// A field of `/proc/PID/status`.
+    pub(crate) fn status(&self, field: &str) -> Option<String> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid)).ok()?;
+        status.lines().find_map(|line| Some(line.strip_prefix(field)?.trim().to_owned()))
+    }
+
+    /// This member, its two guardians and the program, as far as they are there. The sentinel has no role.
+    pub(super) fn chain(self) -> Vec<Self> {
+        std::iter::successors(Some(self), |parent| parent.children().into_iter().find(Self::has_role))
+            .collect()
+    }
+
+    /// Freezes it and all its descendants, and returns them. Parents come first, so that no new child escapes.
+    pub(crate) fn freeze_tree(self) -> Vec<Self> {
+        self.signal(Signal::STOP);
+        let below = self.children().into_iter().flat_map(Self::freeze_tree);
+        std::iter::once(self).chain(below).collect()
+    }
+
+    /// Kills it and all its descendants.
+    pub(crate) fn kill_tree(self) {
+        for process in self.freeze_tree().iter().rev() {
+            process.signal(Signal::KILL);
+        }
+    }
+
+    /// Whether it works for a role.
+    pub(super) fn has_role(&self) -> bool {
+        let environment = std::fs::read(format!("/proc/{}/environ", self.pid)).unwrap_or_default();
+        environment.split(|byte| *byte == 0).any(|variable| variable.starts_with(b"GMS_ROLE="))
+    }
+
+    fn children(&self) -> Vec<Self> {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid)).into_iter().flatten().flatten();
+        let lists: String = threads
+            .filter_map(|thread| std::fs::read_to_string(thread.path().join("children")).ok())
+            .collect();
+        lists.split_ascii_whitespace().filter_map(|pid| Self::open(pid.parse().ok()?)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_combination_leaves_one_alone() {
+        assert_eq!(guardian_hits().len(), 3 * 3 * 3 - 2 * 2 * 2 - 3);
+        assert!(guardian_hits().iter().all(|hits| hits[..3].contains(&Hit::Nothing)));
+    }
+}

@@ -1,0 +1,150 @@
+//! Judges every write: no two programs work at once, and tokens only grow.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::name;
+use super::program::Write;
+
+/// The unbroken work of one process. Times are nanoseconds of the boot clock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Stint {
+    pub(crate) token: u64,
+    pub(crate) place: usize,
+    pub(crate) pid: u32,
+    pub(crate) first: u64,
+    pub(crate) last: u64,
+    /// When it noticed SIGTERM, if it outlived that.
+    pub(crate) told_at: Option<u64>,
+}
+
+/// How many writes there were of each kind.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Writes {
+    /// By the newest owner.
+    pub(crate) in_turn: u64,
+    /// Late, and in flight when the program was frozen.
+    pub(crate) in_flight: u64,
+    /// Late, and begun while the guardians were waking from the same freeze.
+    pub(crate) waking: u64,
+    /// The longest time from a thaw to such a write, in nanoseconds.
+    pub(crate) waking_max: u64,
+    /// Late without an excuse.
+    pub(crate) wrong: u64,
+    /// Refused by the store.
+    pub(crate) refused: u64,
+}
+
+/// A store that checks tokens as the manual tells users to. It gets every write, in the order of arrival.
+#[derive(Debug, Default)]
+struct Store {
+    largest: u64,
+}
+
+impl Store {
+    fn accepts(&mut self, token: u64) -> bool {
+        self.largest = self.largest.max(token);
+        token == self.largest
+    }
+}
+
+/// Everything that the programs have written.
+#[derive(Debug, Default)]
+pub(crate) struct Turns {
+    pub(crate) stints: Vec<Stint>,
+    pub(crate) writes: Writes,
+    store: Store,
+    /// By process id: from its thaw until its guardians must have killed it.
+    thaws: BTreeMap<u32, Range<u64>>,
+    /// Tokens and process ids that have a finding. One for each is enough.
+    blamed: BTreeSet<(u64, u32)>,
+    findings: Vec<String>,
+}
+
+impl Turns {
+    /// The newest owner.
+    pub(crate) fn last(&self) -> Option<Stint> {
+        self.stints.last().copied()
+    }
+
+    /// The findings since the last call.
+    pub(crate) fn take_findings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.findings)
+    }
+
+    /// Notes that a process wakes from a freeze that held all of its guardians, too.
+    pub(super) fn thaw(&mut self, pid: u32, waking: Range<u64>) {
+        self.thaws.insert(pid, waking);
+    }
+
+    /// Judges the next line.
+    pub(super) fn add(&mut self, line: &str) {
+        let Some(write) = Write::parse(line) else {
+            return self.findings.push(format!("a line can't be judged: {line:?}"));
+        };
+        let is_accepted = self.store.accepts(write.token);
+        self.writes.refused += u64::from(!is_accepted);
+        match self.last() {
+            Some(owner) if !self.may_follow(owner, write) => self.add_late(owner, write, is_accepted),
+            _ => self.add_in_turn(write),
+        }
+    }
+
+    fn may_follow(&self, owner: Stint, write: Write) -> bool {
+        // A member may start the program again within its turn.
+        let is_restart = || (write.token, write.place) == (owner.token, owner.place) && !self.knows(write);
+        is_by(&owner, write) || write.token > owner.token || is_restart()
+    }
+
+    fn knows(&self, write: Write) -> bool {
+        self.stints.iter().rev().any(|stint| is_by(stint, write))
+    }
+
+    fn add_in_turn(&mut self, write: Write) {
+        self.writes.in_turn += 1;
+        let Write { at, token, place, pid, is_stopping } = write;
+        let told_at = is_stopping.then_some(at);
+        let thawed_at = self.thaws.get(&pid).map(|waking| waking.start).filter(|start| *start <= at);
+        match self.stints.last_mut() {
+            // A frozen host does no work, so a freeze ends the stint.
+            Some(stint) if is_by(stint, write) && thawed_at.is_none_or(|thaw| thaw <= stint.last) => {
+                (stint.last, stint.told_at) = (at, stint.told_at.or(told_at));
+            }
+            _ => self.stints.push(Stint { token, place, pid, first: at, last: at, told_at }),
+        }
+    }
+
+    fn add_late(&mut self, owner: Stint, write: Write, is_accepted: bool) {
+        match self.thaws.get(&write.pid).filter(|_| !is_accepted) {
+            Some(waking) if write.at < waking.start => self.writes.in_flight += 1,
+            Some(waking) if write.at < waking.end => {
+                self.writes.waking += 1;
+                self.writes.waking_max = self.writes.waking_max.max(write.at - waking.start);
+            }
+            _ => self.blame(owner, write),
+        }
+    }
+
+    fn blame(&mut self, owner: Stint, write: Write) {
+        self.writes.wrong += 1;
+        if self.blamed.insert((write.token, write.pid)) {
+            let what = if self.knows(write) { "two programs were at work" } else { "a token did not grow" };
+            self.findings.push(format!(
+                "{what}: {} wrote with token {} at {:.3}, after {} had begun with token {} at {:.3}",
+                name(write.place),
+                write.token,
+                write.at as f64 / 1e9,
+                name(owner.place),
+                owner.token,
+                owner.first as f64 / 1e9,
+            ));
+        }
+    }
+}
+
+fn is_by(stint: &Stint, write: Write) -> bool {
+    (stint.token, stint.place, stint.pid) == (write.token, write.place, write.pid)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,67 @@
+//! Lines that show one owner at a time, and lines that don't.
+
+use super::*;
+
+fn read(turns: &mut Turns, lines: &[&str]) -> Vec<String> {
+    lines.iter().for_each(|line| turns.add(line));
+    turns.take_findings()
+}
+
+fn times(turns: &Turns) -> Vec<(u64, u64, Option<u64>)> {
+    turns.stints.iter().map(|stint| (stint.first, stint.last, stint.told_at)).collect()
+}
+
+#[test]
+fn turns_follow_each_other() {
+    let mut turns = Turns::default();
+    let lines = ["1 5 0 100", "2 5 0 100", "3 5 0 101", "4 9 2 77", "5 9 2 77 stopping", "6 9 2 77 stopping"];
+    assert!(read(&mut turns, &lines).is_empty());
+    assert_eq!(times(&turns), [(1, 2, None), (3, 3, None), (4, 6, Some(5))]);
+    assert_eq!(turns.writes, Writes { in_turn: 6, ..Writes::default() });
+}
+
+#[test]
+fn overlaps_and_small_tokens_are_found() {
+    for (lines, finding) in [
+        (["1 5 0 100", "2 6 1 200", "3 5 0 100"], "two programs were at work"),
+        (["1 5 0 100", "2 5 0 101", "3 5 0 100"], "two programs were at work"),
+        (["1 5 0 100", "2 6 1 200", "3 4 2 300"], "a token did not grow"),
+        (["1 5 0 100", "2 5 0 100", "3 5 1 200"], "a token did not grow"),
+        (["1 5 0 100", "2 5 0 100", "3 5"], "a line can't be judged"),
+    ] {
+        let found = read(&mut Turns::default(), &lines);
+        assert!(matches!(&found[..], [one] if one.starts_with(finding)), "{lines:?}: {found:?}");
+    }
+}
+
+#[test]
+fn judging_goes_on_after_a_finding() {
+    let mut turns = Turns::default();
+    let lines = ["1 5 0 100", "2 6 1 200", "3 5 0 100", "4 5 0 100", "5 7 2 300", "6 6 1 200"];
+    assert_eq!((read(&mut turns, &lines).len(), turns.writes.wrong), (2, 3));
+}
+
+#[test]
+fn a_frozen_program_is_excused_for_a_moment() {
+    let mut turns = Turns::default();
+    turns.thaw(100, 10..15);
+    assert!(read(&mut turns, &["1 5 0 100", "5 6 1 200", "2 5 0 100", "12 5 0 100"]).is_empty());
+    let counted = Writes { in_turn: 2, in_flight: 1, waking: 1, waking_max: 2, wrong: 0, refused: 2 };
+    assert_eq!(turns.writes, counted);
+    assert_eq!(read(&mut turns, &["15 5 0 100"]).len(), 1);
+}
+
+#[test]
+fn a_freeze_excuses_only_refused_writes() {
+    let mut turns = Turns::default();
+    turns.thaw(100, 10..15);
+    assert_eq!(read(&mut turns, &["1 5 0 100", "5 5 0 101", "2 5 0 100"]).len(), 1);
+}
+
+#[test]
+fn a_frozen_host_does_no_work() {
+    let mut turns = Turns::default();
+    turns.thaw(100, 10..15);
+    assert!(read(&mut turns, &["1 5 0 100", "2 5 0 100", "11 5 0 100", "12 5 0 100"]).is_empty());
+    assert_eq!(times(&turns), [(1, 2, None), (11, 12, None)]);
+}

@@ -1,0 +1,132 @@
+//! `gms-bench nemesis`: random, overlapping faults against real processes. The name and the method follow Jepsen
+//! (<https://jepsen.io>).
+//!
+//! Five hosts in network namespaces run `gms lead` ([`crate::job`]). A run is a series of [`Round`]s. Each begins with a whole
+//! cluster, inflicts its faults, lets some of them last, heals them, and waits until the cluster is whole again. Who worked when
+//! follows from the programs' lines alone, and what was promised follows from the faults alone. T is the member timeout.
+
+mod conditions;
+mod fault;
+mod hosts;
+mod inflict;
+mod judge;
+mod plan;
+mod play;
+mod report;
+mod secrets;
+mod stalls;
+mod usage;
+mod wall_clock;
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use gms_lab::Lab;
+
+pub use fault::{Fault, Links, Round, Step};
+pub use play::{Nemesis, Options};
+pub use report::{Check, Report};
+
+use crate::args::{check_timeout, duration, program};
+use crate::failure::Failure;
+use crate::interrupt::Interrupt;
+use crate::line::now;
+use crate::transport::Carrier;
+use crate::{myself, print};
+
+/// How many hosts there are.
+pub const HOSTS: usize = 5;
+/// So many of the first hosts are always seeds. [`Fault::ChangeSeeds`] adds and removes the next one.
+pub const SEEDS: usize = 3;
+/// The places whose TCP port is published by a user-space proxy: one seed and one other host.
+pub const PROXIED: [usize; 2] = [2, 4];
+
+const EXAMPLES: &str = "Examples:
+  gms-bench nemesis --for 1h --transport quic
+  gms-bench nemesis --gms old/gms --seed 7 --first-round 12 --for 1s
+
+Five hosts in network namespaces run gms lead. That needs root, ip, nft, socat and libfaketime.
+The seed fixes the faults of each round, but not the timing of the processes. A run goes on after
+a finding and keeps all logs and traces. Times are seconds of the boot clock, as in the traces.
+Exit codes: 0 nothing found, 1 a finding or a fault, 2 bad usage or something missing,
+130 interrupted.";
+
+/// `gms-bench nemesis`
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct NemesisArgs {
+    /// How long to begin new rounds
+    #[arg(long = "for", default_value = "2m", value_parser = duration)]
+    time: Duration,
+    /// The number that the faults are drawn from. Default: a new one
+    #[arg(long)]
+    seed: Option<u64>,
+    /// The round to begin with, to repeat one that had a finding
+    #[arg(long, value_name = "NUMBER", default_value_t = 1)]
+    first_round: u32,
+    /// The build of gms to test. Default: the one inside this program
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    gms: Option<PathBuf>,
+    /// What carries the messages; here UDP has a key and QUIC has certificates
+    #[arg(long, value_enum, default_value = "udp", hide_possible_values = true, value_name = "udp|quic")]
+    transport: Carrier,
+    /// Member timeout of GMS
+    #[arg(long, default_value = "2s", value_parser = duration)]
+    member_timeout: Duration,
+    /// Where the folder with logs and traces is made. Default: the folder for temporary files
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+}
+
+/// Why the nemesis can't run here, or `None` if it can.
+pub fn obstacle() -> Option<String> {
+    let socat = || Command::new("socat").arg("-V").output().err();
+    Lab::obstacle()
+        .or_else(|| socat().map(|_| "the program socat is missing: install socat".into()))
+        .or_else(wall_clock::obstacle)
+}
+
+/// `gms-bench nemesis`
+pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
+    check_timeout(args.member_timeout)?;
+    if let Some(why) = obstacle() {
+        return Err(Failure::Usage(format!("the nemesis can't run here: {why}")));
+    }
+    let options = Options {
+        bench: myself()?,
+        gms: args.gms.clone(),
+        out: args.out.clone().unwrap_or_else(std::env::temp_dir),
+        transport: args.transport,
+        member_timeout: args.member_timeout,
+        seed: args.seed.unwrap_or_else(|| now() / 1000 % 1_000_000),
+        shows_progress: true,
+    };
+    let mut nemesis = Nemesis::start(&options, Interrupt::on_signals()?)?;
+    // A run that breaks off still reports what it has seen.
+    let ended = play_rounds(&mut nemesis, options.seed, args);
+    let report = nemesis.finish();
+    print(&report.to_string())?;
+    ended?;
+    if report.findings().is_empty() {
+        return Ok(());
+    }
+    let seed = options.seed;
+    Err(Failure::fault(format!(
+        "promises were broken: repeat a round with --seed {seed} --first-round NUMBER"
+    )))
+}
+
+fn play_rounds(nemesis: &mut Nemesis, seed: u64, args: &NemesisArgs) -> Result<(), Failure> {
+    let began = now();
+    for number in u64::from(args.first_round).. {
+        nemesis.play(&plan::draw(seed, number))?;
+        let spent = Duration::from_nanos(now() - began);
+        let [done, all] = [Duration::from_secs(spent.as_secs()), args.time].map(humantime::format_duration);
+        nemesis.note(&format!("{done} of {all}, findings: {}", nemesis.report().findings().len()));
+        if spent >= args.time {
+            break;
+        }
+    }
+    Ok(())
+}

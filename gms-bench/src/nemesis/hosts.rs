@@ -1,0 +1,174 @@
+//! The hosts' service manager: starts members and proxies, and starts them again.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::time::Duration;
+
+use fastrand::Rng;
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use super::report::{Check, Report, Verdict};
+use super::secrets::Secrets;
+use super::usage::Usage;
+use super::{Fault, HOSTS, Options, PROXIED, SEEDS, wall_clock};
+use crate::failure::Failure;
+use crate::interrupt::Interrupt;
+use crate::job::{Cluster, Launch, Setup, name};
+use crate::line::now;
+use crate::tell;
+use crate::tethered::Running;
+
+/// Where a proxy listens.
+const PROXY_PORT: u16 = 7000;
+/// Wall clocks are off by at most so many T in each direction. GMS assumes that they differ by less than T.
+const OFFSET_MAX: f64 = 0.49;
+
+/// The cluster with everything around it.
+#[derive(Debug)]
+pub(super) struct Hosts {
+    pub(super) proxies: [Option<Proxy>; HOSTS],
+    pub(super) cluster: Cluster,
+    pub(super) lives: [Option<Life>; HOSTS],
+    pub(super) secrets: Secrets,
+    /// How many seeds the cluster had when it was last whole.
+    pub(super) seeds: usize,
+    /// The faults in force, by the number of their step.
+    pub(super) faults: Vec<(usize, Fault)>,
+    pub(super) t: Duration,
+    launches: u32,
+    rng: Rng,
+    journal: File,
+    shows_progress: bool,
+}
+
+/// One process of a member.
+#[derive(Debug)]
+pub(super) struct Life {
+    pid: u32,
+    pub(super) usage: Usage,
+    /// Whether it has been part of a whole cluster.
+    pub(super) has_joined: bool,
+    /// Whether the nemesis has killed it or told it to leave.
+    pub(super) is_ending: bool,
+    /// How often the nemesis has killed its program or a guardian.
+    pub(super) program_kills: u32,
+}
+
+/// `socat` with a child for each connection. Dropping it kills them all.
+#[derive(Debug)]
+pub(super) struct Proxy(Running);
+
+impl Hosts {
+    pub(super) fn new(options: &Options, interrupt: Interrupt) -> Result<Self, Failure> {
+        let Options { bench, gms, out, transport, member_timeout: t, seed, shows_progress } = options.clone();
+        let setup = Setup { bench, gms, out, hosts: HOSTS, in_lab: true, transport, timeout: t };
+        let cluster = Cluster::new(setup, interrupt)?;
+        let journal = cluster.folder.log("journal");
+        let mut hosts = Self {
+            journal: journal
+                .map_err(|error| Failure::fault(format!("the journal can't be written: {error}")))?,
+            secrets: Secrets::create(&cluster, transport)?,
+            proxies: Default::default(),
+            cluster,
+            lives: Default::default(),
+            seeds: SEEDS,
+            faults: Vec::new(),
+            t,
+            launches: 0,
+            rng: Rng::with_seed(seed),
+            shows_progress,
+        };
+        for place in PROXIED {
+            let port = hosts.cluster.net.address(place).port();
+            hosts.cluster.net.lab()?.redirect(place + 1, port, PROXY_PORT)?;
+            hosts.start_proxy(place)?;
+        }
+        Ok(hosts)
+    }
+
+    /// Writes a line to the journal, and shows it.
+    pub(super) fn note(&self, text: &str) {
+        let line = format!("{:.3}  {text}", now() as f64 / 1e9);
+        // The report does not depend on the journal.
+        drop(writeln!(&self.journal, "{line}"));
+        if self.shows_progress {
+            tell(&line);
+        }
+    }
+
+    pub(super) fn start_proxy(&mut self, place: usize) -> Result<(), Failure> {
+        let listen = format!("TCP4-LISTEN:{PROXY_PORT},fork,reuseaddr,nodelay,backlog=128");
+        let words = ["socat".into(), listen, format!("TCP4:{},nodelay", self.cluster.net.address(place))];
+        self.proxies[place] =
+            Some(Proxy(self.cluster.spawn(place, &words, &format!("proxy-{}", name(place)))?));
+        Ok(())
+    }
+
+    /// Notices members that have ended, and starts those that no fault keeps down.
+    pub(super) fn revive(&mut self, report: &mut Report) -> Result<(), Failure> {
+        for place in 0..HOSTS {
+            if let Some(status) = self.cluster.reap(place)
+                && let Some(life) = self.lives[place].take()
+            {
+                life.usage.judge(&name(place), report);
+                if !life.is_ending {
+                    let ended = format!("{} ended by itself ({status})", name(place));
+                    self.note(&format!("  {ended}"));
+                    // Its predecessor's guardians may hold the port, or its files may have changed while it read them.
+                    let could_not_start = !life.has_joined && matches!(status.code(), Some(1..=3));
+                    let exempt = Verdict::Exempt("a new member gave up with an error, and was started again");
+                    report.add(Check::Whole, if could_not_start { exempt } else { Verdict::Broken(ended) });
+                }
+            }
+            if self.lives[place].is_none() && !self.faults.iter().any(|(_, fault)| fault.ends(place)) {
+                self.launch(place)?;
+                report.count("start with a clock offset");
+            }
+        }
+        Ok(())
+    }
+
+    fn launch(&mut self, place: usize) -> Result<(), Failure> {
+        self.launches += 1;
+        let trace = format!("{}-{:04}.jsonl", name(place), self.launches);
+        let offset = (self.rng.f64() * 2.0 - 1.0) * OFFSET_MAX * self.t.as_secs_f64();
+        // Programs stop at once, take their time, or have to be killed.
+        let linger = [Duration::ZERO, self.t / 20, self.t * 100][self.rng.usize(..3)].as_millis();
+        let mut flags = self.secrets.flags(place);
+        flags.extend([format!("--trace={trace}"), format!("--stop-timeout={}ms", (self.t / 4).as_millis())]);
+        let launch = Launch {
+            // A seed that is to be added must have been started with the longer list.
+            seeds: if place == SEEDS { SEEDS + 1 } else { self.seeds },
+            variables: wall_clock::shifted_by(offset),
+            flags,
+            program_flags: vec!["--period=10ms".into(), format!("--linger={linger}ms")],
+        };
+        self.cluster.launch(place, &launch)?;
+        let pid = self.cluster.member(place).map_or(0, |member| member.pid);
+        self.lives[place] = Some(Life {
+            pid,
+            usage: Usage::default(),
+            has_joined: false,
+            is_ending: false,
+            program_kills: 0,
+        });
+        self.note(&format!(
+            "  start {}: clock {offset:+.3} s, program stops in {linger} ms, {trace}",
+            name(place)
+        ));
+        Ok(())
+    }
+}
+
+impl Drop for Life {
+    fn drop(&mut self) {
+        wall_clock::clean_up_after(self.pid);
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        // An error says that all have ended.
+        let _ = kill_process_group(Pid::from_child(&self.0.0), Signal::KILL);
+    }
+}

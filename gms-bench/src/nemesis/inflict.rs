@@ -1,0 +1,155 @@
+//! Puts faults into effect, and takes them back.
+
+use gms_lab::{Filter, Firewall, Packets};
+use rustix::process::Signal;
+
+use super::hosts::Hosts;
+use super::judge::Record;
+use super::report::Report;
+use super::{Fault, HOSTS, SEEDS};
+use crate::failure::Failure;
+use crate::job::{Hit, ROLE, name};
+
+/// `gms lead` pauses before it starts a program again: for so many nanoseconds at first, then twice as long each time.
+const PAUSE_MIN: u64 = 100_000_000;
+const PAUSE_MAX: u64 = 30_000_000_000;
+
+impl Hosts {
+    pub(super) fn inflict(
+        &mut self,
+        step: usize,
+        mut fault: Fault,
+        record: &mut Record,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
+        if let Fault::Signal(place, hits) = &mut fault {
+            self.signal(*place, hits, record);
+        }
+        self.note(&format!("  + {fault}"));
+        self.faults.push((step, fault.clone()));
+        for (place, life) in self.lives.iter_mut().enumerate() {
+            life.iter_mut().for_each(|life| life.is_ending |= fault.ends(place));
+        }
+        self.update_network(&fault)?;
+        let mut answer = Ok(());
+        match fault {
+            Fault::Restart(ref places) => places.iter().try_for_each(|place| self.restart(*place))?,
+            Fault::Leave(place) => _ = self.cluster.member(place).map(|member| member.signal(Signal::TERM)),
+            Fault::Remove(place) => {
+                answer = self.ask(self.operator(place + 1), &["remove", &name(place), "--reason=a test"])
+            }
+            Fault::Drain(place) => answer = self.ask(place, &["drain"]),
+            Fault::Move(to) => answer = self.move_job(to, record),
+            Fault::KillProxy(place) => self.proxies[place] = None,
+            Fault::RotateKeys => self.secrets.rotate(&self.cluster)?,
+            Fault::ChangeSeeds => {
+                let seed = self.cluster.net.address(SEEDS).to_string();
+                let verb = if self.seeds == SEEDS { "add" } else { "remove" };
+                answer = self.ask(self.operator(0), &["seeds", verb, &seed, "--confirm", &seed]);
+            }
+            Fault::Signal(..) | Fault::Cut(..) | Fault::Loss(..) | Fault::Firewall(..) => {}
+        }
+        // Under faults a member may refuse a command. One that timed out may still take effect, so it stays on record.
+        report.count(&format!("{}{}", fault.kind(), if answer.is_ok() { "" } else { " (unconfirmed)" }));
+        answer.unwrap_or_else(|why| self.note(&format!("    {why}")));
+        Ok(())
+    }
+
+    pub(super) fn heal(&mut self, step: usize) -> Result<(), Failure> {
+        let Some(index) = self.faults.iter().position(|(of, _)| *of == step) else { return Ok(()) };
+        let (_, fault) = self.faults.remove(index);
+        self.note(&format!("  - {fault}"));
+        match fault {
+            Fault::Signal(place, _) => self.cluster.thaw(place, self.t / 4)?,
+            // A member that does not answer has been restarted, which ends a drain, too.
+            Fault::Drain(place) => drop(self.cluster.gms(place, &["undrain"])),
+            Fault::KillProxy(place) => self.start_proxy(place)?,
+            _ => {}
+        }
+        self.update_network(&fault)
+    }
+
+    /// A restart also ends the faults of the old processes, which must excuse nothing from then on.
+    fn restart(&mut self, place: usize) -> Result<(), Failure> {
+        self.kill(place);
+        let over = self.faults.iter().find(|(_, fault)| fault.target() == Some(place));
+        over.map(|(step, _)| *step).map_or(Ok(()), |step| self.heal(step))
+    }
+
+    /// Kills everything on a host.
+    pub(super) fn kill(&mut self, place: usize) {
+        if let (Some(member), Some(life)) = (self.cluster.member(place), &mut self.lives[place]) {
+            life.is_ending = true;
+            member.kill_tree();
+        }
+    }
+
+    /// Sends the signals, and strikes out those for processes that are not there: they must excuse nothing.
+    fn signal(&mut self, place: usize, hits: &mut [Hit; 4], record: &mut Record) {
+        let reached = self.cluster.hit(place, *hits);
+        hits.iter_mut().skip(reached).for_each(|hit| *hit = Hit::Nothing);
+        if let Some(life) = &mut self.lives[place]
+            && hits[0] != Hit::Kill
+            && hits.contains(&Hit::Kill)
+        {
+            record.pause = record.pause.max((PAUSE_MIN << life.program_kills.min(16)).min(PAUSE_MAX));
+            life.program_kills += 1;
+        }
+    }
+
+    fn move_job(&self, to: usize, record: &mut Record) -> Result<(), Failure> {
+        let at = self.operator(to);
+        // The request names the turn that this member knows, whose program may not have written yet.
+        let turn = || {
+            let role = &self.cluster.json(at, "roles")["roles"][0];
+            role["token"].as_u64().filter(|_| role["owner"] != name(to))
+        };
+        record.moved.extend(turn());
+        let answer = self.ask(at, &["roles", "move", ROLE, "--to", &name(to)]);
+        record.moved.extend(turn());
+        answer
+    }
+
+    /// The first place from this one on whose member can take a command.
+    fn operator(&self, first: usize) -> usize {
+        let is_hit =
+            |place| self.faults.iter().any(|(_, fault)| fault.target() == Some(place) || fault.ends(place));
+        (first..first + HOSTS).map(|place| place % HOSTS).find(|place| !is_hit(*place)).unwrap_or(0)
+    }
+
+    fn ask(&self, place: usize, words: &[&str]) -> Result<(), Failure> {
+        self.cluster.gms(place, &[words, &["--timeout=1s"]].concat()).map(drop)
+    }
+
+    /// Rewrites the rules that a fault is part of, from all faults in force.
+    fn update_network(&mut self, changed: &Fault) -> Result<(), Failure> {
+        let (lab, faults) = (self.cluster.net.lab()?, self.faults.iter().map(|(_, fault)| fault));
+        match changed {
+            Fault::Cut(..) | Fault::Loss(..) => {
+                lab.set_filters(&faults.flat_map(filters).collect::<Vec<_>>())?
+            }
+            Fault::Firewall(place, _) | Fault::KillProxy(place) => {
+                let rules = faults.filter_map(|fault| match fault {
+                    Fault::Firewall(at, rule) if at == place => Some(*rule),
+                    // Datagrams bypass the proxy, so the firewall closes their port in its name.
+                    Fault::KillProxy(at) if at == place => Some(Firewall::RejectUdp),
+                    _ => None,
+                });
+                lab.set_firewall(place + 1, &rules.collect::<Vec<_>>())?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn filters(fault: &Fault) -> Vec<Filter> {
+    let (links, packets, percent) = match fault {
+        Fault::Cut(links, packets) => (links, *packets, 100),
+        Fault::Loss(links, percent) => (links, Packets::All, *percent),
+        _ => return Vec::new(),
+    };
+    let pairs = (0..HOSTS).flat_map(|from| (0..HOSTS).map(move |to| (from, to)));
+    let pairs = pairs.filter(|(from, to)| links.contains(*from, *to));
+    pairs.map(|(from, to)| Filter { from: from + 1, to: to + 1, packets, percent }).collect()
+}

@@ -1,0 +1,220 @@
+//! Judges a round: there is an owner in time, and a healthy owner is not disturbed.
+//!
+//! The judge is pure. It knows the faults, the programs' work and the machine's stalls, and nothing that a member says. Times are
+//! nanoseconds of the boot clock.
+
+use std::ops::Range;
+
+use super::conditions::Conditions;
+use super::report::{Check, Report, Verdict};
+use super::{Fault, HOSTS, SEEDS};
+use crate::job::{Hit, Stint, name};
+
+/// An owner is due within so many T while a majority and a candidate have been intact since the round began.
+const INTACT: u64 = 3;
+/// Otherwise seeds may first have to come back (2 T), let their view go (T), found a cluster (2 T) and rest (1.25 T). The role may
+/// then be blocked (1.25 T).
+const RECOVERING: u64 = 8;
+/// A cut of up to so many hundredths of T disturbs nothing.
+const BRIEF: u64 = 55;
+/// From a member's turn to its program's first line, three processes have to start.
+const PROGRAM_START: u64 = 100_000_000;
+const STALLED: &str = "the machine stalled";
+
+/// A time in which the faults don't change.
+#[derive(Clone, Debug)]
+pub(super) struct Phase {
+    /// The change that began it happened within this time.
+    pub(super) change: Range<u64>,
+    pub(super) faults: Vec<Fault>,
+}
+
+/// What was done since the cluster was last whole.
+#[derive(Debug)]
+pub(super) struct Record {
+    pub(super) t: u64,
+    /// How many seeds there were at the start.
+    pub(super) seeds: usize,
+    pub(super) phases: Vec<Phase>,
+    /// The tokens of the turns that an operator asked to move.
+    pub(super) moved: Vec<u64>,
+    /// How long a member may pause before it starts a killed program again.
+    pub(super) pause: u64,
+}
+
+impl Record {
+    pub(super) fn new(t: u64, seeds: usize, start: u64) -> Self {
+        let phases = vec![Phase { change: start..start, faults: Vec::new() }];
+        Self { t, seeds, phases, moved: Vec::new(), pause: 0 }
+    }
+
+    /// Which promise applies in a phase, and how soon it calls for an owner or why it doesn't.
+    pub(super) fn promise(&self, phase: usize) -> (Check, Result<u64, &'static str>) {
+        let (now, so_far) = (self.conditions(phase..phase + 1), self.conditions(0..phase + 1));
+        // Lost packets cost retransmissions, and a new seed list keeps removals waiting for 1.25 T.
+        let is_slowed = so_far.has(|fault| matches!(fault, Fault::Loss(..) | Fault::ChangeSeeds));
+        let is_intact = (0..HOSTS).any(|place| so_far.can_own(place));
+        let (check, limit) = match (now.has(|fault| !fault.is_instant()), is_intact && !is_slowed) {
+            (true, true) => (Check::OwnerUnderFault, INTACT),
+            (true, false) => (Check::RecoveryUnderFault, RECOVERING),
+            (false, true) => (Check::OwnerAfterHealing, INTACT),
+            (false, false) => (Check::RecoveryAfterHealing, RECOVERING),
+        };
+        let hangs = |fault: &Fault| matches!(fault, Fault::Signal(_, [Hit::Nothing, below @ ..]) if below.contains(&Hit::Stop));
+        let limit = if now.has(hangs) {
+            Err("a running member's program or guardian was frozen")
+        } else if is_intact || (0..SEEDS).any(|place| now.can_own(place)) {
+            Ok(limit * self.t + PROGRAM_START + self.pause)
+        } else if (0..HOSTS).any(|place| now.can_own(place)) {
+            Err("the only candidates may have been out of the view")
+        } else {
+            Err("no majority of the seeds could talk to a candidate")
+        };
+        (check, limit)
+    }
+
+    /// The conditions if all faults of these phases came together.
+    fn conditions(&self, phases: Range<usize>) -> Conditions<'_> {
+        let is_changing =
+            self.phases[..phases.end].iter().any(|phase| phase.faults.contains(&Fault::ChangeSeeds));
+        let seeds = if is_changing { SEEDS..=SEEDS + 1 } else { self.seeds..=self.seeds };
+        Conditions { faults: self.phases[phases].iter().flat_map(|phase| &phase.faults).collect(), seeds }
+    }
+}
+
+/// A round that is over.
+#[derive(Debug)]
+pub(super) struct Judge<'a> {
+    pub(super) record: &'a Record,
+    pub(super) end: u64,
+    /// A program that worked at the start of a change, or at the end, has a write that is not older.
+    pub(super) stints: &'a [Stint],
+    pub(super) stalls: &'a [Range<u64>],
+}
+
+impl Judge<'_> {
+    pub(super) fn judge(&self, report: &mut Report) {
+        for (index, phase) in self.record.phases.iter().enumerate() {
+            let end = self.record.phases.get(index + 1).map_or(self.end, |next| next.change.start);
+            // Before the first fault, nobody waits for an owner.
+            if index > 0 {
+                let (check, limit) = self.record.promise(index);
+                let verdict = |limit| self.owner_in_time(index, phase.change.end..end, limit);
+                report.add(check, limit.map_or_else(Verdict::Exempt, verdict));
+            }
+            for stint in
+                self.stints.iter().filter(|it| it.first < end && stopped_at(it) >= phase.change.start)
+            {
+                report.add(Check::Undisturbed, self.undisturbed(index, stint, end));
+            }
+        }
+    }
+
+    /// From `limit` after the start of the phase to its end, one program must work without a break.
+    fn owner_in_time(&self, phase: usize, time: Range<u64>, limit: u64) -> Verdict {
+        let (mut longest, mut doubt) = (None, None);
+        for (index, before) in self.stints.iter().enumerate() {
+            let next = self.stints.get(index + 1).map_or(u64::MAX, |next| next.first);
+            let gap = before.last.max(time.start)..next.min(time.end);
+            if gap.is_empty() {
+                continue;
+            }
+            let since = if self.may_stop_late(phase, before) { gap.start } else { time.start };
+            let waited = gap.end - since;
+            if waited > limit + self.stalled(since..gap.end) {
+                let what = if gap.start > since + limit {
+                    "the job did not keep its owner"
+                } else {
+                    "no owner in time"
+                };
+                let [from, to, due] = [gap.start, gap.end, since + limit].map(|at| at as f64 / 1e9);
+                return Verdict::Broken(format!(
+                    "{what}: nobody worked from {from:.3} to {to:.3}; due at {due:.3}"
+                ));
+            } else if waited > limit {
+                doubt = Some(STALLED);
+            } else if next > time.end {
+                doubt = doubt.or(Some("the faults changed before an owner was due"));
+            } else {
+                longest = longest.max(Some(waited));
+            }
+        }
+        // The old owner may only have been using up its lease.
+        if longest.is_none()
+            && time.end < time.start + limit.min(INTACT * self.record.t)
+            && time.end < self.end
+        {
+            doubt = doubt.or(Some("the faults changed before an owner was due"));
+        }
+        doubt.map_or_else(
+            || Verdict::Held(longest.unwrap_or(0) as f64 / self.record.t as f64),
+            Verdict::Exempt,
+        )
+    }
+
+    /// Whether the cause of a stop may come at any time in the phase. The wait for the next owner then counts from the stop.
+    fn may_stop_late(&self, phase: usize, stint: &Stint) -> bool {
+        self.record.moved.contains(&stint.token)
+            || self.record.conditions(0..phase + 1).has(|fault| *fault == Fault::Remove(stint.place))
+            || self.record.conditions(phase..phase + 1).has(|fault| matches!(fault, Fault::Loss(..)))
+            || self.has_stalled_before(stopped_at(stint))
+    }
+
+    fn undisturbed(&self, phase: usize, stint: &Stint, end: u64) -> Verdict {
+        let (so_far, at) = (self.record.conditions(0..phase + 1), stopped_at(stint));
+        let (cut, brief) = (self.only_cut(), self.record.t * BRIEF / 100);
+        let cut = cut.filter(|cut| cut.end - cut.start <= brief);
+        if so_far.is_hit(stint.place) {
+            Verdict::Exempt("the owner was killed, frozen, drained or removed")
+        } else if self.record.moved.contains(&stint.token)
+            && so_far.has(|fault| matches!(fault, Fault::Move(_)))
+        {
+            Verdict::Exempt("an operator moved the job")
+        } else if !so_far.can_own(stint.place) && cut.is_none() {
+            Verdict::Exempt("the owner had lost its majority in this round")
+        } else if at >= end {
+            Verdict::Held(0.0)
+        } else if self.has_stalled_before(at) || cut.is_some_and(|cut| self.silence(cut) > brief) {
+            Verdict::Exempt(STALLED)
+        } else {
+            let (owner, at) = (name(stint.place), at as f64 / 1e9);
+            Verdict::Broken(format!(
+                "a healthy owner was disturbed: the program of {owner} was stopped at {at:.3}"
+            ))
+        }
+    }
+
+    /// The time of the cut, if the round consists of one cut.
+    fn only_cut(&self) -> Option<Range<u64>> {
+        let [_, cut, healed] = &self.record.phases[..] else { return None };
+        let is_alone = matches!(cut.faults[..], [Fault::Cut(..)]) && healed.faults.is_empty();
+        is_alone.then_some(cut.change.start..healed.change.end)
+    }
+
+    /// The length of a cut, together with the stalls next to it.
+    fn silence(&self, Range { start, end }: Range<u64>) -> u64 {
+        let near = self.record.t / 4;
+        end - start + self.stalled(start.saturating_sub(near)..start) + self.stalled(end..end + near)
+    }
+
+    /// Whether stalls took so much of the last T that they may have cost a lease.
+    fn has_stalled_before(&self, at: u64) -> bool {
+        let t = self.record.t;
+        // A program that is stopped right after a stall has its last write right before it.
+        self.stalled(at.saturating_sub(t)..at + t / 2) > t / 4
+    }
+
+    fn stalled(&self, time: Range<u64>) -> u64 {
+        self.stalls
+            .iter()
+            .map(|stall| stall.end.min(time.end).saturating_sub(stall.start.max(time.start)))
+            .sum()
+    }
+}
+
+fn stopped_at(stint: &Stint) -> u64 {
+    stint.told_at.unwrap_or(stint.last)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,138 @@
+//! Rounds on both sides of each limit. Times are seconds, and T is 100 s.
+
+use gms_lab::{Firewall, Packets};
+
+use super::*;
+use crate::nemesis::Links;
+
+const S: u64 = 1_000_000_000;
+const END: u64 = 2000;
+const LATE: &str = "no owner in time";
+const DISTURBED: &str = "a healthy owner was disturbed";
+
+#[test]
+fn an_intact_majority_has_three_timeouts() {
+    let record = record(&[(100, &[cut(0, &[1, 2])])]);
+    assert_eq!(found(&record, &[(0, 0, 180), (1, 400, END)]), "");
+    assert_eq!(found(&record, &[(0, 0, 180), (1, 401, END)]), LATE);
+    assert_eq!(found(&record, &[(0, 0, 180)]), LATE);
+}
+
+#[test]
+fn the_job_must_keep_its_owner() {
+    let work = [(0, 0, 1000), (1, 1001, END)];
+    assert_eq!(found(&record(&[(100, &[cut(0, &[1, 2])])]), &work), "the job did not keep its owner");
+    let lossy = record(&[(100, &[Fault::Loss(Links::around(&[0]), 50)])]);
+    assert_eq!(found(&lossy, &work), "");
+    assert_eq!(found(&lossy, &[(0, 0, 1000), (1, 1801, END)]), LATE);
+}
+
+#[test]
+fn a_restarted_majority_has_eight_timeouts() {
+    let record = record(&[(100, &[Fault::Restart(vec![1, 2])]), (1000, &[])]);
+    assert_eq!(found(&record, &[(0, 0, 180), (1, 1801, END)]), LATE);
+    let report = judge(&record, &stints(&[(0, 0, 180), (1, 1800, END)]), &[]);
+    assert_eq!((report.held(Check::RecoveryAfterHealing), report.exempt(Check::RecoveryUnderFault)), (1, 1));
+    assert!(report.to_string().contains("no majority of the seeds could talk"), "{report}");
+}
+
+#[test]
+fn a_short_phase_is_no_pass() {
+    for healed in [170, 300] {
+        let record = record(&[(100, &[cut(0, &[1, 2])]), (healed, &[])]);
+        let report = judge(&record, &stints(&[(0, 0, 180), (1, 350, END)]), &[]);
+        assert_eq!((report.held(Check::OwnerUnderFault), report.exempt(Check::OwnerUnderFault)), (0, 1));
+    }
+}
+
+#[test]
+fn only_its_own_trouble_excuses_an_owner() {
+    let one_way = Links { both_ways: false, ..Links::between(&[1, 2], &[0]) };
+    for (faults, finding) in [
+        (vec![cut(0, &[1, 3, 4])], DISTURBED),
+        (vec![Fault::Restart(vec![1, 3, 4]), Fault::RotateKeys], DISTURBED),
+        (vec![Fault::Drain(1), Fault::KillProxy(2)], DISTURBED),
+        (vec![Fault::Loss(Links::around(&[0]), 2), Fault::ChangeSeeds], DISTURBED),
+        (vec![Fault::Signal(0, [Hit::Nothing; 4])], DISTURBED),
+        (vec![Fault::Restart(vec![1, 3]), Fault::ChangeSeeds], ""),
+        (vec![cut(0, &[1]), Fault::Leave(2)], ""),
+        (vec![Fault::Cut(one_way, Packets::Udp)], ""),
+        (vec![Fault::Firewall(0, Firewall::ResetNew)], ""),
+        (vec![Fault::Drain(0)], ""),
+    ] {
+        assert_eq!(found(&record(&[(100, &faults)]), &[(0, 0, 150), (1, 160, END)]), finding, "{faults:?}");
+    }
+}
+
+#[test]
+fn a_later_fault_excuses_nothing() {
+    assert_eq!(found(&record(&[(100, &[Fault::Leave(0)])]), &[(0, 0, 99), (1, 160, END)]), DISTURBED);
+}
+
+#[test]
+fn a_move_excuses_one_turn() {
+    let record = Record { moved: vec![0], ..record(&[(100, &[Fault::Move(1)])]) };
+    assert_eq!(found(&record, &[(0, 0, 110), (1, 120, END)]), "");
+    assert_eq!(found(&record, &[(0, 0, 110), (1, 120, 130), (2, 140, END)]), DISTURBED);
+}
+
+#[test]
+fn sigterm_in_a_brief_cut_is_found() {
+    let work = [Stint { told_at: Some(150 * S), ..stints(&[(0, 0, END)])[0] }];
+    for (healed, findings) in [(155, 1), (156, 0)] {
+        let record = record(&[(100, &[cut(0, &[1, 2])]), (healed, &[])]);
+        assert_eq!(judge(&record, &work, &[]).findings().len(), findings);
+    }
+}
+
+#[test]
+fn a_stall_excuses_only_its_own_length() {
+    let (record, stalls) = (record(&[(100, &[Fault::Leave(0)])]), [200 * S..210 * S, 900 * S..999 * S]);
+    let report = judge(&record, &stints(&[(0, 0, 100), (1, 410, END)]), &stalls);
+    assert_eq!((report.findings().len(), report.exempt(Check::OwnerUnderFault)), (0, 1));
+    assert_eq!(judge(&record, &stints(&[(0, 0, 100), (1, 411, END)]), &stalls).findings().len(), 1);
+}
+
+#[test]
+fn a_frozen_host_must_be_replaced() {
+    let frozen = |hits| found(&record(&[(100, &[Fault::Signal(0, hits)])]), &[(0, 0, 100)]);
+    assert_eq!(frozen([Hit::Stop; 4]), LATE);
+    assert_eq!(frozen([Hit::Nothing, Hit::Nothing, Hit::Nothing, Hit::Stop]), "");
+}
+
+fn cut(place: usize, from: &[usize]) -> Fault {
+    Fault::Cut(Links::between(&[place], from), Packets::All)
+}
+
+fn record(phases: &[(u64, &[Fault])]) -> Record {
+    let mut record = Record::new(100 * S, SEEDS, 0);
+    record
+        .phases
+        .extend(phases.iter().map(|(at, faults)| Phase { change: at * S..at * S, faults: faults.to_vec() }));
+    record
+}
+
+/// From place, first and last write. Tokens count from 0.
+fn stints(work: &[(usize, u64, u64)]) -> Vec<Stint> {
+    let stint = |(token, &(place, first, last))| Stint {
+        token,
+        place,
+        pid: 1,
+        first: first * S,
+        last: last * S,
+        told_at: None,
+    };
+    (0..).zip(work).map(stint).collect()
+}
+
+fn judge(record: &Record, stints: &[Stint], stalls: &[Range<u64>]) -> Report {
+    let mut report = Report::default();
+    Judge { record, end: END * S, stints, stalls }.judge(&mut report);
+    report
+}
+
+/// The kinds of all findings.
+fn found(record: &Record, work: &[(usize, u64, u64)]) -> String {
+    let report = judge(record, &stints(work), &[]);
+    report.findings().iter().map(|finding| finding.split(": ").nth(1).unwrap()).collect()
+}

@@ -1,0 +1,163 @@
+//! Draws rounds. Each follows from the seed and its number alone, so it can be repeated without those before it.
+
+use fastrand::Rng;
+use gms_lab::{Firewall, Packets};
+
+use super::conditions::MILD_LOSS;
+use super::{Fault, HOSTS, Links, PROXIED, Round, SEEDS, Step};
+use crate::job::{Hit, guardian_hits};
+
+/// A leak shows only in a process that lives long. So in each era of so many rounds, one seed is spared from kills…
+const ERA: u64 = 80;
+/// …after so many rounds in which everything may restart.
+const UNSPARED: u64 = 20;
+
+pub(super) fn draw(seed: u64, number: u64) -> Round {
+    let mut rng = Rng::with_seed(Rng::with_seed(seed).u64(..) ^ Rng::with_seed(!number).u64(..));
+    let owner = rng.usize(..HOSTS);
+    let spared = (number % ERA >= UNSPARED).then_some((number / ERA) as usize % SEEDS);
+    Round { number, owner, steps: Dice { rng, owner, spared }.steps() }
+}
+
+struct Dice {
+    rng: Rng,
+    owner: usize,
+    spared: Option<usize>,
+}
+
+impl Dice {
+    fn steps(&mut self) -> Vec<Step> {
+        if self.rng.u8(..12) == 0 {
+            // A cut that must disturb nothing.
+            let fault = Fault::Cut(Links::around(&[self.owner]), Packets::All);
+            return vec![Step { fault, from: 0.0, until: Some(self.time(0.4, 0.5)) }];
+        }
+        let (mut steps, mut from) = (Vec::<Step>::new(), 0.0);
+        let count = self.pick(&[1, 1, 2, 2, 3, 3, 4]);
+        while steps.len() < count {
+            let is_first = steps.is_empty();
+            let fault =
+                if is_first && self.rng.u8(..6) == 0 { self.deception() } else { self.fault(is_first) };
+            if self.spared.is_some_and(|spared| fault.ends(spared))
+                || steps.iter().any(|step| conflict(&step.fault, &fault))
+            {
+                continue;
+            }
+            let is_passing = matches!(fault, Fault::Restart(_)) || self.rng.u8(..5) < 2;
+            let until = (is_passing && !fault.is_instant()).then(|| from + self.time(0.0, 2.5));
+            steps.push(Step { fault, from, until });
+            // Some faults come together, and the others while the cluster deals with the last one.
+            from += self.time(-0.5, 1.5).max(0.0);
+        }
+        steps
+    }
+
+    /// Makes a living owner look dead, or a lost one look alive. These are the hardest cases, and chance alone draws too few.
+    fn deception(&mut self) -> Fault {
+        if PROXIED.contains(&self.owner) {
+            Fault::KillProxy(self.owner)
+        } else {
+            Fault::Cut(to_seeds(self.owner), Packets::All)
+        }
+    }
+
+    fn fault(&mut self, is_first: bool) -> Fault {
+        use Firewall::{DropOld, RejectAll, RejectUdp, ResetAll, ResetNew};
+        use Hit::{Kill, Nothing, Stop};
+        let is_at_owner = self.rng.u8(..4) < if is_first { 3 } else { 1 };
+        let place = if is_at_owner { self.owner } else { self.rng.usize(..HOSTS) };
+        let everybody: Vec<usize> = (0..HOSTS).collect();
+        match self.rng.u8(..34) {
+            0..3 => Fault::Signal(place, self.pick(&[[Kill, Nothing, Nothing, Nothing], [Kill; 4]])),
+            3..6 => {
+                Fault::Signal(place, self.pick(&[[Stop, Nothing, Nothing, Nothing], [Stop; 4], [Stop; 4]]))
+            }
+            6 => Fault::Signal(self.owner, self.pick(&guardian_hits())),
+            7 => Fault::Signal(self.owner, [Nothing, Nothing, Nothing, self.pick(&[Kill, Stop])]),
+            8 => Fault::Restart(everybody.into_iter().filter(|place| Some(*place) != self.spared).collect()),
+            9 => Fault::Restart(self.some_but(place)),
+            10 => Fault::Leave(place),
+            11 => Fault::Remove(place),
+            12 => Fault::Drain(place),
+            13 => Fault::Move(self.rng.usize(..HOSTS)),
+            14..22 => Fault::Cut(
+                self.links(place),
+                self.pick(&[Packets::All, Packets::All, Packets::Udp, Packets::Tcp]),
+            ),
+            22 => Fault::Loss(Links::between(&everybody, &everybody), MILD_LOSS),
+            23..25 => Fault::Loss(self.links(place), self.rng.u8(10..=70)),
+            25..28 => Fault::Firewall(place, self.pick(&[ResetNew, ResetAll, RejectUdp, RejectAll, DropOld])),
+            28..30 => Fault::KillProxy(if PROXIED.contains(&place) { place } else { self.pick(&PROXIED) }),
+            30..32 => Fault::RotateKeys,
+            _ => Fault::ChangeSeeds,
+        }
+    }
+
+    fn links(&mut self, place: usize) -> Links {
+        let Links { from, to, .. } = match self.rng.u8(..5) {
+            0 => Links::around(&[place]),
+            1 => to_seeds(place),
+            2 => Links::around(&self.some_but(place)),
+            _ => Links::between(&[place], &self.some_but(place)),
+        };
+        match self.rng.u8(..4) {
+            0 => Links { from, to, both_ways: false },
+            1 => Links { from: to, to: from, both_ways: false },
+            _ => Links { from, to, both_ways: true },
+        }
+    }
+
+    /// One to three of the other places.
+    fn some_but(&mut self, place: usize) -> Vec<usize> {
+        let mut others = Links::around(&[place]).to;
+        self.rng.shuffle(&mut others);
+        others.truncate(self.rng.usize(1..=3));
+        others.sort_unstable();
+        others
+    }
+
+    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.rng.usize(..all.len())]
+    }
+
+    fn time(&mut self, least: f64, most: f64) -> f64 {
+        least + self.rng.f64() * (most - least)
+    }
+}
+
+fn to_seeds(place: usize) -> Links {
+    Links::between(&[place], &(0..SEEDS).filter(|seed| *seed != place).collect::<Vec<_>>())
+}
+
+/// Whether two faults in one round would break an assumption of GMS. Two signals could take out a member and both of its guardians,
+/// and a frozen member could miss two steps of a key rotation.
+fn conflict(a: &Fault, b: &Fault) -> bool {
+    a == b || (a.target().is_some() && a.target() == b.target())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn seed_and_number_fix_a_round() {
+        assert_eq!(draw(1, 2), draw(1, 2));
+        assert_ne!(draw(1, 2).steps, draw(2, 2).steps);
+        assert_ne!(draw(1, 2).steps, draw(1, 3).steps);
+    }
+
+    #[test]
+    fn an_era_has_every_kind_of_fault() {
+        let kinds = (0..ERA).flat_map(|number| draw(1, number).steps).map(|step| step.fault.kind());
+        assert_eq!(kinds.collect::<BTreeSet<_>>().len(), 13);
+    }
+
+    #[test]
+    fn one_seed_lives_through_most_of_an_era() {
+        let steps: Vec<Step> = (UNSPARED..ERA).flat_map(|number| draw(1, number).steps).collect();
+        let survivors = (0..HOSTS).filter(|place| !steps.iter().any(|step| step.fault.ends(*place)));
+        assert_eq!(survivors.collect::<Vec<_>>(), [0]);
+    }
+}

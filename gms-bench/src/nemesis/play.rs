@@ -1,0 +1,329 @@
+//! Plays rounds: keeps the schedule, records each change of the faults, and calls the judge.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::hosts::Hosts;
+use super::judge::{Judge, Phase, Record};
+use super::report::{Check, Report, Verdict};
+use super::stalls::Stalls;
+use super::{Fault, HOSTS, Round, SEEDS};
+use crate::cluster::nanos;
+use crate::failure::Failure;
+use crate::interrupt::Interrupt;
+use crate::job::name;
+use crate::line::now;
+use crate::transport::Carrier;
+
+/// Faults without an end stay for at least so many T after the last change: long enough to see whether an owner stays.
+const LASTING: f64 = 4.5;
+/// A whole cluster stands for so many T between rounds. A seed that has come back votes on removals only after 1.25 T.
+const CALM: f64 = 1.5;
+/// A member without a vote may stay out for up to 60 T after repeated exclusions. It is restarted after so many.
+const STRAGGLING: f64 = 4.0;
+/// A cluster that is not whole so many T after healing is stuck.
+const STUCK: f64 = 30.0;
+/// How often ended members are started again.
+const TICK: Duration = Duration::from_millis(100);
+/// Keeps other work on the machine from delaying the members, which need little of it.
+const NICENESS: i32 = -10;
+
+/// What is tested, and how.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The program `gms-bench`.
+    pub bench: PathBuf,
+    /// The build under test, unless it is the one inside `bench`.
+    pub gms: Option<PathBuf>,
+    /// Where the folder with logs and traces is made.
+    pub out: PathBuf,
+    /// What carries the messages.
+    pub transport: Carrier,
+    /// T
+    pub member_timeout: Duration,
+    /// Clock offsets and the programs' times to stop are drawn from this.
+    pub seed: u64,
+    /// Whether the journal goes to standard error, too.
+    pub shows_progress: bool,
+}
+
+/// A running cluster and its judge. Dropping it ends all processes and removes the network.
+#[derive(Debug)]
+pub struct Nemesis {
+    hosts: Hosts,
+    record: Record,
+    report: Report,
+    stalls: Stalls,
+    /// How many of the stints and findings the journal has.
+    noted_stints: usize,
+    noted_findings: usize,
+}
+
+impl Nemesis {
+    /// Starts the cluster and waits until it is whole. Its processes end with the calling thread at the latest.
+    ///
+    /// # Errors
+    ///
+    /// The hosts can't be set up ([`super::obstacle`]), the cluster does not form, or the user interrupts.
+    pub fn start(options: &Options, interrupt: Interrupt) -> Result<Self, Failure> {
+        // Threads and processes inherit it. Where it is refused, there are only more stalls.
+        let _ = rustix::process::setpriority_process(None, NICENESS);
+        let (hosts, t) = (Hosts::new(options, interrupt)?, options.member_timeout);
+        let mut report = Report::default();
+        report.title = format!("Seed {}, {}, T = {t:?}", options.seed, options.transport.text());
+        hosts.note(&format!("{}, in {}", report.title, hosts.cluster.folder.path().display()));
+        let (record, stalls) = (Record::new(nanos(t), SEEDS, now()), Stalls::watch()?);
+        let mut nemesis = Self { hosts, record, report, stalls, noted_stints: 0, noted_findings: 0 };
+        nemesis.start_over()?;
+        Ok(nemesis)
+    }
+
+    /// Plays a round and judges it. Afterwards the cluster is whole, whatever was found.
+    ///
+    /// # Errors
+    ///
+    /// The harness has failed, even a restart of everything does not help, or the user interrupts.
+    pub fn play(&mut self, round: &Round) -> Result<(), Failure> {
+        self.report.round = round.number;
+        self.note(&format!(
+            "round {}: {} seeds, owner {}",
+            round.number,
+            self.hosts.seeds,
+            name(round.owner)
+        ));
+        let played =
+            self.hand_job_to(round.owner).and_then(|()| self.run_steps(round)).and_then(|()| self.recover());
+        if matches!(played, Err(Failure::Fault(_))) {
+            self.keep_traces();
+        }
+        played
+    }
+
+    /// The report so far. The counts of writes, and the verdicts on memory and descriptors, come with [`Self::finish`].
+    pub const fn report(&self) -> &Report {
+        &self.report
+    }
+
+    /// The places in the order of the view: each watches the next.
+    pub fn ring(&self) -> Vec<usize> {
+        let view = self.hosts.cluster.json(0, "view");
+        let members = view["members"].as_array().into_iter().flatten();
+        members.filter_map(|member| (0..HOSTS).find(|place| member["name"] == name(*place))).collect()
+    }
+
+    /// Ends the run.
+    pub fn finish(mut self) -> Report {
+        for (place, life) in self.hosts.lives.iter().enumerate() {
+            life.iter().for_each(|life| life.usage.judge(&name(place), &mut self.report));
+        }
+        self.note_news();
+        self.report.writes = self.hosts.cluster.turns.writes;
+        self.report.stalled = self.stalls.so_far().iter().map(|stall| stall.end - stall.start).sum();
+        self.report
+    }
+
+    pub(super) fn note(&self, text: &str) {
+        self.hosts.note(text);
+    }
+
+    /// Moves the job to where the round expects it. The judge takes that for a round of its own.
+    fn hand_job_to(&mut self, place: usize) -> Result<(), Failure> {
+        let is_there =
+            |this: &Self| this.hosts.cluster.turns.last().is_some_and(|owner| owner.place == place);
+        if is_there(self) {
+            return Ok(());
+        }
+        self.change(|this| this.hosts.inflict(0, Fault::Move(place), &mut this.record, &mut this.report))?;
+        let deadline = self.after(STUCK);
+        while !is_there(self) && now() < deadline {
+            self.wait_until(now() + nanos(TICK))?;
+        }
+        if !is_there(self) {
+            self.report
+                .add(Check::Whole, Verdict::Broken(format!("the job did not move to {}", name(place))));
+        }
+        // All members are to have the new view, and to have heard that from each other.
+        self.wait_until(self.after(0.5))?;
+        self.judge()
+    }
+
+    fn run_steps(&mut self, round: &Round) -> Result<(), Failure> {
+        let steps = || round.steps.iter().enumerate();
+        let starts = steps().map(|(index, step)| (self.after(step.from), index, Some(&step.fault)));
+        let ends = steps().filter_map(|(index, step)| Some((self.after(step.until?), index, None)));
+        let mut changes: Vec<_> = starts.chain(ends).collect();
+        changes.sort_by_key(|(at, ..)| *at);
+        for (at, step, fault) in changes {
+            self.wait_until(at)?;
+            self.change(|this| match fault {
+                Some(fault) => this.hosts.inflict(step, fault.clone(), &mut this.record, &mut this.report),
+                None => this.hosts.heal(step),
+            })?;
+        }
+        let lasting = self.hosts.faults.iter().filter(|(_, fault)| !fault.is_instant());
+        let lasting: Vec<usize> = lasting.map(|(step, _)| *step).collect();
+        if lasting.is_empty() {
+            return Ok(());
+        }
+        self.wait_until(self.after(LASTING))?;
+        // Healing too early would hide an owner that never comes.
+        let (_, limit) = self.record.promise(self.record.phases.len() - 1);
+        let deadline = now() + limit.unwrap_or(0);
+        while !self.hosts.cluster.is_at_work()? && now() < deadline {
+            self.wait_until(self.after(0.5))?;
+        }
+        self.change(|this| lasting.iter().try_for_each(|step| this.hosts.heal(*step)))
+    }
+
+    /// Changes the faults, which begins a phase.
+    fn change(&mut self, act: impl FnOnce(&mut Self) -> Result<(), Failure>) -> Result<(), Failure> {
+        let start = now();
+        // One more line tells a program that this change stops from one that had stopped before.
+        self.hosts.cluster.is_at_work()?;
+        act(self)?;
+        self.hosts.revive(&mut self.report)?;
+        let faults = self.hosts.faults.iter().map(|(_, fault)| fault.clone()).collect();
+        self.record.phases.push(Phase { change: start..now(), faults });
+        Ok(())
+    }
+
+    fn recover(&mut self) -> Result<(), Failure> {
+        let is_whole = self.until_whole()?;
+        let stuck = Verdict::Broken(format!("the cluster was not whole {STUCK} T after healing"));
+        self.report.add(Check::Whole, if is_whole { Verdict::Held(0.0) } else { stuck });
+        self.report.count("round");
+        self.judge()?;
+        if is_whole { Ok(()) } else { self.start_over() }
+    }
+
+    fn start_over(&mut self) -> Result<(), Failure> {
+        (0..HOSTS).for_each(|place| self.hosts.kill(place));
+        if !self.until_whole()? {
+            return Err(Failure::fault(format!(
+                "the cluster does not form:{}",
+                self.hosts.cluster.last_words()
+            )));
+        }
+        self.record = Record::new(self.record.t, self.hosts.seeds, now());
+        Ok(())
+    }
+
+    fn judge(&mut self) -> Result<(), Failure> {
+        let end = now();
+        self.hosts.cluster.is_at_work()?;
+        let (stints, stalls) = (&self.hosts.cluster.turns.stints, &self.stalls.so_far());
+        Judge { record: &self.record, end, stints, stalls }.judge(&mut self.report);
+        self.record = Record::new(self.record.t, self.hosts.seeds, end);
+        self.hosts.faults.clear();
+        self.note_news();
+        Ok(())
+    }
+
+    /// Waits until one program works and all members have held the same whole view for a while. Returns whether that came about.
+    fn until_whole(&mut self) -> Result<bool, Failure> {
+        let (deadline, mut patience) = (self.after(STUCK) + self.record.pause, self.after(STRAGGLING));
+        while now() < deadline {
+            self.wait_until(self.after(0.25))?;
+            let Some(owner) = self.working_owner()? else {
+                patience = self.after(STRAGGLING);
+                continue;
+            };
+            if self.hosts.cluster.is_whole_at(owner) {
+                if self.stays_whole(owner)? {
+                    self.take_stock(owner);
+                    return Ok(true);
+                }
+            } else if now() > patience {
+                self.restart_stragglers(owner);
+                // A new process has no reason to wait.
+                patience = deadline;
+            }
+        }
+        Ok(false)
+    }
+
+    fn working_owner(&mut self) -> Result<Option<usize>, Failure> {
+        let all_run = self.hosts.lives.iter().all(|life| life.as_ref().is_some_and(|life| !life.is_ending));
+        let is_at_work = all_run && self.hosts.cluster.is_at_work()?;
+        let owner = self.hosts.cluster.turns.last().filter(|owner| is_at_work && owner.told_at.is_none());
+        Ok(owner.map(|owner| owner.place))
+    }
+
+    fn stays_whole(&mut self, owner: usize) -> Result<bool, Failure> {
+        let view = |this: &Self, place| this.hosts.cluster.json(place, "view")["token"].as_u64();
+        let before = view(self, owner);
+        self.wait_until(self.after(CALM))?;
+        Ok(before.is_some()
+            && (0..HOSTS).all(|place| view(self, place) == before)
+            && self.hosts.cluster.is_whole_at(owner)
+            && self.working_owner()? == Some(owner))
+    }
+
+    fn restart_stragglers(&mut self, owner: usize) {
+        let view = self.hosts.cluster.json(owner, "view");
+        let Some(members) = view["members"].as_array() else { return };
+        for place in self.count_seeds(owner)..HOSTS {
+            if members.iter().all(|member| member["name"] != name(place)) {
+                self.note(&format!("  {} is still out, and is restarted", name(place)));
+                self.report.add(
+                    Check::Whole,
+                    Verdict::Exempt("a member without a vote may stay out for 60 T, and was restarted"),
+                );
+                self.hosts.kill(place);
+            }
+        }
+    }
+
+    fn take_stock(&mut self, owner: usize) {
+        self.hosts.seeds = self.count_seeds(owner);
+        for (place, life) in self.hosts.lives.iter_mut().enumerate() {
+            if let (Some(life), Some(member)) = (life, self.hosts.cluster.member(place)) {
+                life.has_joined = true;
+                life.usage.sample(&member);
+            }
+        }
+    }
+
+    fn count_seeds(&self, at: usize) -> usize {
+        self.hosts.cluster.json(at, "seeds")["seeds"].as_array().map_or(self.hosts.seeds, Vec::len)
+    }
+
+    /// The time so many T from now.
+    fn after(&self, timeouts: f64) -> u64 {
+        now() + nanos(self.hosts.t.mul_f64(timeouts))
+    }
+
+    fn wait_until(&mut self, deadline: u64) -> Result<(), Failure> {
+        while let Some(left) = deadline.checked_sub(now()) {
+            self.hosts.revive(&mut self.report)?;
+            self.hosts.cluster.until(TICK.min(Duration::from_nanos(left)), |_| false)?;
+            self.note_news();
+        }
+        Ok(())
+    }
+
+    /// Writes new owners and new findings to the journal.
+    fn note_news(&mut self) {
+        for stint in &self.hosts.cluster.turns.stints[self.noted_stints..] {
+            let since = stint.first as f64 / 1e9;
+            self.hosts.note(&format!(
+                "  {} works since {since:.3}, token {}",
+                name(stint.place),
+                stint.token
+            ));
+            self.report.count("program start");
+            self.noted_stints += 1;
+        }
+        self.hosts.cluster.turns.take_findings().iter().for_each(|finding| self.report.add_finding(finding));
+        while let Some(finding) = self.report.findings().get(self.noted_findings) {
+            self.note(&format!("FOUND in {finding}"));
+            self.noted_findings += 1;
+            self.keep_traces();
+        }
+    }
+
+    fn keep_traces(&mut self) {
+        self.hosts.cluster.folder.keep();
+        self.report.kept = Some(self.hosts.cluster.folder.path().into());
+    }
+}

@@ -1,0 +1,152 @@
+//! What a run has checked, what it could not judge and why, and what it has found.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+
+use strum::IntoEnumIterator as _;
+
+use crate::job::Writes;
+
+/// What is checked besides each write.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, strum::EnumIter)]
+pub enum Check {
+    /// While a majority and a candidate are intact, the job gets an owner and keeps it.
+    OwnerUnderFault,
+    /// The same once all faults have ended.
+    OwnerAfterHealing,
+    /// After a broken majority, packet loss or a seed change, the job gets an owner although other faults last.
+    RecoveryUnderFault,
+    /// The same once all faults have ended.
+    RecoveryAfterHealing,
+    /// An owner with an intact majority goes on working.
+    Undisturbed,
+    /// No member ends by itself, all come back after the faults, and the job can be moved.
+    Whole,
+    /// A member's memory levels off.
+    Memory,
+    /// A member's number of descriptors levels off.
+    Descriptors,
+}
+
+/// The result of one check.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) enum Verdict {
+    /// With what was measured, in the unit of its check.
+    Held(f64),
+    /// It can't be judged, for this reason.
+    Exempt(&'static str),
+    Broken(String),
+}
+
+#[derive(Clone, Debug, Default)]
+struct Tally {
+    held: u64,
+    worst: f64,
+    broken: u64,
+    exempt: BTreeMap<&'static str, u64>,
+}
+
+/// The result of a run.
+#[derive(Debug, Default)]
+pub struct Report {
+    pub(super) title: String,
+    /// The round that is being played.
+    pub(super) round: u64,
+    /// How often each kind of thing was done.
+    done: BTreeMap<String, u64>,
+    pub(super) writes: Writes,
+    /// How long the machine stalled in all, in nanoseconds.
+    pub(super) stalled: u64,
+    pub(super) kept: Option<PathBuf>,
+    tallies: BTreeMap<Check, Tally>,
+    findings: Vec<String>,
+}
+
+impl Report {
+    /// One sentence for each broken promise.
+    pub fn findings(&self) -> &[String] {
+        &self.findings
+    }
+
+    /// How often a check passed.
+    pub fn held(&self, check: Check) -> u64 {
+        self.tallies.get(&check).map_or(0, |tally| tally.held)
+    }
+
+    /// How often a check could not be judged.
+    pub fn exempt(&self, check: Check) -> u64 {
+        self.tallies.get(&check).map_or(0, |tally| tally.exempt.values().sum())
+    }
+
+    pub(super) fn count(&mut self, what: &str) {
+        *self.done.entry(what.into()).or_default() += 1;
+    }
+
+    pub(super) fn add(&mut self, check: Check, verdict: Verdict) {
+        let tally = self.tallies.entry(check).or_default();
+        match verdict {
+            Verdict::Held(value) => (tally.held, tally.worst) = (tally.held + 1, tally.worst.max(value)),
+            Verdict::Exempt(why) => *tally.exempt.entry(why).or_default() += 1,
+            Verdict::Broken(finding) => {
+                tally.broken += 1;
+                self.add_finding(&finding);
+            }
+        }
+    }
+
+    pub(super) fn add_finding(&mut self, finding: &str) {
+        self.findings.push(format!("round {}: {finding}", self.round));
+    }
+}
+
+impl Check {
+    fn describe(self, worst: f64) -> (&'static str, String) {
+        let wait = format!("; longest wait {worst:.2} T");
+        match self {
+            Self::OwnerUnderFault => ("An owner within 3 T under faults, with an intact majority", wait),
+            Self::OwnerAfterHealing => {
+                ("An owner within 3 T of healing or a move, with an intact majority", wait)
+            }
+            Self::RecoveryUnderFault => {
+                ("An owner within 8 T under faults, after a broken majority, loss or a seed change", wait)
+            }
+            Self::RecoveryAfterHealing => {
+                ("An owner within 8 T of healing, after a broken majority, loss or a seed change", wait)
+            }
+            Self::Undisturbed => ("A healthy owner is not disturbed", String::new()),
+            Self::Whole => ("The cluster becomes whole again", String::new()),
+            Self::Memory => ("Memory levels off", format!("; largest growth {worst:.0} KiB")),
+            Self::Descriptors => ("Descriptors level off", format!("; largest growth {worst:.0}")),
+        }
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let done: Vec<String> = self.done.iter().map(|(what, count)| format!("{what} {count}")).collect();
+        writeln!(f, "{}\nDone: {}", self.title, done.join(", "))?;
+        writeln!(f, "The machine stalled for {} ms in all.\n", self.stalled / 1_000_000)?;
+        let Writes { in_turn, in_flight, waking, waking_max, wrong, refused } = self.writes;
+        writeln!(f, "One program at a time, and tokens only grow\n  {in_turn} writes held, {wrong} broken")?;
+        writeln!(f, "  {in_flight} excused: in flight when the program was frozen with its guardians")?;
+        let ms = waking_max.div_ceil(1_000_000);
+        writeln!(f, "  {waking} excused: begun while those guardians woke up, within {ms} ms")?;
+        writeln!(
+            f,
+            "  a store that checks tokens refused {refused} of {} late writes",
+            in_flight + waking + wrong
+        )?;
+        for check in Check::iter() {
+            let Tally { held, worst, broken, exempt } = self.tallies.get(&check).cloned().unwrap_or_default();
+            let (title, worst) = check.describe(worst);
+            writeln!(f, "{title}\n  {held} held, {broken} broken{}", if held > 0 { &worst } else { "" })?;
+            exempt.iter().try_for_each(|(why, count)| writeln!(f, "  {count} not judged: {why}"))?;
+        }
+        writeln!(f, "\nFindings: {}", self.findings.len())?;
+        self.findings.iter().try_for_each(|finding| writeln!(f, "  {finding}"))?;
+        self.kept
+            .iter()
+            .try_for_each(|dir| writeln!(f, "The journal, logs and traces are in {}", dir.display()))
+    }
+}

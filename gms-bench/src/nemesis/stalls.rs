@@ -1,0 +1,40 @@
+//! Notices when the machine keeps processes waiting, so that the judge does not blame GMS for it.
+
+use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use crate::cluster::nanos;
+use crate::failure::Failure;
+use crate::line::now;
+
+/// The thread sleeps so long. Waking later than that once more is a stall.
+const NAP: Duration = Duration::from_millis(20);
+
+/// The times for which a sleeping thread woke late. The thread ends with this value.
+#[derive(Debug)]
+pub(super) struct Stalls(Arc<Mutex<Vec<Range<u64>>>>);
+
+impl Stalls {
+    pub(super) fn watch() -> Result<Self, Failure> {
+        let stalls = Self(Arc::default());
+        let shared = Arc::downgrade(&stalls.0);
+        let watch = move || {
+            let mut woke = now();
+            while let Some(stalls) = shared.upgrade() {
+                let due = woke + nanos(NAP);
+                std::thread::sleep(NAP);
+                woke = now();
+                if woke > due + nanos(NAP) {
+                    stalls.lock().unwrap_or_else(PoisonError::into_inner).push(due..woke);
+                }
+            }
+        };
+        let thread = std::thread::Builder::new().name("stalls".into()).spawn(watch);
+        thread.map(|_| stalls).map_err(|error| Failure::fault(format!("no thread can be started: {error}")))
+    }
+
+    pub(super) fn so_far(&self) -> Vec<Range<u64>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}

@@ -1,0 +1,65 @@
+//! Whether the memory and the descriptors of one member level off.
+
+use super::report::{Check, Report, Verdict};
+use crate::job::Process;
+
+/// With fewer samples, a leak looks like a process that is warming up.
+const SAMPLES_MIN: usize = 12;
+/// Growth that bounded histories and the allocator explain.
+const MEMORY_KIB: u64 = 2048;
+/// Growth that connections to and from four other members explain.
+const DESCRIPTORS: u64 = 10;
+
+/// One sample for each round that a process has lived through, taken while the cluster was whole.
+#[derive(Debug, Default)]
+pub(super) struct Usage {
+    memory_kib: Vec<u64>,
+    descriptors: Vec<u64>,
+}
+
+impl Usage {
+    pub(super) fn sample(&mut self, member: &Process) {
+        // Pages of the program's file come and go as the kernel likes.
+        let memory = member.status("RssAnon:");
+        self.memory_kib.extend(memory.and_then(|text| text.strip_suffix(" kB")?.parse::<u64>().ok()));
+        self.descriptors
+            .extend(std::fs::read_dir(format!("/proc/{}/fd", member.pid)).map(|all| all.count() as u64));
+    }
+
+    pub(super) fn judge(&self, member: &str, report: &mut Report) {
+        let memory = levels_off(&self.memory_kib, MEMORY_KIB, &format!("the memory of {member}, in KiB,"));
+        report.add(Check::Memory, memory);
+        let descriptors =
+            levels_off(&self.descriptors, DESCRIPTORS, &format!("the descriptor count of {member}"));
+        report.add(Check::Descriptors, descriptors);
+    }
+}
+
+/// Compares the lowest value in each third of a life. Peaks pass, but a leak raises the floor again and again.
+fn levels_off(samples: &[u64], allowance: u64, what: &str) -> Verdict {
+    if samples.len() < SAMPLES_MIN {
+        return Verdict::Exempt("the process lived for fewer than 12 rounds");
+    }
+    let third = |part: usize| &samples[samples.len() * part / 3..samples.len() * (part + 1) / 3];
+    let [early, middle, late] = [0, 1, 2].map(|part| third(part).iter().copied().min().unwrap_or(0));
+    let growth = late.saturating_sub(early);
+    if growth > allowance && late.saturating_sub(middle) > allowance / 2 {
+        return Verdict::Broken(format!("{what} keeps growing: {samples:?}"));
+    }
+    Verdict::Held(growth as f64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_rising_floor_is_a_leak() {
+        let judge =
+            |count, value: fn(u64) -> u64| levels_off(&(0..count).map(value).collect::<Vec<_>>(), 10, "it");
+        assert!(matches!(judge(60, |round| 20 + round / 3), Verdict::Broken(_)));
+        assert_eq!(judge(60, |round| round.min(20)), Verdict::Held(20.0));
+        assert_eq!(judge(60, |round| 20 + round % 2 * round), Verdict::Held(0.0));
+        assert!(matches!(judge(11, |_| 20), Verdict::Exempt(_)));
+    }
+}

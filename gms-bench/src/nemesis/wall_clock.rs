@@ -1,0 +1,32 @@
+//! Shifts the wall clock of one process and its children with libfaketime. The machine's clock and all other clocks stay as they are.
+
+use std::process::{Command, Stdio};
+
+/// The variables that shift it. The dynamic loader fills in `$LIB`.
+pub(super) fn shifted_by(seconds: f64) -> Vec<String> {
+    vec![
+        "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1".into(),
+        "FAKETIME_DONT_FAKE_MONOTONIC=1".into(),
+        format!("FAKETIME={seconds:+.3}"),
+    ]
+}
+
+/// Removes the shared memory that the library leaves behind when a process is killed.
+pub(super) fn clean_up_after(pid: u32) {
+    for name in ["faketime_shm", "sem.faketime_sem"] {
+        drop(std::fs::remove_file(format!("/dev/shm/{name}_{pid}")));
+    }
+}
+
+/// Why clocks can't be shifted here. The loader only warns of a missing library, so this tries it out.
+pub(super) fn obstacle() -> Option<String> {
+    let read = |shift: f64| {
+        let mut date = Command::new("env");
+        date.args(shifted_by(shift)).args(["date", "+%s"]).stdout(Stdio::piped()).stderr(Stdio::null());
+        let child = date.spawn().ok()?;
+        let (pid, output) = (child.id(), child.wait_with_output());
+        clean_up_after(pid);
+        String::from_utf8(output.ok()?.stdout).ok()?.trim().parse::<u64>().ok()
+    };
+    (read(3600.0) <= read(0.0)).then(|| "libfaketime is missing: install libfaketime".into())
+}
