@@ -1,15 +1,13 @@
-//! Fatal signals: the kernel writes a core dump before it closes anything, so the process does it.
+//! Fatal signals: the kernel writes a core dump before it closes anything, so the handler starts the closer.
 
-use std::ffi::{c_int, c_uint, c_void};
+use std::ffi::{c_int, c_void};
 use std::mem::{self, MaybeUninit};
 use std::ptr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use libc::{SIG_DFL, SIG_IGN, SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, sigaction, siginfo_t};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::BEATS;
-use crate::process::close_range;
+use crate::{BEATS, closer};
 
 type Handler = extern "C" fn(c_int, *mut siginfo_t, *mut c_void);
 
@@ -19,6 +17,7 @@ static BEFORE: [AtomicUsize; 32] = [const { AtomicUsize::new(SIG_DFL) }; 32];
 
 /// Handles the signals of crashes. An aborting panic raises SIGABRT.
 pub(crate) fn catch_signals() {
+    closer::prepare();
     for signal in [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV] {
         let mut action = exchange(signal, None);
         let is_simple = action.sa_flags & libc::SA_SIGINFO == 0;
@@ -48,10 +47,22 @@ fn default_action() -> sigaction {
     unsafe { MaybeUninit::zeroed().assume_init() }
 }
 
+#[inline(never)]
+fn set_default(signal: c_int) {
+    exchange(signal, Some(&default_action()));
+}
+
+#[inline(never)]
+fn is_default(signal: c_int) -> bool {
+    exchange(signal, None).sa_sigaction == SIG_DFL
+}
+
 /// Runs in a signal handler: it makes system calls, and allocates nothing.
+///
+/// After a stack overflow it is on the small signal stack twice, so large values stay in the functions above.
 extern "C" fn on_signal(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
     match BEFORE[signal as usize].load(Ordering::Relaxed) {
-        SIG_DFL => drop(exchange(signal, Some(&default_action()))),
+        SIG_DFL => set_default(signal),
         handler => {
             // SAFETY: this was the handler of a signal with SA_SIGINFO, so it has this type.
             let handler =
@@ -61,27 +72,22 @@ extern "C" fn on_signal(signal: c_int, info: *mut siginfo_t, context: *mut c_voi
     }
     // A handler that has mended the fault is still there. One that gives up restores the default action.
     // Rust's own handler does that.
-    if exchange(signal, None).sa_sigaction != SIG_DFL {
+    if !is_default(signal) {
         return;
     }
-    close_descriptors();
     // A core dump may take longer than the hang timeout.
     BEATS.store(0, Ordering::Relaxed);
     // SAFETY: the kernel passes a valid pointer to a handler with SA_SIGINFO.
     let code = unsafe { (*info).si_code };
     // After a fault, the same instruction fails again when this returns, and the core dump shows where.
     // That is not so for signals that somebody has sent, and for broken memory that nobody has touched.
-    if code <= 0 || code == libc::BUS_MCEERR_AO {
+    let must_raise = code <= 0 || code == libc::BUS_MCEERR_AO;
+    // Process 1 survives the signals that it raises.
+    if !must_raise || std::process::id() != 1 {
+        closer::start();
+    }
+    if must_raise {
         // SAFETY: `raise` may be called in a handler. The signal is blocked until this returns.
         unsafe { libc::raise(signal) };
     }
-}
-
-/// Closes everything but the three standard streams, to which a dying program may still write.
-fn close_descriptors() {
-    // Nothing can be opened from here on. Otherwise another thread could open a file that gets the number
-    // of a socket, and a third one could write to it what belongs on the network.
-    let limit = getrlimit(Resource::Nofile);
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..limit });
-    let _ = close_range(3, c_uint::MAX, 0);
 }

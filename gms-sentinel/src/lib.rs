@@ -18,17 +18,21 @@
 //!
 //! Two more things can keep sockets open, and the sentinel helps with both:
 //!
-//! - **Core dumps.** When a fatal signal ends the process, it closes its descriptors before the dump.
+//! - **Core dumps.** When a fatal signal ends the process, its descriptors close as soon as the
+//!   kernel has stopped all its threads. They do not wait for the dump.
 //! - **Hangs.** With a hang timeout, the process shows that it works ([`Pulse`]). If that stops, the
 //!   sentinel kills it.
 //!
 //! # Limits
 //!
 //! - It needs Linux 5.9. Elsewhere, [`start`] returns an error and changes nothing.
+//! - Before Linux 5.16, or without `/proc`, the sockets stay open during a core dump.
 //! - If something kills both processes at once, the sockets may close as late as without it.
 //! - It belongs to the process that called [`start`], not to forks of it. A daemon must call it after
 //!   it has moved to the background.
 
+#[cfg(target_os = "linux")]
+mod closer;
 #[cfg(target_os = "linux")]
 mod fatal;
 #[cfg(target_os = "linux")]

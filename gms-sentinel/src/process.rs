@@ -21,7 +21,7 @@ use crate::{BEATS, fatal};
 /// process is killed because the whole machine was busy or suspended.
 const LOOKS: u32 = 5;
 
-/// The stack of the sentinel. It calls a handful of system calls and needs less than 4 KiB.
+/// The stack of the sentinel, and that of the closer. Each makes a handful of system calls and needs a few KiB.
 const STACK: usize = 64 << 10;
 
 /// How long a dying process may take until all its threads have ended.
@@ -69,18 +69,22 @@ fn launch(pause: Option<Timespec>) -> io::Result<()> {
     let process = pidfd_open(getpid(), PidfdFlags::empty())?;
     let (thread, other_end) = pipe()?;
     let sentinel: *const Sentinel = Box::leak(Box::new(Sentinel { process, thread, other_end, pause }));
-    let stack = vec![0_u128; STACK / size_of::<u128>()].leak().as_mut_ptr_range().end;
     // Without a signal for its end, the program's own `wait` does not see it.
     let flags = libc::CLONE_VM;
     // SAFETY: the stack and the argument are never freed. `run` is a thread of this program in all
     // but name, with the local storage of a thread that does nothing else any more.
-    let child = unsafe { libc::clone(run, stack.cast(), flags, sentinel.cast_mut().cast()) };
+    let child = unsafe { libc::clone(run, new_stack(), flags, sentinel.cast_mut().cast()) };
     if child == -1 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-/// Blocks all signals for this thread and the sentinel: a handler would run in the shared memory, and
+/// The top of a stack that is never freed.
+pub(crate) fn new_stack() -> *mut c_void {
+    vec![0_u128; STACK / size_of::<u128>()].leak().as_mut_ptr_range().end.cast()
+}
+
+/// Blocks all signals for this thread and the processes that it starts: a handler would run in the shared memory, and
 /// the program would take the signal for its own.
-fn block_signals() -> io::Result<()> {
+pub(crate) fn block_signals() -> io::Result<()> {
     let mut all = MaybeUninit::uninit();
     // SAFETY: it writes a set of signals to where it may.
     unsafe { libc::sigfillset(all.as_mut_ptr()) };

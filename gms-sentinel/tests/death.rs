@@ -9,30 +9,32 @@
 mod tasks;
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, ErrorKind, Read as _};
+use std::io::{BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process};
 use tempfile::TempDir;
+
+use tasks::tracee::Tracee;
 
 /// How long something may take that takes a millisecond on an idle machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[test]
 fn sockets_close_before_the_memory_is_freed() {
-    // On a busy machine this test may look too late. Without a sentinel, it is always too late.
-    let is_seen = |_| {
-        let mut process = Process::start("hold");
-        process.signal(Signal::KILL);
-        process.expect_closed();
-        let statm = fs::read_to_string(format!("/proc/{}/statm", process.sentinel)).unwrap_or_default();
-        let pages = statm.split(' ').nth(1).map_or(0, |pages| pages.parse::<usize>().unwrap());
-        pages * 4096 > tasks::BALLAST / 2
-    };
-    assert!((0..50).any(is_seen));
+    let mut process = Process::start("hold");
+    let mut sentinel = Tracee::seize(process.sentinel);
+    process.signal(Signal::KILL);
+    sentinel.hold_at_exit();
+    process.expect_closed();
+    let statm = fs::read_to_string(format!("/proc/{}/statm", process.sentinel)).unwrap();
+    let pages: usize = statm.split(' ').nth(1).unwrap().parse().unwrap();
+    // SAFETY: it touches no memory.
+    let bytes = pages * unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
+    assert!(bytes > tasks::BALLAST / 2, "only {bytes} bytes are still to be freed");
 }
 
 #[test]
@@ -94,26 +96,45 @@ fn crashes_close_the_sockets_and_stay_crashes() {
     }
 }
 
+/// Needs Linux 5.16.
 #[test]
 fn a_core_dump_delays_nothing() {
     let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap();
-    if pattern.starts_with(['|', '/']) {
-        return eprintln!("NOT RUN: this system sends core dumps to {pattern}");
-    }
-    // As above, a busy machine may look too late.
-    let is_seen = |task, signal| {
-        let mut process = Process::start(task);
+    let dumps_here = pattern.starts_with("core") && getrlimit(Resource::Core).maximum.is_none();
+    let tasks = if dumps_here { ["dump", "dump-fault"] } else { ["abort", "fault"] };
+    for (task, signal) in tasks.into_iter().zip([libc::SIGABRT, libc::SIGSEGV]) {
+        let (mut process, mut crashing) = Process::trace(task);
+        // As during a dump that never ends, no thread can run and the kernel closes nothing.
+        crashing.hold_at_exit();
         process.expect_closed();
-        let status = fs::read_to_string(format!("/proc/{}/status", process.child.id())).unwrap();
-        let is_dumping =
-            status.contains("CoreDumping:\t1") || fs::read_dir(&process.dir).unwrap().count() == 0;
+        drop(crashing);
         assert_eq!(process.ended_by(), Some(signal));
-        assert!(fs::read_dir(&process.dir).unwrap().count() > 0, "there is a core dump");
-        is_dumping
-    };
-    for (task, signal) in [("dump", libc::SIGABRT), ("dump-fault", libc::SIGSEGV)] {
-        assert!((0..20).any(|_| is_seen(task, signal)), "the sockets close after the dump");
+        assert!(!dumps_here || process.child.wait().unwrap().core_dumped(), "the dump is not whole");
     }
+}
+
+#[test]
+fn nothing_closes_while_another_thread_runs() {
+    for (task, signal) in [("abort", libc::SIGABRT), ("fault", libc::SIGSEGV)] {
+        let (mut process, mut crashing) = Process::trace(task);
+        // The signal comes once for the handler, and once more to end the process.
+        crashing.hold_at_signal(signal);
+        crashing.hold_at_signal(signal);
+        process.expect_work_for(Duration::from_millis(200));
+        drop(crashing);
+        process.expect_closed();
+        assert_eq!(process.ended_by(), Some(signal));
+    }
+}
+
+#[test]
+fn a_slow_crash_is_no_hang() {
+    let (mut process, mut crashing) = Process::trace("dump-slowly");
+    crashing.hold_at_signal(libc::SIGABRT);
+    crashing.hold_at_signal(libc::SIGABRT);
+    process.expect_work_for(tasks::DUMP_HANG_TIMEOUT * 2);
+    drop(crashing);
+    assert_eq!(process.ended_by(), Some(libc::SIGABRT));
 }
 
 #[test]
@@ -152,12 +173,21 @@ struct Process {
     addr: SocketAddr,
     connection: TcpStream,
     /// Where it writes its core dump.
-    dir: TempDir,
+    _dir: TempDir,
 }
 
 impl Process {
     /// Starts a process that performs a task, and waits until it says that it is about to.
     fn start(task: &str) -> Self {
+        Self::start_with(task, drop).0
+    }
+
+    /// The same, with a hold on the thread that performs the task.
+    fn trace(task: &str) -> (Self, Tracee) {
+        Self::start_with(task, Tracee::seize)
+    }
+
+    fn start_with<T>(task: &str, with_thread: fn(Pid) -> T) -> (Self, T) {
         let dir = tempfile::tempdir().unwrap();
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", "process", "--nocapture", "--test-threads=1"])
@@ -171,13 +201,23 @@ impl Process {
         let lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
         let said = lines.filter_map(|line| line.split_once("READY ").map(|(_, rest)| rest.to_owned())).next();
         let said = said.expect("it says that it is ready");
-        let (addr, sentinel) = said.split_once(' ').unwrap();
+        let [addr, sentinel, thread] = said.split(' ').collect::<Vec<_>>().try_into().unwrap();
+        let [sentinel, thread] = [sentinel, thread].map(|id| Pid::from_raw(id.parse().unwrap()).unwrap());
+        let thread = with_thread(thread);
         let connection = TcpStream::connect(addr).unwrap();
         connection.set_read_timeout(Some(PATIENCE)).unwrap();
         // It goes on when its input ends.
         drop(child.stdin.take());
-        let sentinel = Pid::from_raw(sentinel.parse().unwrap()).unwrap();
-        Self { child, sentinel, addr: addr.parse().unwrap(), connection, dir }
+        (Self { child, sentinel, addr: addr.parse().unwrap(), connection, _dir: dir }, thread)
+    }
+
+    /// Checks that its second thread goes on answering.
+    fn expect_work_for(&mut self, time: Duration) {
+        for _ in 0..10 {
+            std::thread::sleep(time / 10);
+            self.connection.write_all(&[1]).unwrap();
+            self.connection.read_exact(&mut [0]).expect("the connection is open");
+        }
     }
 
     fn signal(&self, signal: Signal) {
@@ -198,7 +238,7 @@ impl Process {
         let deadline = Instant::now() + PATIENCE;
         while !is_true(self) {
             assert!(Instant::now() < deadline, "waited in vain");
-            std::thread::yield_now();
+            std::thread::sleep(Duration::from_millis(1));
         }
     }
 

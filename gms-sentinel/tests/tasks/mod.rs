@@ -2,9 +2,11 @@
 
 #![allow(clippy::print_stdout, reason = "a test reads it")]
 
+pub(crate) mod tracee;
+
 use std::ffi::{c_int, c_void};
 use std::hint::black_box;
-use std::io::Read as _;
+use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -14,10 +16,13 @@ use std::time::Duration;
 use std::{fs, ptr};
 
 use gms_sentinel::Pulse;
-use rustix::process::{Resource, Rlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// How much memory the task `hold` has.
-pub(crate) const BALLAST: usize = 256 << 20;
+pub(crate) const BALLAST: usize = 64 << 20;
+
+/// The hang timeout of the task `dump-slowly`.
+pub(crate) const DUMP_HANG_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A page that may not be read until [`mend`] has run.
 static PAGE: AtomicPtr<c_void> = AtomicPtr::new(ptr::null_mut());
@@ -28,29 +33,38 @@ pub(crate) fn run(task: &str) {
     }
     let hang_timeout = match task {
         "hang" | "beat" | "rest" => Some(Duration::from_millis(500)),
-        // The dump takes longer.
-        "dump" | "dump-fault" => Some(Duration::from_millis(200)),
+        "dump-slowly" => Some(DUMP_HANG_TIMEOUT),
         _ => None,
     };
     gms_sentinel::start(hang_timeout).unwrap();
-    let ballast = vec![1_u8; if task == "hold" || task.starts_with("dump") { BALLAST } else { 0 }];
+    let ballast = vec![1_u8; if task == "hold" { BALLAST } else { 0 }];
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
     let datagrams = UdpSocket::bind(addr).unwrap();
     let pulse = Pulse;
-    if !task.starts_with("dump") {
+    if task != "dump-slowly" {
         pulse.beat();
     }
-    println!("READY {addr} {}", sentinel());
-    let connection = listener.accept().unwrap();
+    let thread = fs::read_link("/proc/thread-self").unwrap();
+    println!("READY {addr} {} {}", sentinel(), thread.file_name().unwrap().display());
+    let (connection, _) = listener.accept().unwrap();
+    // Work that goes on beside the task.
+    std::thread::spawn(move || {
+        let mut byte = [0];
+        while (&connection).read_exact(&mut byte).and_then(|()| (&connection).write_all(&byte)).is_ok() {}
+    });
     let _ = std::io::stdin().read(&mut [0]);
     match task {
         "abort" => std::process::abort(),
+        "dump-slowly" => {
+            pulse.beat();
+            std::process::abort()
+        }
         "fault" => fault(),
         "overflow" => drop(overflow(&[0; 1024])),
         "dump" | "dump-fault" => {
-            setrlimit(Resource::Core, Rlimit { current: None, maximum: None }).unwrap();
-            pulse.beat();
+            let limit = getrlimit(Resource::Core);
+            setrlimit(Resource::Core, Rlimit { current: limit.maximum, ..limit }).unwrap();
             if task == "dump" { std::process::abort() } else { fault() }
         }
         "exec" => drop(Command::new("sleep").arg("60").exec()),
@@ -76,7 +90,7 @@ pub(crate) fn run(task: &str) {
             pulse.beat();
         }
         sleep(Duration::from_millis(10));
-        black_box((&ballast, &datagrams, &connection));
+        black_box((&ballast, &datagrams));
     }
 }
 
