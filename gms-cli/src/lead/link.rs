@@ -1,34 +1,12 @@
-//! What the member tells the guardians: first its port, then again and again until when the program may run.
+//! The link between the member and a guardian. The member says again and again until when the program may run, and
+//! the guardian says when it begins to stop the program.
 
-use std::io::{self, IoSlice, IoSliceMut, Write as _};
-use std::mem::MaybeUninit;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
-use std::time::Duration;
 
-use gms_core::{Timestamp, Turn, clock};
-use rustix::net::{
-    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
-    SendFlags, recvmsg, sendmsg,
-};
-use tokio::process::{Child, Command};
-
-use super::guardian::code_of;
-use super::{Job, tree};
-
-/// Most descriptors in one message: a UDP and a TCP socket.
-const DESCRIPTORS_MAX: usize = 2;
-
-/// This program again, also where its file was replaced since it started.
-pub(super) fn myself() -> io::Result<Command> {
-    #[cfg(target_os = "linux")]
-    let program = std::path::PathBuf::from("/proc/self/exe");
-    #[cfg(not(target_os = "linux"))]
-    let program = std::env::current_exe()?;
-    let mut command = Command::new(program);
-    command.arg0("gms");
-    Ok(command)
-}
+use gms_core::Timestamp;
+use tokio::io::Interest;
 
 /// Until when the program may run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -40,117 +18,94 @@ pub(super) struct Permission {
 }
 
 impl Permission {
-    fn line(self) -> String {
-        format!("{} {}\n", self.term_at.as_nanos(), self.kill_at.as_nanos())
+    pub(super) const NONE: Self = Self { term_at: Timestamp::ZERO, kill_at: Timestamp::ZERO };
+
+    /// The kernel passes so few bytes whole or not at all.
+    fn write(self, mut socket: &UnixStream) -> io::Result<()> {
+        socket
+            .write_all([self.term_at, self.kill_at].map(|time| time.as_nanos().to_ne_bytes()).as_flattened())
     }
 
-    /// Reads a line, if it is whole.
-    pub(super) fn parse(line: &str) -> Option<Self> {
-        let (term, kill) = line.trim_end().split_once(' ')?;
-        let time = |word: &str| word.parse().ok().map(Timestamp::from_nanos);
-        Some(Self { term_at: time(term)?, kill_at: time(kill)? })
+    fn read(mut socket: &UnixStream) -> io::Result<Self> {
+        let mut times = [[0; 8]; 2];
+        socket.read_exact(times.as_flattened_mut())?;
+        let [term_at, kill_at] = times.map(|time| Timestamp::from_nanos(u64::from_ne_bytes(time)));
+        Ok(Self { term_at, kill_at })
     }
 }
 
-/// The two guardian processes, as the member sees them.
+/// The member's end.
 #[derive(Debug)]
-pub(super) struct Guardians {
-    outer: Child,
-    links: [UnixStream; 2],
-    /// Whether the program is to end, however long the turn lasts.
-    is_ending: bool,
-    /// Whether they know that the time is over.
-    is_over: bool,
+pub(super) struct ToGuardian {
+    near: UnixStream,
+    far: UnixStream,
 }
 
-impl Guardians {
-    /// Starts the outer one, which starts the inner one, which starts the program.
-    pub(super) fn start(job: &Job, turn: &Turn, t: Duration) -> io::Result<Self> {
-        let (to_outer, outer_end) = UnixStream::pair()?;
-        let (to_inner, inner_end) = UnixStream::pair()?;
-        let sockets: Vec<_> = job.sockets.iter().map(AsFd::as_fd).collect();
-        for (link, next) in [(&to_outer, Some(inner_end.as_fd())), (&to_inner, None)] {
-            send_descriptors(link, &sockets)?;
-            send_descriptors(link, next.as_slice())?;
-            link.set_nonblocking(true)?;
+impl ToGuardian {
+    pub(super) fn new() -> io::Result<Self> {
+        let (near, far) = UnixStream::pair()?;
+        near.set_nonblocking(true)?;
+        far.set_nonblocking(true)?;
+        Ok(Self { near, far })
+    }
+
+    /// What the guardian makes its [`ToMember`] of.
+    pub(super) fn far_end(&self) -> BorrowedFd<'_> {
+        self.far.as_fd()
+    }
+
+    pub(super) fn permit(&self, permission: Permission) {
+        if permission.write(&self.near).is_err() {
+            // The link is full, because the guardian is frozen. When it wakes it needs the newest permission, so the
+            // oldest makes room. If even that fails, the last one runs out.
+            let _ = Permission::read(&self.far);
+            let _ = permission.write(&self.near);
         }
-        let mut command = myself()?;
-        // In a group of its own, Ctrl-Z does not freeze it together with the member.
-        command.process_group(0);
-        command.args(["guard", "--"]).args(&job.program).stdin(OwnedFd::from(outer_end));
-        command.env("GMS_ROLE", &job.role).env("GMS_TOKEN", turn.token().0.to_string());
-        let outer = command.spawn()?;
-        let mut guardians = Self { outer, links: [to_outer, to_inner], is_ending: false, is_over: false };
-        guardians.renew(turn.remaining(), t);
-        Ok(guardians)
     }
 
-    /// The turn lasts for so long, as far as is known. T/5 before its end the program is to stop, and T/10 before it is killed. A
-    /// healthy member has more than T/4 left, for from then on it asks the others to prolong its lease.
-    pub(super) fn renew(&mut self, remaining: Duration, t: Duration) {
-        let now = clock::now();
-        let term_at = if self.is_ending { Timestamp::ZERO } else { now + remaining.saturating_sub(t / 5) };
-        let line = Permission { term_at, kill_at: now + remaining.saturating_sub(t / 10) }.line();
-        for link in &mut self.links {
-            // One that does not read is frozen, and one that is gone needs no permission.
-            let _ = link.write_all(line.as_bytes());
-        }
-        if remaining.is_zero() && self.is_over {
-            // They had their time: both are frozen.
-            tree::kill(tree::has_role);
-        }
-        self.is_over = remaining.is_zero();
-    }
-
-    /// The program is to end: the next permission says so.
-    pub(super) const fn end(&mut self) {
-        self.is_ending = true;
-    }
-
-    /// Waits until the program has ended. Returns its exit code.
-    pub(super) async fn ended(&mut self) -> io::Result<i32> {
-        let status = self.outer.wait().await?;
-        // If it was killed, the others have not ended yet.
-        tree::end(tree::has_role).await;
-        Ok(code_of(status))
+    /// Whether the guardian has reported a stop since the last call.
+    pub(super) fn take_report(&self) -> bool {
+        (&self.near).read_exact(&mut [0]).is_ok()
     }
 }
 
-/// Sends at most [`DESCRIPTORS_MAX`].
-fn send_descriptors(link: &UnixStream, descriptors: &[BorrowedFd<'_>]) -> io::Result<()> {
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS_MAX))];
-    let mut control = SendAncillaryBuffer::new(&mut space);
-    if !descriptors.is_empty() {
-        control.push(SendAncillaryMessage::ScmRights(descriptors));
-    }
-    sendmsg(link, &[IoSlice::new(b"\n")], &mut control, SendFlags::empty())?;
-    Ok(())
-}
-
-fn receive_descriptors(link: &UnixStream) -> io::Result<Vec<OwnedFd>> {
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS_MAX))];
-    let mut control = RecvAncillaryBuffer::new(&mut space);
-    let mut byte = [0];
-    recvmsg(link, &mut [IoSliceMut::new(&mut byte)], &mut control, RecvFlags::CMSG_CLOEXEC)?;
-    let descriptors = control.drain().filter_map(|message| match message {
-        RecvAncillaryMessage::ScmRights(descriptors) => Some(descriptors),
-        _ => None,
-    });
-    Ok(descriptors.flatten().collect())
-}
-
-/// What a guardian gets first.
+/// The guardian's end.
 #[derive(Debug)]
-pub(super) struct Start {
-    /// Duplicates of the member's sockets, to be kept until the program has ended.
-    pub(super) sockets: Vec<OwnedFd>,
-    /// The link of the guardian that it is to start; none for the inner one, which starts the program.
-    pub(super) next: Option<OwnedFd>,
+pub(super) struct ToMember {
+    /// Reads go straight to the kernel: after a freeze, the runtime does not know yet what has arrived.
+    socket: UnixStream,
+    /// The same socket, to wait for.
+    bell: tokio::net::UnixStream,
 }
 
-impl Start {
-    pub(super) fn receive(link: &UnixStream) -> io::Result<Self> {
-        Ok(Self { sockets: receive_descriptors(link)?, next: receive_descriptors(link)?.pop() })
+impl ToMember {
+    pub(super) fn new(far_end: OwnedFd) -> io::Result<Self> {
+        let socket = UnixStream::from(far_end);
+        Ok(Self { bell: tokio::net::UnixStream::from_std(socket.try_clone()?)?, socket })
+    }
+
+    /// Replaces `permission` with the newest one. An error says that the member is gone.
+    pub(super) fn update(&self, permission: &mut Permission) -> io::Result<()> {
+        loop {
+            match Permission::read(&self.socket) {
+                Ok(newer) => *permission = newer,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Waits until there may be something for [`Self::update`].
+    pub(super) async fn news(&self) {
+        let _ = self.bell.readable().await;
+        // This makes the next call wait for more.
+        let _ = self.bell.try_io::<()>(Interest::READABLE, || Err(ErrorKind::WouldBlock.into()));
+    }
+
+    /// Tells the member that the program's end is not the program's own doing.
+    pub(super) fn report_stop(&self) {
+        // An error says that the member is gone.
+        let _ = (&self.socket).write_all(&[0]);
     }
 }
 
@@ -158,29 +113,14 @@ impl Start {
 mod tests {
     use super::*;
 
-    #[test]
-    fn permissions_are_read_as_they_are_written() {
-        let permission = Permission { term_at: Timestamp::ZERO, kill_at: Timestamp::from_nanos(u64::MAX) };
-        assert_eq!(Permission::parse(&permission.line()), Some(permission));
-        // The member does not wait for a frozen guardian, so a line may be cut off and run into the next.
-        for line in ["", "1", "1 ", "1 2 3", "1 23 4", "x 2"] {
-            assert_eq!(Permission::parse(line), None, "{line}");
-        }
-    }
-
-    #[test]
-    fn a_port_stays_open_over_the_link() {
-        let (ours, theirs) = UnixStream::pair().unwrap();
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap();
-        let other = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        send_descriptors(&ours, &[other.as_fd(), listener.as_fd()]).unwrap();
-        send_descriptors(&ours, &[]).unwrap();
-        drop(listener);
-        let received = Start::receive(&theirs).unwrap();
-        assert!(received.next.is_none());
-        assert!(std::net::TcpStream::connect(address).is_ok(), "it is open while somebody keeps it");
-        drop(received);
-        assert!(std::net::TcpStream::connect(address).is_err());
+    #[tokio::test]
+    async fn a_frozen_guardian_finds_the_newest_permission() {
+        let member = ToGuardian::new().unwrap();
+        let guardian = ToMember::new(member.far_end().try_clone_to_owned().unwrap()).unwrap();
+        let nth = |n| Permission { term_at: Timestamp::from_millis(n), kill_at: Timestamp::FAR_FUTURE };
+        (0..=20_000).for_each(|n| member.permit(nth(n)));
+        let mut permission = Permission::NONE;
+        guardian.update(&mut permission).unwrap();
+        assert_eq!(permission, nth(20_000));
     }
 }

@@ -6,12 +6,18 @@
 //! ```
 //!
 //! Each of the first three may be killed or frozen at any moment, and others then take the role over. Each ends the program and all
-//! that this has started when the time is over, so two of the three may fail. The guardians also keep the member's port open until the
-//! program has ended: to the others, a process whose port is open is not gone.
+//! that this has started when the time is over, so two of the three may fail. The guardians also keep the member's port and its
+//! watch connections open until the program has ended: only their end proves to the others that the role is free.
 
+mod cgroup;
+mod descriptors;
 mod guardian;
 mod link;
+mod procfs;
+mod reach;
+mod run;
 mod tree;
+mod watches;
 
 use std::ffi::OsString;
 use std::os::fd::OwnedFd;
@@ -24,7 +30,8 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 pub(crate) use guardian::command as guard;
-use link::Guardians;
+use run::Ended;
+pub(crate) use watches::Watches;
 
 /// Pause before a program that ended is started again: at first, and at most. It doubles each time.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -45,6 +52,7 @@ pub(crate) struct Job {
     pub(crate) stop_timeout: Duration,
     /// Duplicates of the sockets that show others that the member lives.
     pub(crate) sockets: Arc<Vec<OwnedFd>>,
+    pub(crate) watches: Arc<Watches>,
 }
 
 /// The task that runs the program whenever this member owns the role.
@@ -53,14 +61,6 @@ pub(crate) struct Lead {
     stop: watch::Sender<bool>,
     task: Option<JoinHandle<Option<i32>>>,
     code: Option<i32>,
-}
-
-/// How one run of the program ended.
-enum Ended {
-    /// By itself, with this exit code.
-    ByItself(i32),
-    /// It was told to.
-    Told,
 }
 
 impl Lead {
@@ -129,10 +129,11 @@ async fn run_during(
     pause: &mut Duration,
     stop: &mut watch::Receiver<bool>,
 ) -> Option<i32> {
+    let t = gms.view().map_or(Duration::from_secs(5), |view| view.timing().member_timeout);
     let mut failures = 0;
     loop {
         let began = clock::now();
-        let code = match run_once(gms, job, turn, stop).await {
+        let code = match run::once(job, turn, t, told(turn, stop)).await {
             Ok(Ended::Told) => return None,
             Ok(Ended::ByItself(code)) if job.exit => return Some(code),
             Ok(Ended::ByItself(code)) => code,
@@ -152,39 +153,16 @@ async fn run_during(
         tracing::warn!(code, "the program ended: it is started again in {pause:?}");
         tokio::select! {
             () = sleep(*pause) => {}
-            () = turn.handover_asked() => return None,
-            _ = stop.wait_for(|stop| *stop) => return None,
+            () = told(turn, stop) => return None,
         }
         *pause = (*pause * 2).min(PAUSE_MAX);
     }
 }
 
-/// Runs the program once, and renews its permission meanwhile.
-async fn run_once(
-    gms: &Gms,
-    job: &Job,
-    turn: &Turn,
-    stop: &mut watch::Receiver<bool>,
-) -> std::io::Result<Ended> {
-    let t = gms.view().map_or(Duration::from_secs(5), |view| view.timing().member_timeout);
-    let mut guardians = Guardians::start(job, turn, t)?;
-    let mut told_at = None;
-    loop {
-        let is_over = told_at.is_some_and(|at| clock::now().since(at) >= job.stop_timeout);
-        guardians.renew(if is_over { Duration::ZERO } else { turn.remaining() }, t);
-        tokio::select! {
-            code = guardians.ended() => {
-                return Ok(if told_at.is_some() { Ended::Told } else { Ended::ByItself(code?) });
-            }
-            () = turn.handover_asked(), if told_at.is_none() => {
-                guardians.end();
-                told_at = Some(clock::now());
-            }
-            _ = stop.wait_for(|stop| *stop), if told_at.is_none() => {
-                guardians.end();
-                told_at = Some(clock::now());
-            }
-            () = sleep(t / 20) => {}
-        }
+/// Waits until the program is to stop: for another member, because the turn has ended, or because this member ends.
+async fn told(turn: &Turn, stop: &mut watch::Receiver<bool>) {
+    tokio::select! {
+        () = turn.handover_asked() => {}
+        _ = stop.wait_for(|stop| *stop) => {}
     }
 }

@@ -1,21 +1,26 @@
 //! Whatever the program has started, however it tried to get away from its process group.
 
-use std::fs;
 use std::time::Duration;
+use std::{fs, io};
 
-use gms_core::clock;
+use gms_core::{Timestamp, clock};
+use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, set_child_subreaper,
-    test_kill_process, waitid, waitpid,
+    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, set_child_subreaper, waitid,
+    waitpid,
 };
 use tokio::time::sleep;
+
+use super::cgroup::Cgroup;
+use super::procfs::{Children, Stat, has_ended};
 
 /// How the command line of a guardian begins.
 const GUARDIAN: &[u8] = b"gms\0guard\0--\0";
 /// How often the tree is looked at until nothing is left: a process may start another one while it is being killed.
-pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(1);
-/// A process that outlives SIGKILL for so long waits for a disk, or for something else in the kernel.
+const LOOK_AGAIN: Duration = Duration::from_millis(1);
+/// A process that is still there after so long can't be killed, or waits for something in the kernel.
 const STUCK_AFTER: Duration = Duration::from_secs(1);
+const LOOK_AGAIN_IF_STUCK: Duration = Duration::from_millis(100);
 
 /// From now on, descendants whose parents end become children of this process, so that they can be found.
 pub(super) fn adopt_orphans() {
@@ -23,55 +28,103 @@ pub(super) fn adopt_orphans() {
     let _ = set_child_subreaper(Some(getpid()));
 }
 
-/// Kills the children of this process that `are_ours` and all below them, and waits until they are gone, however long that takes:
-/// somebody else begins after it.
-pub(super) async fn end(are_ours: fn(Pid) -> bool) {
-    let (began, mut is_told) = (clock::now(), false);
-    let mut killed = Vec::new();
-    loop {
-        let found = kill(are_ours);
-        if found.is_empty() && killed.is_empty() {
-            return;
+/// Which children of this process belong to the program.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Roots {
+    /// A guardian has no others.
+    All,
+    /// Those of a run that began at this time. The member also has its sentinel and the programs of `--on-event`.
+    OfRun(Timestamp),
+}
+
+impl Roots {
+    /// These children, and all below them.
+    pub(super) fn processes(self) -> io::Result<Vec<Pid>> {
+        let mut children = Children::look()?;
+        let mut found = children.take(getpid());
+        if let Self::OfRun(began) = self {
+            found.retain(|child| is_of_run(*child, began));
         }
-        killed.extend(found);
-        killed.retain(|pid| match waitpid(Some(*pid), WaitOptions::NOHANG) {
-            Ok(status) => status.is_none(),
-            // It is the child of another one, and becomes one of this process when that ends.
-            Err(_) => test_kill_process(*pid).is_ok(),
-        });
-        if !is_told && clock::now().since(began) >= STUCK_AFTER {
-            is_told = true;
-            tracing::error!("something that the program has started does not end: this member waits for it");
+        let mut looked_at = 0;
+        while let Some(pid) = found.get(looked_at) {
+            found.extend(children.take(*pid));
+            looked_at += 1;
         }
-        sleep(LOOK_AGAIN).await;
+        Ok(found)
     }
 }
 
-/// Kills them without waiting. Guardians come last: if this process is killed meanwhile, they go on. Call it again until it finds
-/// nobody. Returns the killed ones.
-pub(super) fn kill(are_ours: fn(Pid) -> bool) -> Vec<Pid> {
-    let mut found = children(getpid());
-    found.retain(|child| are_ours(*child));
-    let mut looked_at = 0;
-    while let Some(pid) = found.get(looked_at) {
-        found.extend(children(*pid));
-        looked_at += 1;
-    }
-    let (guardians, others): (Vec<_>, Vec<_>) = found.into_iter().partition(|pid| is_guardian(*pid));
-    // Those that have ended may still be listed because a frozen guardian takes no notice.
-    let is_alone = others.iter().all(|pid| status(*pid, 0).is_none_or(|state| state == "Z"));
-    let found = if is_alone { [others, guardians].concat() } else { others };
-    for pid in &found {
-        // An error says that it is gone.
-        let _ = kill_process(*pid, Signal::KILL);
-    }
-    found
+/// The processes of one run, for the one who may have to kill them.
+#[derive(Debug)]
+pub(super) struct Tree {
+    roots: Roots,
+    complain: fn(&str),
+    cgroup: Option<Cgroup>,
+    first_kill: Option<Timestamp>,
+    is_stuck: bool,
 }
 
-/// Forgets the orphans that have ended. Without it, they would fill the kernel's table of processes.
-pub(super) fn bury_orphans(own_child: Option<Pid>) {
-    for pid in children(getpid()).into_iter().filter(|pid| Some(*pid) != own_child) {
-        let _ = waitpid(Some(pid), WaitOptions::NOHANG);
+impl Tree {
+    pub(super) fn of_guardian() -> Self {
+        Self::new(Roots::All, crate::output::complain)
+    }
+
+    /// Call it before the run begins.
+    pub(super) fn of_member() -> Self {
+        Self::new(Roots::OfRun(clock::now()), |sentence| tracing::error!("{sentence}"))
+    }
+
+    fn new(roots: Roots, complain: fn(&str)) -> Self {
+        Self { roots, complain, cgroup: None, first_kill: None, is_stuck: false }
+    }
+
+    pub(super) const fn roots(&self) -> Roots {
+        self.roots
+    }
+
+    /// Kills them, and waits until they are gone, however long that takes: somebody else begins after it.
+    pub(super) async fn end(&mut self) {
+        loop {
+            let pause = self.kill();
+            let left = self.roots.processes();
+            if left.as_ref().is_ok_and(Vec::is_empty) {
+                return;
+            }
+            for pid in left.into_iter().flatten() {
+                // The child of another one becomes a child of this process when that ends.
+                let _ = waitpid(Some(pid), WaitOptions::NOHANG);
+            }
+            sleep(pause).await;
+        }
+    }
+
+    /// Kills them without waiting. One look may not find all, so it returns the pause until the next call.
+    pub(super) fn kill(&mut self) -> Duration {
+        let (now, killed) = (clock::now(), self.try_to_kill());
+        if !self.is_stuck && now.since(*self.first_kill.get_or_insert(now)) >= STUCK_AFTER {
+            self.is_stuck = true;
+            (self.complain)(&match killed {
+                Ok(()) => "a process of the program does not end after SIGKILL: gms waits for it".to_owned(),
+                Err(error) => {
+                    format!("the program can't be killed ({error}) and may run on two hosts: kill it now")
+                }
+            });
+        }
+        if self.is_stuck { LOOK_AGAIN_IF_STUCK } else { LOOK_AGAIN }
+    }
+
+    fn try_to_kill(&mut self) -> io::Result<()> {
+        let mut living = self.roots.processes()?;
+        // Those that have ended may still be listed because a frozen guardian takes no notice.
+        living.retain(|pid| !has_ended(*pid));
+        let (guardians, others): (Vec<_>, Vec<_>) = living.into_iter().partition(|pid| is_guardian(*pid));
+        // Guardians come last: if this process is killed meanwhile, they go on.
+        let mut left = if others.is_empty() { guardians } else { others };
+        left.retain(|pid| !matches!(kill_process(*pid, Signal::KILL), Ok(()) | Err(Errno::SRCH)));
+        let Some(refused) = left.first() else { return Ok(()) };
+        let cgroup = self.cgroup.take().map_or_else(Cgroup::for_killing, Ok);
+        let killed = cgroup.and_then(|cgroup| self.cgroup.insert(cgroup).kill(&left));
+        killed.map_err(|error| io::Error::other(format!("gms may not signal process {refused}; {error}")))
     }
 }
 
@@ -81,40 +134,19 @@ fn is_guardian(pid: Pid) -> bool {
     words.starts_with(GUARDIAN)
 }
 
-/// Whether it works for a role, or has done so. A program of `--on-event` does not, and is a child of the member, too.
-pub(super) fn has_role(pid: Pid) -> bool {
+/// Whether this child of the member belongs to the run that `began` then. When in doubt, it does.
+fn is_of_run(pid: Pid, began: Timestamp) -> bool {
     let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     if waitid(WaitId::Pid(pid), look).is_err() {
         // The sentinel of the member: the only child for which it can't wait.
         return false;
     }
     let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-    if environment.is_empty() {
-        // It has ended. Those of `--on-event` are in the member's group, and somebody else waits for them.
-        return group_of(pid) != group_of(getpid());
-    }
-    environment.split(|byte| *byte == 0).any(|variable| variable.starts_with(b"GMS_ROLE="))
-}
-
-/// The process group of a process. It reads 0 if the group began outside this container, where `getpgid` of `rustix`
-/// would panic.
-fn group_of(pid: Pid) -> Option<String> {
-    status(pid, 2)
-}
-
-/// What the system says of a process, by the place after its name: first its state, then its parent, then its group.
-fn status(pid: Pid, place: usize) -> Option<String> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let (_, after_name) = stat.rsplit_once(") ")?;
-    after_name.split(' ').nth(place).map(str::to_owned)
-}
-
-/// The processes that the threads of `pid` have started, or adopted.
-fn children(pid: Pid) -> Vec<Pid> {
-    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().filter_map(Result::ok);
-    let lists = threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok());
-    let pids = |list: String| {
-        list.split_ascii_whitespace().filter_map(|pid| Pid::from_raw(pid.parse().ok()?)).collect::<Vec<_>>()
+    let has = |name: &[u8]| environment.split(|byte| *byte == 0).any(|variable| variable.starts_with(name));
+    // A program may clear or overwrite its environment. Those of `--on-event` start in the member's group.
+    let is_stranger = |(its, ours): (Stat, Stat)| {
+        its.group == ours.group || Timestamp::from_millis((its.started + 1) * 10) < began
     };
-    lists.flat_map(pids).collect()
+    has(b"GMS_ROLE=")
+        || !(has(b"GMS_EVENT=") || Stat::of(pid).zip(Stat::of(getpid())).is_some_and(is_stranger))
 }

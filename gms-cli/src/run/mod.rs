@@ -28,7 +28,7 @@ use tokio::sync::Mutex;
 use crate::archive::{self, Archive};
 use crate::args::{LeadArgs, RunArgs};
 use crate::exit::{Code, Failure};
-use crate::lead::{Job, Lead};
+use crate::lead::{Job, Lead, Watches};
 use crate::sink::LineSink;
 use crate::trace::JsonTrace;
 
@@ -61,7 +61,10 @@ pub(crate) fn lead(args: LeadArgs) -> Result<Code, Failure> {
         let missing = missing.display();
         return Err(Failure::usage(format!("{missing} can't be run: name an executable file after --")));
     }
-    start(run, Some(Job { role, program, exit, stop_timeout, sockets: Arc::default() }))
+    let watches = Watches::new().map(Arc::new).map_err(|error| {
+        Failure::fault(format!("no socket can be opened ({error}): raise this process's limits"))
+    })?;
+    start(run, Some(Job { role, program, exit, stop_timeout, sockets: Arc::default(), watches }))
 }
 
 fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
@@ -119,10 +122,10 @@ struct Prepared {
 }
 
 /// Opens everything. That may take for ever: files that are named may be pipes, or on a file system that hangs.
-async fn prepare(args: &RunArgs, hangup: Signal) -> Result<Prepared, Failure> {
+async fn prepare(args: &RunArgs, hangup: Signal, watches: Option<Arc<Watches>>) -> Result<Prepared, Failure> {
     let http = http::listen(&args.outside)?;
     let archive = archive::open(args.outside.history_file.as_deref())?;
-    let transport = Opened::open(args, hangup).await?;
+    let transport = Opened::open_sharing(args, hangup, watches).await?;
     let mut builder = settings::builder(args)?;
     let mut trace = None;
     if let Some(file) = &args.outside.trace {
@@ -161,7 +164,8 @@ async fn unless_told<T: Send + 'static>(
 
 async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Signal) -> Result<Code, Failure> {
     let opening = args.clone();
-    let prepare = async move { prepare(&opening, hangup).await };
+    let watches = job.as_ref().map(|job| Arc::clone(&job.watches));
+    let prepare = async move { prepare(&opening, hangup, watches).await };
     let Prepared { http, mut transport, builder, trace, archive } =
         unless_told(prepare, signals.next()).await?;
     let sockets = transport.take_spare_sockets();

@@ -2,6 +2,7 @@
 
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use gms_core::{Builder, EventStream, Gms, StartError, Transport};
 use gms_quic::{BindError, Certificates, Identity, QuicTransport, TlsError, TlsFiles, TlsPart};
@@ -11,6 +12,7 @@ use tokio::signal::unix::Signal;
 use super::access;
 use crate::args::{RunArgs, TransportName};
 use crate::exit::Failure;
+use crate::lead::Watches;
 
 /// A transport that is open.
 pub(super) enum Opened {
@@ -23,12 +25,24 @@ pub(super) enum Opened {
 impl Opened {
     /// Opens what the flags name.
     pub(super) async fn open(args: &RunArgs, hangup: Signal) -> Result<Self, Failure> {
+        Self::open_sharing(args, hangup, None).await
+    }
+
+    /// The same, and gives `watches` every connection through which another member watches this one.
+    pub(super) async fn open_sharing(
+        args: &RunArgs,
+        hangup: Signal,
+        watches: Option<Arc<Watches>>,
+    ) -> Result<Self, Failure> {
         let bind = access::bind(args).to_string();
         match args.transport {
             TransportName::Udp => {
                 let mut builder = UdpTransport::builder().spare_sockets(true);
                 if let Some(file) = &args.key {
                     builder = builder.keys(access::read(file)?);
+                }
+                if let Some(watches) = watches {
+                    builder = builder.share_watches(move |connection| watches.keep(connection));
                 }
                 let bound = builder.bind(&bind).await.map_err(|error| fault("--bind", &error))?;
                 let keys = bound.keys();
@@ -43,6 +57,9 @@ impl Opened {
                     QuicTransport::builder(&args.cluster).identity(identity(args)).spare_sockets(true);
                 if let Some(timeout) = super::settings::member_timeout(args) {
                     builder = builder.member_timeout(timeout);
+                }
+                if let Some(watches) = watches {
+                    builder = builder.share_watches(move |connection| watches.keep(connection));
                 }
                 match builder.bind(&bind).await {
                     Ok(transport) => {

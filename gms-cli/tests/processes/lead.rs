@@ -1,5 +1,10 @@
 //! `gms lead`: a program on exactly one of three members.
 
+mod faults;
+mod scene;
+mod users;
+mod watched;
+
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;

@@ -1,0 +1,122 @@
+//! One `gms lead` and two other seeds. Freezing those two cuts it off.
+
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::{Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::{is_running, only_child, pid, wait_until};
+use crate::support::{Guard, free_addr, gms};
+
+/// The end of a shell program: it notes its start, and runs for as long as the file `go` is there.
+pub(super) const WORK: &str =
+    r#"echo $$ $GMS_TOKEN >> starts; while test -e go; do sleep 0.05 & wait $!; done"#;
+
+pub(super) struct Scene {
+    pub(super) members: Vec<Guard>,
+    pub(super) dir: tempfile::TempDir,
+    pub(super) seeds: [String; 3],
+    flags: Vec<&'static str>,
+}
+
+impl Scene {
+    /// A cluster with these flags, in which nobody runs yet.
+    pub(super) fn new(flags: &[&'static str]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        // Some programs run as another user.
+        fs::set_permissions(&dir, Permissions::from_mode(0o777)).unwrap();
+        fs::write(dir.path().join("go"), "").unwrap();
+        Self {
+            members: Vec::new(),
+            dir,
+            seeds: [free_addr(), free_addr(), free_addr()],
+            flags: flags.to_vec(),
+        }
+    }
+
+    /// Starts `gms lead` with these arguments through the command `wrapper`, and two seeds that want no role.
+    pub(super) fn start(timeout: &'static str, wrapper: &[&str], args: &[&str]) -> Self {
+        let mut scene = Self::new(&["--member-timeout", timeout]);
+        scene.add(wrapper, &["lead", "job"], args);
+        scene.add(&[], &["run"], &[]);
+        scene.add(&[], &["run"], &[]);
+        scene
+    }
+
+    /// Starts the next seed. The first one writes its events and its log to the file `m0`, and so on.
+    pub(super) fn add(&mut self, wrapper: &[&str], verb: &[&str], args: &[&str]) {
+        let (name, bind) = (format!("m{}", self.members.len()), &self.seeds[self.members.len()]);
+        let log = File::create(self.dir.path().join(&name)).unwrap();
+        let mut command = Command::new("env");
+        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
+        command.args(wrapper).arg(gms(&[]).get_program()).args(verb).args(&self.flags);
+        command
+            .args(["--name", &name, "--bind", bind, "--join", &self.seeds.join(","), "--http", "off"])
+            .args(args);
+        command.current_dir(&self.dir).stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
+        self.members.push(Guard(command.spawn().unwrap()));
+    }
+
+    pub(super) fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.dir.path().join(file)).unwrap_or_default()
+    }
+
+    pub(super) fn wait_for(&self, file: &str, text: &str) {
+        wait_until(&format!("{file} says {text:?}"), || self.read(file).contains(text));
+    }
+
+    /// Waits for a start of the program, counted from 0. Returns its process and its token.
+    pub(super) fn program(&self, nth: usize) -> (Pid, u64) {
+        wait_until("the program starts", || self.read("starts").lines().count() > nth);
+        let starts = self.read("starts");
+        let (process, token) = starts.lines().nth(nth).unwrap().split_once(' ').unwrap();
+        (pid(process), token.parse().unwrap())
+    }
+
+    /// The first member, its outer and its inner guardian.
+    pub(super) fn line(&self) -> [Pid; 3] {
+        let member = Pid::from_child(&self.members[0].0);
+        let outer = only_child(member).unwrap();
+        [member, outer, only_child(outer).unwrap()]
+    }
+
+    pub(super) fn cut(&self) {
+        self.signal_others(Signal::STOP);
+    }
+
+    pub(super) fn heal(&self) {
+        self.signal_others(Signal::CONT);
+    }
+
+    fn signal_others(&self, signal: Signal) {
+        self.members[1..].iter().for_each(|other| kill_process(Pid::from_child(&other.0), signal).unwrap());
+    }
+}
+
+impl Drop for Scene {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            (0..self.members.len()).for_each(|n| say(&format!("m{n}:\n{}", self.read(&format!("m{n}")))));
+        }
+    }
+}
+
+pub(super) fn expect_end(program: Pid) {
+    wait_until("the program has ended", || !is_running(program));
+}
+
+/// Whether this command works here. If not, it says what is skipped.
+pub(super) fn works(words: &[&str], needed_for: &str) -> bool {
+    let works = Command::new("env").args(words).output().is_ok_and(|output| output.status.success());
+    if !works {
+        say(&format!("NOT RUN: {needed_for}, because `{}` fails here", words.join(" ")));
+    }
+    works
+}
+
+/// The test harness hides what `eprintln!` writes in a test that passes.
+pub(super) fn say(text: &str) {
+    use std::io::Write as _;
+    writeln!(std::io::stderr(), "{text}").unwrap();
+}
