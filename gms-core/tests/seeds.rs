@@ -2,6 +2,7 @@
 
 mod world;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gms_core::protocol::Command;
@@ -147,4 +148,89 @@ fn survivors_go_on_without_lost_seeds() {
     world.command(0, Command::Recover { lost });
     recovers(&mut world, 4, T * 8);
     assert_eq!(world.view(0).seeds().len(), 2);
+}
+
+/// Starts processes on `hosts`, with these hosts as their seeds.
+fn start_all(world: &mut World, hosts: &[usize], seeds: &[usize]) {
+    world.seeds = seeds.iter().copied().map(world::address).collect();
+    for host in hosts {
+        world.start(*host);
+    }
+}
+
+fn acting_clusters(world: &World) -> usize {
+    let acting = world.alive().filter(|p| p.node.lease().is_some());
+    acting.filter_map(|p| Some(p.node.view()?.cluster())).collect::<BTreeSet<_>>().len()
+}
+
+fn only_one_cluster_acts(world: &mut World, seed: u64) {
+    assert!(!world.run_until(T * 8, |w| acting_clusters(w) > 1), "seed {seed}: {}", world.describe());
+    assert_eq!(acting_clusters(world), 1, "seed {seed}: {}", world.describe());
+}
+
+//= docs/protocol.md#st-5
+#[test]
+fn no_founding_beside_a_rival_despite_faults() {
+    for seed in 0..40 {
+        let mut world = World::with_seeds(seed, 1, 1);
+        let mut rng = fastrand::Rng::with_seed(seed);
+        world.net.loss_percent = rng.u32(0..20);
+        // Only one of the two may hear of the rival.
+        if rng.bool() {
+            world.net.cut(0, rng.usize(1..3));
+        }
+        start_all(&mut world, &[1, 2], &[0, 1, 2]);
+        only_one_cluster_acts(&mut world, seed);
+        world.net.partition(&[&[0], &[1, 2]]);
+        only_one_cluster_acts(&mut world, seed);
+        world.net.heal();
+        world.net.loss_percent = 0;
+        world.restart(0);
+        assert!(world.run_until(T * 8, |w| w.is_whole(3)), "seed {seed}: {}", world.describe());
+    }
+}
+
+#[test]
+fn seeds_found_once_the_rival_has_ended() {
+    let mut world = World::with_seeds(1, 1, 1);
+    start_all(&mut world, &[1, 2], &[0, 1, 2]);
+    only_one_cluster_acts(&mut world, 1);
+    world.kill(0);
+    recovers(&mut world, 2, T * 5);
+}
+
+//= docs/protocol.md#st-6
+#[test]
+fn a_resting_cluster_yields_to_a_rival() {
+    for seed in 0..10 {
+        let mut world = World::new(seed);
+        start_all(&mut world, &[1, 2], &[0, 1, 2]);
+        world.run_for(Duration::from_millis(100 * seed));
+        start_all(&mut world, &[0], &[0]);
+        only_one_cluster_acts(&mut world, seed);
+    }
+}
+
+#[test]
+fn one_of_two_mutual_rivals_wins() {
+    for seed in 0..40 {
+        let mut world = World::new(seed);
+        start_all(&mut world, &[0, 1], &[0, 1, 2]);
+        start_all(&mut world, &[2, 3], &[1, 2, 3]);
+        only_one_cluster_acts(&mut world, seed);
+    }
+}
+
+//= docs/protocol.md#st-13
+#[test]
+fn recovery_gives_up_a_silent_rival() {
+    let mut world = World::with_seeds(1, 1, 1);
+    start_all(&mut world, &[1, 2], &[0, 1, 2]);
+    only_one_cluster_acts(&mut world, 1);
+    world.net.take_down(0);
+    world.kill(0);
+    world.run_for(T * 6);
+    let lost = vec![SeedName::of_address(world::address(0)).expect("usable")];
+    world.command(1, Command::Recover { lost });
+    recovers(&mut world, 2, T * 8);
 }

@@ -199,7 +199,7 @@ fn excluded(event: &Map<String, Value>) -> String {
         "expelled" => format!("removed at {} ({})", text(event, "by"), text(event, "reason")),
         "majority_restarted" => String::from("most seeds were started anew, so this cluster can't go on"),
         "majority_elsewhere" => String::from("most seeds are up, but not in this cluster"),
-        "other_cluster" => String::from("the seeds have a newer cluster"),
+        "other_cluster" => String::from("the seeds have another cluster"),
         "seat_taken" => String::from("another process answers at this seed's name"),
         "recovered" => String::from("an operator gave up the lost seeds"),
         _ => String::from("the changes between are not known"),

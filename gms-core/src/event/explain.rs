@@ -92,7 +92,12 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
 fn advice_on_misfit(seed: &SeedName, answer: &SeedAnswer) -> String {
     let change = match answer {
         SeedAnswer::OtherCluster(name) => format!("start this member with the cluster name {name:?}"),
-        SeedAnswer::OtherSeeds(_) => return format!("seed {seed} {answer}: give both the same --join"),
+        SeedAnswer::OtherSeeds(_) => {
+            return format!(
+                "seed {seed} {answer}: give both the same --join, and grow a running cluster with `gms seeds add`; if that seed is \
+                 off for good, restart this member"
+            );
+        }
         SeedAnswer::Misfit(Misfit::Cluster) => String::from("correct the cluster name"),
         SeedAnswer::Misfit(Misfit::Certificate) => String::from(
             "see the log for the reason, and give this member a certificate, its key and the CA, all of this cluster",
@@ -163,7 +168,8 @@ could not join a cluster in 24s: 1 of 3 seeds are up, and 2 are needed: start mo
     #[test]
     fn other_seeds_need_one_correction() {
         let said = failure(vec![SeedAnswer::OtherSeeds("10.0.0.9:7790".into())]);
-        assert!(said.contains(": give both the same --join\n"), "{said}");
+        assert!(said.contains(": give both the same --join, and grow a running cluster"), "{said}");
+        assert!(!said.contains("or correct --join"), "{said}");
     }
 
     #[test]

@@ -85,7 +85,7 @@ impl Founding {
             .occupants(now, timing)
             .filter(|o| o.info.membership.is_none() && o.info.seeds.has_names_of(seeds.list()))
             .collect();
-        if !quorum::is_majority(free.len() + 1, seeds.list().len()) {
+        if seeds.has_rival() || !quorum::is_majority(free.len() + 1, seeds.list().len()) {
             self.stand_back();
             return None;
         }

@@ -253,7 +253,8 @@ impl Joining {
     //= docs/protocol.md#st-5
     pub(crate) fn accepts(&self, view: &View) -> bool {
         let is_asked = self.request.is_some_and(|request| request.cluster == view.cluster());
-        let is_first = view.number() == 1 && view.seeds().has_names_of(self.joiner.seeds.list());
+        let seeds = &self.joiner.seeds;
+        let is_first = view.number() == 1 && view.seeds().has_names_of(seeds.list()) && !seeds.has_rival();
         view.cluster_name() == self.joiner.cluster_name
             && (is_asked || is_first)
             && view

@@ -30,6 +30,10 @@ pub(crate) fn reason(
     if !quorum::is_majority(view.seats() - lost, view.seats()) {
         return Some(ExclusionCause::MajorityRestarted);
     }
+    // The rival's answer came too late to prevent the founding, but nobody has acted yet.
+    if facts.now < facts.rest_ends && seeds.has_rival() {
+        return Some(ExclusionCause::OtherCluster);
+    }
     if !facts.isolated {
         return None;
     }

@@ -178,6 +178,7 @@ impl SeedTable {
         let cluster = info.membership.as_ref().map(|membership| membership.cluster);
         seed.speaker = Some(Speaker { asked, id: info.sender, cluster });
         seed.heard = heard;
+        seed.is_rival = is_ours && !is_near && info.membership.as_ref().is_some_and(|m| !m.isolated);
         seed.answer = match &info.membership {
             _ if !is_ours => SeedAnswer::OtherCluster(info.cluster_name.clone()),
             _ if !is_near => SeedAnswer::OtherSeeds(info.seeds.to_string()),
@@ -213,6 +214,7 @@ impl SeedTable {
             seed.answer = answer;
             seed.answered_at = now;
             seed.heard = None;
+            seed.is_rival = false;
         }
     }
 
@@ -242,6 +244,12 @@ impl SeedTable {
             let heard = seed.heard.as_ref().filter(answers)?;
             Some(Occupant { seat, info: &heard.info })
         })
+    }
+
+    /// Whether a seed is in a working cluster with this name and other seeds. A new cluster would run each job a second time.
+    //= docs/protocol.md#st-5
+    pub(crate) fn has_rival(&self) -> bool {
+        self.seeds.iter().any(|seed| seed.is_rival)
     }
 
     /// The cluster to join: the newest that is in contact. If two say so, the older one has died since it was heard: they can't

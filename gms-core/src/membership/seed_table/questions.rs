@@ -120,6 +120,8 @@ impl SeedTable {
     /// Asks who is at a seat without a holder. A process of another cluster may have its name, and the application is told so.
     //= docs/protocol.md#st-5
     pub(crate) fn ask_vacant_seats(&mut self, facts: &Facts, out: &mut Outbox) {
+        // A member acts on a rival's answer when it comes. Remembering it would only keep old news in the status.
+        self.seeds.iter_mut().for_each(|seed| seed.is_rival = false);
         if !facts.view.is_holder(&facts.me.id) {
             return;
         }

@@ -43,6 +43,9 @@ pub(super) struct Seed {
     pub(super) heard: Option<Heard>,
     /// What its datagrams say without being understood, and when: they may do so although its streams are.
     pub(super) misfit: Option<(Timestamp, Misfit)>,
+    /// Whether it last answered from a working cluster with this name and other seeds. Silence does not end that: the cluster may
+    /// go on behind a cut.
+    pub(super) is_rival: bool,
     /// Whether the application was told that a process with other settings answers there.
     pub(super) is_told: bool,
 }
@@ -60,6 +63,7 @@ impl Seed {
             speaker: None,
             heard: None,
             misfit: None,
+            is_rival: false,
             is_told: false,
         }
     }
@@ -78,7 +82,12 @@ impl Seed {
     /// What to tell people about it.
     pub(super) fn told(&self, now: Timestamp) -> SeedAnswer {
         let misfit = self.misfit.filter(|(at, _)| now.since(*at) <= KNOWN_FOR);
-        misfit.map_or_else(|| self.answer(now), |(_, misfit)| SeedAnswer::Misfit(misfit))
+        match misfit {
+            Some((_, misfit)) => SeedAnswer::Misfit(misfit),
+            // However old the answer is, it is why this process waits.
+            None if self.is_rival => self.answer.clone(),
+            None => self.answer(now),
+        }
     }
 
     /// What it answered, if that was a moment ago.
