@@ -49,10 +49,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
         let wait = node.poll_timeout().map_or(Duration::MAX, |(deadline, _why)| deadline.since(now()));
         let first = arrivals.recv_timeout(wait);
+        node.set_unix_time(now(), unix_us());
         for input in first.into_iter().chain(arrivals.try_iter().take(INPUTS_MAX)) {
             node.handle_input(now(), input);
         }
-        node.set_unix_time(now(), unix_us());
         node.handle_timeout(now());
     }
 }

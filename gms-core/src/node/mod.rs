@@ -194,8 +194,8 @@ impl Node {
         matches!(self.phase, Phase::Stopped(..))
     }
 
-    /// Tells the wall clock, in microseconds since 1970. Call it before each [`Node::handle_timeout`], or once in a while: a cluster's
-    /// tokens begin at the founder's clock.
+    /// Tells the wall clock, in microseconds since 1970. Call it before the first input or timeout, and then once in a while: a
+    /// cluster's tokens begin at the founder's clock.
     pub fn set_unix_time(&mut self, now: Timestamp, unix_us: u64) {
         let clock = WallClock::new(unix_us, now);
         match &mut self.phase {

@@ -157,13 +157,14 @@ impl Driver {
         self.shared.counters.turns.add_one();
         let now = self.now();
         self.note_delay(now.since(planned));
+        // Before any input: each may found a cluster, whose tokens begin at the wall clock.
+        self.node.set_unix_time(now, clock::unix_us());
         self.take_incoming(now);
         self.take_reports(now);
         self.take_requests(now);
         self.take_seeds(now);
         self.look_after(now);
         if self.life.is_running() {
-            self.node.set_unix_time(now, clock::unix_us());
             //= docs/protocol.md#fd-26
             self.node.handle_timeout(now);
             self.collect();

@@ -10,6 +10,7 @@ use crate::membership::past::Past;
 use crate::node::Node;
 use crate::rejoin::RejoinBackoff;
 use crate::runtime::builder::StartError;
+use crate::runtime::clock;
 use crate::runtime::setup::{Setup, random};
 use crate::time::Timestamp;
 use crate::view::View;
@@ -133,7 +134,8 @@ impl Life {
     pub(super) fn begin(&mut self, now: Timestamp, past: Past) -> Result<(Member, Node), StartError> {
         self.phase = Phase::Running;
         let me = self.setup.incarnation()?;
-        let node = Node::new(self.setup.config.clone(), me.clone(), past, self.random.u64(..), now)?;
+        let mut node = Node::new(self.setup.config.clone(), me.clone(), past, self.random.u64(..), now)?;
+        node.set_unix_time(now, clock::unix_us());
         Ok((me, node))
     }
 }

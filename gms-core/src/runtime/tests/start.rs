@@ -1,16 +1,23 @@
 //! What a member refuses to start with, and what it says for itself when it started.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::timeout;
 
 use crate::codec::encode_datagram;
+use crate::config::Config;
 use crate::event::StopReason;
+use crate::member::Endpoint;
 use crate::message::{Datagram, DatagramBody, Head};
+use crate::runtime::driver::Driver;
 use crate::runtime::memory::MemoryNetwork;
-use crate::runtime::{Builder, CommandError, Gms, JoinError, StartError};
+use crate::runtime::resolve::Resolver;
+use crate::runtime::setup::Setup;
+use crate::runtime::{Builder, CommandError, Gms, JoinError, StartError, clock};
+use crate::seeds::{SeedList, SeedName};
 use crate::testing::{addr, id};
-use crate::trace::{TraceSink, TraceStep};
+use crate::trace::{TraceSink, TraceStep, Tracer};
 use crate::transport::{Outgoing, Transport};
 use crate::view::ViewId;
 
@@ -106,4 +113,24 @@ async fn a_loop_that_dies_leaves_nobody_waiting() {
         }
     };
     timeout(LONG, closed).await.expect("the transport is closed");
+}
+
+#[tokio::test]
+//= docs/protocol.md#st-10
+async fn an_early_founding_knows_the_time() {
+    let mut config = Config::new("c");
+    config.seeds = SeedList::new([SeedName::parse("host").unwrap()]).unwrap();
+    let mut resolver = Resolver::new(addr(0).ip(), Arc::new(|_, _| Ok(vec![addr(0)])));
+    // The name resolves before the loop's first turn, as it may on a busy host.
+    resolver.follow(config.seeds.names()).unwrap();
+    resolver.wait().await;
+    let setup = Setup::new(config, Endpoint::single(addr(0)));
+    let transport = Arc::new(MemoryNetwork::new().bind(addr(0)));
+    let before = clock::unix_us();
+    let (driver, gms, _events) = Driver::new(setup, transport, resolver, None, 8, Tracer::default()).unwrap();
+    let token = tokio::select! {
+        () = driver.run() => panic!("the member stopped"),
+        view = timeout(LONG, gms.joined()) => view.unwrap().unwrap().token(),
+    };
+    assert!(token.0 >= before, "{token} is below the clock's {before}");
 }
