@@ -74,7 +74,10 @@ fn create(file: &PathBuf, mode: u32, text: &str) -> Result<(), Failure> {
         .create_new(true)
         .mode(mode)
         .open(file)
-        .and_then(|mut opened| opened.write_all(text.as_bytes()))
+        .and_then(|mut opened| {
+            opened.write_all(text.as_bytes())?;
+            crate::files::sync(&opened, file)
+        })
         .map_err(|error| unwritable(file, &error))
 }
 

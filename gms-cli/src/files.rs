@@ -1,4 +1,4 @@
-//! Reading what a user names: as text, and never more than makes sense.
+//! Files that a user names: read with a limit, and written to survive a power cut.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -23,6 +23,20 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 /// As [`read_text`].
 pub(crate) fn read_stdin() -> io::Result<String> {
     read_all(io::stdin().lock())
+}
+
+/// Waits until the content of `file` and its name `path` are on disk.
+///
+/// # Errors
+///
+/// What the system says.
+pub(crate) fn sync(file: &File, path: &Path) -> io::Result<()> {
+    use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
+    match file.sync_all().and_then(|()| File::open(path.with_file_name("."))?.sync_all()) {
+        // Some file systems can't sync, and a folder may be writable without being readable.
+        Err(error) if matches!(error.kind(), InvalidInput | Unsupported | PermissionDenied) => Ok(()),
+        result => result,
+    }
 }
 
 fn read_all(from: impl io::Read) -> io::Result<String> {

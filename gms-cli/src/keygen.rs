@@ -31,7 +31,11 @@ pub(crate) fn command(args: &KeygenArgs) -> Result<Code, Failure> {
 /// Writes it to a new file: a key that was in use can't be made again.
 fn write(file: &Path, key: &str) -> Result<(), Failure> {
     let created = OpenOptions::new().write(true).create_new(true).mode(MODE).open(file);
-    created.and_then(|mut opened| writeln!(opened, "{key}")).map_err(|error| match error.kind() {
+    let written = created.and_then(|mut opened| {
+        writeln!(opened, "{key}")?;
+        crate::files::sync(&opened, file)
+    });
+    written.map_err(|error| match error.kind() {
         ErrorKind::AlreadyExists => Failure::usage(format!(
             "{} exists: choose another --out, or add a key to it with `gms keygen >> {0}`",
             file.display()

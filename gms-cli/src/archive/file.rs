@@ -75,8 +75,10 @@ impl Write for Rolling {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         if self.size >= FILE_BYTES_MAX && self.is_at_line_start {
             fs::rename(&self.path, older(&self.path))?;
-            self.file = OpenOptions::new().create(true).append(true).open(&self.path)?;
+            let next = OpenOptions::new().create(true).append(true).open(&self.path)?;
+            let full = std::mem::replace(&mut self.file, next);
             self.size = 0;
+            crate::files::sync(&full, &older(&self.path))?;
         }
         let written = self.file.write(buffer)?;
         self.size += written as u64;

@@ -10,6 +10,7 @@ mod clients;
 mod cluster;
 mod demo;
 mod doctor;
+mod durable;
 mod keys;
 mod lead;
 mod quic;

@@ -71,7 +71,18 @@ fn write(path: &Path, token: Token) -> io::Result<()> {
     let mut file = File::create(&beside)?;
     writeln!(file, "{token}")?;
     file.sync_all()?;
-    fs::rename(&beside, path)
+    fs::rename(&beside, path)?;
+    sync_folder_of(path)
+}
+
+/// Until the folder is on disk, a power cut can undo a rename.
+fn sync_folder_of(file: &Path) -> io::Result<()> {
+    use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
+    match File::open(file.with_file_name(".")).and_then(|folder| folder.sync_all()) {
+        // Some file systems can't sync a folder, and a folder may be writable without being readable.
+        Err(error) if matches!(error.kind(), InvalidInput | Unsupported | PermissionDenied) => Ok(()),
+        result => result,
+    }
 }
 
 #[cfg(test)]
