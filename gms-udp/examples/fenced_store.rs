@@ -63,6 +63,10 @@ async fn worker(store: &str, bind: &str, seeds: &str) -> Result<(), Box<dyn Erro
             // both cases.
             let answer = commit(store, &format!("{} result of {bind}\n", turn.token())).await?;
             println!("{}, and the turn is {}", answer.trim(), if turn.is_valid() { "valid" } else { "over" });
+            // Between two pieces of work is the moment to hand over.
+            if tokio::time::timeout(Duration::ZERO, turn.handover_asked()).await.is_ok() {
+                break;
+            }
         }
     }
     Ok(())

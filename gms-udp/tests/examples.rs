@@ -99,6 +99,32 @@ fn the_store_refuses_a_frozen_owner() {
     assert_eq!(jobs.wait("refused, "), (frozen, "refused, and the turn is over".into()));
 }
 
+#[tokio::test]
+async fn examples_hand_over_when_asked() {
+    let [store, worker, scheduler] = addresses();
+    let (mut fenced, mut scheduled) = (Example::of("fenced_store"), Example::of("scheduled_job"));
+    fenced.start(&["store", &store]);
+    fenced.start(&["worker", &store, &worker, &worker]);
+    scheduled.start(&[&scheduler, &scheduler, "1"]);
+    fenced.wait("works");
+    scheduled.wait("run");
+    for (cluster, name, seed) in [("fenced", "writer", worker), ("jobs", "report", scheduler)] {
+        let transport = gms_udp::UdpTransport::bind(free_address().as_str()).await.unwrap();
+        let (gms, _events) = gms_core::Gms::builder(cluster).join([seed]).start(transport).await.unwrap();
+        let mut role = gms.role(name).unwrap();
+        let moved = async {
+            let mut views = gms.watch_view();
+            views
+                .wait_for(|view| view.as_ref().is_some_and(|v| v.candidates(name).count() == 2))
+                .await
+                .unwrap();
+            gms.move_role(name, gms.me().id).await.unwrap();
+            role.next().await
+        };
+        assert!(matches!(tokio::time::timeout(LONG, moved).await, Ok(Some(_))), "{name} did not move");
+    }
+}
+
 #[test]
 fn shards_move_and_never_have_two_owners() {
     let members = addresses();

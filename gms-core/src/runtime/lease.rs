@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::member::MemberId;
-use crate::runtime::clock;
 use crate::runtime::shared::{Published, Shared};
+use crate::runtime::{alarm, clock};
 use crate::token::Token;
 
 /// A lease without an end, as a single member has, is looked at so often.
@@ -55,7 +55,7 @@ impl Lease {
         while self.is_valid() {
             tokio::select! {
                 () = self.shared.wait_for(|published| self.remaining_in(published).is_zero().then_some(())) => {}
-                () = tokio::time::sleep(self.remaining().min(LOOK_AGAIN)) => {}
+                () = alarm::sleep(self.remaining().min(LOOK_AGAIN)) => {}
             }
         }
     }

@@ -17,6 +17,7 @@ pub mod metrics;
 pub mod trace;
 
 mod advertise;
+mod alarm;
 mod builder;
 mod deprecated;
 mod driver;

@@ -310,8 +310,12 @@ impl Turn {
     /// you can finish your work before you drop it. Keep waiting for [`ended`](Self::ended)
     /// meanwhile. This method is cancel safe.
     pub async fn handover_asked(&self) {
-        // An error says that the member has stopped.
-        let _ = self.course.clone().wait_for(|course| *course != Course::GoesOn).await;
+        let mut course = self.course.clone();
+        tokio::select! {
+            // An error says that the member has stopped.
+            _ = course.wait_for(|course| *course != Course::GoesOn) => {}
+            () = self.lease.ended() => {}
+        }
     }
 
     fn is_over(&self) -> bool {

@@ -196,3 +196,19 @@ async fn tags_change_while_the_member_runs() {
     assert!(m0.gms.set_tags(vec![(String::new(), String::new())]).await.is_err());
     drop(m2);
 }
+
+#[tokio::test]
+async fn a_stuck_loop_still_asks_for_handover() {
+    let network = MemoryNetwork::new();
+    let mut members = three(&network).await;
+    let mut roles = take(&mut members).await;
+    let (owner, turn) = next_turn(&mut roles).await;
+    let (_release, held) = std::sync::mpsc::channel::<()>();
+    members[owner].gms.parts().1.tell(move |_, _| held.recv().unwrap_or_default()).expect("it runs");
+    let is_valid = tokio::task::spawn_blocking(move || {
+        let without_timers = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        without_timers.block_on(turn.handover_asked());
+        turn.is_valid()
+    });
+    assert!(!soon(is_valid).await.unwrap());
+}
