@@ -21,6 +21,7 @@ pub(crate) fn status_json(cluster: &str, status: &Status) -> Value {
         "version": env!("CARGO_PKG_VERSION"),
         "id": status.me.id.to_string(),
         "state": variant_name(status.state),
+        "stale": status.is_stale(),
         "view": view.map_or(0, View::number),
         "digest": view.map(|v| v.digest().to_string()),
         "coordinator": view.map(|v| v.coordinator().name.clone()),

@@ -24,7 +24,7 @@ use crate::args::{
 use crate::event_json::variant_name;
 use crate::exit::{Code, Failure};
 use crate::output;
-use crate::render::{Paint, members_table, view_text};
+use crate::render::{Paint, members_table, stale_note, view_text};
 
 use http::Client;
 pub(crate) use keys::key;
@@ -48,7 +48,10 @@ pub(crate) fn members(MembersArgs { list: args }: &MembersArgs) -> Result<Code, 
         match status["state"].as_str() {
             _ if args.json => json!(members).to_string(),
             Some("joining") => format!("{} has not joined a cluster yet: see gms seeds", status["me"]),
-            _ => members_table(&members, Paint(output::colour())),
+            _ => {
+                let paint = Paint(output::colour());
+                members_table(&members, paint) + &stale_note(status, paint)
+            }
         }
     };
     show_status(&client, args.watch, args.json, &show)

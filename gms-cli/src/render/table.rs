@@ -106,7 +106,13 @@ pub(crate) fn view_text(status: &Value, members: &[&Value], paint: Paint) -> Str
         quorum["reachable"], quorum["seeds"], quorum["needed"], quorum["may_lose"]
     ));
     out.push_str(&members_table(members, paint));
-    out
+    out + &stale_note(status, paint)
+}
+
+/// A paragraph to go beneath an answer that may be outdated; empty for others.
+pub(crate) fn stale_note(answer: &Value, paint: Paint) -> String {
+    let note = "Stale: this member is not in contact with the cluster. Ask another one with --at.";
+    if answer["stale"] == true { format!("\n\n{}", paint.warn(note)) } else { String::new() }
 }
 
 fn connected(status: &Value) -> String {
@@ -151,6 +157,7 @@ pub(crate) fn role_owner(role: &Value) -> String {
             let next = role["moves_to"].as_str().map(|next| format!(" (moves to {next})"));
             role["owner"].as_str().unwrap_or("-").to_owned() + &next.unwrap_or_default()
         }
+        Some("unknown") => format!("(unknown, was {})", role["last_owner"].as_str().unwrap_or("nobody")),
         Some("blocked") => String::from("(waits until the last one has stopped)"),
         _ => String::from("(nobody)"),
     }
@@ -159,7 +166,7 @@ pub(crate) fn role_owner(role: &Value) -> String {
 /// The roles with their owners.
 pub(crate) fn roles_table(roles: &Value, paint: Paint) -> String {
     let rows = roles["roles"].as_array().map_or(&[][..], Vec::as_slice);
-    if rows.is_empty() {
+    if rows.is_empty() && roles["stale"] != true {
         return String::from("no member wants a role");
     }
     let width = |cells: &mut dyn Iterator<Item = usize>| cells.max().unwrap_or_default();
@@ -173,7 +180,7 @@ pub(crate) fn roles_table(roles: &Value, paint: Paint) -> String {
         let candidates = candidates.collect::<Vec<_>>().join(", ");
         out.push_str(&format!("\n{role:name$}  {:owners$}  {token:19}  {candidates}", role_owner(row)));
     }
-    out
+    out + &stale_note(roles, paint)
 }
 
 /// The members with their keys.

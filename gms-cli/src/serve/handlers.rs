@@ -63,7 +63,9 @@ pub(super) async fn view(State(app): State<Arc<App>>) -> Answer {
 pub(super) async fn member(State(app): State<Arc<App>>, Name(name): Name) -> Answer {
     let status = status(&app).await?;
     let row = find(&status, &name)?;
-    Ok((StatusCode::OK, Json(member_json(status.view.as_deref(), row))))
+    let mut member = member_json(status.view.as_deref(), row);
+    member["stale"] = status.is_stale().into();
+    Ok((StatusCode::OK, Json(member)))
 }
 
 /// `GET /v1/config`

@@ -35,33 +35,46 @@ pub(super) struct MoveBody {
 
 /// `GET /v1/roles`
 pub(super) async fn list(State(app): State<Arc<App>>) -> Answer {
-    let view = status(&app).await?.view;
-    let roles: Vec<Value> =
-        view.iter().flat_map(|view| view.roles().iter().map(|role| role_json(view, role))).collect();
-    Ok((StatusCode::OK, Json(json!({ "roles": roles }))))
+    let status = status(&app).await?;
+    let (view, is_stale) = (&status.view, status.is_stale());
+    let roles: Vec<Value> = view
+        .iter()
+        .flat_map(|view| view.roles().iter().map(|role| role_json(view, role, is_stale)))
+        .collect();
+    Ok((StatusCode::OK, Json(json!({ "roles": roles, "stale": is_stale }))))
 }
 
 /// `GET /v1/roles/{name}`
 pub(super) async fn one(State(app): State<Arc<App>>, Name(name): Name) -> Answer {
-    let view = status(&app).await?.view;
-    let found = view.as_deref().and_then(|view| Some(role_json(view, view.role(&name)?)));
+    let status = status(&app).await?;
+    let (view, is_stale) = (&status.view, status.is_stale());
+    let found = view.as_deref().and_then(|view| Some(role_json(view, view.role(&name)?, is_stale)));
     let Some(role) = found else {
-        let detail = format!("no member wants the role {name:?}: GET /v1/roles lists those there are");
+        let detail = if is_stale {
+            format!(
+                "this member knows no role {name:?}, but it is not in contact with the cluster: ask another"
+            )
+        } else {
+            format!("no member wants the role {name:?}: GET /v1/roles lists those there are")
+        };
         return Err(Problem::new(StatusCode::NOT_FOUND, detail));
     };
     Ok((StatusCode::OK, Json(role)))
 }
 
-fn role_json(view: &View, role: &Role) -> Value {
-    let owner = role.member().and_then(|owner| view.member(&owner));
+/// A stale view names no owner: a script that reads only `owner` must not find two.
+fn role_json(view: &View, role: &Role, is_stale: bool) -> Value {
+    let named = role.member().and_then(|owner| view.member(&owner));
+    let (owner, last_owner) = if is_stale { (None, named) } else { (named, None) };
     let candidates = view.candidates(&role.name).map(|m| m.name.as_str());
-    let to = role.to.and_then(|to| view.member(&to));
+    let to = role.to.filter(|_| !is_stale).and_then(|to| view.member(&to));
     json!({
         "role": role.name,
         "owner": owner.map(|owner| owner.name.as_str()),
         "addr": owner.map(|owner| owner.endpoint.addr.to_string()),
         "token": owner.map(|_| view.turn_token(role).0),
         "state": match role.owner {
+            _ if is_stale => "unknown",
             Owner::Member(_) => "owned",
             Owner::Free => "free",
             Owner::Blocked => "blocked",
@@ -69,6 +82,8 @@ fn role_json(view: &View, role: &Role) -> Value {
         "moves_to": to.map(|to| to.name.as_str()),
         "since_view": role.since.0,
         "candidates": candidates.collect::<Vec<_>>(),
+        "stale": is_stale,
+        "last_owner": last_owner.map(|owner| owner.name.as_str()),
     })
 }
 

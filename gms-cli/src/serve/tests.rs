@@ -80,7 +80,7 @@ fn the_wire_version_can_be_limited() {
 #[test]
 fn roles_are_listed_and_handed_over() {
     let running = serve(State::Member, Writes::Anyone);
-    assert_eq!(running.ask("GET /v1/roles", "", ""), (200, String::from(r#"{"roles":[]}"#)));
+    assert_eq!(running.ask("GET /v1/roles", "", ""), (200, String::from(r#"{"roles":[],"stale":false}"#)));
     let (status, detail) = running.detail("GET /v1/roles/job", "", "");
     assert_eq!(status, 404);
     assert!(detail.contains("GET /v1/roles lists"), "{detail}");

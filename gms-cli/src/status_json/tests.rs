@@ -19,6 +19,7 @@ fn the_status_has_the_documented_fields() {
         "version": env!("CARGO_PKG_VERSION"),
         "id": "ab".repeat(16),
         "state": "member",
+        "stale": false,
         "view": 1,
         "digest": digest,
         "coordinator": "m1",

@@ -14,6 +14,7 @@ mod durable;
 mod keys;
 mod lead;
 mod quic;
+mod roles;
 #[cfg(target_os = "linux")]
 mod sentinel;
 mod service;

@@ -104,12 +104,26 @@ impl Member {
             args.extend(["--join", &join]);
         }
         args.extend(more);
-        let child = gms(&args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        Self::spawn(name, gms(&args))
+    }
+
+    /// Starts a command that runs a member with `--json`.
+    pub(crate) fn spawn(name: &str, mut command: Command) -> Self {
+        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let mut process = Guard(child.unwrap());
         let (logged, log) = channel();
+        let (send, events) = channel();
+        let send_too = send.clone();
         let stderr = process.0.stderr.take().unwrap();
         std::thread::spawn(move || {
             for line in BufReader::new(stderr).lines().map_while(Result::ok) {
+                // `gms lead` leaves stdout to its program.
+                if let Some(event) =
+                    serde_json::from_str(&line).ok().filter(|it: &Value| it["event"].is_string())
+                {
+                    drop(send_too.send(event));
+                    continue;
+                }
                 // For whoever looks at a test that failed.
                 drop(writeln!(std::io::stderr(), "{line}"));
                 if logged.send(line).is_err() {
@@ -118,7 +132,6 @@ impl Member {
             }
         });
         let stdout = process.0.stdout.take().unwrap();
-        let (send, events) = channel();
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
                 if send.send(serde_json::from_str(&line).unwrap_or(Value::Null)).is_err() {
@@ -225,6 +238,19 @@ impl Member {
     pub(crate) fn http(&self, request: &str, body: &str) -> (u16, Value) {
         let (status, body) = self.exchange(request, body);
         (status, serde_json::from_str(&body).unwrap_or(Value::Null))
+    }
+
+    /// Repeats a request until `is` holds for the answer.
+    pub(crate) fn wait_answer(&self, request: &str, is: impl Fn(&Value) -> bool) {
+        let deadline = Instant::now() + DEADLINE;
+        loop {
+            let (_, answer) = self.http(request, "");
+            if is(&answer) {
+                return;
+            }
+            assert!(Instant::now() < deadline, "{} still answers {request} with {answer}", self.name);
+            std::thread::sleep(Duration::from_millis(50));
+        }
     }
 
     /// The body of an answer that is no JSON.

@@ -113,3 +113,10 @@ pub struct Status {
     /// One row a member, in view order.
     pub members: Vec<MemberRow>,
 }
+
+impl Status {
+    /// Whether the cluster may have gone on without this member. Its view then says who owned a role, not who owns it.
+    pub fn is_stale(&self) -> bool {
+        self.lease.is_none() && self.state != State::Resting
+    }
+}

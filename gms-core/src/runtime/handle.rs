@@ -138,7 +138,19 @@ impl Gms {
 
     /// Returns the member's current state. Never blocks.
     pub fn state(&self) -> State {
-        self.inner.shared.published().state
+        let published = self.inner.shared.published();
+        match published.state {
+            State::Member if !published.has_lease() => State::Isolated,
+            state => state,
+        }
+    }
+
+    /// The installed view while the member has a lease, and `None` otherwise. Takes no lock.
+    ///
+    /// Use it to look up who owns a role: [`Gms::view`] keeps the last view of a member that is cut off.
+    pub fn current_view(&self) -> Option<Arc<View>> {
+        let published = self.inner.shared.published();
+        published.view.clone().filter(|_| published.has_lease())
     }
 
     /// Returns the member's current right to act for the cluster. Never blocks.

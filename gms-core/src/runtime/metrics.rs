@@ -75,8 +75,10 @@ impl List {
         let view = status.view.as_deref();
         let quorum = &status.quorum;
         let is_suspect = |row: &&crate::event::MemberRow| row.status != MemberStatus::Alive;
-        let coordinates = view.is_some_and(|view| view.coordinator().id == status.me.id);
+        let coordinates =
+            !status.is_stale() && view.is_some_and(|view| view.coordinator().id == status.me.id);
         let owned = view
+            .filter(|_| status.lease.is_some())
             .map_or(0, |view| view.roles().iter().filter(|role| role.member() == Some(status.me.id)).count());
         self.one("gms_ready", "1 if the member may act for the cluster.", flag(status.lease.is_some()));
         self.one(

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use crate::event::{Lease, State, StopReason};
 use crate::member::{Member, MemberId};
 use crate::runtime::claims::Roles;
+use crate::runtime::clock;
 use crate::runtime::events::Subscriptions;
 use crate::runtime::stats::Counters;
 use crate::transport::Transport;
@@ -26,6 +27,11 @@ pub(super) struct Published {
 }
 
 impl Published {
+    /// Whether the lease lasts at this moment. A loop that is held up publishes nothing when it runs out.
+    pub(super) fn has_lease(&self) -> bool {
+        self.lease.is_some_and(|lease| clock::now() < lease.until)
+    }
+
     /// Names the lease in force for good: each incarnation counts its own.
     pub(super) fn lease_name(&self) -> Option<(MemberId, u64)> {
         self.lease.map(|lease| (self.me.id, lease.number))

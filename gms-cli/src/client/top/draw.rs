@@ -201,9 +201,10 @@ fn short(name: &Value) -> String {
 
 /// The roles with their owners, under a title.
 fn roles(roles: &Value) -> Vec<Row> {
+    let none = if roles["stale"] == true { "ROLES: unknown" } else { "ROLES: nobody wants one" };
     let roles = roles["roles"].as_array().map_or(&[][..], Vec::as_slice);
     if roles.is_empty() {
-        return vec![(String::from("ROLES: nobody wants one"), Tone::Plain)];
+        return vec![(String::from(none), Tone::Plain)];
     }
     let mut cells = vec![["ROLE", "OWNER"].map(String::from)];
     cells

@@ -58,8 +58,9 @@ async function refresh() {
     const [next, roles] = await Promise.all([get("/v1/view"), get("/v1/roles")]);
     view = next;
     draw();
-    drawRoles(roles.roles);
+    drawRoles(roles);
   } catch (error) {
+    drawRoles({ roles: [], stale: true });
     judge("gone", "This member does not answer.", `Look at its log, or open this page at another member. (${error.message})`);
   }
   asking = false;
@@ -196,10 +197,12 @@ function drawChosen() {
   $("chosen").replaceChildren(node("dl", {}, ...Object.entries(facts).flatMap(([key, value]) => [node("dt", {}, key), node("dd", {}, String(value))])));
 }
 
-function drawRoles(roles) {
-  const rows = roles.map((role) => node("tr", {}, ...[role.role, role.owner ?? role.state, role.token ?? "", role.candidates.join(", ")]
+function drawRoles({ roles, stale }) {
+  const owner = (role) => role.owner ?? (role.last_owner ? `unknown, was ${role.last_owner}` : role.state);
+  const none = stale ? "Unknown. Ask another member." : "Nobody wants a role yet.";
+  const rows = roles.map((role) => node("tr", {}, ...[role.role, owner(role), role.token ?? "", role.candidates.join(", ")]
     .map((value) => node("td", {}, String(value)))));
-  $("roles").replaceChildren(...(rows.length ? rows : [node("tr", {}, node("td", { colspan: 4, class: "soft" }, "Nobody wants a role yet."))]));
+  $("roles").replaceChildren(...(rows.length ? rows : [node("tr", {}, node("td", { colspan: 4, class: "soft" }, none))]));
 }
 
 function happened(event) {

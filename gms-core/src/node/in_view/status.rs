@@ -59,7 +59,11 @@ impl InView {
         let outdated = members.iter().map(|m| &*m.member).filter(|m| !has_list(m));
         Status {
             me: self.facts.me.clone(),
-            state: self.state(),
+            state: match self.state() {
+                // After a pause, the question may come before the node has looked at the clock.
+                State::Member if lease.is_none() => State::Isolated,
+                state => state,
+            },
             view: Some(std::sync::Arc::clone(&self.facts.view)),
             seeds: seeds.collect(),
             outdated: outdated.map(|m| m.name.clone()).collect(),

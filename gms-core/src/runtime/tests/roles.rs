@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::cluster::{LONG, Running, three};
 use crate::Token;
-use crate::event::StopReason;
+use crate::event::{State, StopReason};
 use crate::roles::MoveRefusal;
 use crate::runtime::memory::MemoryNetwork;
 use crate::runtime::{MoveError, Role, RoleError, Shards, Turn};
@@ -211,4 +211,24 @@ async fn a_stuck_loop_still_asks_for_handover() {
         turn.is_valid()
     });
     assert!(!soon(is_valid).await.unwrap());
+}
+
+#[tokio::test]
+async fn a_stuck_member_claims_nothing() {
+    let network = MemoryNetwork::new();
+    let mut members = three(&network).await;
+    members[0].until_lease().await;
+    let gms = &members[0].gms;
+    assert!(gms.current_view().is_some());
+    let (release, held) = std::sync::mpsc::channel::<()>();
+    let asked_late = gms.parts().1.ask(move |driver, _| {
+        held.recv().unwrap_or_default();
+        driver.node.status(crate::clock::now())
+    });
+    let (status, ()) = tokio::join!(asked_late, async {
+        soon(gms.lease().ended()).await;
+        assert_eq!((gms.state(), gms.current_view()), (State::Isolated, None));
+        drop(release);
+    });
+    assert_eq!(status.map(|status| (status.state, status.is_stale())), Ok((State::Isolated, true)));
 }
