@@ -2,7 +2,7 @@
 
 use gms_core::Timestamp;
 use gms_core::config::{HeartbeatRecipients, Timing};
-use gms_core::event::{MemberRow, Status};
+use gms_core::event::{MemberRow, Status, Warning};
 use gms_core::seeds::SeedName;
 use gms_core::view::View;
 use serde_json::{Value, json};
@@ -66,6 +66,11 @@ pub(crate) fn seeds_json(status: &Status) -> Value {
         "seeds": seeds,
         "outdated": status.outdated,
     })
+}
+
+/// What is wrong, and what to do.
+pub(crate) fn warning_json(warning: &Warning) -> Value {
+    json!({ "kind": variant_name(warning), "what": format!("{warning}."), "next": warning.advice() })
 }
 
 /// One member's row.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use gms_core::config::Timing;
 use gms_core::event::{
-    Lease, MemberRow, MemberStatus, QuorumReport, SeedAnswer, SeedRow, State, Status, StopReason,
+    Lease, MemberRow, MemberStatus, QuorumReport, SeedAnswer, SeedRow, State, Status, StopReason, Warning,
 };
 use gms_core::evidence::Verdict;
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
@@ -90,6 +90,10 @@ impl Control for Fake {
         other.member.id = MemberId::from_bytes([2; 16]);
         status.members.push(other);
         Ok(status)
+    }
+
+    async fn warnings(&self) -> Result<Vec<Warning>, Refused> {
+        Ok(Vec::new())
     }
 
     fn stats(&self) -> Stats {

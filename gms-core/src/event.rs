@@ -14,10 +14,12 @@ use crate::view::{Change, View, ViewId};
 mod explain;
 mod status;
 mod view_change;
+mod warning;
 
 pub use explain::advice;
 pub use status::{Lease, MemberRow, MemberStatus, SeedRow, State, Status};
 pub use view_change::{ExpelledMember, Removed, ViewChange};
+pub use warning::{SharedSeedName, Warning};
 
 pub use crate::input::Misfit;
 pub use crate::message::JoinRefusal;
@@ -128,6 +130,8 @@ pub enum StopReason {
     Aborted,
     /// Its transport failed, in the transport's words.
     TransportFailed(String),
+    /// It refused to join, because a seed's name leads both to it and elsewhere.
+    SharedSeedName(SharedSeedName),
 }
 
 /// What one seed answered to a joiner.

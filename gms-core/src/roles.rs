@@ -6,6 +6,7 @@
 
 mod assignment;
 mod keeper;
+mod label;
 mod loads;
 mod marks;
 mod moves;
@@ -18,6 +19,9 @@ mod wishes;
 
 pub(crate) use assignment::assign;
 pub(crate) use keeper::Keeper;
+#[cfg(feature = "runtime")]
+pub(crate) use label::appearance;
+pub use label::label;
 pub(crate) use marks::extension_bytes_max;
 pub(crate) use moves::can_move;
 pub use moves::{Move, MoveRefusal};

@@ -44,6 +44,10 @@ impl Health {
                 next: String::from("gms seeds shows the right list: restart the member with it"),
             });
         }
+        for warning in view["warnings"].as_array().into_iter().flatten() {
+            problems
+                .push(Problem { what: text(&warning["what"]).into(), next: text(&warning["next"]).into() });
+        }
         let (code, headline) = match (stuck, problems.is_empty()) {
             (true, _) => (Code::NoMajority, "no majority"),
             (false, false) => (Code::Degraded, "degraded"),

@@ -1,5 +1,6 @@
 //! `gms roles`, `gms drain`, `gms undrain` and `gms tag`.
 
+use gms_core::roles::label;
 use serde_json::{Map, Value, json};
 
 use super::http::{Client, segment};
@@ -14,6 +15,7 @@ pub(crate) fn roles(args: &RolesArgs) -> Result<Code, Failure> {
         let path = format!("/v1/roles/{}/move", segment(role));
         let answer = writer(at, secret)?.post(&path, Some(&json!({ "to": to })))?;
         let owner = answer["owner"].as_str().unwrap_or("its owner");
+        let role = label(role);
         output::line(&format!("{owner} finishes its work on {role}, then {to} gets it (see gms roles)"))?;
         return Ok(Code::Success);
     }

@@ -1,5 +1,6 @@
 //! One readable line per event.
 
+use gms_core::roles::label;
 use serde_json::{Map, Value};
 
 use super::{Paint, Tone};
@@ -148,9 +149,11 @@ fn rare(name: &str, event: &Map<String, Value>) -> String {
         ),
         "coordinator_changed" => format!("coordinator is {} after {}", t("to"), t("from")),
         "lease_started" => format!("may act for the cluster from now on, with token {}", n("token")),
-        "role_acquired" => format!("owns the role {} from now on, with token {}", t("role"), n("token")),
-        "role_lost" => format!("does not own the role {} any more", t("role")),
-        "handover_asked" => format!("is to hand the role {} over when its work allows", t("role")),
+        "role_acquired" => {
+            format!("owns the role {} from now on, with token {}", label(t("role")), n("token"))
+        }
+        "role_lost" => format!("does not own the role {} any more", label(t("role"))),
+        "handover_asked" => format!("is to hand the role {} over when its work allows", label(t("role"))),
         "lease_ended" => String::from("may not act for the cluster any more"),
         "waiting" => waiting(event),
         "joiner_refused" => format!("refused {} at {}: {}", t("member"), t("addr"), t("reason")),

@@ -11,8 +11,8 @@ pub(crate) use event::{event_line, event_sentence, event_tone};
 pub(crate) use past::{health_text, history_text, story_text};
 pub(crate) use step::step_sentence;
 pub(crate) use table::{
-    aligned, keys_table, member_status, members_table, role_owner, roles_table, seeds_table, stale_note,
-    versions_table, view_text,
+    aligned, keys_table, member_status, members_table, role_name, role_owner, roles_table, seeds_table,
+    stale_note, versions_table, view_text,
 };
 
 /// Colours of text, or none.

@@ -1,5 +1,6 @@
 //! Members and views as tables.
 
+use gms_core::roles::label;
 use serde_json::Value;
 
 use super::{Paint, Tone};
@@ -150,6 +151,11 @@ pub(crate) fn seeds_table(seeds: &Value, paint: Paint) -> String {
     out
 }
 
+/// The role's name, in quotes if it could be taken for another.
+pub(crate) fn role_name(role: &Value) -> String {
+    label(role["role"].as_str().unwrap_or("-")).into_owned()
+}
+
 /// Who has the role, and who gets it next.
 pub(crate) fn role_owner(role: &Value) -> String {
     match role["state"].as_str() {
@@ -170,11 +176,11 @@ pub(crate) fn roles_table(roles: &Value, paint: Paint) -> String {
         return String::from("no member wants a role");
     }
     let width = |cells: &mut dyn Iterator<Item = usize>| cells.max().unwrap_or_default();
-    let name = width(&mut rows.iter().map(|row| row["role"].as_str().unwrap_or_default().len()).chain([4]));
+    let name = width(&mut rows.iter().map(|row| role_name(row).len()).chain([4]));
     let owners = width(&mut rows.iter().map(|row| role_owner(row).len()).chain([5]));
     let mut out = paint.dim(&format!("{:name$}  {:owners$}  {:19}  CANDIDATES", "ROLE", "OWNER", "TOKEN"));
     for row in rows {
-        let role = row["role"].as_str().unwrap_or_default();
+        let role = role_name(row);
         let token = row["token"].as_u64().map_or_else(|| String::from("-"), |token| token.to_string());
         let candidates = row["candidates"].as_array().into_iter().flatten().filter_map(Value::as_str);
         let candidates = candidates.collect::<Vec<_>>().join(", ");

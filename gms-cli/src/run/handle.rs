@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use gms_core::event::{Status, StopReason};
+use gms_core::event::{Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
 use gms_core::seeds::{SeedChange, SeedName};
@@ -35,6 +35,10 @@ impl From<CommandError> for Refused {
 impl Control for Gms {
     async fn status(&self) -> Result<Status, Refused> {
         Ok(Self::status(self).await?)
+    }
+
+    async fn warnings(&self) -> Result<Vec<Warning>, Refused> {
+        Ok(Self::warnings(self).await?)
     }
 
     fn stats(&self) -> Stats {

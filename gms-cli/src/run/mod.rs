@@ -298,7 +298,7 @@ async fn finish(gms: &Gms, pump: Pump) -> StopReason {
 fn end(reason: &StopReason, own_key: &OwnKey) -> Result<Code, Failure> {
     let code = match reason {
         StopReason::Left => return Ok(Code::Success),
-        StopReason::JoinFailed(_) => Code::NotJoined,
+        StopReason::JoinFailed(_) | StopReason::SharedSeedName(_) => Code::NotJoined,
         StopReason::Excluded | StopReason::LetGo => Code::Excluded,
         _ => Code::Fault,
     };

@@ -1,7 +1,7 @@
 //! What the HTTP interface asks of a member.
 
 use async_trait::async_trait;
-use gms_core::event::{Status, StopReason};
+use gms_core::event::{Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::{MemberId, RecordFault};
 use gms_core::seeds::{SeedChange, SeedName};
@@ -32,6 +32,8 @@ pub(crate) enum Refused {
 pub(crate) trait Control: Send + Sync + 'static {
     /// Its account of itself, asked from the protocol's loop.
     async fn status(&self) -> Result<Status, Refused>;
+    /// What needs an operator.
+    async fn warnings(&self) -> Result<Vec<Warning>, Refused>;
     /// Its counters.
     fn stats(&self) -> Stats;
     /// Accuses a member.

@@ -17,7 +17,7 @@ use super::App;
 use super::control::Refused;
 use super::problem::Problem;
 use crate::event_json::variant_name;
-use crate::status_json::{member_json, status_json};
+use crate::status_json::{member_json, status_json, warning_json};
 
 /// How long the protocol's loop may take to answer.
 const LOOP_ANSWERS_IN: Duration = Duration::from_secs(2);
@@ -55,8 +55,10 @@ impl<S: Send + Sync> FromRequestParts<S> for Name {
 
 /// `GET /v1/view`
 pub(super) async fn view(State(app): State<Arc<App>>) -> Answer {
-    let status = status(&app).await?;
-    Ok((StatusCode::OK, Json(status_json(&app.cluster, &status))))
+    let warnings = in_time(app.control.warnings()).await?;
+    let mut view = status_json(&app.cluster, &status(&app).await?);
+    view["warnings"] = warnings.iter().map(warning_json).collect();
+    Ok((StatusCode::OK, Json(view)))
 }
 
 /// `GET /v1/members/{name}`
@@ -143,7 +145,11 @@ pub(super) async fn remove(State(app): State<Arc<App>>, Name(name): Name, body: 
 }
 
 pub(super) async fn status(app: &App) -> Result<Status, Problem> {
-    let answer = tokio::time::timeout(LOOP_ANSWERS_IN, app.control.status()).await;
+    in_time(app.control.status()).await
+}
+
+async fn in_time<T>(asked: impl Future<Output = Result<T, Refused>>) -> Result<T, Problem> {
+    let answer = tokio::time::timeout(LOOP_ANSWERS_IN, asked).await;
     Ok(answer.unwrap_or(Err(Refused::Stuck))?)
 }
 

@@ -7,7 +7,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
-use gms_core::roles::{Owner, Role};
+use gms_core::roles::{Owner, Role, label};
 use gms_core::view::View;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -82,6 +82,7 @@ fn role_json(view: &View, role: &Role, is_stale: bool) -> Value {
         "moves_to": to.map(|to| to.name.as_str()),
         "since_view": role.since.0,
         "candidates": candidates.collect::<Vec<_>>(),
+        "label": label(&role.name),
         "stale": is_stale,
         "last_owner": last_owner.map(|owner| owner.name.as_str()),
     })

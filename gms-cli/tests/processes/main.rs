@@ -15,6 +15,7 @@ mod keys;
 mod lead;
 mod quic;
 mod roles;
+mod seeds;
 #[cfg(target_os = "linux")]
 mod sentinel;
 mod service;

@@ -45,3 +45,37 @@ fn an_isolated_owner_claims_no_role() {
     other.signal(Signal::CONT);
     owner.wait_answer("GET /v1/roles/job", |role| role["owner"] == "m1" && role["stale"] == false);
 }
+
+#[test]
+fn roles_that_look_alike_are_told_apart() {
+    let seed = free_addr();
+    let first = lead("backup", "m1", &seed, &seed);
+    let second = lead("backup ", "m2", "127.0.0.1:0", &seed);
+    first.wait_answer("GET /v1/roles/backup%20", |role| role["owner"] == "m2");
+    let table = printed("roles", &first);
+    assert!(table.contains("\n\"backup \"  "), "{table}");
+    second.wait_log(r#"the role "backup " has a stray space"#);
+    first.wait_warning("look alike but are two roles");
+}
+
+#[test]
+fn status_reports_a_stuck_move() {
+    let seed = free_addr();
+    let owner = lead("job", "m1", &seed, &seed);
+    owner.wait_log("at work");
+    let _next = lead("job", "m2", "127.0.0.1:0", &seed);
+    owner.wait_answer("GET /v1/roles/job", |role| role["candidates"] == json!(["m1", "m2"]));
+    assert_eq!(owner.http("POST /v1/roles/job/move", r#"{"to": "m2"}"#).0, 202);
+    owner.wait_warning("the move to m2 is stuck");
+}
+
+#[test]
+fn status_reports_a_stuck_drain() {
+    let seed = free_addr();
+    let owner = lead("job", "m1", &seed, &seed);
+    owner.wait_log("at work");
+    assert_eq!(owner.http("POST /v1/drain", "").0, 202);
+    owner.wait_warning("its drain is stuck");
+    assert_eq!(owner.http("POST /v1/undrain", "").0, 202);
+    owner.wait_answer("GET /v1/view", |view| view["warnings"] == json!([]));
+}

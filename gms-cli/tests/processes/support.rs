@@ -253,6 +253,14 @@ impl Member {
         }
     }
 
+    /// Waits for a warning with this text, and checks that `gms status` reports it.
+    pub(crate) fn wait_warning(&self, text: &str) {
+        self.wait_answer("GET /v1/view", |view| view["warnings"].to_string().contains(text));
+        let output = run(&["status", "--at", &self.http]);
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.code() == Some(1) && said.contains(text), "{said}");
+    }
+
     /// The body of an answer that is no JSON.
     pub(crate) fn http_text(&self, request: &str) -> String {
         self.exchange(request, "").1

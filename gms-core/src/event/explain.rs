@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::quorum;
 use crate::seeds::SeedName;
 
-use super::{JoinFailure, Misfit, SeedAnswer, StopReason};
+use super::{JoinFailure, Misfit, SeedAnswer, SharedSeedName, StopReason};
 
 impl fmt::Display for SeedAnswer {
     /// Goes on after the seed's name: `10.0.0.1:7790 refused the connection`.
@@ -121,6 +121,7 @@ impl fmt::Display for StopReason {
                 "excluded from the cluster, and told not to join again: start it again, or let it rejoin"
             }
             Self::Aborted => "stopped at once, without leaving: the others find this member gone",
+            Self::SharedSeedName(shared) => return write!(f, "seed {shared}: {}", SharedSeedName::ADVICE),
             Self::TransportFailed(why) => return write!(f, "{why}: start the member again"),
         })
     }

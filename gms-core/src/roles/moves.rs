@@ -88,7 +88,7 @@ pub(crate) fn can_move(view: &View, role: &str, to: &MemberId) -> Result<Token, 
 }
 
 fn known_roles(view: &View) -> String {
-    let names: Vec<&str> = view.roles().iter().take(NAMED_MAX).map(|role| role.name.as_str()).collect();
+    let names: Vec<_> = view.roles().iter().take(NAMED_MAX).map(|role| super::label(&role.name)).collect();
     match view.roles().len().checked_sub(NAMED_MAX) {
         _ if names.is_empty() => String::from("no member wants any"),
         None | Some(0) => format!("roles are: {}", names.join(", ")),

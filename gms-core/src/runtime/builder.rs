@@ -16,7 +16,7 @@ use crate::runtime::advertise::{self, Advertise};
 use crate::runtime::driver::Driver;
 use crate::runtime::events::{CAPACITY_DEFAULT, EventStream};
 use crate::runtime::handle::Gms;
-use crate::runtime::resolve::{self, Resolver};
+use crate::runtime::resolve::{self, Here, Resolver};
 use crate::runtime::setup::Setup;
 use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{TraceSink, Tracer};
@@ -268,7 +268,9 @@ impl Builder {
             TokenFile::open(path).map_err(|error| StartError::TokenFile { path: name, error })
         };
         let tokens = self.token_file.map(open).transpose()?;
-        let resolver = Resolver::new(setup.endpoint.addr.ip(), lookup);
+        let here =
+            Here { bound: bound.addr, advertised: setup.endpoint.addr, seat: setup.config.seat.clone() };
+        let resolver = Resolver::new(here, lookup);
         Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)
     }
 

@@ -5,6 +5,7 @@
 
 mod life;
 mod outcome;
+mod publish;
 mod reports;
 mod requests;
 mod seeds;
@@ -17,7 +18,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep;
 
 use crate::codec::{self, DecodeError};
-use crate::event::{State, StopReason};
+use crate::event::StopReason;
 use crate::evidence::Verdict;
 use crate::input::{Command, CommandToken, Input};
 use crate::member::Member;
@@ -32,9 +33,10 @@ use crate::runtime::events::{EventSink, EventStream};
 use crate::runtime::handle::{CommandError, Gms};
 use crate::runtime::resolve::Resolver;
 use crate::runtime::setup::Setup;
-use crate::runtime::shared::{Published, Shared};
+use crate::runtime::shared::Shared;
 use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{StepKind, Tracer};
+use crate::runtime::warnings::Warnings;
 use crate::runtime::watchdog::Watch;
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -67,6 +69,7 @@ pub(super) struct Driver {
     requests: mpsc::UnboundedReceiver<Request>,
     requests_open: bool,
     pub(super) watch: Watch,
+    pub(super) warnings: Warnings,
     token_file: Option<TokenFile>,
     /// Who waits for which result.
     awaiting: BTreeMap<CommandToken, oneshot::Sender<Result<Verdict, CommandError>>>,
@@ -121,6 +124,7 @@ impl Driver {
             requests,
             requests_open: true,
             watch: Watch::default(),
+            warnings: Warnings::default(),
             token_file,
             awaiting: BTreeMap::new(),
             commands: 0,
@@ -263,6 +267,9 @@ impl Driver {
                 if matches!(datagram.body, DatagramBody::Heartbeat { .. }) {
                     counters.measures.take_heartbeat(from, received_at);
                 }
+                if let Some(view) = self.node.view() {
+                    self.warnings.handle_datagram(now, view, from, &datagram.body);
+                }
                 let step = StepKind::ReceivedDatagram { from, datagram: &datagram };
                 self.trace.record(now, &self.me, step);
                 Input::Datagram { from, received_at: received_at.min(now), datagram }
@@ -332,43 +339,5 @@ impl Driver {
         while let Some(output) = self.node.poll_output() {
             self.outputs.push(output);
         }
-    }
-
-    /// Tells handles where the member stands: before anything of this turn goes out, so that it is isolated for its
-    /// application before others can act on what it says.
-    //= docs/protocol.md#st-3
-    fn publish(&mut self) {
-        if !self.life.is_running() {
-            return self.publish_out(self.life.state_between(), None);
-        }
-        let state = self.node.state();
-        let view = self.node.view().filter(|_| state != State::Excluded);
-        let known = self.shared.published().view.clone();
-        let is_new = |view: &&Arc<View>| !known.is_some_and(|known| Arc::ptr_eq(&known, view));
-        if let Some(view) = view.filter(is_new) {
-            self.life.remember(view);
-            if let Some(file) = &mut self.token_file {
-                file.store(view.token());
-            }
-            self.seeds_changed = true;
-        }
-        let (me, view, lease) = (Arc::clone(&self.me), view.cloned(), self.node.lease());
-        self.show(Published { me, view, state, lease, stopped: None });
-    }
-
-    /// Tells handles that the member is in no view.
-    fn publish_out(&self, state: State, stopped: Option<StopReason>) {
-        let me = Arc::clone(&self.me);
-        self.show(Published { me, view: None, state, lease: None, stopped });
-    }
-
-    fn show(&self, published: Published) {
-        let view = published.view.clone();
-        self.shared.publish(published);
-        self.views.send_if_modified(|seen| {
-            let is_other = seen.as_ref().map(Arc::as_ptr) != view.as_ref().map(Arc::as_ptr);
-            *seen = view;
-            is_other
-        });
     }
 }

@@ -37,6 +37,7 @@ mod stats;
 #[cfg(test)]
 mod tests;
 mod token_file;
+mod warnings;
 mod watchdog;
 
 pub use advertise::Advertise;

@@ -1,17 +1,21 @@
 //! Host names among the seeds, turned into addresses on threads of their own.
 
+mod here;
+
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::mpsc::{self as std_mpsc, RecvTimeoutError};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
 
+use crate::event::SharedSeedName;
 use crate::member::canonical;
 use crate::runtime::clock;
 use crate::seeds::SeedName;
+pub(super) use here::Here;
 
 /// Wait before a name is resolved again, at first.
 const AGAIN_MIN: Duration = Duration::from_millis(500);
@@ -55,24 +59,26 @@ pub(super) fn first_look(seeds: &[SeedName], lookup: &Lookup) -> Vec<SocketAddr>
 struct Resolving {
     /// Wakes its thread; dropped, that ends.
     wake: std_mpsc::SyncSender<()>,
-    addresses: Vec<SocketAddr>,
+    /// Where it last led to one process.
+    address: Option<SocketAddr>,
+    /// Set while it leads to this member and elsewhere.
+    shared: Option<SharedSeedName>,
 }
 
 /// Keeps the addresses of host names current.
 pub(super) struct Resolver {
     names: BTreeMap<SeedName, Resolving>,
-    /// Which family a host with addresses of both is asked at: a seed is one process.
-    prefers_ipv4: bool,
+    here: Here,
     lookup: Lookup,
     found: mpsc::UnboundedSender<(SeedName, Vec<SocketAddr>)>,
     results: mpsc::UnboundedReceiver<(SeedName, Vec<SocketAddr>)>,
 }
 
 impl Resolver {
-    /// A resolver without names; `own` is the member's address.
-    pub(super) fn new(own: IpAddr, lookup: Lookup) -> Self {
+    /// A resolver without names.
+    pub(super) fn new(here: Here, lookup: Lookup) -> Self {
         let (found, results) = mpsc::unbounded_channel();
-        Self { names: BTreeMap::new(), prefers_ipv4: own.is_ipv4(), lookup, found, results }
+        Self { names: BTreeMap::new(), here, lookup, found, results }
     }
 
     /// Resolves these names from now on, and no others.
@@ -88,7 +94,7 @@ impl Resolver {
             }
             let (wake, woken) = std_mpsc::sync_channel(1);
             let (lookup, found, name) = (Arc::clone(&self.lookup), self.found.clone(), name.clone());
-            self.names.insert(name.clone(), Resolving { wake, addresses: Vec::new() });
+            self.names.insert(name.clone(), Resolving { wake, address: None, shared: None });
             let tell = move |name: &SeedName, addresses| found.send((name.clone(), addresses)).is_ok();
             std::thread::Builder::new()
                 .name("gms-resolver".into())
@@ -110,18 +116,12 @@ impl Resolver {
         while let Ok((name, addresses)) = self.results.try_recv() {
             self.note(&name, addresses);
         }
-        let prefers_ipv4 = self.prefers_ipv4;
-        let choose = |addresses: &[SocketAddr]| {
-            addresses
-                .iter()
-                .find(|addr| addr.is_ipv4() == prefers_ipv4)
-                .or_else(|| addresses.first())
-                .copied()
-        };
-        self.names
-            .iter()
-            .filter_map(|(name, known)| Some((name.clone(), choose(&known.addresses)?)))
-            .collect()
+        self.names.iter().filter_map(|(name, known)| Some((name.clone(), known.address?))).collect()
+    }
+
+    /// The names that lead to this member and elsewhere.
+    pub(super) fn shared_names(&self) -> Vec<SharedSeedName> {
+        self.names.values().filter_map(|known| known.shared.clone()).collect()
     }
 
     /// Resolves all names again, soon.
@@ -134,7 +134,10 @@ impl Resolver {
 
     fn note(&mut self, name: &SeedName, addresses: Vec<SocketAddr>) {
         if let Some(known) = self.names.get_mut(name) {
-            known.addresses = addresses;
+            match self.here.choose(name, addresses) {
+                Ok(address) => (known.address, known.shared) = (Some(address), None),
+                Err(shared) => known.shared = Some(shared),
+            }
         }
     }
 }

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::input::RoleCommand;
 use crate::member::{MemberId, NAME_BYTES_MAX, is_name};
-use crate::roles::{MoveRefusal, ROLES_MAX, shard_of};
+use crate::roles::{MoveRefusal, ROLES_MAX, appearance, shard_of};
 use crate::runtime::claims::{Claim, Course, News};
 use crate::runtime::handle::{CommandError, Gms};
 use crate::runtime::lease::Lease;
@@ -155,6 +155,10 @@ impl Gms {
         let longest = if shards.is_some() { GROUP_BYTES_MAX } else { NAME_BYTES_MAX };
         if !is_name(&name) || name.len() > longest {
             return Err(RoleError::Name(name));
+        }
+        let seen = appearance(&name);
+        if seen != name {
+            tracing::warn!(target: "gms::warning", "the role {name:?} has a stray space or an invisible character, so it is not {seen:?}");
         }
         let (shared, requests) = self.parts();
         Claim::new(shared, requests, name, shards)

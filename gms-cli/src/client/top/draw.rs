@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::screen::{LISTS, Screen};
 use crate::event_json::Object;
-use crate::render::{Tone, aligned, event_sentence, event_tone, member_status, role_owner};
+use crate::render::{Tone, aligned, event_sentence, event_tone, member_status, role_name, role_owner};
 
 /// Lines of each list that are shown before the chosen one gets the rest: its title, two rows and a gap.
 const LIST_LINES_MIN: usize = 4;
@@ -207,8 +207,7 @@ fn roles(roles: &Value) -> Vec<Row> {
         return vec![(String::from(none), Tone::Plain)];
     }
     let mut cells = vec![["ROLE", "OWNER"].map(String::from)];
-    cells
-        .extend(roles.iter().map(|role| [role["role"].as_str().unwrap_or("-").to_owned(), role_owner(role)]));
+    cells.extend(roles.iter().map(|role| [role_name(role), role_owner(role)]));
     let tones = roles.iter().map(|role| if role["owner"].is_null() { Tone::Warn } else { Tone::Plain });
     aligned(&cells).into_iter().zip(std::iter::once(Tone::Plain).chain(tones)).collect()
 }

@@ -84,6 +84,7 @@ function health() {
   if (state === "isolated") return ["gone", "This member has no contact with a majority of the seeds.", "Start the missing seeds, or repair the network."];
   if (state === "excluded") return ["gone", "The cluster has removed this member.", "It joins again by itself, unless it runs with --no-rejoin."];
   if (state === "resting") return ["doubt", "The cluster is new. Nobody may act for it yet.", `This ends in ${ms(view.rest_left_ms)}.`];
+  if (view.warnings.length) return ["doubt", `Degraded: ${view.warnings[0].what}`, `Next: ${view.warnings[0].next}.`];
   if (doubted.length) return ["doubt", `Being checked: ${doubted.join(", ")}.`, spare];
   if (missing.length) return ["doubt", `Degraded: nobody runs at ${missing.join(", ")}.`, `Everything works. ${spare}`];
   return ["alive", `Healthy. ${count(members.length, "member")}.`, spare];
@@ -200,7 +201,7 @@ function drawChosen() {
 function drawRoles({ roles, stale }) {
   const owner = (role) => role.owner ?? (role.last_owner ? `unknown, was ${role.last_owner}` : role.state);
   const none = stale ? "Unknown. Ask another member." : "Nobody wants a role yet.";
-  const rows = roles.map((role) => node("tr", {}, ...[role.role, owner(role), role.token ?? "", role.candidates.join(", ")]
+  const rows = roles.map((role) => node("tr", {}, ...[role.label, owner(role), role.token ?? "", role.candidates.join(", ")]
     .map((value) => node("td", {}, String(value)))));
   $("roles").replaceChildren(...(rows.length ? rows : [node("tr", {}, node("td", { colspan: 4, class: "soft" }, none))]));
 }

@@ -35,6 +35,7 @@ pub(super) struct Life {
     backoff: RejoinBackoff,
     /// That of the last view, else as configured.
     timing: Timing,
+    has_joined: bool,
 }
 
 impl Life {
@@ -47,6 +48,7 @@ impl Life {
             leave_by: None,
             backoff: RejoinBackoff::new(),
             timing,
+            has_joined: false,
         })
     }
 
@@ -61,6 +63,11 @@ impl Life {
 
     pub(super) const fn is_leaving(&self) -> bool {
         self.leave_by.is_some()
+    }
+
+    /// Whether any incarnation was in a view.
+    pub(super) const fn has_joined(&self) -> bool {
+        self.has_joined
     }
 
     /// When this has something to do.
@@ -89,6 +96,7 @@ impl Life {
 
     /// The node is in a view. Says whether it is one after an exclusion.
     pub(super) const fn joined(&mut self, now: Timestamp) -> bool {
+        self.has_joined = true;
         self.backoff.joined(now)
     }
 

@@ -19,7 +19,7 @@ async fn names_are_resolved_beside_and_again_when_asked() {
         "known" => Ok(answers.lock().unwrap().pop().unwrap_or_default()),
         _ => Err(io::Error::other("no such name")),
     });
-    let mut resolver = Resolver::new(addr("10.0.0.9:1").ip(), lookup);
+    let mut resolver = Resolver::new(Here::at(addr("10.0.0.9:1")), lookup);
     resolver.follow(&[name("10.0.0.1:1"), name("known:1"), name("unknown:1")]).unwrap();
     resolver.wait().await;
     assert_eq!(resolver.addresses(), [(name("known:1"), addr("10.0.0.2:1"))], "addresses need no resolver");
@@ -34,7 +34,7 @@ async fn names_are_resolved_beside_and_again_when_asked() {
 async fn a_seed_has_one_address() {
     for (own, expected) in [("10.0.0.9:1", "10.0.0.2:1"), ("[fd00::9]:1", "[fd00::2]:1")] {
         let lookup: Lookup = Arc::new(|_, _| Ok(vec![addr("[fd00::2]:1"), addr("10.0.0.2:1")]));
-        let mut resolver = Resolver::new(addr(own).ip(), lookup);
+        let mut resolver = Resolver::new(Here::at(addr(own)), lookup);
         resolver.follow(&[name("host:1")]).unwrap();
         resolver.wait().await;
         assert_eq!(resolver.addresses(), [(name("host:1"), addr(expected))]);

@@ -1,0 +1,113 @@
+//! Mistakes in `--join` that would make several clusters.
+
+use std::io::Write as _;
+use std::process::Command;
+
+use rustix::process::Signal;
+use serde_json::json;
+use tempfile::NamedTempFile;
+
+use crate::support::{MEMBER_TIMEOUT, Member, free_addr};
+
+/// The exit code of a member that could not join.
+const NOT_JOINED: i32 = 3;
+
+#[test]
+fn a_longer_list_founds_no_second_cluster() {
+    let addrs = [free_addr(), free_addr(), free_addr()];
+    let all = addrs.join(",");
+    let mut first = Member::start_at("m1", &addrs[0], &[&addrs[0]], &[]);
+    first.wait_lease();
+    let mut others = [("m2", 1), ("m3", 2)].map(|(name, n)| Member::start_at(name, &addrs[n], &[&all], &[]));
+    for other in &mut others {
+        let event = other.wait(|e| e["event"] == "waiting" || e["event"] == "lease_started");
+        assert!(event["advice"].to_string().contains("gms seeds add"), "{event}");
+    }
+    first.wait_log("gms seeds add");
+    first.wait_warning(&format!("{} has other seeds", addrs[1]));
+
+    first.signal(Signal::KILL);
+    first.ended();
+    let mut first = Member::start_at("m1", &addrs[0], &[&all], &[]);
+    first.wait_view(&["m1", "m2", "m3"]);
+}
+
+/// What the name `svc` resolves to, for members in namespaces of their own.
+struct Hosts(NamedTempFile);
+
+impl Hosts {
+    /// `None` where this user can't make namespaces.
+    fn new(addresses: &[&str]) -> Option<Self> {
+        let tried = Command::new("unshare").args(["-rmn", "ip", "link", "set", "lo", "up"]).output();
+        if !tried.is_ok_and(|output| output.status.success()) {
+            drop(writeln!(std::io::stderr(), "skipped: needs `unshare`, `ip` and user namespaces"));
+            return None;
+        }
+        let mut hosts = Self(NamedTempFile::new().unwrap());
+        addresses.iter().for_each(|ip| hosts.add(ip));
+        Some(hosts)
+    }
+
+    fn add(&mut self, ip: &str) {
+        self.0.write_all(format!("{ip} svc\n").as_bytes()).unwrap();
+    }
+
+    /// A member with a network of its own, in which it has 10.0.0.1 and 10.0.0.2.
+    fn start_on_own_host(&self, flags: &str) -> Member {
+        let setup = "ip link set lo up; ip addr add 10.0.0.1/32 dev lo; ip addr add 10.0.0.2/32 dev lo";
+        self.start("-rmn", setup, &format!("--insecure --join svc {flags}"))
+    }
+
+    fn start_on_loopback(&self, ip: &str, port: &str) -> Member {
+        self.start("-rm", "true", &format!("--bind {ip}:{port} --join svc:{port}"))
+    }
+
+    fn start(&self, namespaces: &str, setup: &str, flags: &str) -> Member {
+        let script = format!(r#"{setup}; mount --bind "$0" /etc/hosts; exec "$@""#);
+        let mut command = Command::new("unshare");
+        command.args([namespaces, "sh", "-ec", &script]).arg(self.0.path()).env("RESOLV_MULTI", "on");
+        command.args([env!("CARGO_BIN_EXE_gms"), "run", "--json", "--http", "127.0.0.1:0"]);
+        command.args(["--member-timeout", MEMBER_TIMEOUT]).args(flags.split(' '));
+        Member::spawn(flags, command)
+    }
+}
+
+fn assert_refuses(mut member: Member, addresses: &str) {
+    let event = member.wait(|e| e["event"] == "stopped" || e["event"] == "joined");
+    assert_eq!(event["reason"], "shared_seed_name", "{event}");
+    member.wait_log(&format!("resolves to {addresses}, but a seed must be one process"));
+    assert_eq!(member.ended(), Some(NOT_JOINED));
+}
+
+#[test]
+fn a_name_for_several_hosts_is_refused() {
+    let Some(hosts) = Hosts::new(&["10.0.0.1", "10.0.0.3", "10.0.0.4"]) else { return };
+    for flags in ["--bind 10.0.0.1:7790", "--bind 0.0.0.0:7790", "--bind 0.0.0.0:7790 --advertise 10.0.0.2"] {
+        assert_refuses(hosts.start_on_own_host(flags), "10.0.0.1:7790, 10.0.0.3:7790, 10.0.0.4:7790");
+    }
+    hosts.start_on_own_host("--bind 10.0.0.1:7790 --seat svc").wait_lease();
+}
+
+#[test]
+fn one_host_may_have_several_addresses() {
+    let Some(hosts) = Hosts::new(&["10.0.0.1", "10.0.0.2", "127.0.1.1", "::1"]) else { return };
+    let flags = ["--bind 0.0.0.0:7790", "--bind 10.0.0.1:7790", "--bind 10.0.0.2:7790"];
+    flags.map(|flags| hosts.start_on_own_host(flags)).iter_mut().for_each(Member::wait_lease);
+}
+
+#[test]
+fn a_name_that_grows_stops_only_newcomers() {
+    let Some(mut hosts) = Hosts::new(&["127.0.0.2"]) else { return };
+    let addr = free_addr();
+    let (_, port) = addr.rsplit_once(':').unwrap();
+    let mut first = hosts.start_on_loopback("127.0.0.2", port);
+    first.wait_lease();
+    hosts.add("127.0.0.3");
+    let both = format!("127.0.0.2:{port}, 127.0.0.3:{port}");
+    assert_refuses(hosts.start_on_loopback("127.0.0.3", port), &both);
+
+    let another = std::net::UdpSocket::bind(format!("127.0.0.3:{port}")).unwrap();
+    first.wait_warning(&both);
+    drop(another);
+    first.wait_answer("GET /v1/view", |view| view["warnings"] == json!([]) && view["state"] == "member");
+}

@@ -1,0 +1,99 @@
+//! Mistakes that a member can see, and that only an operator can correct.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::roles::label;
+use crate::seeds::{SeedList, SeedName};
+
+/// Something that needs an operator. It prints as what is wrong, and [`Warning::advice`] says what to do.
+#[derive(Clone, PartialEq, Eq, Debug, strum::IntoStaticStr)]
+#[non_exhaustive]
+#[strum(serialize_all = "snake_case")]
+pub enum Warning {
+    /// A process keeps asking for this cluster with a seed list that does not fit.
+    #[non_exhaustive]
+    OtherSeeds {
+        /// Where the process is.
+        address: SocketAddr,
+        /// Its list.
+        seeds: SeedList,
+    },
+    /// A seed's name has come to lead to this member and elsewhere.
+    SharedSeedName(SharedSeedName),
+    /// An owner has kept a role for three member timeouts after it was asked to hand it over.
+    #[non_exhaustive]
+    StuckHandover {
+        /// The role.
+        role: String,
+        /// The owner's name.
+        owner: String,
+        /// The member that the role moves to; `None` if the owner only drains.
+        to: Option<String>,
+        /// How long this member has known of the request.
+        waited: Duration,
+    },
+    /// Two roles differ only in spaces or invisible characters.
+    SimilarRoles(String, String),
+}
+
+impl Warning {
+    /// What to do about it.
+    pub const fn advice(&self) -> &'static str {
+        match self {
+            Self::OtherSeeds { .. } => {
+                "give both the same --join, and grow a running cluster with `gms seeds add`"
+            }
+            Self::SharedSeedName(_) => SharedSeedName::ADVICE,
+            Self::StuckHandover { .. } => {
+                "look at the owner's program: it must end on SIGTERM, or drop its turn when `handover_asked` returns"
+            }
+            Self::SimilarRoles(..) => "if they are one job, give all members the same role name",
+        }
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OtherSeeds { address, seeds } => write!(
+                f,
+                "{address} has other seeds ({seeds}), so it can't join and may run a second cluster"
+            ),
+            Self::SharedSeedName(shared) => shared.fmt(f),
+            Self::StuckHandover { role, owner, to, waited } => {
+                write!(f, "{owner} has not handed {} over for {} s, so ", label(role), waited.as_secs())?;
+                match to {
+                    Some(to) => write!(f, "the move to {to} is stuck"),
+                    None => f.write_str("its drain is stuck"),
+                }
+            }
+            Self::SimilarRoles(one, other) => {
+                write!(f, "{one:?} and {other:?} look alike but are two roles, so one job may run twice")
+            }
+        }
+    }
+}
+
+/// A seed's name that leads to this member and to another host or process. Each of them could take the seat.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct SharedSeedName {
+    /// The name.
+    pub seed: SeedName,
+    /// Where it leads, sorted.
+    pub addresses: Vec<SocketAddr>,
+}
+
+impl SharedSeedName {
+    pub(super) const ADVICE: &str = "list each seed in --join by a name or address of its own; if all these addresses are this \
+                                     member's, add --seat";
+}
+
+impl fmt::Display for SharedSeedName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
+        write!(f, "{} resolves to {}, but a seed must be one process", self.seed, addresses.join(", "))
+    }
+}

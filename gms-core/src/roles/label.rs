@@ -1,0 +1,49 @@
+//! Role names that look like other names: `backup` and `backup ` are two roles, each with an owner.
+
+use std::borrow::Cow;
+
+/// A role's name for people to read: in quotes and with escapes if it has spaces or characters that a reader would miss.
+///
+/// ```
+/// use gms_core::roles::label;
+///
+/// assert_eq!(label("nightly backup"), "nightly backup");
+/// assert_eq!(label("backup "), "\"backup \"");
+/// ```
+pub fn label(name: &str) -> Cow<'_, str> {
+    if appearance(name) == name { name.into() } else { format!("{name:?}").into() }
+}
+
+/// What a reader takes the name for. Each part counts by itself, because a shard's number follows the name of its group.
+pub(crate) fn appearance(name: &str) -> String {
+    let visible: String = name.chars().filter(|c| c.is_whitespace() || is_visible(*c)).collect();
+    let parts = visible.split('/').map(|part| part.split_whitespace().collect::<Vec<_>>().join(" "));
+    parts.collect::<Vec<_>>().join("/")
+}
+
+fn is_visible(c: char) -> bool {
+    // The standard library escapes what is not printable. It also escapes an accent, unless a letter comes first.
+    c.is_ascii_graphic() || format!("a{c}").escape_debug().count() == 2
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_misleading_names_are_quoted() {
+        for plain in ["backup", "nightly backup", "tenants/7", "it's", "cafe\u{301}", "备份"] {
+            assert_eq!(label(plain), plain);
+        }
+        for (name, shown) in [
+            (" a", r#"" a""#),
+            ("a  b", r#""a  b""#),
+            ("a /7", r#""a /7""#),
+            ("a\u{a0}b", r#""a\u{a0}b""#),
+            ("\u{feff}a\u{200b}", r#""\u{feff}a\u{200b}""#),
+            ("a\x1b", r#""a\u{1b}""#),
+        ] {
+            assert_eq!(label(name), shown);
+        }
+    }
+}
