@@ -2,7 +2,7 @@
 
 use gms_core::Timestamp;
 use gms_core::config::{HeartbeatRecipients, Timing};
-use gms_core::event::{MemberRow, Status, Warning};
+use gms_core::event::{MemberRow, SeedAnswer, Status, Warning};
 use gms_core::seeds::SeedName;
 use gms_core::view::View;
 use serde_json::{Value, json};
@@ -57,6 +57,7 @@ pub(crate) fn seeds_json(status: &Status) -> Value {
                 "reachable": seed.is_reachable,
                 "answer": (!seed.is_reachable).then(|| seed.answer.to_string()),
                 "misfit": !seed.is_reachable && seed.answer.is_misfit(),
+                "waits": status.view.is_none() && matches!(seed.answer, SeedAnswer::ThisProcess | SeedAnswer::NotInCluster),
             })
         })
         .collect();

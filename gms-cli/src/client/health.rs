@@ -127,7 +127,7 @@ fn standing(view: &Value, problems: &mut Vec<Problem>) -> bool {
 fn missing_seeds(view: &Value, seeds: &Value, is_stuck: bool, problems: &mut Vec<Problem>) {
     let may_lose = view["quorum"]["may_lose"].as_u64().unwrap_or_default();
     let rows = seeds["seeds"].as_array().into_iter().flatten();
-    for seed in rows.filter(|seed| seed["reachable"] == false) {
+    for seed in rows.filter(|seed| seed["reachable"] == false && seed["waits"] != true) {
         let name = text(&seed["name"]);
         let holder = seed["member"].as_str().map_or_else(String::new, |member| format!(" ({member})"));
         let answer = seed["answer"].as_str().unwrap_or("is not in contact");

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tempfile::NamedTempFile;
 
-use crate::support::{MEMBER_TIMEOUT, Member, free_addr};
+use crate::support::{MEMBER_TIMEOUT, Member, free_addr, run};
 
 /// The exit code of a member that could not join.
 const NOT_JOINED: i32 = 3;
@@ -23,6 +23,8 @@ fn a_longer_list_founds_no_second_cluster() {
         let event = other.wait(|e| e["event"] == "waiting" || e["event"] == "lease_started");
         assert!(event["advice"].to_string().contains("gms seeds add"), "{event}");
     }
+    let said = String::from_utf8(run(&["status", "--at", &others[0].http]).stdout).unwrap();
+    assert!(said.contains("has other seeds") && !said.contains("is this member"), "{said}");
     first.wait_log("gms seeds add");
     first.wait_warning(&format!("{} has other seeds", addrs[1]));
 
