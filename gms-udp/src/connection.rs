@@ -333,6 +333,8 @@ impl Connection {
             Role::Fresh | Role::Check(CheckStage::Reading) if self.held => never,
             Role::Fresh | Role::Greeting | Role::Check(_) | Role::Probe { .. } => self.due,
             Role::Frames | Role::Watch { .. } if self.connecting => self.due,
+            // Nothing is written until the answer comes, so the kernel would never find out that the other host is gone.
+            Role::Frames if self.crypto.is_awaiting_answer() => self.due,
             Role::Watch { handshake: Some(_), .. } => self.due,
             Role::Watch { .. } | Role::Watched { .. } => never,
             Role::Frames if self.held => never,
