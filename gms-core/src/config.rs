@@ -95,6 +95,11 @@ impl Timing {
         (self.member_timeout / 20).clamp(Duration::from_millis(10), Duration::from_secs(1))
     }
 
+    /// How long a healthy member may take to notice something, or to ask again. Faster heartbeats make no host or network faster.
+    pub(crate) fn reaction_time(&self) -> Duration {
+        self.heartbeat_interval.max(self.member_timeout / 5)
+    }
+
     /// Checks bounds and relations.
     ///
     /// # Errors

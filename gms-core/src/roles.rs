@@ -4,6 +4,7 @@
 //! A *group* is a number of roles that the same members want, such as the shards of a map: `tenants/0` to `tenants/63`. They are
 //! spread evenly.
 
+mod absence;
 mod assignment;
 mod keeper;
 mod label;
@@ -17,6 +18,7 @@ mod testing;
 mod turns;
 mod wishes;
 
+pub(crate) use absence::UNASKED;
 pub(crate) use assignment::assign;
 pub(crate) use keeper::Keeper;
 #[cfg(feature = "runtime")]

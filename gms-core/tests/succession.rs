@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use gms_core::event::Event;
 use gms_core::protocol::Command;
+use gms_core::protocol::input::RoleCommand;
 use world::World;
 
 const T: Duration = Duration::from_secs(1);
@@ -83,5 +84,38 @@ fn a_coordinator_that_reaches_few_holds_nothing_up() {
             assert!(successions(&world, since) <= 1, "{work:?}, seed {seed}: {}", world.describe());
             assert!(is_done(&world, work), "{work:?}, seed {seed}: {}", world.describe());
         }
+    }
+}
+
+#[test]
+//= docs/protocol.md#vw-2
+fn a_voter_whose_own_connections_hang_still_votes() {
+    let mut world = World::with_seeds(0, 5, 3);
+    world.command(0, Command::Leave);
+    assert!(world.run_until(T, |w| w.all_in_one_view(4)), "{}", world.describe());
+    let voter = if world.view(1).coordinator().name == "m1" { 2 } else { 1 };
+    world.net.no_dialling.insert(voter);
+    world.kill(4);
+    assert!(world.run_until(T * 3, |w| w.all_in_one_view(3)), "{}", world.describe());
+}
+
+#[test]
+//= docs/protocol.md#st-8
+fn the_last_candidate_needs_no_link_to_coordinator() {
+    let take = || Command::Role { role: "job".into(), wish: RoleCommand::Take };
+    for phase in 0..10 {
+        let mut world = World::with_seeds(0, 5, 3);
+        world.command(3, take());
+        assert!(world.run_until(T * 3, |w| w.processes[3].node.turn("job").is_some()));
+        world.command(4, take());
+        world.run_for(T * 2 + T * phase / 50);
+        assert_eq!(world.view(1).coordinator().name, "m0");
+        world.net.cut(0, 4);
+        (0..3).for_each(|seed| world.net.cut(seed, 3));
+        world.run_for(T * 3);
+        let turn = world.processes[4].node.turn("job");
+        assert!(turn.is_some(), "phase {phase}: {}", world.describe());
+        world.run_for(T * 20);
+        assert_eq!(world.processes[4].node.turn("job"), turn, "phase {phase}");
     }
 }

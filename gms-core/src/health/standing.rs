@@ -23,6 +23,8 @@ pub(crate) struct Standing {
     rests: bool,
     /// Echoes of what was sent before are void: the clock stood still.
     echoes_count_from: Timestamp,
+    /// While the view names this member as an owner: the earliest moment at which it asks for echoes again.
+    renews_from: Option<Timestamp>,
 }
 
 impl Standing {
@@ -34,6 +36,7 @@ impl Standing {
             quorum: QuorumWatch::default(),
             rests: true,
             echoes_count_from: Timestamp::ZERO,
+            renews_from: None,
         }
     }
 
@@ -62,6 +65,39 @@ impl Standing {
     pub(crate) fn needs_echoes(&self, facts: &Facts) -> bool {
         let may_act = facts.now >= facts.rest_ends && !facts.leaving;
         self.isolation.runs_out(facts.now, facts.timing()) || may_act && self.lease(facts.now).is_none()
+    }
+
+    /// Notes whether this member owns a role now.
+    pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
+        let owns = facts.view.roles().iter().any(|role| role.member() == Some(facts.me.id));
+        self.renews_from = owns.then(|| self.renews_from.unwrap_or(facts.now));
+    }
+
+    /// Whether this member is an owner that waits for fresher echoes.
+    pub(crate) fn renews(&self, facts: &Facts) -> bool {
+        self.renews_from.is_some() && self.stale_at(facts).is_some_and(|at| at <= facts.now)
+    }
+
+    /// When an owner asks for echoes next.
+    pub(crate) fn renewal_at(&self, facts: &Facts) -> Option<Timestamp> {
+        Some(self.renews_from?.max(self.stale_at(facts)?))
+    }
+
+    /// Whether an owner is to ask for echoes now; if so, plans the next time.
+    pub(crate) fn is_renewal_due(&mut self, facts: &Facts) -> bool {
+        let is_due = self.renewal_at(facts).is_some_and(|at| at <= facts.now);
+        if is_due {
+            self.renews_from = Some(facts.now + facts.timing().member_timeout / 20);
+        }
+        is_due
+    }
+
+    /// When an owner has used 0.15 T of its lease. After a cut of 0.55 T and T/20 until the next question, T/4 is still left. The echoes
+    /// in heartbeats alone can be 0.4 T old when a cut begins.
+    //= docs/protocol.md#st-3
+    fn stale_at(&self, facts: &Facts) -> Option<Timestamp> {
+        let lease = self.lease(facts.now).filter(|lease| lease.until < Timestamp::FAR_FUTURE)?;
+        Some(lease.until - facts.timing().member_timeout * 17 / 20)
     }
 
     /// Works out contact and lease anew, and reports what changed.

@@ -71,7 +71,7 @@ impl Agreement {
         out: &mut Outbox,
     ) -> Option<Arc<Change>> {
         let has_verdict = |id: &MemberId| agenda.verdicts.iter().any(|(member, _)| *member == id);
-        let may_propose = succession::may_propose(facts, has_verdict);
+        let may_propose = succession::may_propose(facts, agenda.roles.waiting_since(), has_verdict);
         let to_fence = if may_propose == MayPropose::No { Vec::new() } else { self.to_fence(facts, agenda) };
         self.fence_requests.sync(facts, &to_fence, out);
         self.fence_requests.handle_timeout(facts, out);

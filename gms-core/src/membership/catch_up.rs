@@ -93,6 +93,13 @@ impl CatchUp {
                 in_turn(facts, self.turn - 1)
             }
         };
+        if wanted.asked && !is_far {
+            // Streams to the one that was asked may be cut, and the lease does not last for a try at each member in turn.
+            let is_ahead = |id: &MemberId| facts.contacts.get(id).is_some_and(|r| r.newest_view() > held);
+            for holder in facts.view.office().filter(|m| Some(m.id) != to && is_ahead(&m.id)) {
+                out.frame(holder.id, FrameBody::ViewRequest { held });
+            }
+        }
         wanted.asked = true;
         if let Some(to) = to {
             out.frame(to, FrameBody::ViewRequest { held });

@@ -57,7 +57,7 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     }
     add_records(facts, agenda, &mut change);
     let is_view_due = agenda.requests.is_finish_due() || fences.is_lift_due();
-    let prompt = !change.is_empty() || is_view_due;
+    let prompt = !change.is_empty() || is_view_due || agenda.roles.waiting_since().is_some();
     let silences = add_silent(facts, (agenda, fences), &silent, &mut change, prompt);
     // Whoever is removed gets no new record: the change would apply to no view.
     let mut updated = std::mem::take(&mut change.updated);

@@ -166,8 +166,9 @@ impl Proposer {
             self.stage = Stage::Idle;
             self.retry_at = None;
             self.collect_until = None;
-            // The one earlier in office comes back sooner, so that two of them do not chase each other.
-            let step = facts.timing().retry_interval() / 8;
+            // The one earlier in office comes back sooner, so that two of them do not chase each other. The steps grow with the
+            // rounds, because on a slow network a ballot takes longer than the first step.
+            let step = facts.timing().retry_interval() / 8 * (1 << higher.round.saturating_sub(2).min(4));
             self.back_off_until = facts.now + step * ballot.place.min(8) + step.mul_f64(rng.f64());
         }
     }

@@ -25,16 +25,24 @@ pub(crate) enum MayPropose {
 }
 
 /// Whether the view names this member as its coordinator, or everyone before it in office is out of the way: proved dead or silent,
-/// cut off, or passed over because work has been left undone for too long.
+/// cut off, or passed over because work has been left undone for too long. A role that has been `waiting_since` some moment
+/// can't wait that long: the holders step in one shortly after the other.
 //= docs/protocol.md#st-8
-pub(super) fn may_propose(facts: &Facts, has_verdict: impl Fn(&MemberId) -> bool) -> MayPropose {
+pub(super) fn may_propose(
+    facts: &Facts,
+    waiting_since: Option<Timestamp>,
+    has_verdict: impl Fn(&MemberId) -> bool,
+) -> MayPropose {
     let Some(place) = facts.view.office_place(&facts.me.id) else { return MayPropose::No };
     if place == 0 {
         return MayPropose::AsCoordinator;
     }
     let is_cut_off = |id: &MemberId| facts.contacts.get(id).is_some_and(|record| record.flags().isolated);
     let able = facts.view.office().take(place).filter(|m| !has_verdict(&m.id) && !is_cut_off(&m.id)).count();
-    if able <= facts.passed_over { MayPropose::AsSuccessor } else { MayPropose::No }
+    let turn = facts.timing().member_timeout / 20 * u32::try_from(able).expect("seats are few");
+    let steps_in =
+        waiting_since.is_some_and(|since| facts.now >= since + facts.timing().reaction_time() + turn);
+    if able <= facts.passed_over || steps_in { MayPropose::AsSuccessor } else { MayPropose::No }
 }
 
 /// How many able members before this one in office may be passed over: one for each 2 T for which the oldest suspicion, join,

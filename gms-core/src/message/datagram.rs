@@ -125,7 +125,7 @@ pub enum DatagramBody {
         /// Whom to look at.
         suspect: MemberId,
     },
-    /// Verifier to coordinator. Not answered.
+    /// Verifier to coordinator. With check 0, a report to the holders about an owner. Not answered.
     VerifyReply {
         /// The final check.
         check: CheckId,

@@ -105,7 +105,7 @@ impl InView {
         member.facts.rest_for(first.rest);
         member.seeds.adopt(now, member.facts.view.seeds());
         member.seeds.ask_anew(now);
-        member.roles.handle_view_installed(&member.facts);
+        member.roles.handle_view_installed(&member.facts, None);
         member.agreement.delay_fence_votes(&member.facts);
         member.heartbeats.settle_recipients(&mut member.facts);
         member

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
+use crate::token::Token;
 use crate::view::{Change, ViewId};
 
 use super::keeper::Keeper;
@@ -31,13 +32,13 @@ pub(crate) fn assign(facts: &Facts, change: &Change, keeper: &Keeper, moves: &[M
     if facts.view.roles().is_empty() && records.into_iter().all(|m| m.roles.is_empty()) {
         return Vec::new();
     }
-    let next = Next::new(facts, change);
+    let next = Next::new(facts, change, keeper);
     let new = next.new_roles();
     let known = facts.view.roles().iter().map(|role| role.name.as_str());
     let (mut loads, mut held, mut open) = (Loads::default(), Vec::new(), Vec::new());
     let (mut changes, mut waiting) = (BTreeMap::new(), BTreeMap::new());
     for name in known.chain(new.iter().map(String::as_str)) {
-        match next.fate(keeper, name) {
+        match next.fate(name) {
             Fate::Stays => {
                 let Some(role) = facts.view.role(name) else { continue };
                 let Some(owner) = role.member() else {
@@ -75,24 +76,36 @@ pub(crate) fn assign(facts: &Facts, change: &Change, keeper: &Keeper, moves: &[M
     changes.into_values().collect()
 }
 
+/// Whether `change` would take a role from its owner, or give one to a candidate.
+pub(super) fn changes_owner(facts: &Facts, change: &Change, keeper: &Keeper) -> bool {
+    let next = Next::new(facts, change, keeper);
+    let new = next.new_roles();
+    facts.view.roles().iter().map(|role| &role.name).chain(&new).any(|name| match next.fate(name) {
+        Fate::Stays => false,
+        Fate::Open => next.records.iter().any(|m| next.suits(m, name) && next.is_able(m)),
+        Fate::Blocked => true,
+    })
+}
+
 /// What the next view will know: the records of those who stay, and how many shards each group has. Joiners have no view yet in which
 /// they could own anything.
 struct Next<'a> {
     facts: &'a Facts,
     change: &'a Change,
+    keeper: &'a Keeper,
     records: Vec<&'a Member>,
     counts: BTreeMap<&'a str, u16>,
 }
 
 impl<'a> Next<'a> {
-    fn new(facts: &'a Facts, change: &'a Change) -> Self {
+    fn new(facts: &'a Facts, change: &'a Change, keeper: &'a Keeper) -> Self {
         let members = facts.view.members().iter();
         let records: Vec<&Member> = members.filter_map(|m| record(facts, change, &m.member.id)).collect();
         let wishes = records.iter().flat_map(|m| &m.roles).filter(|wish| wish.shards.is_some());
         let groups: BTreeSet<&str> = wishes.map(|wish| wish.role.as_str()).collect();
         let count = |group| Some((group, shard_count(&facts.view, records.iter().copied(), group)?));
         let counts = groups.into_iter().filter_map(count).collect();
-        Self { facts, change, records, counts }
+        Self { facts, change, keeper, records, counts }
     }
 
     /// Roles that somebody wants and no view has named.
@@ -111,8 +124,8 @@ impl<'a> Next<'a> {
         new.into_iter().take(room).collect()
     }
 
-    fn fate(&self, keeper: &Keeper, name: &str) -> Fate {
-        let facts = self.facts;
+    fn fate(&self, name: &str) -> Fate {
+        let Self { facts, keeper, .. } = *self;
         let opens = |since: ViewId| if keeper.is_settled(facts, since) { Fate::Open } else { Fate::Stays };
         let Some(role) = facts.view.role(name) else {
             // A cluster before this one may have had an owner.
@@ -120,18 +133,45 @@ impl<'a> Next<'a> {
         };
         match role.owner {
             Owner::Free => Fate::Open,
+            Owner::Blocked if keeper.deposed(name).is_some_and(|last| self.is_over(name, last)) => Fate::Open,
             Owner::Blocked => opens(role.since),
-            Owner::Member(owner) => {
-                let turn = facts.view.turn_token(role);
-                match record(facts, self.change, &owner) {
-                    Some(record) if has_given_up(record, name, turn) => Fate::Open,
-                    Some(_) if keeper.has_lost_contact(facts, &owner) => Fate::Blocked,
-                    Some(_) => Fate::Stays,
-                    None if has_stopped(facts, self.change, (owner, name, turn)) => Fate::Open,
-                    None => Fate::Blocked,
-                }
-            }
+            Owner::Member(owner) if self.is_over(name, (owner, facts.view.turn_token(role))) => Fate::Open,
+            Owner::Member(owner) => match record(facts, self.change, &owner) {
+                Some(record) if !keeper.is_absent(facts, record, role.since) => Fate::Stays,
+                Some(_) | None => Fate::Blocked,
+            },
         }
+    }
+
+    /// Whether the work of a turn has stopped for certain.
+    fn is_over(&self, name: &str, (owner, turn): (MemberId, Token)) -> bool {
+        match record(self.facts, self.change, &owner) {
+            Some(record) => has_given_up(record, name, turn),
+            None => has_stopped(self.facts, self.change, (owner, name, turn)),
+        }
+    }
+
+    /// Whether a member can begin to work at this moment, as far as this one can tell.
+    //= docs/protocol.md#ro-2
+    fn is_able(&self, member: &Member) -> bool {
+        let Self { facts, keeper, .. } = *self;
+        if facts.is_me(&member.id) {
+            return !facts.isolated && !facts.sick;
+        }
+        facts.contacts.get(&member.id).is_some_and(|record| {
+            let flags = record.flags();
+            let is_mute = !record.is_heard(facts.now, facts.timing().short_silence());
+            // A joiner has lost nothing: it has sent no heartbeats yet, or they still say `isolated`.
+            let has_lost_contact = (flags.isolated || is_mute) && record.contact_unmoved().is_some();
+            // The echo in a frame gives a lease even to a member that no datagram reaches, but only for T.
+            let is_deaf = record
+                .echoed(|_| true)
+                .is_some_and(|sent| facts.now.since(sent) > facts.timing().reaction_time() * 4);
+            record.is_in_contact(facts.now, facts.timing().short_silence())
+                && !(has_lost_contact || is_deaf || flags.sick || flags.leaving)
+                && record.newest_view() >= keeper.expected(facts)
+                && !keeper.absences.is_outdated(member)
+        })
     }
 
     /// Who should have a role next, for as long as that member would take it.
@@ -151,16 +191,19 @@ impl<'a> Next<'a> {
     //= docs/protocol.md#ro-9
     fn choose(&self, loads: &Loads<'_>, moves: &[Move], name: &str) -> Option<MemberId> {
         let role = self.facts.view.role(name);
-        let last = role.and_then(Role::member);
-        let candidates = || self.records.iter().filter(|m| self.suits(m, name) && is_able(self.facts, m));
+        let last = role.and_then(Role::member).or_else(|| Some(self.keeper.deposed(name)?.0));
+        let candidates = || self.records.iter().filter(|m| self.suits(m, name) && self.is_able(m));
         let chosen = role.and_then(|role| self.successor(role, moves));
         if let Some(chosen) = chosen.filter(|chosen| candidates().any(|m| m.id == *chosen)) {
             return Some(chosen);
         }
+        // After a long wait, no time is left to try a member whose streams may be cut. This one is sure to get the view.
+        let waited = self.keeper.waiting_since().map(|since| self.facts.now.since(since));
+        let is_late = last.is_some() && waited > Some(self.facts.timing().reaction_time());
         let load = |m: &Member| {
             let (shards, all) = loads.of(name, m.id);
             let given_up = m.roles.iter().find(|wish| wish.role == name).map(|wish| wish.done);
-            (shards, last == Some(m.id), all, given_up)
+            (shards, last == Some(m.id), is_late && !self.facts.is_me(&m.id), all, given_up)
         };
         let best = candidates().min_by(|one, other| {
             load(one).cmp(&load(other)).then_with(|| rank(name, &other.name).cmp(&rank(name, &one.name)))
@@ -179,7 +222,7 @@ impl<'a> Next<'a> {
         wants
             && !member.drains
             && agrees(member, group, self.counts.get(group).copied())
-            && is_able(self.facts, member)
+            && self.is_able(member)
     }
 }
 
@@ -190,19 +233,6 @@ fn record<'a>(facts: &'a Facts, change: &'a Change, id: &MemberId) -> Option<&'a
     }
     let new = change.updated.iter().find(|new| new.id == *id);
     new.map(|new| &**new).or_else(|| facts.view.member(id))
-}
-
-/// Whether a member can begin to work at this moment, as far as this one can tell.
-//= docs/protocol.md#ro-2
-fn is_able(facts: &Facts, member: &Member) -> bool {
-    if facts.is_me(&member.id) {
-        return !facts.isolated && !facts.sick;
-    }
-    facts.contacts.get(&member.id).is_some_and(|record| {
-        record.is_in_contact(facts.now, facts.timing().short_silence())
-            && !record.flags().sick
-            && !record.flags().leaving
-    })
 }
 
 /// Rendezvous hashing: each member's rank for a role.

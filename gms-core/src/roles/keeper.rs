@@ -1,46 +1,92 @@
-//! What a member remembers for the roles in case it coordinates: how long ago it installed views, and which owners have lost contact.
+//! What a member remembers for the roles in case it has to propose: how long ago it installed views, who lost a role, and since when a
+//! role has waited for a change.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::facts::Facts;
-use crate::member::MemberId;
+use crate::member::{Member, MemberId};
 use crate::time::Timestamp;
-use crate::view::ViewId;
+use crate::token::Token;
+use crate::view::{Change, View, ViewId};
+
+use super::absence::{Absences, is_heard};
+use super::assignment::changes_owner;
+use super::table::{Owner, Role};
 
 /// The memory.
 #[derive(Debug, Default)]
 pub(crate) struct Keeper {
+    pub(crate) absences: Absences,
     /// When the views of the last moments were installed, oldest first.
     recent: Vec<(ViewId, Timestamp)>,
     /// The newest view that was installed R ago or earlier.
     settled: ViewId,
-    /// Owners that say they have no contact, or have not seen that they are owners: since when.
-    lost: BTreeMap<MemberId, Timestamp>,
+    /// For blocked roles: the last owner and its turn, if this member saw the change.
+    deposed: BTreeMap<String, (MemberId, Token)>,
+    /// For members that were isolated: the newest view whose turns that has ended. They stay ended when contact comes back.
+    lapsed: BTreeMap<MemberId, ViewId>,
+    waiting_since: Option<Timestamp>,
+    /// When to look again, if the next heartbeat may be too late.
+    look_at: Option<Timestamp>,
     is_due: bool,
 }
 
 impl Keeper {
-    /// Notes that a view is in place.
-    pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
-        self.recent.push((facts.view.id(), facts.now));
-        self.tick(facts);
-    }
-
-    /// Looks once in a while at who owns what. A cluster in which nobody wants a role pays for one look at each record.
-    pub(crate) fn tick(&mut self, facts: &Facts) {
+    /// Notes that a view has taken the place of `old`, or is the first.
+    pub(crate) fn handle_view_installed(&mut self, facts: &Facts, old: Option<&View>) {
+        let view = &facts.view;
         let r = facts.timing().removal_silence();
         let settled = self.recent.iter().take_while(|(_, at)| facts.now.since(*at) >= r).count();
         self.settled = self.recent.drain(..settled).map(|(id, _)| id).next_back().unwrap_or(self.settled);
-        let view = &facts.view;
-        self.is_due = !view.roles().is_empty() || view.members().iter().any(|m| !m.member.roles.is_empty());
-        let owners = view.roles().iter().filter_map(|role| Some((role.member()?, role.since)));
-        let is_lost = |(owner, since): &(MemberId, ViewId)| {
-            let record = facts.contacts.get(owner).filter(|_| !facts.is_me(owner));
-            record.is_some_and(|record| record.flags().isolated || record.newest_view() < *since)
-        };
-        let known = std::mem::take(&mut self.lost);
-        let lost = owners.filter(is_lost).map(|(owner, _)| owner);
-        self.lost = lost.map(|owner| (owner, known.get(&owner).copied().unwrap_or(facts.now))).collect();
+        self.recent.push((view.id(), facts.now));
+        let known = std::mem::take(&mut self.deposed);
+        // A view that this member skipped may have named another owner.
+        if let Some(old) = old.filter(|old| old.id().next() == view.id()) {
+            let blocked = view.roles().iter().filter(|role| role.owner == Owner::Blocked);
+            for role in blocked.filter_map(|role| old.role(&role.name)) {
+                let last = role.member().map(|owner| (owner, old.turn_token(role)));
+                let last = last.or_else(|| known.get(&role.name).copied());
+                self.deposed.extend(last.map(|last| (role.name.clone(), last)));
+            }
+        }
+        self.lapsed.retain(|id, _| view.contains(id));
+        self.waiting_since = None;
+        self.is_due = has_roles(view);
+        self.look_at = (self.is_due && view.is_holder(&facts.me.id)).then_some(facts.now);
+    }
+
+    /// A member that holds the view `shown` says that it is isolated.
+    pub(crate) fn handle_isolated(&mut self, facts: &Facts, member: MemberId, shown: ViewId) {
+        // An owner that was named just now may be about to get its lease.
+        self.lapsed.insert(member, shown.min(self.expected(facts)));
+    }
+
+    /// Looks whether a role waits for the next view. `asked` has the records that members have asked for, and `voted_at` says when this
+    /// member voted for a change. A cluster in which nobody wants a role pays for one look at each record.
+    pub(crate) fn look(&mut self, facts: &Facts, asked: &Change, voted_at: Option<Timestamp>) {
+        self.is_due = has_roles(&facts.view);
+        if !self.is_due {
+            return;
+        }
+        let waits = changes_owner(facts, asked, self).then(|| self.waiting_since.unwrap_or(facts.now));
+        // The echoes of a voter count for no owner that has not voted alike, so a half-decided view ends leases.
+        self.waiting_since = waits.into_iter().chain(voted_at).min();
+        let is_calm = self.waiting_since.is_none()
+            && self.is_settled(facts, ViewId::NONE.next())
+            && facts.view.roles().iter().all(|role| is_calm(facts, role));
+        let planned = self.look_at.filter(|at| *at > facts.now);
+        self.look_at = (!is_calm).then(|| planned.unwrap_or(facts.now + facts.timing().ask_interval()));
+    }
+
+    /// When to call [`Keeper::look`] between two heartbeats.
+    pub(crate) const fn poll_timeout(&self) -> Option<Timestamp> {
+        self.look_at
+    }
+
+    /// Since when a role has waited for the next view, as of the last look.
+    pub(crate) const fn waiting_since(&self) -> Option<Timestamp> {
+        self.waiting_since
     }
 
     /// Whether somebody should see if roles need another owner.
@@ -48,21 +94,62 @@ impl Keeper {
         self.is_due
     }
 
-    /// Somebody has seen to it, until the next tick.
+    /// Somebody has seen to it, until the next look.
     pub(crate) const fn looked(&mut self) {
         self.is_due = false;
     }
 
     /// Whether `view`, or a later one, was installed here R ago: whoever has not followed it since has no contact any more.
     //= docs/protocol.md#ro-6
-    pub(crate) fn is_settled(&self, facts: &Facts, view: ViewId) -> bool {
-        let r = facts.timing().removal_silence();
-        view <= self.settled || self.recent.iter().any(|(id, at)| *id >= view && facts.now.since(*at) >= r)
+    pub(super) fn is_settled(&self, facts: &Facts, view: ViewId) -> bool {
+        view <= self.installed_ago(facts, facts.timing().removal_silence())
     }
 
-    /// Whether an owner has had no contact for R, by its own word.
-    //= docs/protocol.md#ro-7
-    pub(crate) fn has_lost_contact(&self, facts: &Facts, owner: &MemberId) -> bool {
-        self.lost.get(owner).is_some_and(|since| facts.now.since(*since) >= facts.timing().removal_silence())
+    /// Who had a blocked role last, and in which turn.
+    pub(super) fn deposed(&self, role: &str) -> Option<(MemberId, Token)> {
+        self.deposed.get(role).copied()
     }
+
+    /// Whether the member that has owned a role `since` that view can't be working on it.
+    //= docs/protocol.md#ro-7
+    pub(super) fn is_absent(&self, facts: &Facts, owner: &Member, since: ViewId) -> bool {
+        let has_lapsed = self.lapsed.get(&owner.id).is_some_and(|view| since <= *view);
+        let is_behind = facts.contacts.get(&owner.id).is_some_and(|record| {
+            record.newest_view() < since
+                && since <= self.expected(facts)
+                && record.is_heard(facts.now, time_to_follow(facts))
+        });
+        !facts.isolated
+            && (has_lapsed
+                || is_behind
+                || self.absences.is_outdated(owner)
+                || self.absences.is_missed(facts, &owner.id))
+    }
+
+    /// The newest view that every member with working links has shown by now.
+    pub(super) fn expected(&self, facts: &Facts) -> ViewId {
+        self.installed_ago(facts, time_to_follow(facts))
+    }
+
+    /// The newest view that was installed at least `span` ago, for spans up to R.
+    fn installed_ago(&self, facts: &Facts, span: Duration) -> ViewId {
+        let old = self.recent.partition_point(|(_, at)| facts.now.since(*at) >= span);
+        self.recent[..old].last().map_or(self.settled, |(id, _)| *id)
+    }
+}
+
+/// Enough for a member to learn of a view from a heartbeat, ask for it twice, and show it.
+fn time_to_follow(facts: &Facts) -> Duration {
+    facts.timing().reaction_time() + facts.timing().member_timeout / 10
+}
+
+fn has_roles(view: &View) -> bool {
+    !view.roles().is_empty() || view.records().any(|m| !m.roles.is_empty())
+}
+
+/// Whether time alone can't change anything about `role` soon.
+fn is_calm(facts: &Facts, role: &Role) -> bool {
+    let Some(owner) = role.member() else { return role.owner == Owner::Free };
+    let knows = facts.contacts.get(&owner).is_some_and(|record| record.newest_view() >= role.since);
+    facts.is_me(&owner) || knows && is_heard(facts, &owner, facts.timing().member_timeout)
 }

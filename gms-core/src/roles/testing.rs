@@ -26,7 +26,7 @@ impl Desk {
         let updated = view.members().iter().map(|m| wants(&m.member)).collect();
         let view = view.apply(&Change { updated, ..Change::empty(&view, id(0)) }).unwrap();
         let mut desk = Self { facts: Facts::of(view, 0), keeper: Keeper::default(), moves: Vec::new() };
-        desk.keeper.handle_view_installed(&desk.facts);
+        desk.keeper.handle_view_installed(&desk.facts, None);
         desk
     }
 
@@ -41,8 +41,10 @@ impl Desk {
             let head = Head { flags, ..head(n, 0, &self.facts.view, millis) };
             let at = Timestamp::from_millis(millis);
             self.facts.contacts.handle_datagram(place, &head, Answers::Nothing, at);
+            if flags.isolated {
+                self.keeper.handle_isolated(&self.facts, other, head.view);
+            }
         }
-        self.keeper.tick(&self.facts);
     }
 
     pub(super) fn empty(&self) -> Change {
@@ -57,8 +59,8 @@ impl Desk {
     pub(super) fn install(&mut self, change: Change) {
         let view: View = self.facts.view.apply(&change).unwrap();
         self.facts.contacts.install(&view, self.facts.now);
-        self.facts.view = Arc::new(view);
-        self.keeper.handle_view_installed(&self.facts);
+        let old = std::mem::replace(&mut self.facts.view, Arc::new(view));
+        self.keeper.handle_view_installed(&self.facts, Some(&old));
         self.hear(self.facts.now.since(Timestamp::ZERO).as_millis() as u64 + 1, None);
     }
 

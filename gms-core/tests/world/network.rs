@@ -73,6 +73,8 @@ pub(crate) struct Network {
     down: BTreeSet<usize>,
     /// Hosts whose streams fail while datagrams pass.
     pub(crate) no_streams: BTreeSet<usize>,
+    /// Hosts whose own connections carry no frames, while those that others made work.
+    pub(crate) no_dialling: BTreeSet<usize>,
     /// Hosts that whole views never reach, because large packets on the way to them are lost.
     pub(crate) no_views: BTreeSet<usize>,
     /// Share of datagrams lost everywhere, per cent.
@@ -98,6 +100,7 @@ impl Network {
             cuts: BTreeSet::new(),
             down: BTreeSet::new(),
             no_streams: BTreeSet::new(),
+            no_dialling: BTreeSet::new(),
             no_views: BTreeSet::new(),
             loss_percent: 0,
             loss_in: BTreeMap::new(),
@@ -142,6 +145,7 @@ impl Network {
         self.cuts.clear();
         self.down.clear();
         self.no_streams.clear();
+        self.no_dialling.clear();
         self.no_views.clear();
         self.loss_percent = 0;
         self.loss_in.clear();
@@ -199,7 +203,7 @@ impl Network {
                 let is_view = matches!(&frame.body, FrameBody::Install(Installation::Whole { .. }));
                 let is_lost = |h: usize| is_view && self.no_views.contains(&h);
                 let reachable = to_host.is_some_and(|h| self.passes_both_ways(host, h) && !is_lost(h));
-                if !reachable {
+                if !reachable || matches!(to, Destination::Address(_)) && self.no_dialling.contains(&host) {
                     return vec![(now + deadline, from, failed(SendFailure::TimedOut))];
                 }
                 let Some(index) = index.filter(|i| processes[*i].is_alive) else {

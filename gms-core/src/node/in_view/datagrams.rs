@@ -2,10 +2,12 @@
 
 use std::net::SocketAddr;
 
+use crate::evidence::Finding;
 use crate::health::contacts::Contact;
 use crate::input::DropCause;
 use crate::message::{Answers, Datagram, DatagramBody, Head};
 use crate::outbox::Outbox;
+use crate::roles::UNASKED;
 use crate::time::Timestamp;
 
 use super::InView;
@@ -39,7 +41,7 @@ impl InView {
         let contact = self.facts.contacts.handle_datagram(place, head, answers, received_at);
         self.handle_contact(&contact, head, out);
         if contact.fresh || is_heard_late(body) {
-            self.handle_body(&contact, body, out);
+            self.handle_body(&contact, head, body, out);
         } else {
             out.drop_message(DropCause::OldNumber);
         }
@@ -57,7 +59,7 @@ impl InView {
         }
     }
 
-    fn handle_body(&mut self, contact: &Contact, body: &DatagramBody, out: &mut Outbox) {
+    fn handle_body(&mut self, contact: &Contact, head: &Head, body: &DatagramBody, out: &mut Outbox) {
         let from = contact.from;
         planted!(HearsayIsContact => if let DatagramBody::FinalCheckPassed { member } = body
             && let Some(record) = self.facts.contacts.get_mut(member) {
@@ -79,6 +81,12 @@ impl InView {
             }
             DatagramBody::VerifyRequest { check, suspect } => {
                 self.health.handle_verify_request(&self.facts, contact, *check, *suspect, out);
+            }
+            DatagramBody::VerifyReply { check: UNASKED, suspect, finding: Finding::Silent } => {
+                // One from another view may speak of a record that has been replaced since.
+                if head.view == self.facts.view.id() {
+                    self.roles.absences.handle_report(&self.facts, from, *suspect);
+                }
             }
             DatagramBody::VerifyReply { check, suspect, finding } => {
                 self.health.handle_verify_reply(&self.facts, from, *check, *suspect, *finding, out);
@@ -104,6 +112,9 @@ impl InView {
         if !contact.fresh {
             return;
         }
+        if head.flags.isolated {
+            self.roles.handle_isolated(&self.facts, contact.from, head.view);
+        }
         //= docs/protocol.md#vw-4
         if head.view > self.facts.view.id() {
             self.catch_up.note(&self.facts, head.view, Some(contact.from));
@@ -117,7 +128,9 @@ impl InView {
             self.update_standing(out);
             self.health.ask_holders(&self.facts, out);
         }
-        if contact.proof.is_some() && self.standing.needs_echoes(&self.facts) {
+        if contact.proof.is_some()
+            && (self.standing.needs_echoes(&self.facts) || self.standing.renews(&self.facts))
+        {
             self.update_standing(out);
         }
     }

@@ -90,12 +90,18 @@ impl InView {
                     self.views.answer_member(&self.facts, (from, reply), held, out);
                 }
             }
-            body => self.handle_ballot_frame(from, body, out),
+            body => self.handle_ballot_frame(from, reply, body, out),
         }
     }
 
     /// Questions of proposers, and answers to this member's own. What is left is over: answers about another base, and requests that make no sense.
-    fn handle_ballot_frame(&mut self, from: MemberId, body: FrameBody, out: &mut Outbox) {
+    fn handle_ballot_frame(
+        &mut self,
+        from: MemberId,
+        reply: Option<ReplyHandle>,
+        body: FrameBody,
+        out: &mut Outbox,
+    ) {
         let installed = self.facts.view.id();
         match body {
             FrameBody::Promise { ballot, base, base_digest } => {
@@ -104,7 +110,7 @@ impl InView {
                 } else {
                     Some(FrameBody::Refused { ballot, base, why: Refusal::OtherView(installed) })
                 };
-                answer.map(|answer| out.frame(from, answer));
+                send_vote(from, reply, answer, out);
             }
             FrameBody::Promised { ballot, base, accepted } if base == installed => {
                 self.agreement.proposer.handle_promised(from, ballot, accepted);
@@ -119,7 +125,7 @@ impl InView {
                     // Whoever accepts its own removal stops acting before that counts.
                     self.update_standing(out);
                 }
-                answer.map(|answer| out.frame(from, answer));
+                send_vote(from, reply, answer, out);
             }
             FrameBody::Accepted { ballot, base } if base == installed => {
                 self.agreement.proposer.handle_accepted(from, ballot);
@@ -142,5 +148,16 @@ impl InView {
             self.catch_up.ask_now(&self.facts, base, from, out);
         }
         base == installed && digest == self.facts.view.digest()
+    }
+}
+
+/// Answers on the connection that brought the question. That one works, and this member's own to the proposer may not.
+//= docs/protocol.md#vw-2
+fn send_vote(proposer: MemberId, reply: Option<ReplyHandle>, vote: Option<FrameBody>, out: &mut Outbox) {
+    let Some(vote) = vote else { return };
+    if let Some(reply) = reply {
+        out.reply(reply, proposer.short(), vote);
+    } else {
+        out.frame(proposer, vote);
     }
 }

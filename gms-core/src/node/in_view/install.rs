@@ -116,7 +116,8 @@ impl InView {
         self.admission.handle_view_installed(&self.facts, redirect.as_ref(), out);
         self.own_requests.handle_view_installed(&self.facts);
         self.requests.handle_view_installed(&self.facts);
-        self.roles.handle_view_installed(&self.facts);
+        self.roles.handle_view_installed(&self.facts, Some(&old));
+        self.standing.handle_view_installed(&self.facts);
         self.stop_if_needed(out);
         self.heartbeats.show_view(&self.facts, decided.as_ref().map(|d| &d.change));
     }

@@ -4,6 +4,7 @@ use crate::membership::succession;
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::timer::{Earliest, WakeReason};
+use crate::view::Change;
 
 use super::{End, InView};
 
@@ -29,6 +30,12 @@ impl InView {
                 self.health.ask_holders(&self.facts, out);
             }
         }
+        if self.standing.is_renewal_due(&self.facts) {
+            self.health.ask_holders(&self.facts, out);
+        }
+        if beats || self.roles.poll_timeout().is_some_and(|at| at <= self.facts.now) {
+            self.look_at_roles(out);
+        }
         self.seeds.look_around(&self.facts, out);
         self.consider_letting_go();
         self.health.handle_timeout(&self.facts, out);
@@ -47,7 +54,7 @@ impl InView {
         self.standing.watch_quorum(&mut self.facts, missing.as_deref(), out);
         let unfinished = self.agreement.look_for_unfinished(&self.facts);
         self.own_requests.set_unfinished(&self.facts, unfinished);
-        self.roles.tick(&self.facts);
+        self.roles.absences.report_myself(&self.facts, self.own_requests.record(&self.facts), out);
         let undone = [
             self.requests.oldest(),
             self.health.unanswered_since(),
@@ -59,6 +66,17 @@ impl InView {
         self.seeds.ask_vacant_seats(&self.facts, out);
     }
 
+    /// Every holder looks, because the coordinator may be the one that is cut off.
+    fn look_at_roles(&mut self, out: &mut Outbox) {
+        let facts = &self.facts;
+        if facts.view.is_holder(&facts.me.id) {
+            self.roles.absences.report_owners(facts, out);
+            let updated = self.requests.updates().cloned().collect();
+            let asked = Change { updated, ..Change::empty(&facts.view, facts.me.id) };
+            self.roles.look(facts, &asked, self.agreement.acceptor.accepted().map(|vote| vote.since));
+        }
+    }
+
     /// When something is due next, and what.
     pub(in crate::node) fn poll_timeout(&self) -> Option<(Timestamp, WakeReason)> {
         let mut next = Earliest::new();
@@ -68,6 +86,8 @@ impl InView {
         }
         next.note(Some(self.heartbeats.poll_timeout()), WakeReason::Heartbeat);
         next.note(self.standing.poll_timeout(&self.facts), WakeReason::Isolation);
+        next.note(self.standing.renewal_at(&self.facts), WakeReason::Isolation);
+        next.note(self.roles.poll_timeout(), WakeReason::Proposal);
         next.note(self.seeds.poll_timeout(&self.facts), WakeReason::Seeds);
         next.note_pair(self.health.poll_timeout());
         next.note_pair(self.agreement.poll_timeout(&self.facts));

@@ -95,12 +95,11 @@ fn the_next_owner_begins_at_once_only_where_the_last_has_stopped() {
 #[test]
 //= docs/protocol.md#ro-6
 //= docs/protocol.md#ro-7
-fn an_owner_without_contact_loses_its_role_after_r_and_the_next_begins_r_later() {
+fn an_isolated_owner_blocks_its_role_for_r() {
     let (mut desk, owner) = owned(10_000);
     let r = u64::try_from(desk.facts.timing().removal_silence().as_millis()).unwrap();
-    desk.hear(20_000, Some(owner));
-    desk.hear(20_000 + r - 1, Some(owner));
-    assert_eq!(owner_after(&desk, &desk.empty()), None);
+    desk.hear(10_100, Some(owner));
+    assert_eq!(owner_after(&desk, &desk.empty()), None, "the flag may be older than the turn");
     desk.hear(20_000 + r, Some(owner));
     assert_eq!(owner_after(&desk, &desk.empty()), Some(Owner::Blocked));
     let roles = vec![RoleChange::owner("job", Owner::Blocked)];
@@ -109,6 +108,26 @@ fn an_owner_without_contact_loses_its_role_after_r_and_the_next_begins_r_later()
     assert_eq!(owner_after(&desk, &desk.empty()), None);
     desk.hear(20_000 + r * 2, None);
     assert!(matches!(owner_after(&desk, &desk.empty()), Some(Owner::Member(_))));
+}
+
+#[test]
+//= docs/protocol.md#ro-6
+fn a_block_ends_when_the_last_owner_stops() {
+    let (mut desk, owner) = owned(10_000);
+    let (before, turn) = (Arc::clone(&desk.facts.view), desk.facts.view.turn_of(&id(owner), "job").unwrap());
+    desk.install(Change { roles: vec![RoleChange::owner("job", Owner::Blocked)], ..desk.empty() });
+    desk.install(desk.empty());
+    let gives_up = |n| desk.amended(&id(n), |m| m.roles[0].done = turn);
+    let removed = |verdict, reason| Change { crashed: vec![crashed(owner, verdict, reason)], ..desk.empty() };
+    for change in [desk.empty(), gives_up(1), removed(Verdict::Gone, Reason::Refused)] {
+        assert_eq!(owner_after(&desk, &change), None);
+    }
+    let stops = [gives_up(owner), removed(Verdict::Silent, Reason::Silent)];
+    for change in &stops {
+        assert!(matches!(owner_after(&desk, change), Some(Owner::Member(next)) if next != id(owner)));
+    }
+    desk.keeper.handle_view_installed(&desk.facts, Some(&before));
+    assert_eq!(owner_after(&desk, &stops[0]), None, "a skipped view may have named another owner");
 }
 
 #[test]

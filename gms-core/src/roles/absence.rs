@@ -1,0 +1,106 @@
+//! What members tell the holders about owners that can't do their work.
+//!
+//! One holder that does not hear an owner knows little: the owner may have its lease from the others. So the holders compare notes.
+//! The reports are datagrams, because streams may be what is broken. A wrong report costs time and never safety: it can only block a role.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::evidence::Finding;
+use crate::facts::Facts;
+use crate::member::{Member, MemberId};
+use crate::message::{CheckId, DatagramBody};
+use crate::outbox::Outbox;
+use crate::time::Timestamp;
+
+use super::table::Role;
+use super::wishes::has_given_up;
+
+/// Marks a `VerifyReply` as a report that no check asked for. Older builds find no such check and ignore it.
+pub(crate) const UNASKED: CheckId = CheckId(0);
+
+/// The reports that this member made and got.
+#[derive(Debug, Default)]
+pub(crate) struct Absences {
+    /// By owner and holder: when the holder last reported that it misses the owner.
+    missed: BTreeMap<(MemberId, MemberId), Timestamp>,
+    /// Members that can't get a new record into the view, with the version that is there.
+    outdated: BTreeMap<MemberId, u32>,
+    /// The version of this member's record that does not show a turn as given up, and since when.
+    own_outdated: Option<(u32, Timestamp)>,
+}
+
+impl Absences {
+    /// Tells the other holders which owners this one misses, once a heartbeat interval.
+    //= docs/protocol.md#ro-7
+    pub(crate) fn report_owners(&mut self, facts: &Facts, out: &mut Outbox) {
+        self.missed.retain(|_, at| facts.now.since(*at) <= facts.timing().short_silence());
+        self.outdated.retain(|id, version| facts.view.member(id).is_some_and(|m| m.version == *version));
+        let owners = facts.view.roles().iter().filter_map(Role::member);
+        for owner in owners.filter(|owner| is_missed_here(facts, owner)).collect::<BTreeSet<_>>() {
+            let reported = self.missed.get(&(owner, facts.me.id));
+            if reported.is_none_or(|at| facts.now.since(*at) >= facts.timing().heartbeat_interval) {
+                self.missed.insert((owner, facts.me.id), facts.now);
+                report(facts, owner, out);
+            }
+        }
+    }
+
+    /// Reports this member if `record` gives a turn up and no view has taken it for 0.75 T. The others would wait for ever on an owner that
+    /// looks healthy.
+    //= docs/protocol.md#ro-7
+    pub(crate) fn report_myself(&mut self, facts: &Facts, record: &Member, out: &mut Outbox) {
+        let Facts { me, view, now, .. } = facts;
+        let mut owned = view.roles().iter().filter(|role| role.member() == Some(me.id));
+        let is_outdated = record.version > me.version
+            && owned.any(|role| has_given_up(record, &role.name, view.turn_token(role)));
+        let known = self.own_outdated.filter(|(version, _)| *version == me.version);
+        self.own_outdated = is_outdated.then(|| known.unwrap_or((me.version, *now)));
+        if self
+            .own_outdated
+            .is_some_and(|(_, since)| now.since(since) >= facts.timing().member_timeout * 3 / 4)
+        {
+            report(facts, me.id, out);
+        }
+    }
+
+    /// Takes a report of `from` about `owner`.
+    pub(crate) fn handle_report(&mut self, facts: &Facts, from: MemberId, owner: MemberId) {
+        let Some(record) = facts.view.member(&owner) else { return };
+        if from == owner {
+            self.outdated.insert(owner, record.version);
+        } else if facts.view.is_holder(&from) {
+            self.missed.insert((owner, from), facts.now);
+        }
+    }
+
+    /// Whether a majority of the seats misses `owner`, this member among them. Then its lease has ended.
+    pub(super) fn is_missed(&self, facts: &Facts, owner: &MemberId) -> bool {
+        is_missed_here(facts, owner) && facts.view.is_majority(|id| self.missed.contains_key(&(*owner, *id)))
+    }
+
+    /// Whether the member has reported that it can't replace this record.
+    pub(super) fn is_outdated(&self, record: &Member) -> bool {
+        self.outdated.get(&record.id) == Some(&record.version)
+    }
+}
+
+/// Whether a datagram of `id` arrived within `span`, with whatever flags.
+pub(super) fn is_heard(facts: &Facts, id: &MemberId, span: Duration) -> bool {
+    facts.is_me(id) || facts.contacts.get(id).is_some_and(|record| record.is_heard(facts.now, span))
+}
+
+fn is_missed_here(facts: &Facts, owner: &MemberId) -> bool {
+    // A little longer than R, so that one view removes a lost host and passes its roles on.
+    let span = facts.timing().removal_silence() + facts.timing().ask_interval();
+    !facts.isolated && !is_heard(facts, owner, span)
+}
+
+fn report(facts: &Facts, suspect: MemberId, out: &mut Outbox) {
+    for holder in facts.view.office().filter(|m| !facts.is_me(&m.id) && m.id != suspect) {
+        out.datagram(
+            holder.id,
+            DatagramBody::VerifyReply { check: UNASKED, suspect, finding: Finding::Silent },
+        );
+    }
+}

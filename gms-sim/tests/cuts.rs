@@ -1,0 +1,117 @@
+//! While a majority of the seeds can talk to each other, a role has an owner, whatever else is cut.
+//!
+//! By default these tests run a sample of their cases. `GMS_SWEEP=full` runs all.
+
+#[path = "cuts/case.rs"]
+mod case;
+
+use fastrand::Rng;
+use gms_sim::Fault;
+
+use case::{Case, Cluster, Cut, T};
+
+/// Runs about `sample` of the cases, each at another phase of the heartbeats.
+fn sweep(cases: Vec<Case>, sample: usize) {
+    let is_full = std::env::var("GMS_SWEEP").is_ok_and(|sweep| sweep == "full");
+    let with_kills = cases.into_iter().flat_map(|case| {
+        [None, Some(T / 10), Some(T * 4)].map(|kill_after| Case { kill_after, ..case.clone() })
+    });
+    let mut cases: Vec<_> = (0..).zip(with_kills.filter(Case::leaves_majority)).collect();
+    let all = cases.len();
+    assert!(all >= sample, "only {all} cases");
+    Rng::with_seed(0).shuffle(&mut cases);
+    cases.truncate(if is_full { all } else { sample });
+    let (mut gaps, mut failures) = (Vec::new(), Vec::new());
+    for (number, case) in &cases {
+        match case.run(T / 5 * (number % 17) / 17) {
+            Ok(gap) => gaps.push(gap),
+            Err(why) => failures.push(format!("case {number}: {why}: {case:?}")),
+        }
+    }
+    println!("ran {} of {all} cases; longest time without an owner: {:?}", cases.len(), gaps.iter().max());
+    assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
+}
+
+#[test]
+//= docs/protocol.md#ro-7
+fn an_owner_that_reaches_no_seed_is_replaced() {
+    for cluster in Cluster::with_each_owner(4, 3).take(3) {
+        let others = (0..3).filter(|seed| *seed != cluster.owner);
+        let cuts = others.flat_map(|seed| Cut::between(cluster.owner, seed, Cut::EVERYTHING)).collect();
+        let gap = Case { cluster, cuts, kill_after: None }.run(T).unwrap();
+        assert!(!gap.is_zero(), "the owner did not lose its lease");
+    }
+}
+
+#[test]
+//= docs/protocol.md#st-8
+fn three_seeds_bear_every_cut_at_one() {
+    let mut cases = Vec::new();
+    for cluster in Cluster::with_each_owner(3, 3) {
+        for (host, kinds) in (0..3).flat_map(|host| (1..=u8::MAX).map(move |kinds| (host, kinds))) {
+            let one = Cut::between(host, (host + 1) % 3, kinds & Cut::EVERYTHING);
+            let cuts = one.chain(Cut::between(host, (host + 2) % 3, kinds >> 4)).collect();
+            cases.push(Case { cluster, cuts, kill_after: None });
+        }
+    }
+    sweep(cases, 100);
+}
+
+#[test]
+fn one_member_is_cut_from_any_others() {
+    let mut cases = Vec::new();
+    for cluster in Cluster::with_each_owner(4, 3) {
+        for (host, kind) in (0..4).flat_map(|host| (1..=Cut::EVERYTHING).map(move |kind| (host, kind))) {
+            for set in (1..16).filter(|set| set >> host & 1 == 0) {
+                let others = (0..4).filter(|other| set >> other & 1 == 1);
+                let cuts = others.flat_map(|other| Cut::between(host, other, kind)).collect();
+                cases.push(Case { cluster, cuts, kill_after: None });
+            }
+        }
+    }
+    sweep(cases, 100);
+}
+
+/// These are too many to list, so they are drawn.
+#[test]
+fn any_links_outside_a_majority_are_cut() {
+    let (mut cases, mut rng) = (Vec::new(), Rng::with_seed(1));
+    for cluster in Cluster::with_each_owner(5, 3).chain(Cluster::with_each_owner(6, 5)) {
+        for _ in 0..100 {
+            let spared = rng.choose_multiple(0..cluster.seeds, cluster.seeds / 2 + 1);
+            let kinds = [0; 3].map(|_| rng.u8(..=Cut::EVERYTHING));
+            let links = (0..cluster.members).flat_map(|a| (0..a).map(move |b| (a, b)));
+            let links = links.filter(|(a, b)| !spared.contains(a) || !spared.contains(b));
+            let mut kind = || kinds.get(rng.usize(..4)).copied().unwrap_or_default();
+            let cuts = links.flat_map(|(a, b)| Cut::between(a, b, kind())).collect();
+            cases.push(Case { cluster, cuts, kill_after: None });
+        }
+    }
+    sweep(cases, 60);
+}
+
+/// `gms lead` tells its program to stop when T/5 of the lease is left.
+#[test]
+//= docs/protocol.md#st-3
+fn a_short_cut_leaves_the_owner_enough_lease() {
+    for cluster in Cluster::with_each_owner(4, 3) {
+        let (mut world, host) = (cluster.start(), cluster.owner);
+        let turn = case::turn(&world);
+        // The owner's questions and the heartbeats repeat together after 0.6 T.
+        for phase in 0..120 {
+            world.run_for(T * phase / 200);
+            for (fault, lasts) in [(Fault::Down { host }, T * 55 / 100), (Fault::Up { host }, T / 2)] {
+                world.inflict(fault);
+                let mut until = world.processes()[host].lease_until();
+                world.run_until(world.now() + lasts, |world| {
+                    // What was left just before this event, which may renew the lease.
+                    let left = until.since(world.now());
+                    assert!(left > T / 5 && left <= T, "{left:?} left in phase {phase} of {cluster:?}");
+                    until = world.processes()[host].lease_until();
+                    false
+                });
+            }
+        }
+        assert_eq!((case::turn(&world), world.violation()), (turn, None));
+    }
+}

@@ -1,0 +1,173 @@
+//! One cluster under one set of lasting cuts, and what must hold for its role.
+
+use std::fmt;
+use std::time::Duration;
+
+use gms_core::Token;
+use gms_sim::network::{Host, Link, StreamMode};
+use gms_sim::{Fault, Scenario, World, invariants};
+
+pub(crate) const T: Duration = Duration::from_secs(1);
+const ROLE: &str = "r0";
+/// Simulated applications end some turns by themselves, but none that has lasted this long.
+const LASTING: Duration = T.saturating_mul(4);
+
+/// Who works on the role, and in which turn.
+pub(crate) fn turn(world: &World) -> Option<(Host, Token)> {
+    let mut acting = world.up().filter(|process| process.may_act(world.now()));
+    acting.find_map(|process| Some((process.host(), process.node().turn(ROLE)?)))
+}
+
+/// A cluster in which all members want the role, and `owner` has it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Cluster {
+    pub(crate) members: usize,
+    pub(crate) seeds: usize,
+    pub(crate) owner: Host,
+    seed: u64,
+}
+
+impl Cluster {
+    /// Finds a run for each member in which the role comes to rest there.
+    pub(crate) fn with_each_owner(members: usize, seeds: usize) -> impl Iterator<Item = Self> {
+        let mut found = vec![None; members];
+        for seed in 0..1_000 {
+            let cluster = Self { members, seeds, owner: 0, seed };
+            let (owner, _) = turn(&cluster.start()).expect("a turn lasts");
+            found[owner].get_or_insert(Self { owner, ..cluster });
+            if found.iter().all(Option::is_some) {
+                return found.into_iter().flatten();
+            }
+        }
+        panic!("some members never own the role: {found:?}");
+    }
+
+    /// Runs until a turn lasts.
+    pub(crate) fn start(self) -> World {
+        let Self { members, seeds, seed, .. } = self;
+        let scenario = Scenario { members, seeds, seed, roles: 1, member_timeout: T, ..Scenario::default() };
+        let mut world = World::new(scenario, invariants::all()).expect("a valid scenario");
+        follow(&mut world, |_| true, None).expect("nothing is cut yet");
+        world
+    }
+}
+
+/// What one direction of a link drops.
+#[derive(Clone, Copy)]
+pub(crate) struct Cut {
+    from: Host,
+    to: Host,
+    udp: bool,
+    tcp: bool,
+}
+
+impl Cut {
+    pub(crate) const EVERYTHING: u8 = 0b1111;
+
+    /// The bits of `kind` stand for UDP and TCP from `a` to `b`, and for the same on the way back.
+    pub(crate) fn between(a: Host, b: Host, kind: u8) -> impl Iterator<Item = Self> {
+        let ways = [(a, b, kind & 0b11), (b, a, kind >> 2)].into_iter().filter(|way| way.2 != 0);
+        ways.map(|(from, to, bits)| Self { from, to, udp: bits & 1 != 0, tcp: bits & 2 != 0 })
+    }
+
+    fn fault(self) -> Fault {
+        let Self { from, to, udp, tcp } = self;
+        if udp && tcp {
+            return Fault::Cut { from, to };
+        }
+        let streams = if tcp { StreamMode::Hang } else { StreamMode::Work };
+        // No datagram fits into one byte, and streams have a limit of their own.
+        Fault::Link { from, to, link: Link { mtu: udp.then_some(1), streams, ..Link::default() } }
+    }
+}
+
+impl fmt::Debug for Cut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (udp, tcp) = (if self.udp { " udp" } else { "" }, if self.tcp { " tcp" } else { "" });
+        write!(f, "{}>{}{udp}{tcp}", self.from, self.to)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Case {
+    pub(crate) cluster: Cluster,
+    pub(crate) cuts: Vec<Cut>,
+    /// How long after the cuts the first owner is killed.
+    pub(crate) kill_after: Option<Duration>,
+}
+
+impl Case {
+    pub(crate) fn leaves_majority(&self) -> bool {
+        (0..self.cluster.seeds).any(|host| self.is_with_majority(host))
+    }
+
+    /// Whether `host` and a majority of the seeds stay alive and can all talk to each other.
+    fn is_with_majority(&self, host: Host) -> bool {
+        let Cluster { seeds, owner, .. } = self.cluster;
+        (0..1_u32 << seeds).filter(|set| set.count_ones() as usize > seeds / 2).any(|set| {
+            let has = |other: Host| other == host || set >> other & 1 == 1;
+            let is_cut = self.cuts.iter().any(|cut| has(cut.from) && has(cut.to));
+            !is_cut && (self.kill_after.is_none() || !has(owner))
+        })
+    }
+
+    /// Makes the cuts after `wait`. Returns the longest time without an owner, or what went wrong.
+    pub(crate) fn run(&self, wait: Duration) -> Result<Duration, String> {
+        let mut world = self.cluster.start();
+        world.run_for(wait);
+        self.cuts.iter().for_each(|cut| world.inflict(cut.fault()));
+        let kill = self.kill_after.map(|after| (after, self.cluster.owner));
+        follow(&mut world, |host| self.is_with_majority(host), kill)
+    }
+}
+
+/// Runs until a turn lasts, and returns the longest time without an owner. No owner that `is_healthy` may be disturbed.
+fn follow(
+    world: &mut World,
+    is_healthy: impl Fn(Host) -> bool,
+    mut kill: Option<(Duration, Host)>,
+) -> Result<Duration, String> {
+    let (began, first) = (world.now(), turn(world));
+    let (mut last, mut changed_at, mut owned_at, mut longest) = (first, began, began, Duration::ZERO);
+    while kill.is_some() || world.now().since(changed_at) < LASTING {
+        world.run_for(T / 100);
+        let (now, elapsed) = (world.now(), world.now().since(began));
+        if let Some((_, host)) = kill.take_if(|(after, _)| elapsed >= *after) {
+            world.inflict(Fault::Crash { host });
+            changed_at = now;
+            if last.is_some() {
+                owned_at = now;
+            }
+        }
+        if let Some(violation) = world.violation() {
+            return Err(violation.to_string());
+        }
+        let current = turn(world);
+        if current != last {
+            if let Some((host, _)) = last.filter(|(host, _)| is_healthy(*host) && is_deposed(world, *host)) {
+                return Err(format!("m{host} was disturbed after {elapsed:?}"));
+            }
+            (last, changed_at) = (current, now);
+        }
+        if current.is_none() {
+            longest = longest.max(now.since(owned_at));
+        } else if current != first || elapsed > T {
+            // What was left of the first owner's lease is part of the 3 T.
+            owned_at = now;
+        }
+        if longest > T * 3 {
+            return Err(format!("no owner from {:?} on", owned_at.since(began)));
+        }
+        if elapsed > T * 60 {
+            return Err(String::from("no turn lasts"));
+        }
+    }
+    Ok(longest)
+}
+
+/// Whether the turn at `host` has just ended against the will of its application.
+fn is_deposed(world: &World, host: Host) -> bool {
+    let acting = world.up().find(|process| process.host() == host && process.may_act(world.now()));
+    let role = acting.and_then(|process| process.view()?.role(ROLE));
+    role.is_none_or(|role| role.owner == gms_core::roles::Owner::Blocked)
+}
