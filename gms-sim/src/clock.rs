@@ -4,6 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use gms_core::Timestamp;
 
+/// What clocks may differ by: `R (1 - ρ) ≥ T (1 + ρ)`, the fine print of p-5, bears this much.
+pub(crate) const DRIFT_PPM_MAX: i32 = 100_000;
 /// Parts per million in one.
 const MILLION: i128 = 1_000_000;
 
@@ -12,6 +14,7 @@ const MILLION: i128 = 1_000_000;
 pub(crate) struct Clock {
     /// How much faster than the world it runs, in parts per million.
     drift_ppm: i32,
+    slowest_ppm: i32,
     world: Timestamp,
     local: Timestamp,
     wall_shift_ms: i64,
@@ -22,7 +25,7 @@ pub(crate) struct Clock {
 impl Clock {
     /// A clock that shows the world's time until told otherwise, on a machine whose wall clock is wrong by so much.
     pub(crate) const fn new(now: Timestamp, wall_shift_ms: i64) -> Self {
-        Self { drift_ppm: 0, world: now, local: now, wall_shift_ms, stands_still: false }
+        Self { drift_ppm: 0, slowest_ppm: 0, world: now, local: now, wall_shift_ms, stands_still: false }
     }
 
     /// Changes the rate from `now` on.
@@ -30,6 +33,7 @@ impl Clock {
         self.local = self.local(now);
         self.world = now;
         self.drift_ppm = drift_ppm;
+        self.slowest_ppm = self.slowest_ppm.min(drift_ppm);
     }
 
     /// Makes it stand still from `now` on, or go on from where it stood.
@@ -44,9 +48,9 @@ impl Clock {
         self.wall_shift_ms = self.wall_shift_ms.saturating_add(by_ms);
     }
 
-    /// How much faster than the world it runs, in parts per million.
-    pub(crate) const fn drift_ppm(&self) -> i32 {
-        self.drift_ppm
+    /// The lowest drift that it has ever had, in parts per million: zero or less.
+    pub(crate) const fn slowest_ppm(&self) -> i32 {
+        self.slowest_ppm
     }
 
     /// By how much the wall clock is wrong.

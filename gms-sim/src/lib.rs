@@ -5,6 +5,8 @@
 //! hold. `docs/testing.md` tells how to use it.
 
 mod clock;
+mod conditions;
+pub mod coverage;
 pub mod invariants;
 pub mod journal;
 pub mod metrics;

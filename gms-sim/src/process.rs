@@ -15,7 +15,8 @@ use gms_core::seeds::{SeedList, SeedName};
 use gms_core::{Timestamp, View};
 
 use crate::clock::Clock;
-use crate::network::{Host, PORT, address};
+use crate::coverage::Exemption;
+use crate::network::{Host, PORT, address, host_of};
 use crate::scenario::Scenario;
 use crate::world::Arrival;
 
@@ -51,6 +52,8 @@ pub struct Process {
     pub(crate) host: Host,
     pub(crate) slot: u16,
     pub(crate) clock: Clock,
+    /// The seed list that it was started with.
+    pub(crate) join: SeedList,
     pub(crate) started_at: Timestamp,
     /// When the process began, with its first incarnation.
     pub(crate) born_at: Timestamp,
@@ -96,12 +99,20 @@ pub(crate) fn timing(scenario: &Scenario) -> Result<TimingOverrides, String> {
     Ok(overrides)
 }
 
-/// The seed list that processes on a host are started with: the first members, unless the scenario says otherwise.
-fn seeds(scenario: &Scenario, host: Host) -> SeedList {
-    let name = |host: &Host| SeedName::of_address(address(*host, 0)).expect("hosts have usable addresses");
-    let all: Vec<Host> = (0..scenario.seed_count()).collect();
-    let list = scenario.lists.get(&host).unwrap_or(&all);
-    SeedList::new(list.iter().map(name)).expect("the scenario was validated")
+/// The name under which a host is a seed.
+pub(crate) fn seed_name(host: Host) -> SeedName {
+    SeedName::of_address(address(host, 0)).expect("hosts have usable addresses")
+}
+
+/// The host that a seed's name leads to.
+pub(crate) fn seed_host(name: &SeedName) -> Host {
+    let (host, _) = name.as_str().parse().ok().and_then(host_of).expect("simulated seeds are addresses");
+    host
+}
+
+/// The seed list that names these hosts.
+pub(crate) fn seed_list(hosts: impl IntoIterator<Item = Host>) -> SeedList {
+    SeedList::new(hosts.into_iter().map(seed_name)).expect("the scenario was validated")
 }
 
 /// What a process is started with.
@@ -109,6 +120,7 @@ fn seeds(scenario: &Scenario, host: Host) -> SeedList {
 pub(crate) struct Birth {
     pub(crate) host: Host,
     pub(crate) slot: u16,
+    pub(crate) join: SeedList,
     pub(crate) now: Timestamp,
     pub(crate) born_at: Timestamp,
     pub(crate) wanted_since: Timestamp,
@@ -121,10 +133,10 @@ pub(crate) struct Birth {
 impl Process {
     /// A process that begins to join.
     pub(crate) fn start(scenario: &Scenario, birth: Birth, rng: &mut Rng) -> Self {
-        let Birth { host, slot, now, born_at, wanted_since, clock, backoff, past } = birth;
+        let Birth { host, slot, join, now, born_at, wanted_since, clock, backoff, past } = birth;
         let mut config = Config::new("simulated");
         config.timing = timing(scenario).expect("the scenario was validated");
-        config.seeds = seeds(scenario, host);
+        config.seeds = join.clone();
         config.take_turns = !scenario.transport.watch_shows_crashes();
         let id = MemberId::from_bytes(rng.u128(..).to_be_bytes());
         let endpoint = Endpoint::single(address(host, slot));
@@ -138,6 +150,7 @@ impl Process {
             host,
             slot,
             clock,
+            join,
             started_at: now,
             born_at,
             wanted_since,
@@ -172,12 +185,9 @@ impl Process {
         self.host
     }
 
-    /// Whether it was started with a seed list with which the cluster lets it in.
-    pub(crate) fn fits(&self, scenario: &Scenario) -> bool {
-        scenario.lists.get(&self.host).is_none_or(|_| {
-            let usual = (0..).find(|host| !scenario.lists.contains_key(host)).expect("hosts are many");
-            seeds(scenario, self.host).is_near(&seeds(scenario, usual))
-        })
+    /// Whether a cluster with these seeds lets it in.
+    pub(crate) fn fits(&self, seeds: &SeedList) -> bool {
+        self.node.seeds().is_near(seeds)
     }
 
     /// The port at which it listens.
@@ -219,6 +229,26 @@ impl Process {
     /// its clock stood still and nothing has told it yet: until then only tokens protect.
     pub fn lease_until(&self) -> Timestamp {
         self.node.lease().filter(|_| self.deceived.is_none()).map_or(Timestamp::ZERO, |lease| lease.until)
+    }
+
+    /// Whether it believes that its lease lasts beyond `local` on its own clock.
+    pub(crate) fn claims_lease_beyond(&self, local: Timestamp) -> bool {
+        self.is_up() && self.node.lease().is_some_and(|lease| lease.until > local)
+    }
+
+    /// Whether its application would act at the world's `now`, even if a stopped clock misleads it.
+    pub(crate) fn claims_lease(&self, now: Timestamp) -> bool {
+        self.claims_lease_beyond(self.clock.local(now))
+    }
+
+    /// Exempts a lease that rests on a stopped clock.
+    pub(crate) const fn knows_the_time(&self) -> Result<(), Exemption> {
+        Exemption::StoppedClock.when(self.deceived.is_some())
+    }
+
+    /// Whether its machine and its clock stand still at this moment.
+    pub(crate) fn is_asleep(&self) -> bool {
+        self.deceived.is_some_and(|nap| nap.woke.is_none())
     }
 
     /// Its machine sleeps, and its clock does not see that.
@@ -305,6 +335,7 @@ impl Process {
         Birth {
             host: self.host,
             slot: self.slot,
+            join: self.join.clone(),
             now,
             born_at: self.born_at,
             wanted_since: if now == self.ended_at { self.wanted_since } else { now },

@@ -50,7 +50,7 @@ pub struct Traffic {
     pub frame_bytes: f64,
 }
 
-/// The figures of one run.
+/// The figures of one run. [`World::coverage`](crate::World::coverage) says what the invariants checked and exempted.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Report {
     /// Processes at the beginning.

@@ -6,12 +6,16 @@ use std::time::Duration;
 use gms_core::Timestamp;
 use gms_core::member::{ClusterId, MemberId, ShortId};
 use gms_core::protocol::message::{DatagramBody, FrameBody};
+use gms_core::seeds::SeedList;
 use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 
-use crate::process::Process;
+use crate::conditions::Conditions;
+use crate::process::{Process, seed_list};
+use crate::scenario::Scenario;
 
-/// Largest cluster in which who heard whom is followed pair by pair.
+/// The largest cluster in which earlier versions followed who heard whom.
+#[deprecated(note = "pairs are followed in clusters of every size")]
 pub const PAIRS_MEMBERS_MAX: usize = 128;
 
 /// How a member was lost.
@@ -70,14 +74,16 @@ pub struct Truth {
     /// When the world was last changed by anything but time.
     changed_at: Timestamp,
     losses: Vec<Loss>,
-    /// Per hearing process, per heard one; empty in large clusters.
-    heard: Vec<Vec<Option<Box<Heard>>>>,
-    follows_pairs: bool,
+    /// Per hearing process, per heard one.
+    heard: Vec<BTreeMap<usize, Heard>>,
+    /// The seed list with which the operator starts processes.
+    pub(crate) seeds: SeedList,
+    pub(crate) conditions: Conditions,
     gap_max: Duration,
 }
 
 impl Truth {
-    pub(crate) fn new(now: Timestamp, members: usize, member_timeout: Duration) -> Self {
+    pub(crate) fn new(now: Timestamp, scenario: &Scenario) -> Self {
         Self {
             by_id: BTreeMap::new(),
             by_short: BTreeMap::new(),
@@ -85,15 +91,16 @@ impl Truth {
             changed_at: now,
             losses: Vec::new(),
             heard: Vec::new(),
-            follows_pairs: members <= PAIRS_MEMBERS_MAX,
-            gap_max: member_timeout.mul_f64(1.25 * 0.9),
+            seeds: seed_list(0..scenario.seed_count()),
+            conditions: Conditions::default(),
+            gap_max: scenario.member_timeout.mul_f64(1.25 * 0.9),
         }
     }
 
     pub(crate) fn process_started(&mut self, index: usize, process: &Process) {
         self.by_id.insert(process.member.id, index);
         self.by_short.insert(process.member.id.short(), index);
-        self.heard.push(Vec::new());
+        self.heard.push(BTreeMap::new());
     }
 
     /// The process with this member id.
@@ -121,7 +128,7 @@ impl Truth {
         &self.losses
     }
 
-    /// When process `to` last read a contact of process `from`, where pairs are followed.
+    /// When process `to` last read a contact of process `from`.
     pub fn last_heard(&self, to: usize, from: usize) -> Option<Timestamp> {
         self.heard_of(to, from)?.contact.map(|heard| heard.last)
     }
@@ -132,7 +139,7 @@ impl Truth {
     }
 
     fn heard_of(&self, to: usize, from: usize) -> Option<&Heard> {
-        self.heard.get(to)?.get(from)?.as_deref()
+        self.heard.get(to)?.get(&from)
     }
 
     /// Since when process `to` has heard process `from` without a gap of nine tenths of R, up to `now`.
@@ -141,8 +148,7 @@ impl Truth {
         (now.since(heard.last) <= self.gap_max).then_some(heard.steady_since)
     }
 
-    /// Whether process `to` has heard nothing of process `from` for `span`, or had not until at most `ago`. Where pairs are
-    /// not followed it may be so.
+    /// Whether process `to` has heard nothing of process `from` for `span`, or had not until at most `ago`.
     pub fn was_silent_for(
         &self,
         to: usize,
@@ -156,9 +162,15 @@ impl Truth {
             || (contact.silent_before >= span && now.since(contact.steady_since) <= ago)
     }
 
-    /// Whether pairs are followed.
+    /// Whether pairs are followed, which they always are.
+    #[deprecated(note = "pairs are followed in clusters of every size")]
     pub const fn follows_pairs(&self) -> bool {
-        self.follows_pairs
+        true
+    }
+
+    /// When the last fault happened, or when the frames that it held up arrived.
+    pub(crate) const fn changed_at(&self) -> Timestamp {
+        self.changed_at
     }
 
     /// Something happens to the world.
@@ -185,9 +197,6 @@ impl Truth {
 
     /// Notes who heard whom: a contact in the sense of the protocol, judged from outside.
     pub(crate) fn note(&mut self, now: Timestamp, processes: &[Process], by: usize, kind: &StepKind<'_>) {
-        if !self.follows_pairs {
-            return;
-        }
         let (head, channel) = match kind {
             StepKind::ReceivedDatagram { datagram, .. } if !is_discovery(&datagram.body) => {
                 (&datagram.head, 0)
@@ -205,11 +214,7 @@ impl Truth {
         if head.number == 0 || head.recipient != hearer.member.id.short() || !is_member {
             return;
         }
-        let heard = &mut self.heard[by];
-        if heard.len() <= from {
-            heard.resize_with(from + 1, || None);
-        }
-        let heard = heard[from].get_or_insert_default();
+        let heard = self.heard[by].entry(from).or_default();
         let is_fresh = head.number > heard.newest[channel];
         heard.newest[channel] = heard.newest[channel].max(head.number);
         if !is_fresh || head.flags.isolated || head.flags.sick {
@@ -251,7 +256,7 @@ mod tests {
 
     use super::*;
     use crate::network::Link;
-    use crate::scenario::{Fault, Scenario};
+    use crate::scenario::Fault;
     use crate::world::World;
 
     /// Process 0 reads a heartbeat of process 2.
@@ -293,7 +298,7 @@ mod tests {
         let mut world =
             World::new(Scenario { members: 2, seeds: 2, ..Scenario::default() }, Vec::new()).unwrap();
         world.inflict(Fault::Start { host: 2 });
-        let mut truth = Truth::new(world.now(), 3, world.scenario().member_timeout);
+        let mut truth = Truth::new(world.now(), world.scenario());
         world
             .processes()
             .iter()

@@ -1,21 +1,22 @@
 //! The mixed workload: hundreds of bad days, drawn from seeds. Safety must hold all the time, and progress follow.
 //!
-//! `GMS_SIM_SEED=7` runs one seed, `GMS_SIM_SEEDS=5000` so many from 0 on.
+//! `GMS_SIM_SEED=7` runs one seed, `GMS_SIM_SEEDS=5000` so many from 0 on. Keep a failure as a file in `regressions/`:
+//! a seed draws other faults whenever the generator changes.
+
+#[path = "support/sweep.rs"]
+mod sweep;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use gms_sim::journal::Journal;
-use gms_sim::{Fault, Scenario, Transport, mixed, run, shrink};
+use gms_sim::{Scenario, mixed, run, shrink};
+use sweep::short_or_full;
 
-/// Seeds run unless the environment says otherwise.
-const SEEDS: u64 = 200;
-/// Seeds beyond those that broke something while this was built, and stay tests.
-const FOUND: [u64; 49] = [
-    204, 276, 306, 416, 828, 1066, 1099, 1120, 1301, 1374, 1774, 1834, 2061, 2215, 2292, 2419, 2488, 2750,
-    2946, 3406, 3962, 4111, 4410, 4811, 4858, 5087, 5119, 5526, 6467, 6768, 8921, 9156, 10453, 10932, 11328,
-    12174, 12860, 13327, 13680, 14197, 14203, 14525, 15012, 15336, 15877, 16129, 17352, 18665, 19788,
-];
+/// Seeds of the full sweep.
+const SEEDS: u64 = 250;
+/// Seeds of the short sweep: each profile at least twice.
+const FEW_SEEDS: u64 = 12;
 /// Every so many seeds run twice, and must do the same twice.
 const TWICE_EVERY: u64 = 40;
 /// Lines of the trace shown where something breaks.
@@ -34,11 +35,9 @@ fn no_bad_day_breaks_an_invariant_and_all_of_them_heal() {
         (Some(seed), _) => drawn(&mut std::iter::once(seed)),
         (None, Some(many)) => drawn(&mut (0..many)),
         (None, None) => {
-            let mut seeds = drawn(&mut (0..SEEDS).chain(FOUND));
+            let mut seeds = drawn(&mut (0..short_or_full(FEW_SEEDS, SEEDS)));
             let with_all_heartbeats: Vec<Scenario> = seeds.iter().filter_map(with_all_heartbeats).collect();
             seeds.extend(with_all_heartbeats);
-            seeds.extend(FOUND.iter().filter_map(|seed| without_forgetting(*seed)));
-            seeds.extend(FOUND.iter().map(|seed| over_the_other(*seed)));
             seeds
         }
     };
@@ -66,27 +65,9 @@ fn with_all_heartbeats(scenario: &Scenario) -> Option<Scenario> {
     Some(Scenario { heartbeat_recipients: None, ..scenario.clone() })
 }
 
-/// The same day with trackers that forget nothing, where they do.
-fn without_forgetting(seed: u64) -> Option<Scenario> {
-    let mut scenario = mixed::scenario(seed);
-    let all = scenario.faults.len();
-    scenario.faults.retain(|step| !matches!(step.fault, Fault::Forget { .. }));
-    (scenario.faults.len() < all).then_some(scenario)
-}
-
-/// The same day over the other transport: most of what seeds found, they found when there was one.
-fn over_the_other(seed: u64) -> Scenario {
-    let scenario = mixed::scenario(seed);
-    let transport = match scenario.transport {
-        Transport::Udp => Transport::Quic,
-        Transport::Quic => Transport::Udp,
-    };
-    Scenario { transport, ..scenario }
-}
-
 #[test]
 fn a_seed_does_the_same_every_time() {
-    let seeds: Vec<u64> = (0..SEEDS).step_by(TWICE_EVERY as usize).collect();
+    let seeds: Vec<u64> = (0..short_or_full(FEW_SEEDS, SEEDS)).step_by(TWICE_EVERY as usize).collect();
     let failures = in_parallel(&seeds, |&seed| {
         let digest = |_| {
             let mut journal = Journal::with_digest(0);

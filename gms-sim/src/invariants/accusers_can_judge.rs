@@ -5,16 +5,19 @@ use gms_core::evidence::Reason;
 use gms_core::trace::StepKind;
 use gms_core::{Event, MemberId};
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
 use super::seats::Seats;
 
 /// Judges each accusation when it is raised.
 #[derive(Debug, Default)]
-pub(crate) struct AccusersCanJudge;
+pub(crate) struct AccusersCanJudge {
+    tally: Tally,
+}
 
 impl AccusersCanJudge {
-    fn judge(look: Look<'_>, by: usize, accused: &MemberId) -> Result<(), String> {
+    fn judge(&mut self, look: Look<'_>, by: usize, accused: &MemberId) -> Result<(), String> {
         let process = &look.processes[by];
         let me = process.member();
         let Some(view) = process.view() else { return Ok(()) };
@@ -23,7 +26,9 @@ impl AccusersCanJudge {
             return Err(format!("{} is isolated and accuses {name}", me.name));
         }
         let heard = |id: &MemberId| look.truth.last_heard_local(by, look.process_of(id)?);
-        let (Some(fell_silent), true) = (heard(accused), look.truth.follows_pairs()) else { return Ok(()) };
+        let Some(fell_silent) = self.tally.admit(heard(accused).ok_or(Exemption::Unobserved)) else {
+            return Ok(());
+        };
         let is_alone = view.len() <= 2 || Seats::of(view, |id| *id == me.id).are_majority();
         let others = view.records().map(|m| m.id).filter(|id| *id != me.id && id != accused);
         let newest = others.filter_map(|id| heard(&id)).max();
@@ -39,13 +44,17 @@ impl Observer for AccusersCanJudge {
         "who accuses can judge"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(Event::MemberSuspected { member, by: accuser, reason: Reason::Silent, .. }) =
             kind
         else {
             return Ok(());
         };
-        if accuser.id == look.processes[by].member().id { Self::judge(look, by, &member.id) } else { Ok(()) }
+        if accuser.id == look.processes[by].member().id { self.judge(look, by, &member.id) } else { Ok(()) }
     }
 }
 
@@ -59,14 +68,14 @@ mod tests {
     fn an_accuser_that_hears_nobody_or_is_isolated_is_seen() {
         let mut world = formed(4);
         let accused = id(&world, 3);
-        let error = AccusersCanJudge::judge(world.look(), 1, &accused).unwrap_err();
+        let error = AccusersCanJudge::default().judge(world.look(), 1, &accused).unwrap_err();
         assert!(error.contains("has heard nobody since"), "{error}");
         world.inflict(Fault::Down { host: 3 });
         world.run_for(T);
-        assert_eq!(AccusersCanJudge::judge(world.look(), 1, &accused), Ok(()));
+        assert_eq!(AccusersCanJudge::default().judge(world.look(), 1, &accused), Ok(()));
         world.inflict(Fault::Down { host: 1 });
         world.run_for(T);
-        let error = AccusersCanJudge::judge(world.look(), 1, &accused).unwrap_err();
+        let error = AccusersCanJudge::default().judge(world.look(), 1, &accused).unwrap_err();
         assert!(error.contains("is isolated and accuses"), "{error}");
     }
 }

@@ -1,5 +1,6 @@
 //! What one input brings about is bounded, and so is what is on its way (no storms, no leaks).
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Outputs of one input, beside those per process.
@@ -14,14 +15,21 @@ const QUEUED_BASE: usize = 4_096;
 
 /// Counts outputs and what is queued.
 #[derive(Debug, Default)]
-pub(crate) struct Bounded;
+pub(crate) struct Bounded {
+    tally: Tally,
+}
 
 impl Observer for Bounded {
     fn name(&self) -> &'static str {
         "outputs and queues are bounded"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn handled(&mut self, look: Look<'_>, by: usize, outputs: usize) -> Result<(), String> {
+        self.tally.check();
         let up = look.processes.len();
         let name = || &look.processes[by].member().name;
         if outputs > OUTPUTS_BASE + OUTPUTS_PER_PROCESS * up {
@@ -42,9 +50,9 @@ mod tests {
     #[test]
     fn a_storm_is_seen() {
         let world = formed(2);
-        assert_eq!(Bounded.handled(world.look(), 0, 96), Ok(()));
-        assert!(Bounded.handled(world.look(), 0, 97).is_err());
+        assert_eq!(Bounded::default().handled(world.look(), 0, 96), Ok(()));
+        assert!(Bounded::default().handled(world.look(), 0, 97).is_err());
         let look = Look { queued: 4_096 + 257, ..world.look() };
-        assert!(Bounded.handled(look, 0, 1).is_err());
+        assert!(Bounded::default().handled(look, 0, 1).is_err());
     }
 }

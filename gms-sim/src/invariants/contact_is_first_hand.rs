@@ -8,6 +8,7 @@ use gms_core::protocol::reach;
 use gms_core::trace::StepKind;
 use gms_core::{Event, MemberId, Timestamp, View};
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
 /// Looks at what members say of each other's silence, after the messages that could deceive them and once in a while.
@@ -22,6 +23,7 @@ pub(crate) struct ContactIsFirstHand {
     /// Who is to be looked at when it has handled what it got.
     due: BTreeSet<usize>,
     looked: BTreeMap<usize, Timestamp>,
+    tally: Tally,
 }
 
 impl ContactIsFirstHand {
@@ -36,7 +38,7 @@ impl ContactIsFirstHand {
         }
     }
 
-    fn judge(&self, look: Look<'_>, by: usize) -> Result<(), String> {
+    fn judge(&mut self, look: Look<'_>, by: usize) -> Result<(), String> {
         let process = &look.processes[by];
         if process.node().is_stopped() {
             return Ok(());
@@ -46,7 +48,7 @@ impl ContactIsFirstHand {
     }
 
     /// Judges what process `by` takes for the silence of a member.
-    fn judge_one(&self, look: Look<'_>, by: usize, id: &MemberId, told: Duration) -> Result<(), String> {
+    fn judge_one(&mut self, look: Look<'_>, by: usize, id: &MemberId, told: Duration) -> Result<(), String> {
         let process = &look.processes[by];
         let since = self.known.get(&by).and_then(|known| known.get(id)).copied();
         let (Some(of), Some(since)) = (look.process_of(id).filter(|of| *of != by), since) else {
@@ -55,7 +57,7 @@ impl ContactIsFirstHand {
         let heard = look.truth.last_heard_local(by, of).map_or(since, |heard| heard.max(since));
         let is_moved = self.paused.get(&by).is_some_and(|at| *at >= heard);
         let silent = process.clock.local(look.now).since(heard);
-        if is_moved || told >= silent {
+        if self.tally.admit(Exemption::Paused.when(is_moved)).is_none() || told >= silent {
             return Ok(());
         }
         let (me, name) = (&process.member().name, &look.processes[of].member().name);
@@ -78,10 +80,11 @@ impl Observer for ContactIsFirstHand {
         "contact is first-hand and new"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
-        if !look.truth.follows_pairs() {
-            return Ok(());
-        }
         let local = look.processes[by].clock.local(look.now);
         match kind {
             StepKind::Event(Event::ViewInstalled(change)) => self.installed(look, by, &change.view),

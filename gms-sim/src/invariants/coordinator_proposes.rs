@@ -8,6 +8,7 @@ use gms_core::protocol::message::{Ballot, FrameBody};
 use gms_core::trace::StepKind;
 use gms_core::view::{Change, Digest, ViewId};
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
 use super::views::Views;
@@ -20,6 +21,7 @@ const BALLOTS_MAX: usize = 4_096;
 pub(crate) struct CoordinatorProposes {
     views: Views,
     values: BTreeMap<(ClusterTag, ViewId, Ballot), Digest>,
+    tally: Tally,
 }
 
 impl CoordinatorProposes {
@@ -44,7 +46,7 @@ impl CoordinatorProposes {
             ));
         }
         let base = self.views.get(cluster, change.base).filter(|base| base.digest() == change.base_digest);
-        let Some(base) = base else { return Ok(()) };
+        let Some(base) = self.tally.admit(base.ok_or(Exemption::Unobserved)) else { return Ok(()) };
         let place = base.office_place(&me.id);
         if place.and_then(|place| u32::try_from(place).ok()) != Some(ballot.place) {
             return Err(format!(
@@ -66,6 +68,10 @@ impl CoordinatorProposes {
 impl Observer for CoordinatorProposes {
     fn name(&self) -> &'static str {
         "only the coordinator proposes unasked, and a ballot has one value"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {

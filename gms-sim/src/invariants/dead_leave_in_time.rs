@@ -1,46 +1,15 @@
-//! Who dies is out of every survivor's view within 1.25 T, a batch window and three round trips, while a majority can
-//! talk to each other (p-2).
+//! A member that is lost or frozen is out of every survivor's view within 1.25 T and a few round trips (p-2).
 
-use gms_core::Event;
-use gms_core::trace::StepKind;
-
-use crate::scenario::Fault;
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
-use super::losses::{Group, Losses};
-use super::views::Views;
+use super::losses::{Limit, Losses};
 
 /// Waits for each loss's deadline.
 #[derive(Debug, Default)]
 pub(crate) struct DeadLeaveInTime {
-    views: Views,
     losses: Losses,
-}
-
-impl DeadLeaveInTime {
-    fn judge(&self, look: Look<'_>, group: &Group) -> Result<(), String> {
-        let Some(view) = self.views.get(group.cluster.tag(), group.view) else { return Ok(()) };
-        if !group.has_majority(look, view) {
-            return Ok(());
-        }
-        for survivor in &group.survivors {
-            let process = &look.processes[*survivor];
-            let held = process.view().filter(|view| view.cluster() == group.cluster);
-            let late = group
-                .lost
-                .iter()
-                .find(|lost| held.is_some_and(|view| view.contains(&look.processes[**lost].member().id)));
-            if let Some(late) = late {
-                let (name, lost) = (&process.member().name, &look.processes[*late].member().name);
-                let after = look.now.since(group.at);
-                return Err(format!(
-                    "{name} still has {lost} in its view, lost {after:?} ago with {}",
-                    group.names(look)
-                ));
-            }
-        }
-        Ok(())
-    }
+    tally: Tally,
 }
 
 impl Observer for DeadLeaveInTime {
@@ -48,60 +17,65 @@ impl Observer for DeadLeaveInTime {
         "who dies is out in time"
     }
 
-    fn inflicted(&mut self, look: Look<'_>, fault: &Fault) {
-        self.losses.inflicted(look, fault);
-    }
-
-    fn step(&mut self, _: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {
-        if let StepKind::Event(Event::ViewInstalled(change)) = kind {
-            self.views.note(&change.view);
-        }
-        Ok(())
+    fn tally(&self) -> Tally {
+        self.losses.with_open(&self.tally)
     }
 
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
-        self.losses.follow(look).iter().try_for_each(|group| self.judge(look, group))
+        for group in self.losses.follow(look, Limit::Silence) {
+            if let Some(witnesses) = self.tally.admit(group.witnesses(look)) {
+                group.is_out(look, &witnesses)?;
+            }
+        }
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
-    use super::super::testing::{T, first, formed, view};
+    use super::super::testing::{T, formed, view};
     use super::*;
+    use crate::scenario::Fault;
+    use crate::world::World;
 
-    #[test]
-    fn a_dead_member_in_a_view_is_seen_when_its_time_is_up() {
-        let mut world = formed(4);
-        let base = view(&world);
-        world.inflict(Fault::Crash { host: 3 });
-        let mut observer = DeadLeaveInTime::default();
-        observer.step(world.look(), 0, &StepKind::Event(&first(&base))).unwrap();
-        let group = Group {
-            at: world.now(),
-            deadline: world.now() + T,
-            cluster: base.cluster(),
-            view: base.id(),
-            lost: BTreeSet::from([3]),
-            survivors: vec![0, 1, 2],
-            is_alone: true,
-        };
-        let error = observer.judge(world.look(), &group).unwrap_err();
-        assert!(error.contains("still has m3 in its view"), "{error}");
-        world.run_for(T * 2);
-        assert_eq!(observer.judge(world.look(), &group), Ok(()));
+    /// The tenths of T after the first loss at which the invariant fails, if the members do nothing more.
+    fn fails_after(world: &World, observer: &mut DeadLeaveInTime) -> Option<u32> {
+        let lost_at = world.look().truth.losses()[0].at;
+        (11..100).find(|tenths| {
+            observer.handled(Look { now: lost_at + T * *tenths / 10, ..world.look() }, 0, 0).is_err()
+        })
     }
 
     #[test]
-    fn a_loss_in_a_calm_world_is_judged_after_its_bound() {
-        let mut world = formed(4);
-        world.inflict(Fault::Crash { host: 3 });
-        let mut losses = Losses::default();
-        world.run_for(T / 5000);
-        assert!(losses.follow(world.look()).is_empty());
-        world.run_for(T * 8 / 5);
-        let due = losses.follow(world.look());
-        assert_eq!(due.iter().map(|group| group.lost.clone()).collect::<Vec<_>>(), [BTreeSet::from([3])]);
+    fn crashed_lost_and_frozen_members_have_one_deadline() {
+        for fault in [Fault::Crash { host: 3 }, Fault::Down { host: 3 }, Fault::Stop { host: 3 }] {
+            let mut world = formed(4);
+            world.inflict(fault);
+            assert_eq!(fails_after(&world, &mut DeadLeaveInTime::default()), Some(13));
+        }
+    }
+
+    #[test]
+    fn only_a_lost_coordinator_restarts_the_deadline() {
+        for (place_in_office, tenths) in [(0, 21), (1, 16)] {
+            let mut world = formed(5);
+            let seed = view(&world).office().nth(place_in_office).unwrap().id;
+            let mut observer = DeadLeaveInTime::default();
+            world.inflict(Fault::Down { host: 3 });
+            world.run_for(T * 4 / 5);
+            observer.handled(world.look(), 0, 0).unwrap();
+            world.inflict(Fault::Down { host: world.look().process_of(&seed).unwrap() });
+            assert_eq!(fails_after(&world, &mut observer), Some(tenths));
+        }
+    }
+
+    #[test]
+    fn mild_loss_extends_the_deadline() {
+        for (share, tenths) in [(0.02, Some(53)), (0.2, None)] {
+            let mut world = formed(4);
+            world.inflict(Fault::Loss { share });
+            world.inflict(Fault::Down { host: 3 });
+            assert_eq!(fails_after(&world, &mut DeadLeaveInTime::default()), tenths);
+        }
     }
 }

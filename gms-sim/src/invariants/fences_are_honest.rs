@@ -11,6 +11,7 @@ use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 use gms_core::{Event, MemberId, Timestamp};
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
 /// Echoes carry their age in whole microseconds.
@@ -29,6 +30,7 @@ pub(crate) struct FencesAreHonest {
     asked: BTreeSet<(ClusterTag, ViewId, usize, MemberId)>,
     /// Verdicts that stand, by whose check and on whom: they outlive their view.
     verdicts: BTreeSet<(usize, MemberId)>,
+    tally: Tally,
 }
 
 impl FencesAreHonest {
@@ -63,9 +65,10 @@ impl FencesAreHonest {
         if self.granted.len() > GRANTS_MAX {
             self.granted.pop_first();
         }
-        let Some(suspect) = look.process_of(&subject).filter(|_| is_new && !self.asked.contains(&key)) else {
+        let Some(suspect) = look.process_of(&subject).filter(|_| is_new) else { return Ok(()) };
+        if self.tally.admit(Exemption::Unobserved.when(self.asked.contains(&key))).is_none() {
             return Ok(());
-        };
+        }
         let process = &look.processes[by];
         let needed = process.timing(look.scenario).removal_silence();
         let local = process.clock.local(look.now);
@@ -92,10 +95,11 @@ impl Observer for FencesAreHonest {
         "fences are honest"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
-        if !look.truth.follows_pairs() {
-            return Ok(());
-        }
         match kind {
             // Who holds such a verdict votes for it too; where all others are condemned, nothing of that is seen.
             StepKind::Event(Event::FinalCheckFailed { member, verdict: Verdict::Silent, .. }) => {

@@ -9,6 +9,7 @@ use gms_core::protocol::message::FrameBody;
 use gms_core::trace::StepKind;
 use gms_core::view::{Change, ViewId};
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Grants remembered: those of bases long past are forgotten.
@@ -18,12 +19,14 @@ const GRANTS_MAX: usize = 8_192;
 #[derive(Debug, Default)]
 pub(crate) struct FencesOfThisBase {
     granted: BTreeSet<(ClusterTag, ViewId, MemberId, MemberId)>,
+    tally: Tally,
 }
 
 impl FencesOfThisBase {
-    fn proposed(&self, look: Look<'_>, cluster: ClusterTag, change: &Change) -> Result<(), String> {
+    fn proposed(&mut self, look: Look<'_>, cluster: ClusterTag, change: &Change) -> Result<(), String> {
         let name = |id: &MemberId| look.process_of(id).map(|index| &look.processes[index].member().name);
         for removed in change.crashed.iter().filter(|c| c.evidence.verdict == Verdict::Silent) {
+            self.tally.check();
             let subject = removed.member;
             let voters = removed.evidence.fenced_by.iter().filter(|id| **id != removed.evidence.checker);
             let mut missing =
@@ -40,6 +43,10 @@ impl FencesOfThisBase {
 impl Observer for FencesOfThisBase {
     fn name(&self) -> &'static str {
         "fences count in their base"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {

@@ -1,39 +1,44 @@
 //! A verdict `gone` is pronounced only on a process that is gone, unless a firewall speaks in its host's name (p-3, fd-21).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use gms_core::config::CrashDetection;
 use gms_core::evidence::Verdict;
 use gms_core::trace::StepKind;
-use gms_core::{Event, MemberId};
+use gms_core::{Event, MemberId, Timestamp};
 
-use crate::network::{Host, Link, StreamMode};
-use crate::scenario::Fault;
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
-/// Remembers where a firewall ever refused connections in the name of others.
+/// Remembers when each final check began.
 #[derive(Debug, Default)]
 pub(crate) struct GoneIsGone {
-    /// Hosts that connections did not reach.
-    refused: BTreeSet<Host>,
-    /// Hosts whose own connections were refused, wherever they went.
-    locked_in: BTreeSet<Host>,
-    /// Whether that was so for all of them.
-    all_refused: bool,
+    /// By checker and suspect.
+    checks: BTreeMap<(usize, MemberId), Timestamp>,
+    /// Living members whose verdict rested on a false refusal. The verdict may become a view much later.
+    misjudged: BTreeSet<MemberId>,
+    tally: Tally,
 }
 
 impl GoneIsGone {
-    fn judge(&self, look: Look<'_>, by: usize, subject: &MemberId) -> Result<(), String> {
+    fn judge(&mut self, look: Look<'_>, by: usize, subject: &MemberId) -> Result<(), String> {
         let Some(process) = look.process_of(subject).map(|index| &look.processes[index]) else {
             return Ok(());
         };
-        let is_locked_in = self.locked_in.contains(&look.processes[by].host());
-        if !process.is_up() || self.all_refused || is_locked_in || self.refused.contains(&process.host()) {
+        // Who is a member of another cluster is no member of this one, and never will be.
+        let [own, judges] =
+            [process, &look.processes[by]].map(|process| process.view().map(|view| view.cluster()));
+        if !process.is_up() || own.is_some() && own != judges {
+            self.tally.check();
             return Ok(());
         }
-        // Who is a member of another cluster is no member of this one, and never will be.
-        let cluster = |index: usize| look.processes[index].view().map(|view| view.cluster());
-        let own = look.process_of(subject).and_then(cluster);
-        if own.is_some() && own != cluster(by) {
+        // An ICMP error that the check counts may have been sent before it began.
+        let since =
+            self.checks.get(&(by, *subject)).map_or(look.now, |began| *began) - look.scenario.member_timeout;
+        let was_misled = look.scenario.crash_detection != Some(CrashDetection::Strict)
+            && look.truth.conditions.was_falsely_refused_since(process.host(), since);
+        if self.tally.admit(Exemption::FalseRefusal.when(was_misled)).is_none() {
+            self.misjudged.insert(*subject);
             return Ok(());
         }
         let (name, judge) = (&process.member().name, &look.processes[by].member().name);
@@ -46,32 +51,25 @@ impl Observer for GoneIsGone {
         "who is taken for gone is gone"
     }
 
-    fn inflicted(&mut self, _: Look<'_>, fault: &Fault) {
-        let refuses = |link: &Link| link.streams == StreamMode::Refuse;
-        match fault {
-            Fault::Reject { host, on: true } => {
-                self.refused.insert(*host);
-            }
-            Fault::Streams { host, mode: StreamMode::Refuse } => {
-                self.refused.insert(*host);
-                self.locked_in.insert(*host);
-            }
-            Fault::Link { to, link, .. } if refuses(link) => {
-                self.refused.insert(*to);
-            }
-            Fault::Links { link } => self.all_refused |= refuses(link),
-            _ => {}
-        }
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {
+            StepKind::Event(Event::FinalCheckStarted { member, .. }) => {
+                self.checks.insert((by, member.id), look.now);
+                Ok(())
+            }
             StepKind::Event(Event::FinalCheckFailed { member, verdict: Verdict::Gone, .. }) => {
                 self.judge(look, by, &member.id)
             }
             StepKind::Event(Event::ViewInstalled(change)) => {
                 let mut gone = change.crashed.iter().filter(|r| r.evidence.verdict == Verdict::Gone);
-                gone.try_for_each(|removed| self.judge(look, by, &removed.member.id))
+                gone.try_for_each(|removed| match self.misjudged.contains(&removed.member.id) {
+                    true => Ok(()),
+                    false => self.judge(look, by, &removed.member.id),
+                })
             }
             _ => Ok(()),
         }
@@ -80,17 +78,30 @@ impl Observer for GoneIsGone {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{evidence, formed, installed, removal, view};
+    use super::super::testing::{T, evidence, installed, removal, view};
     use super::*;
+    use crate::{Fault, Scenario, World};
 
     #[test]
-    fn the_burial_of_a_living_member_is_seen_unless_a_firewall_lied() {
-        let world = formed(3);
-        let next = installed(&view(&world), &removal(&world, evidence(&world, Verdict::Gone)));
-        let mut observer = GoneIsGone::default();
-        let error = observer.step(world.look(), 0, &StepKind::Event(&next)).unwrap_err();
-        assert_eq!(error, "m0 takes m2 for gone, which is up");
-        observer.inflicted(world.look(), &Fault::Reject { host: 2, on: true });
-        assert_eq!(observer.step(world.look(), 0, &StepKind::Event(&next)), Ok(()));
+    fn only_a_recent_false_refusal_excuses_a_verdict() {
+        for (detection, is_excused) in [(CrashDetection::Fast, true), (CrashDetection::Strict, false)] {
+            let scenario = Scenario {
+                members: 3,
+                member_timeout: T,
+                crash_detection: Some(detection),
+                ..Scenario::default()
+            };
+            let mut world = World::new(scenario, Vec::new()).unwrap();
+            let next = installed(&view(&world), &removal(&world, evidence(&world, Verdict::Gone)));
+            let judged = |world: &World| GoneIsGone::default().step(world.look(), 0, &StepKind::Event(&next));
+            assert_eq!(judged(&world).unwrap_err(), "m0 takes m2 for gone, which is up");
+            world.inflict(Fault::Reject { host: 2, on: true });
+            world.inflict(Fault::Forget { host: 2 });
+            world.run_for(T / 500);
+            assert_eq!(judged(&world).is_ok(), is_excused);
+            world.inflict(Fault::Heal);
+            world.run_for(T * 2);
+            assert!(judged(&world).is_err());
+        }
     }
 }

@@ -10,6 +10,7 @@ use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 use gms_core::{Event, MemberId, Timestamp, View};
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
 use super::seats::Seats;
@@ -21,18 +22,22 @@ pub(crate) struct HealthyStay {
     views: Views,
     asked: BTreeMap<(ClusterTag, ViewId, MemberId), Timestamp>,
     verdicts: BTreeMap<MemberId, Timestamp>,
+    tally: Tally,
 }
 
 impl HealthyStay {
-    fn installed(&self, look: Look<'_>, change: &ViewChange) -> Result<(), String> {
-        let Some(base) = self.views.base_of(&change.view) else { return Ok(()) };
+    fn installed(&mut self, look: Look<'_>, change: &ViewChange) -> Result<(), String> {
         let silent = change.crashed.iter().filter(|r| r.evidence.verdict == Verdict::Silent);
         for removed in silent {
             let subject = removed.member.id;
-            let (Some(process), Some(begun)) = (look.process_of(&subject), self.begun(base, &subject)) else {
+            let base = self.views.base_of(&change.view);
+            let begun = base.and_then(|base| self.begun(base, &subject));
+            let (Some(process), Some(base), Some(begun)) = (look.process_of(&subject), base, begun) else {
+                self.tally.exempt(Exemption::Unobserved);
                 continue;
             };
             if !look.processes[process].is_up() {
+                self.tally.check();
                 continue;
             }
             let steady_from = begun - base.timing().removal_silence();
@@ -42,6 +47,8 @@ impl HealthyStay {
                 since.is_some_and(|since| since <= steady_from)
             };
             let seats = Seats::of(base, heard);
+            let is_heard_by_few = !seats.are_majority() && base.records().any(|member| heard(&member.id));
+            self.tally.admit(Exemption::HeardByMinority.when(is_heard_by_few));
             if seats.are_majority() {
                 let (name, number) = (&removed.member.name, change.view.id());
                 return Err(format!(
@@ -62,6 +69,10 @@ impl HealthyStay {
 impl Observer for HealthyStay {
     fn name(&self) -> &'static str {
         "no healthy member is removed"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {

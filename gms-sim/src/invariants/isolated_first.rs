@@ -10,12 +10,14 @@ use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 use gms_core::{Event, Timestamp, View};
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Remembers which processes are out of which view, for silence.
 #[derive(Debug, Default)]
 pub(crate) struct IsolatedFirst {
     out: BTreeMap<usize, (ClusterId, ViewId)>,
+    tally: Tally,
 }
 
 impl IsolatedFirst {
@@ -31,20 +33,19 @@ impl IsolatedFirst {
     }
 
     /// Whether a process that is out may act.
-    fn judge(&self, look: Look<'_>, process: usize) -> Result<(), String> {
+    fn judge(&mut self, look: Look<'_>, process: usize) -> Result<(), String> {
         let Some((cluster, number)) = self.out.get(&process) else { return Ok(()) };
         let process = &look.processes[process];
         // A joiner that never saw the view with it may have been let in again since.
         let is_out = |view: &Arc<View>| view.cluster() == *cluster && view.id() < *number;
-        if !process.is_up() || !process.view().is_some_and(is_out) {
-            return Ok(());
-        }
         // A stopped process can't say anything, and its clock goes on: its deadline must have passed all the same.
-        let until = process.lease_until();
         let local = process.clock.local(look.now);
-        if until <= local {
+        if !process.view().is_some_and(is_out) || !process.claims_lease_beyond(local) {
+            self.tally.check();
             return Ok(());
         }
+        let Some(()) = self.tally.admit(process.knows_the_time()) else { return Ok(()) };
+        let until = process.lease_until();
         let left = if until == Timestamp::FAR_FUTURE {
             String::from("for ever")
         } else {
@@ -57,6 +58,10 @@ impl IsolatedFirst {
 impl Observer for IsolatedFirst {
     fn name(&self) -> &'static str {
         "the lease ends before the removal"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {

@@ -11,12 +11,14 @@ use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 use gms_core::{Event, Timestamp, View};
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Remembers out of which cluster each process is, and by when, on its own clock, its lease there must have ended.
 #[derive(Debug, Default)]
 pub(crate) struct IsolatedSoon {
     limits: BTreeMap<usize, (ClusterId, ViewId, Timestamp)>,
+    tally: Tally,
 }
 
 impl IsolatedSoon {
@@ -32,15 +34,17 @@ impl IsolatedSoon {
         Ok(())
     }
 
-    fn judge(&self, look: Look<'_>, process: usize) -> Result<(), String> {
+    fn judge(&mut self, look: Look<'_>, process: usize) -> Result<(), String> {
         let Some((cluster, number, limit)) = self.limits.get(&process) else { return Ok(()) };
         let process = &look.processes[process];
         // A joiner that never saw the view with it may have been let in again since, or by another cluster.
         let is_out = |view: &Arc<View>| view.cluster() == *cluster && view.id() < *number;
-        let until = process.lease_until();
-        if !process.is_up() || until <= *limit || !process.view().is_some_and(is_out) {
+        if !process.view().is_some_and(is_out) || !process.claims_lease_beyond(*limit) {
+            self.tally.check();
             return Ok(());
         }
+        let Some(()) = self.tally.admit(process.knows_the_time()) else { return Ok(()) };
+        let until = process.lease_until();
         let (name, beyond) = (&process.member().name, until.since(*limit));
         Err(format!("{name} is out and has a lease for {beyond:?} too long"))
     }
@@ -49,6 +53,10 @@ impl IsolatedSoon {
 impl Observer for IsolatedSoon {
     fn name(&self) -> &'static str {
         "who is out by a verdict or an order is isolated soon"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {

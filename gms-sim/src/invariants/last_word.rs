@@ -5,17 +5,23 @@ use std::collections::BTreeMap;
 use gms_core::Event;
 use gms_core::trace::StepKind;
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Remembers whose end was told, and in which word.
 #[derive(Debug, Default)]
 pub(crate) struct LastWord {
     ended: BTreeMap<usize, &'static str>,
+    tally: Tally,
 }
 
 impl Observer for LastWord {
     fn name(&self) -> &'static str {
         "nobody speaks after its end"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
@@ -38,6 +44,7 @@ impl Observer for LastWord {
             StepKind::Event(_) => "an event",
             _ => return Ok(()),
         };
+        self.tally.check();
         let Some(end) = self.ended.get(&by) else { return Ok(()) };
         Err(format!("{} is {end} and sent {what}", look.processes[by].member().name))
     }

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use gms_core::Timestamp;
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Remembers the newest lease of each process: its number, and until when it was valid by the process's own clock.
 #[derive(Debug, Default)]
 pub(crate) struct LeasesEnd {
     newest: BTreeMap<usize, (u64, Timestamp)>,
+    tally: Tally,
 }
 
 impl Observer for LeasesEnd {
@@ -17,9 +19,14 @@ impl Observer for LeasesEnd {
         "a lease that has ended stays ended"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let process = &look.processes[by];
         let Some(lease) = process.node().lease() else { return Ok(()) };
+        self.tally.check();
         let local = process.clock.local(look.now);
         let (number, until) = self.newest.insert(by, (lease.number, lease.until)).unwrap_or_default();
         if lease.number > number || lease.number == number && (local < until || lease.until <= until) {

@@ -7,6 +7,7 @@ use gms_core::protocol::message::{Frame, FrameBody, Installation};
 use gms_core::trace::StepKind;
 use gms_core::{Event, MemberId, View};
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
 use super::seats::Seats;
@@ -17,21 +18,20 @@ use super::views::Views;
 pub(crate) struct LeaversLeaveLast {
     views: Views,
     newest: BTreeMap<usize, Arc<View>>,
+    tally: Tally,
 }
 
 impl LeaversLeaveLast {
-    fn sent(&self, look: Look<'_>, by: usize, frame: &Frame) -> Result<(), String> {
+    fn sent(&mut self, look: Look<'_>, by: usize, frame: &Frame) -> Result<(), String> {
         let FrameBody::Install(Installation::Changes(changes)) = &frame.body else { return Ok(()) };
         let Some(to) = look.truth.process_of_short(frame.head.recipient) else { return Ok(()) };
-        // Who leaves itself lets the others go when its own time is up.
-        if look.processes[by].is_leaving {
-            return Ok(());
-        }
         let leaver = look.processes[to].member();
         let lets_go = changes.iter().find(|decided| decided.change.left.contains(&leaver.id));
-        let Some(next) = lets_go.and_then(|d| self.views.get(frame.head.cluster, d.change.makes())) else {
-            return Ok(());
-        };
+        let Some(decided) = lets_go else { return Ok(()) };
+        let next = self.views.get(frame.head.cluster, decided.change.makes()).ok_or(Exemption::Unobserved);
+        // Who leaves itself lets the others go when its own time is up.
+        let case = Exemption::SenderLeaves.when(look.processes[by].is_leaving).and(next);
+        let Some(next) = self.tally.admit(case) else { return Ok(()) };
         let has = |held: &Arc<View>| held.cluster() == next.cluster() && held.id() >= next.id();
         // One that has had no contact yet does not tell its application of the view, and has it all the same.
         let holds = |id: &MemberId| {
@@ -51,6 +51,10 @@ impl LeaversLeaveLast {
 impl Observer for LeaversLeaveLast {
     fn name(&self) -> &'static str {
         "who leaves is let go by a majority"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {

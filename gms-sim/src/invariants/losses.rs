@@ -1,152 +1,200 @@
-//! Losses in a calm world, of which promise p-2 speaks, gathered by the instant at which they happened.
+//! Lost members, grouped by the instant of their loss, with the deadlines and conditions of p-1 and p-2.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use gms_core::member::ClusterId;
-use gms_core::view::ViewId;
+use gms_core::event::State;
 use gms_core::{MemberId, Timestamp, View};
 
-use crate::scenario::Fault;
+use crate::coverage::{Exemption, Tally};
+use crate::process::Process;
 use crate::truth::{Loss, LossKind};
 use crate::world::Look;
 
+use super::progress::by_slowest_clock;
 use super::seats::Seats;
 
-/// Clocks that differ by more than this, in parts per million, make deadlines longer.
-const DRIFT_PPM_SMALL: u32 = 1_000;
+/// The "milliseconds" of p-1: the kernel's teardown, `refused_grace`, the wait for other deaths and the batch window.
+const AT_ONCE: Duration = Duration::from_millis(100);
+/// The round trips of p-1. It takes about ten, but `refused_grace` multiplies a measured one that may have been slow.
+const AT_ONCE_TRIPS: u32 = 40;
+/// The "few round trips" of p-2: three, and room for the tails of delays.
+const SILENCE_TRIPS: u32 = 13;
 
-/// Members of one view, lost at one instant from a calm world, while the others carried on.
+/// Which promise sets a deadline.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Limit {
+    /// p-1, for crashes only.
+    AtOnce,
+    /// p-2.
+    Silence,
+}
+
+/// Members that were lost at one instant.
 #[derive(Clone, Debug)]
 pub(super) struct Group {
     pub(super) at: Timestamp,
-    /// When all survivors must have a view without them.
-    pub(super) deadline: Timestamp,
-    pub(super) cluster: ClusterId,
-    pub(super) view: ViewId,
+    /// From when the silence counts. Later losses move it.
+    counts_from: Timestamp,
+    /// The newest view at the loss.
+    pub(super) view: Arc<View>,
     pub(super) lost: BTreeSet<usize>,
-    pub(super) survivors: Vec<usize>,
-    /// Whether they were lost in one way, all show it or none, and nothing else was lost before the deadline.
-    pub(super) is_alone: bool,
+    /// The members of that view that were in contact, and have not been lost since.
+    survivors: BTreeSet<usize>,
+    /// Whether all were lost in one way, and no other member was missing before the deadline.
+    is_alone: bool,
+    /// Whether each of their hosts could send enough ICMP errors to prove a death.
+    pub(super) had_errors_left: bool,
 }
 
-/// Gathers losses, and gives up what the promise does not cover.
+/// The groups whose deadlines have not come yet.
 #[derive(Debug, Default)]
 pub(super) struct Losses {
     seen: usize,
-    disturbed_at: Option<Timestamp>,
-    drifts: bool,
     open: Vec<Group>,
 }
 
 impl Losses {
-    /// What of the faults disturbs beyond what the network and stopped processes show.
-    pub(super) fn inflicted(&mut self, look: Look<'_>, fault: &Fault) {
-        match fault {
-            Fault::Drift { ppm, .. } => self.drifts |= ppm.unsigned_abs() > DRIFT_PPM_SMALL,
-            Fault::Leave { .. } | Fault::Expel { .. } | Fault::Sick { .. } | Fault::Up { .. } => {
-                self.disturbed_at = Some(look.now);
-            }
-            // The host of one that crashed falls silent: what refused before is silent like a lost host.
-            Fault::Down { host } | Fault::Suspend { host, .. } => {
-                let is_on_it = |group: &Group| group.lost.iter().any(|i| look.processes[*i].host() == *host);
-                self.open.iter_mut().filter(|group| is_on_it(group)).for_each(|group| group.is_alone = false);
-            }
-            _ => {}
-        }
-    }
-
-    /// Takes in new losses; returns the groups whose time is up and that the promise covers to the end.
-    pub(super) fn follow(&mut self, look: Look<'_>) -> Vec<Group> {
-        let losses = look.truth.losses();
-        if losses.len() > self.seen {
+    /// Takes in new losses, and returns the groups whose time is up.
+    pub(super) fn follow(&mut self, look: Look<'_>, limit: Limit) -> Vec<Group> {
+        for together in look.truth.losses()[self.seen..].chunk_by(|a, b| a.at == b.at) {
             // Faults of one instant are applied one after the other: wait until the instant is over.
-            if losses.last().is_some_and(|loss| loss.at == look.now) {
+            if together[0].at == look.now {
                 return Vec::new();
             }
-            let first = losses[self.seen].at;
-            let together: Vec<&Loss> =
-                losses[self.seen..].iter().take_while(|loss| loss.at == first).collect();
             self.seen += together.len();
-            self.gather(look, &together);
+            let Some(group) = Group::of(look, together) else { continue };
+            self.open.iter_mut().for_each(|earlier| earlier.followed_by(look, &group));
+            if matches!(limit, Limit::Silence) || together.iter().any(|loss| loss.kind == LossKind::Crashed) {
+                self.open.push(group);
+            }
         }
-        let due = |group: &Group| look.now >= group.deadline;
-        if !self.open.iter().any(due) {
-            return Vec::new();
-        }
-        let (due, open) = std::mem::take(&mut self.open).into_iter().partition(due);
-        self.open = open;
-        let covered = |group: &Group| self.is_covered(look, group);
-        due.into_iter().filter(covered).collect()
+        self.open.extract_if(.., |group| group.is_due(look, limit)).collect()
     }
 
-    /// R, by which a calm world has forgotten what was before, times two.
-    fn settled_for(look: Look<'_>) -> Duration {
-        look.scenario.member_timeout * 5 / 2
-    }
-
-    /// p-2: 1.25 T, the batch window, three round trips; and some room for the tails of delays.
-    fn bound(&self, look: Look<'_>) -> Duration {
-        let timing = look.processes[0].timing(look.scenario);
-        let link = look.network.default_link();
-        let trips = link.delay_mean * 6;
-        let room = look.scenario.member_timeout / 50 + link.delay_mean * 20;
-        let bound = timing.removal_silence() + timing.batch_window() + trips + room;
-        if self.drifts { bound.mul_f64(1.0 / 0.9) } else { bound }
-    }
-
-    fn gather(&mut self, look: Look<'_>, together: &[&Loss]) {
-        let Some(first) = together.first() else { return };
-        let lost: BTreeSet<usize> = together.iter().map(|loss| loss.process).collect();
-        let deadline = first.at + self.bound(look);
-        // Who is lost while others are missed makes them be missed for longer: it may have been about to remove them.
-        for group in &mut self.open {
-            group.is_alone = false;
-            group.deadline = deadline;
-            group.survivors.retain(|survivor| !lost.contains(survivor));
-        }
-        let (cluster, view) = first.view;
-        let is_calm = first.calm_since.is_some_and(|since| since + Self::settled_for(look) <= first.at);
-        let of_one_view =
-            together.iter().all(|loss| loss.view == first.view && loss.kind != LossKind::Stopped);
-        let of_one_kind = together.iter().all(|loss| loss.kind == first.kind);
-        let survivors: Vec<usize> = (0..look.processes.len())
-            .filter(|index| !lost.contains(index) && carries_on(look, *index))
-            .filter(|index| look.processes[*index].view().is_some_and(|v| v.cluster() == cluster))
-            .collect();
-        let Some(before) = survivors.first().and_then(|index| look.processes[*index].view()) else { return };
-        let is_same = |index: &usize| look.processes[*index].view().is_some_and(|v| v.id() == view);
-        let is_there = |id: &MemberId| {
-            look.process_of(id).is_some_and(|index| lost.contains(&index) || survivors.contains(&index))
-        };
-        let is_whole =
-            survivors.iter().all(is_same) && before.members().iter().all(|m| is_there(&m.member.id));
-        if is_calm && of_one_view && is_whole {
-            let is_alone = self.open.is_empty() && of_one_kind && all_show(look, &lost);
-            self.open.push(Group { at: first.at, deadline, cluster, view, lost, survivors, is_alone });
-        }
-    }
-
-    /// Whether the promise held for the group from its loss to its deadline.
-    fn is_covered(&self, look: Look<'_>, group: &Group) -> bool {
-        let since = Self::settled_for(look);
-        let was_calm = look.truth.calm_since().is_some_and(|calm| calm + since <= group.at);
-        let disturbed = self.disturbed_at.is_some_and(|at| at + since >= group.at);
-        let stay_lost = group.lost.iter().all(|index| !carries_on(look, *index));
-        let survive = group.survivors.iter().all(|index| carries_on(look, *index));
-        was_calm && !disturbed && stay_lost && survive
+    /// A tally with the groups that still wait for their deadline.
+    pub(super) fn with_open(&self, tally: &Tally) -> Tally {
+        let mut tally = tally.clone();
+        self.open.iter().for_each(|_| tally.exempt(Exemption::RunEnded));
+        tally
     }
 }
 
 impl Group {
-    /// Whether the survivors hold a majority of the seats, in the view and in each in which one of them is. Whoever takes a
-    /// seat meanwhile can't vouch for anybody's silence until R later, and counts against.
-    pub(super) fn has_majority(&self, look: Look<'_>, view: &View) -> bool {
-        let survives =
-            |id: &MemberId| look.process_of(id).is_some_and(|index| self.survivors.contains(&index));
-        let is_enough = |view: &View| Seats::of(view, survives).are_majority();
-        let mut held = self.survivors.iter().filter_map(|index| look.processes[*index].view());
-        is_enough(view) && held.all(|view| is_enough(view))
+    /// The group of those that were members when they were lost, if there are any.
+    pub(super) fn of(look: Look<'_>, together: &[Loss]) -> Option<Self> {
+        let first = together.first()?;
+        let view = look.processes.iter().filter_map(Process::view).max_by_key(|view| view.token())?;
+        let is_member = |index: &usize| view.contains(&look.processes[*index].member().id);
+        let lost: BTreeSet<usize> = together.iter().map(|loss| loss.process).filter(is_member).collect();
+        let is_in_contact =
+            |index: &usize| matches!(look.processes[*index].node().state(), State::Member | State::Resting);
+        let members = view.records().filter_map(|member| look.process_of(&member.id));
+        let survivors: BTreeSet<usize> = members
+            .filter(|index| !lost.contains(index) && carries_on(look, *index))
+            .filter(is_in_contact)
+            .collect();
+        let is_alone =
+            together.iter().all(|loss| loss.kind == first.kind) && lost.len() + survivors.len() == view.len();
+        let had_errors_left =
+            lost.iter().all(|index| look.network.has_errors_left(look.now, look.processes[*index].host()));
+        let (at, view) = (first.at, Arc::clone(view));
+        (!lost.is_empty()).then_some(Self {
+            at,
+            counts_from: at,
+            view,
+            lost,
+            survivors,
+            is_alone,
+            had_errors_left,
+        })
+    }
+
+    /// Moves the deadline as far as p-2 allows for a later loss.
+    fn followed_by(&mut self, look: Look<'_>, later: &Self) {
+        let mut office = later.view.office().filter_map(|member| look.process_of(&member.id));
+        let in_charge = office.find(|index| self.survivors.contains(index));
+        let counts_from = if in_charge.is_some_and(|index| later.lost.contains(&index)) {
+            // Its successor takes over only after a verdict against it (st-8).
+            later.at
+        } else {
+            // The removal waits for the later one, if that takes no more than T/4 (vw-1).
+            later.at.min(self.counts_from + look.scenario.member_timeout / 4)
+        };
+        self.counts_from = self.counts_from.max(counts_from);
+        self.is_alone = false;
+        self.survivors.retain(|index| !later.lost.contains(index));
+    }
+
+    fn is_due(&self, look: Look<'_>, limit: Limit) -> bool {
+        let t = look.scenario.member_timeout;
+        let (from, wait, trips) = match limit {
+            Limit::AtOnce => (self.at, AT_ONCE, AT_ONCE_TRIPS),
+            Limit::Silence => {
+                let for_loss = look.truth.conditions.loss_allowance(self.history_from(look), t);
+                (
+                    self.counts_from,
+                    t * 5 / 4 + self.view.timing().batch_window() + t / 50 + for_loss,
+                    SILENCE_TRIPS,
+                )
+            }
+        };
+        // The first test is cheap, and this runs after every step.
+        look.now >= from + wait
+            && look.now >= from + by_slowest_clock(look, wait) + look.network.worst_delay() * 2 * trips
+    }
+
+    /// Two times R before the loss. Members have forgotten whatever happened earlier.
+    fn history_from(&self, look: Look<'_>) -> Timestamp {
+        self.at - look.scenario.member_timeout * 5 / 2
+    }
+
+    /// The survivors that must have dropped the lost members by the deadline of p-2.
+    pub(super) fn witnesses(&self, look: Look<'_>) -> Result<Vec<usize>, Exemption> {
+        let (conditions, since) = (&look.truth.conditions, self.history_from(look));
+        conditions.were_fair_since(since)?;
+        let churn = conditions.churn_since(since);
+        let has_churned = |index: &usize| churn.contains(&look.processes[*index].host());
+        let mut seeds = self.view.office().filter_map(|member| look.process_of(&member.id));
+        Exemption::Churn.when(seeds.any(|index| has_churned(&index)))?;
+        Exemption::Returned.when(self.lost.iter().any(has_churned))?;
+        let witnesses: Vec<usize> = self
+            .survivors
+            .iter()
+            .copied()
+            .filter(|index| carries_on(look, *index) && !has_churned(index))
+            .collect();
+        // A process that takes a seat meanwhile can't vouch for anybody's silence until R later (st-4).
+        let votes = |id: &MemberId| look.process_of(id).is_some_and(|index| witnesses.contains(&index));
+        Exemption::NoMajority.when(!Seats::of(&self.view, votes).are_majority())?;
+        Ok(witnesses)
+    }
+
+    /// The same for p-1 and for the single view, which apply only if nothing else happens.
+    pub(super) fn undisturbed_witnesses(&self, look: Look<'_>) -> Result<Vec<usize>, Exemption> {
+        let witnesses = self.witnesses(look)?;
+        let (conditions, since) = (&look.truth.conditions, self.history_from(look));
+        Exemption::PacketLoss.when(conditions.were_lossy_since(since))?;
+        Exemption::Churn.when(!conditions.churn_since(since).is_empty())?;
+        Exemption::OtherLosses.when(!self.is_alone)?;
+        Ok(witnesses)
+    }
+
+    /// Fails if a witness still has a lost member in its view.
+    pub(super) fn is_out(&self, look: Look<'_>, witnesses: &[usize]) -> Result<(), String> {
+        for process in witnesses.iter().map(|index| &look.processes[*index]) {
+            let mut lost = self.lost.iter().map(|index| look.processes[*index].member());
+            if let Some(late) = lost.find(|lost| process.view().is_some_and(|view| view.contains(&lost.id))) {
+                let (name, after) = (&process.member().name, look.now.since(self.at));
+                return Err(format!(
+                    "{name} still has {} in its view, lost {after:?} ago with {}",
+                    late.name,
+                    self.names(look)
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Whether another process has taken the place of a lost one: it is met there, or asks to join, sooner or later.
@@ -164,18 +212,7 @@ impl Group {
     }
 }
 
-/// Whether the deaths of all would show at once, or those of none: on a host that is off the network, nothing shows. Where only
-/// ICMP errors show a death, a host that has sent all it may is silent, too.
-fn all_show(look: Look<'_>, lost: &BTreeSet<usize>) -> bool {
-    let host = |index: &usize| look.processes[*index].host();
-    let off = lost.iter().filter(|index| look.network.host(host(index)).is_some_and(|h| h.is_down)).count();
-    let has_errors_left = |index: &usize| look.network.has_errors_left(look.now, host(index));
-    off == lost.len()
-        || off == 0 && (look.scenario.transport.watch_shows_crashes() || lost.iter().all(has_errors_left))
-}
-
-/// Whether a process runs on a host that is on the network.
 fn carries_on(look: Look<'_>, index: usize) -> bool {
     let process = &look.processes[index];
-    process.is_running() && look.network.host(process.host()).is_some_and(|host| !host.is_down)
+    look.is_present(process) && !process.is_sick && !process.is_leaving
 }

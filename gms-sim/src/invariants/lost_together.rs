@@ -7,12 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use gms_core::member::ClusterId;
 use gms_core::trace::StepKind;
 use gms_core::view::{View, ViewId};
-use gms_core::{Event, MemberId};
+use gms_core::{Event, MemberId, Timestamp};
 
+use crate::coverage::{Exemption, Tally};
+use crate::network::{Host, HostState};
 use crate::scenario::Fault;
 use crate::world::{Look, Observer};
 
-use super::losses::{Group, Losses};
+use super::losses::{Group, Limit, Losses};
 use super::views::Views;
 
 /// Remembers by which view each member left.
@@ -20,26 +22,40 @@ use super::views::Views;
 pub(crate) struct LostTogether {
     views: Views,
     losses: Losses,
+    went_down: BTreeMap<Host, Timestamp>,
     left_by: BTreeMap<(ClusterId, MemberId), ViewId>,
+    tally: Tally,
 }
 
 impl LostTogether {
-    fn judge(&self, look: Look<'_>, group: &Group) -> Result<(), String> {
-        let Some(view) = self.views.get(group.cluster.tag(), group.view) else { return Ok(()) };
-        if !group.is_alone || group.is_replaced(look) || !group.has_majority(look, view) {
+    fn judge(&mut self, look: Look<'_>, group: &Group) -> Result<(), String> {
+        if group.lost.len() == 1 || self.tally.admit(self.applies(look, group)).is_none() {
             return Ok(());
         }
-        let out = |index: &usize| self.left_by.get(&(group.cluster, look.processes[*index].member().id));
+        let out =
+            |index: &usize| self.left_by.get(&(group.view.cluster(), look.processes[*index].member().id));
         let by: BTreeSet<ViewId> = group.lost.iter().filter_map(out).copied().collect();
-        let is_for_them = |id: &&ViewId| !self.is_made_anyway(group.cluster, **id);
+        let is_for_them = |id: &&ViewId| !self.is_made_anyway(group.view.cluster(), **id);
         if by.len() <= 1 || by.iter().filter(is_for_them).count() <= 1 {
             return Ok(());
         }
         Err(format!("{} were lost at one instant and left by the views {by:?}", group.names(look)))
     }
-}
 
-impl LostTogether {
+    /// Whether all of the losses show at once, or none of them does.
+    fn applies(&self, look: Look<'_>, group: &Group) -> Result<(), Exemption> {
+        group.undisturbed_witnesses(look)?;
+        Exemption::Churn.when(group.is_replaced(look))?;
+        let lost = || group.lost.iter().map(|index| &look.processes[*index]);
+        let hides = |host: &HostState| host.proxy.is_some() || host.drops_watches && !group.had_errors_left;
+        let is_hidden = |host| {
+            self.went_down.get(&host).is_some_and(|at| *at >= group.at)
+                || look.network.is_down(host)
+                || look.network.host(host).is_some_and(hides)
+        };
+        Exemption::NoSign.when(lost().any(|process| !process.is_alive && is_hidden(process.host())))
+    }
+
     /// Whether a view also has a joiner or a new record, as members with shards send them often.
     fn is_made_anyway(&self, cluster: ClusterId, id: ViewId) -> bool {
         let view = |number| self.views.get(cluster.tag(), ViewId(number));
@@ -54,8 +70,14 @@ impl Observer for LostTogether {
         "what is lost at once leaves by one view"
     }
 
+    fn tally(&self) -> Tally {
+        self.losses.with_open(&self.tally)
+    }
+
     fn inflicted(&mut self, look: Look<'_>, fault: &Fault) {
-        self.losses.inflicted(look, fault);
+        if let Fault::Down { host } | Fault::Suspend { host, .. } = fault {
+            self.went_down.insert(*host, look.now);
+        }
     }
 
     fn step(&mut self, _: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {
@@ -70,7 +92,7 @@ impl Observer for LostTogether {
     }
 
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
-        self.losses.follow(look).iter().try_for_each(|group| self.judge(look, group))
+        self.losses.follow(look, Limit::Silence).iter().try_for_each(|group| self.judge(look, group))
     }
 }
 
@@ -81,19 +103,13 @@ mod tests {
 
     #[test]
     fn two_views_for_one_loss_are_seen() {
-        let world = formed(7);
+        let mut world = formed(7);
         let base = view(&world);
         let mut observer = LostTogether::default();
         observer.step(world.look(), 0, &StepKind::Event(&first(&base))).unwrap();
-        let group = Group {
-            at: world.now(),
-            deadline: world.now(),
-            cluster: base.cluster(),
-            view: base.id(),
-            lost: BTreeSet::from([5, 6]),
-            survivors: vec![0, 1, 2, 3, 4],
-            is_alone: true,
-        };
+        world.inflict(Fault::Down { host: 5 });
+        world.inflict(Fault::Down { host: 6 });
+        let group = Group::of(world.look(), world.look().truth.losses()).unwrap();
         observer.left_by.insert((base.cluster(), id(&world, 5)), base.id().next());
         assert_eq!(observer.judge(world.look(), &group), Ok(()));
         observer.left_by.insert((base.cluster(), id(&world, 6)), base.id().next().next());

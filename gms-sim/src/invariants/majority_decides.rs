@@ -8,6 +8,7 @@ use gms_core::trace::StepKind;
 use gms_core::view::{Digest, ViewId};
 use gms_core::{Event, MemberId, View};
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
 use super::seats::Seats;
@@ -24,11 +25,18 @@ pub(crate) struct MajorityDecides {
     views: Views,
     proposals: BTreeMap<Key, (Digest, MemberId)>,
     accepted: BTreeMap<Key, BTreeSet<MemberId>>,
+    tally: Tally,
 }
 
 impl MajorityDecides {
-    fn decided(&self, look: Look<'_>, by: usize, view: &View) -> Result<(), String> {
-        let Some(base) = self.views.base_of(view) else { return Ok(()) };
+    fn decided(&mut self, look: Look<'_>, by: usize, view: &View) -> Result<(), String> {
+        // Founders don't vote (st-5).
+        if view.number() == 1 {
+            return Ok(());
+        }
+        let Some(base) = self.tally.admit(self.views.base_of(view).ok_or(Exemption::Unobserved)) else {
+            return Ok(());
+        };
         let me = look.processes[by].member();
         if Seats::of(base, |id| *id == me.id).are_majority() {
             return Ok(());
@@ -53,6 +61,10 @@ impl MajorityDecides {
 impl Observer for MajorityDecides {
     fn name(&self) -> &'static str {
         "only a majority of the base decides"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {

@@ -2,6 +2,7 @@
 //!
 //! | promise | kept by |
 //! | --- | --- |
+//! | p-1 | `crashed_leave_at_once` |
 //! | p-2 | `dead_leave_in_time`, `lost_together` |
 //! | p-3 | `healthy_stay`, `gone_is_gone` |
 //! | p-4 | `one_view_per_number`, `views_go_on`, `majority_decides`, `coordinator_proposes`, `no_ghosts` |
@@ -17,6 +18,7 @@ mod accusers_can_judge;
 mod bounded;
 mod contact_is_first_hand;
 mod coordinator_proposes;
+mod crashed_leave_at_once;
 mod dead_leave_in_time;
 mod fences_are_honest;
 mod fences_of_this_base;
@@ -73,6 +75,7 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<gone_is_gone::GoneIsGone>::default(),
         Box::<removals_explained::RemovalsExplained>::default(),
         Box::<dead_leave_in_time::DeadLeaveInTime>::default(),
+        Box::<crashed_leave_at_once::CrashedLeaveAtOnce>::default(),
         Box::<lost_together::LostTogether>::default(),
         Box::<last_word::LastWord>::default(),
         Box::<isolated_soon::IsolatedSoon>::default(),

@@ -8,6 +8,7 @@ use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 use gms_core::{Event, Member, MemberId, View};
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 use super::views::Views;
@@ -19,10 +20,12 @@ pub(crate) struct NoGhosts {
     out: BTreeMap<(ClusterId, MemberId), ViewId>,
     /// Who has ever been in contact with its cluster.
     were_in: BTreeSet<MemberId>,
+    tally: Tally,
 }
 
 impl NoGhosts {
     fn first_installed(&mut self, look: Look<'_>, view: &View) -> Result<(), String> {
+        self.tally.check();
         let cluster = view.cluster();
         for m in view.members() {
             let (id, name) = (&m.member.id, &m.member.name);
@@ -68,6 +71,10 @@ impl NoGhosts {
 impl Observer for NoGhosts {
     fn name(&self) -> &'static str {
         "who is out never returns under the same id"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {

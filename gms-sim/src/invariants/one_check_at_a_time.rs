@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use gms_core::trace::StepKind;
 use gms_core::{Event, MemberId};
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Follows final checks from their beginning to their end.
 #[derive(Debug, Default)]
 pub(crate) struct OneCheckAtATime {
     running: BTreeSet<(usize, MemberId)>,
+    tally: Tally,
 }
 
 impl Observer for OneCheckAtATime {
@@ -18,12 +20,19 @@ impl Observer for OneCheckAtATime {
         "one final check of a member at a time"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(event) = kind else { return Ok(()) };
         match event {
-            Event::FinalCheckStarted { member, .. } if !self.running.insert((by, member.id)) => {
-                let me = &look.processes[by].member().name;
-                return Err(format!("{me} checks {} while it checks it", member.name));
+            Event::FinalCheckStarted { member, .. } => {
+                self.tally.check();
+                if !self.running.insert((by, member.id)) {
+                    let me = &look.processes[by].member().name;
+                    return Err(format!("{me} checks {} while it checks it", member.name));
+                }
             }
             Event::FinalCheckPassed { member, .. } | Event::FinalCheckFailed { member, .. } => {
                 self.running.remove(&(by, member.id));

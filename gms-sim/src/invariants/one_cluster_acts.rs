@@ -1,17 +1,18 @@
-//! Members of two clusters never have leases at the same time, where the clusters have the same seeds or lists that are one
-//! step apart (st-7).
+//! Members of two clusters never have leases at the same time, unless they were started with distant seed lists (st-7).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use gms_core::member::ClusterId;
 use gms_core::seeds::SeedList;
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
 /// Remembers who had a lease of which cluster.
 #[derive(Debug, Default)]
 pub(crate) struct OneClusterActs {
     clusters: BTreeMap<ClusterId, (SeedList, BTreeSet<usize>)>,
+    tally: Tally,
 }
 
 impl Observer for OneClusterActs {
@@ -19,30 +20,43 @@ impl Observer for OneClusterActs {
         "one cluster acts at a time"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let process = &look.processes[by];
-        let Some(view) = process.view().filter(|_| process.may_act(look.now)) else { return Ok(()) };
-        let (seeds, members) =
+        let Some(view) = process.view().filter(|_| process.claims_lease(look.now)) else { return Ok(()) };
+        let (_, members) =
             self.clusters.entry(view.cluster()).or_insert_with(|| (view.seeds().clone(), BTreeSet::new()));
         members.insert(by);
-        let seeds = seeds.clone();
+        self.tally.check();
         if self.clusters.len() == 1 {
             return Ok(());
         }
         for (cluster, (others_seeds, members)) in &mut self.clusters {
-            members.retain(|member| look.processes[*member].may_act(look.now));
-            let other = members.first().filter(|_| *cluster != view.cluster() && seeds.is_near(others_seeds));
-            if let Some(other) = other {
+            members.retain(|member| look.processes[*member].claims_lease(look.now));
+            for other in members.iter().filter(|_| *cluster != view.cluster()) {
+                let clocks = process.knows_the_time().and_then(|()| look.processes[*other].knows_the_time());
+                if let Err(reason) = are_related(look, view.seeds(), others_seeds).and(clocks) {
+                    self.tally.exempt(reason);
+                    continue;
+                }
                 let (me, other) = (&process.member().name, &look.processes[*other].member().name);
-                return Err(format!(
+                return Err(look.truth.conditions.explain(format!(
                     "{me} has a lease of cluster {:?} and {other} of {cluster:?}",
                     view.cluster()
-                ));
+                )));
             }
         }
         self.clusters.retain(|_, (_, members)| !members.is_empty());
         Ok(())
     }
+}
+
+/// Exempts two clusters that wrong seed lists keep apart. Lists that an operator changed or recovered are no excuse.
+pub(super) fn are_related(look: Look<'_>, a: &SeedList, b: &SeedList) -> Result<(), Exemption> {
+    Exemption::DistantLists.when(!look.scenario.lists.is_empty() && !a.is_near(b))
 }
 
 #[cfg(test)]

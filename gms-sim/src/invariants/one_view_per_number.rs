@@ -7,12 +7,14 @@ use gms_core::member::ClusterId;
 use gms_core::trace::StepKind;
 use gms_core::view::{Digest, ViewId};
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Remembers the digest of each number that anybody installed.
 #[derive(Debug, Default)]
 pub(crate) struct OneViewPerNumber {
     digests: BTreeMap<(ClusterId, ViewId), Digest>,
+    tally: Tally,
 }
 
 impl Observer for OneViewPerNumber {
@@ -20,8 +22,13 @@ impl Observer for OneViewPerNumber {
         "no number names two views"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(Event::ViewInstalled(change)) = kind else { return Ok(()) };
+        self.tally.check();
         let view = &change.view;
         let known = *self.digests.entry((view.cluster(), view.id())).or_insert_with(|| view.digest());
         if known == view.digest() {

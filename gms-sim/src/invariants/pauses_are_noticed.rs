@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use gms_core::trace::StepKind;
 use gms_core::{Event, Timestamp};
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Remembers when each member in a view meant to run next.
@@ -12,11 +13,16 @@ use crate::world::{Look, Observer};
 pub(crate) struct PausesAreNoticed {
     planned: BTreeMap<usize, Timestamp>,
     noticed: BTreeSet<usize>,
+    tally: Tally,
 }
 
 impl Observer for PausesAreNoticed {
     fn name(&self) -> &'static str {
         "pauses are noticed"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, _: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
@@ -43,6 +49,7 @@ impl Observer for PausesAreNoticed {
             None => self.planned.remove(&by),
         };
         let Some(view) = process.view() else { return Ok(()) };
+        self.tally.check();
         let late = planned.map_or_else(Default::default, |planned| local.since(planned));
         if was_noticed || late <= view.timing().heartbeat_interval {
             return Ok(());

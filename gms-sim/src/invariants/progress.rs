@@ -1,13 +1,14 @@
-//! Once a majority of the seeds runs and everything works, all live members come into one view of live members within 5 T, and
-//! may act there (st-5 to st-9). Whoever was excluded and waits before it comes back (vw-24) has as long from then on.
+//! Once a majority of the seeds runs and the network is mild, all live members come into one view of live members within 5 T, and
+//! may act there (st-5 to st-8). Whoever was excluded and waits before it comes back (vw-24) has as long from then on.
 
 use std::time::Duration;
 
 use gms_core::event::State;
 use gms_core::{MemberId, Timestamp, Token, View};
 
+use crate::coverage::{Exemption, Tally};
 use crate::network::PORT;
-use crate::process::Process;
+use crate::process::{Process, Running, seed_host};
 use crate::world::{Look, Observer};
 
 /// The name of this invariant.
@@ -23,11 +24,16 @@ pub(crate) struct Progress {
     next_look: Timestamp,
     /// The newest view in which anybody was seen, and since when.
     newest: (Token, Timestamp),
+    tally: Tally,
 }
 
 impl Observer for Progress {
     fn name(&self) -> &'static str {
         PROGRESS
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
@@ -39,34 +45,48 @@ impl Observer for Progress {
         if newest != self.newest.0 {
             self.newest = (newest, look.now);
         }
-        let Some(quiet) = quiet_since(look) else { return Ok(()) };
-        let bound = bound(look);
-        if look.now < quiet + bound {
-            return Ok(());
-        }
+        let case = quiet_since(look).and_then(|quiet| {
+            let bound = time_limit(look, quiet, BOUND);
+            Exemption::Settling.when(look.now < quiet + bound).map(|()| (quiet, bound))
+        });
+        let Some((quiet, bound)) = self.tally.admit(case) else { return Ok(()) };
         let is_due = |process: &Process| look.now >= process.wanted_since() + bound;
+        for process in look.processes.iter().filter(|process| process.exists()) {
+            if !process.is_up() || !is_due(process) {
+                self.tally.exempt(Exemption::Rejoining);
+            } else if !process.fits(&look.truth.seeds) {
+                self.tally.exempt(Exemption::WrongList);
+            }
+        }
         let is_view_due = look.now >= self.newest.1 + bound;
         let missing = missing(look, is_due, is_view_due);
         missing.map_or(Ok(()), |text| Err(format!("{:?} after all was well {text}", look.now.since(quiet))))
     }
 }
 
-/// Since when nothing has happened to the world and a majority of the seeds runs, if that is so.
-fn quiet_since(look: Look<'_>) -> Option<Timestamp> {
-    let seeds = look.scenario.seed_count();
+/// Since when nothing has happened to a world in which time limits apply.
+pub(super) fn quiet_since(look: Look<'_>) -> Result<Timestamp, Exemption> {
+    look.truth.conditions.were_fair_since(look.now)?;
+    Exemption::Sick.when(up(look).any(|process| process.is_sick))?;
+    let seeds = &look.truth.seeds;
+    // Seeds with different lists don't found a cluster together (st-1).
     let is_seed =
-        |p: &Process, host| p.host() == host && p.port() == PORT && !look.scenario.lists.contains_key(&host);
+        |p: &Process, host| p.host() == host && p.port() == PORT && p.node().seeds().has_names_of(seeds);
     let runs = |host: &usize| up(look).any(|process| is_seed(process, *host) && is_reached(look, process));
-    let running = (0..seeds).filter(runs).count();
-    let is_any_sick = up(look).any(|process| process.is_sick);
-    look.truth.quiet_since().filter(|_| running > seeds - running && !is_any_sick)
+    let running = seeds.names().iter().map(seed_host).filter(runs).count();
+    Exemption::NoMajority.when(running <= seeds.len() - running).map(|()| look.truth.changed_at())
 }
 
-/// 5 T by the slowest clock.
-fn bound(look: Look<'_>) -> Duration {
-    let slowest = up(look).map(|process| process.clock.drift_ppm()).min().unwrap_or_default().min(0);
-    let rate = 1.0 + f64::from(slowest) / 1e6;
-    (look.scenario.member_timeout * BOUND).mul_f64(1.0 / rate)
+/// So many T by the slowest clock, and more if packets were lost after `since`.
+pub(super) fn time_limit(look: Look<'_>, since: Timestamp, timeouts: u32) -> Duration {
+    let t = look.scenario.member_timeout;
+    by_slowest_clock(look, t * timeouts) + look.truth.conditions.loss_allowance(since, t)
+}
+
+/// How long the slowest clock takes to count `span`. A clock that has been corrected since may have been late already.
+pub(super) fn by_slowest_clock(look: Look<'_>, span: Duration) -> Duration {
+    let slowest = up(look).map(|process| process.clock.slowest_ppm()).min().unwrap_or_default();
+    span.div_f64(1.0 + f64::from(slowest) / 1e6)
 }
 
 /// What is not settled, if anything: `None` where all that live are in one view of live members, and may act.
@@ -78,14 +98,16 @@ pub fn unsettled(look: Look<'_>) -> Option<String> {
 }
 
 /// Whether all are together that don't wait before they come back.
-pub(super) fn is_together(look: Look<'_>) -> bool {
-    quiet_since(look).is_some() && missing(look, |_| true, true).is_none()
+pub(super) fn are_together(look: Look<'_>) -> Result<(), Exemption> {
+    quiet_since(look)?;
+    Exemption::Settling.when(missing(look, |_| true, true).is_some())
 }
 
 /// Who of those that are due is missing, and who is in the view and dead; who is behind, where the newest view is due.
 fn missing(look: Look<'_>, is_due: impl Fn(&Process) -> bool, is_view_due: bool) -> Option<String> {
-    let is_wanted =
-        |process: &&Process| is_reached(look, process) && !process.is_leaving && process.fits(look.scenario);
+    let is_wanted = |process: &&Process| {
+        is_reached(look, process) && !process.is_leaving && process.fits(&look.truth.seeds)
+    };
     let due = || up(look).filter(|process| is_due(process)).filter(is_wanted);
     if let Some(process) = due().find(|process| !process.may_act(look.now)) {
         let name = &process.member().name;
@@ -110,7 +132,7 @@ fn up(look: Look<'_>) -> impl Iterator<Item = &Process> {
 }
 
 fn is_reached(look: Look<'_>, process: &Process) -> bool {
-    look.network.host(process.host()).is_some_and(|host| !host.is_down)
+    process.running != Running::Stopped && !look.network.is_down(process.host())
 }
 
 /// Whether a member's process is up, and in that cluster.

@@ -5,6 +5,7 @@ use gms_core::evidence::{Evidence, Finding, ProbeOutcome, Reason, Verdict};
 use gms_core::trace::StepKind;
 use gms_core::{Event, MemberId, View};
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
 use super::seats::Seats;
@@ -14,6 +15,7 @@ use super::views::Views;
 #[derive(Debug, Default)]
 pub(crate) struct RemovalsExplained {
     views: Views,
+    tally: Tally,
 }
 
 impl RemovalsExplained {
@@ -72,13 +74,20 @@ impl Observer for RemovalsExplained {
         "every removal has its evidence"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn step(&mut self, look: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(Event::ViewInstalled(change)) = kind else { return Ok(()) };
         if !self.views.note(&change.view) {
             return Ok(());
         }
-        let Some(base) = self.views.base_of(&change.view) else { return Ok(()) };
         for removed in &change.crashed {
+            let Some(base) = self.tally.admit(self.views.base_of(&change.view).ok_or(Exemption::Unobserved))
+            else {
+                continue;
+            };
             let named = |why| format!("{} is out of view {}: {why}", removed.member.name, change.view.id());
             Self::judge(look, base, removed).map_err(named)?;
         }

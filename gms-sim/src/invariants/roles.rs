@@ -1,17 +1,15 @@
 //! No two members ever hold valid turns of one role, in whatever clusters, and tokens of turns grow (ro-4, ro-6). Where all is well,
 //! each role has an owner (ro-3).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use gms_core::evidence::Verdict;
-use gms_core::seeds::SeedList;
-use gms_core::trace::StepKind;
-use gms_core::{Event, MemberId, Timestamp, Token};
+use gms_core::{Timestamp, Token};
 
+use crate::coverage::Tally;
 use crate::process::Process;
 use crate::world::{Look, Observer};
 
-use super::progress::is_together;
+use super::progress::{are_together, quiet_since, time_limit};
 
 /// Longest time for which a role has no owner where all are together, in T: R twice, for a cluster that has just begun and for an
 /// owner that may still be at work; and for those who look only once in a while.
@@ -20,20 +18,18 @@ const FREE_MAX: u32 = 5;
 /// Who worked on a role last.
 #[derive(Debug)]
 struct Turn {
-    seeds: SeedList,
     token: Token,
     by: usize,
 }
 
-/// Remembers the newest turn of each role.
+/// Remembers the newest turn of each role. It exempts nothing.
 #[derive(Debug, Default)]
 pub(crate) struct OneOwner {
-    turns: BTreeMap<String, Vec<Turn>>,
+    /// By the place of the role in `names`.
+    turns: BTreeMap<usize, Turn>,
     /// The roles that everybody wants.
     names: Vec<String>,
-    /// Who was taken for gone. Where a firewall closes the connections of a living host and refuses new ones in its name, only
-    /// tokens protect; whether there was one, `gone_is_gone` judges.
-    taken_for_gone: BTreeSet<MemberId>,
+    tally: Tally,
 }
 
 impl Observer for OneOwner {
@@ -41,47 +37,36 @@ impl Observer for OneOwner {
         "a role has one owner at a time"
     }
 
-    fn step(&mut self, _: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {
-        if let StepKind::Event(Event::ViewInstalled(change)) = kind {
-            let gone = change.crashed.iter().filter(|removed| removed.evidence.verdict == Verdict::Gone);
-            self.taken_for_gone.extend(gone.map(|removed| removed.member.id));
-        }
-        Ok(())
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let process = &look.processes[by];
-        let Some(view) = process.view().filter(|_| process.may_act(look.now)) else { return Ok(()) };
-        if self.taken_for_gone.contains(&process.member().id) {
-            return Ok(());
-        }
         if self.names.is_empty() {
             self.names = look.scenario.role_names();
         }
-        for role in &self.names {
+        for (place, role) in self.names.iter().enumerate() {
             let Some(token) = turn(look, process, role) else { continue };
-            let turns = self.turns.entry(role.clone()).or_default();
-            for last in turns.iter_mut().filter(|last| last.seeds.is_near(view.seeds())) {
-                let (me, other) = (&process.member().name, &look.processes[last.by]);
-                let is_taken_for_gone = self.taken_for_gone.contains(&other.member().id);
-                if last.by != by && !is_taken_for_gone && turn(look, other, role) == Some(last.token) {
-                    let other = &other.member().name;
-                    return Err(format!("{me} owns {role} with {token}, and {other} with {}", last.token));
-                }
-                if token < last.token || token == last.token && last.by != by {
-                    return Err(format!("{me} owns {role} with {token} after {}", last.token));
-                }
-            }
-            turns.retain(|last| !last.seeds.is_near(view.seeds()));
-            turns.push(Turn { seeds: view.seeds().clone(), token, by });
+            self.tally.check();
+            let Some(last) = self.turns.insert(place, Turn { token, by }) else { continue };
+            let (me, other) = (&process.member().name, &look.processes[last.by]);
+            let text = if last.by != by && turn(look, other, role) == Some(last.token) {
+                format!("{me} owns {role} with {token}, and {} with {}", other.member().name, last.token)
+            } else if token < last.token || token == last.token && last.by != by {
+                format!("{me} owns {role} with {token} after {}", last.token)
+            } else {
+                continue;
+            };
+            return Err(look.truth.conditions.explain(text));
         }
         Ok(())
     }
 }
 
-/// The valid turn of a process.
+/// The turn that a process takes for valid. A machine whose clock stands still does no work, so it is judged when it wakes.
 fn turn(look: Look<'_>, process: &Process, role: &str) -> Option<Token> {
-    process.node().turn(role).filter(|_| process.may_act(look.now))
+    process.node().turn(role).filter(|_| process.claims_lease(look.now) && !process.is_asleep())
 }
 
 /// Remembers since when a role has had no owner.
@@ -89,6 +74,8 @@ fn turn(look: Look<'_>, process: &Process, role: &str) -> Option<Token> {
 pub(crate) struct RolesAreOwned {
     free_since: BTreeMap<String, Timestamp>,
     next_look: Timestamp,
+    together_at: Timestamp,
+    tally: Tally,
 }
 
 impl Observer for RolesAreOwned {
@@ -96,12 +83,19 @@ impl Observer for RolesAreOwned {
         "each role has an owner where all is well"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
         if look.scenario.roles + look.scenario.shards == 0 || look.now < self.next_look {
             return Ok(());
         }
         self.next_look = look.now + look.scenario.member_timeout / 8;
-        if !is_together(look) {
+        let case = are_together(look).inspect(|()| self.together_at = look.now);
+        // Members that drift apart without a new fault don't stop the clock.
+        let case = case.or_else(|reason| reason.when(self.together_at <= quiet_since(look)?));
+        if self.tally.admit(case).is_none() {
             self.free_since.clear();
             return Ok(());
         }
@@ -111,7 +105,7 @@ impl Observer for RolesAreOwned {
                 continue;
             }
             let since = *self.free_since.entry(name.clone()).or_insert(look.now);
-            if look.now.since(since) > look.scenario.member_timeout * FREE_MAX {
+            if look.now.since(since) > time_limit(look, since, FREE_MAX) {
                 return Err(format!("nobody has owned {name} for {:?}", look.now.since(since)));
             }
         }
@@ -141,19 +135,22 @@ mod tests {
         let owner = world.processes().iter().position(|p| p.node().turn("r0").is_some()).unwrap();
         let mut observer = OneOwner::default();
         assert_eq!(observer.handled(world.look(), owner, 0), Ok(()));
-        observer.turns.get_mut("r0").unwrap()[0].by = (owner + 1) % 3;
+        observer.turns.get_mut(&0).unwrap().by = (owner + 1) % 3;
         assert!(observer.handled(world.look(), owner, 0).unwrap_err().contains("owns r0 with"));
     }
 
     #[test]
     fn a_role_without_an_owner_is_seen() {
-        let mut world = working();
-        let mut observer = RolesAreOwned::default();
-        observer.free_since.insert("r0".into(), world.now());
-        assert_eq!(observer.handled(world.look(), 0, 0), Ok(()));
-        assert!(observer.free_since.is_empty());
-        let index = world.processes().iter().position(|p| p.node().turn("r0").is_none()).unwrap();
-        assert!(world.processes()[index].is_up());
-        world.run_for(T);
+        let world = working();
+        // No member wants the second role.
+        let scenario = Scenario { roles: 2, ..world.scenario().clone() };
+        let judged = |role: &str| {
+            let free_since = BTreeMap::from([(role.to_owned(), world.now() - T * 6)]);
+            let mut observer =
+                RolesAreOwned { free_since, together_at: world.now(), ..RolesAreOwned::default() };
+            observer.handled(Look { scenario: &scenario, ..world.look() }, 0, 0)
+        };
+        assert_eq!(judged("r0"), Ok(()));
+        assert_eq!(judged("r1").unwrap_err(), "nobody has owned r1 for 6s");
     }
 }

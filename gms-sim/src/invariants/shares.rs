@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use gms_core::{Timestamp, View};
 
+use crate::coverage::Tally;
 use crate::process::Process;
 use crate::world::{Look, Observer, SHARDS};
 
-use super::progress::is_together;
+use super::progress::{are_together, time_limit};
 
 /// Longest time for which shares differ where all are together, in T. Applications take up to T/4 for each handover, and a member that
 /// comes back gets a few shards from everybody at the same time.
@@ -18,11 +19,16 @@ const UNEVEN_MAX: u32 = 5;
 pub(crate) struct SharesAreEven {
     uneven_since: Option<Timestamp>,
     next_look: Timestamp,
+    tally: Tally,
 }
 
 impl Observer for SharesAreEven {
     fn name(&self) -> &'static str {
         "shards are spread evenly where all is well"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
@@ -36,12 +42,13 @@ impl Observer for SharesAreEven {
             .filter(|process| process.is_up())
             .filter_map(Process::view)
             .max_by_key(|view| view.token());
-        let Some(view) = newest.filter(|view| is_together(look) && !is_even(view)) else {
+        let applies = self.tally.admit(are_together(look)).is_some();
+        let Some(view) = newest.filter(|view| applies && !is_even(view)) else {
             self.uneven_since = None;
             return Ok(());
         };
         let since = *self.uneven_since.get_or_insert(look.now);
-        if look.now.since(since) > look.scenario.member_timeout * UNEVEN_MAX {
+        if look.now.since(since) > time_limit(look, since, UNEVEN_MAX) {
             return Err(format!(
                 "shards have been spread unevenly for {:?}: {:?}",
                 look.now.since(since),
@@ -93,10 +100,10 @@ mod tests {
         let view = |world: &World| Arc::clone(world.processes()[0].view().unwrap());
         let spread = |world: &World| shares(&view(world)).into_values().collect::<Vec<_>>();
         assert_eq!(spread(&world), [4, 4, 4]);
-        let mut observer = SharesAreEven { uneven_since: Some(world.now()), next_look: world.now() };
+        let mut observer = SharesAreEven { uneven_since: Some(world.now()), ..SharesAreEven::default() };
         world.run_for(T * 6);
         world.inflict(Fault::Start { host: 3 });
-        let is_uneven = |world: &World| is_together(world.look()) && !is_even(&view(world));
+        let is_uneven = |world: &World| are_together(world.look()).is_ok() && !is_even(&view(world));
         assert!(world.run_until(world.now() + T * 5, is_uneven), "{:?}", spread(&world));
         let error = observer.handled(world.look(), 0, 0).unwrap_err();
         assert!(error.starts_with("shards have been spread unevenly for"), "{error}");

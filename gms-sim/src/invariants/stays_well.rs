@@ -1,18 +1,23 @@
 //! Once all live members are together and nothing happens to the world, nothing happens to them: nobody loses its lease, is
 //! excluded or isolated, and views change only for those who come back and for roles that are given up or moved.
 
+use std::time::Duration;
+
 use gms_core::event::ViewChange;
 use gms_core::trace::StepKind;
 use gms_core::{Event, Timestamp};
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
-use super::progress::is_together;
+use super::progress::{are_together, quiet_since};
 
 /// How often it is looked at, as a share of T.
 const LOOKS_PER_TIMEOUT: u32 = 4;
 /// How long all must have been well, in T: fences that were asked for before have been lifted by a view that changes nobody.
 const SETTLES: u32 = 5;
+/// The shortest T with which a lease outlasts the TCP retransmissions of mild loss.
+const LOSS_PROOF_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Looks at the world once in a while, and at each event.
 #[derive(Debug, Default)]
@@ -20,19 +25,32 @@ pub(crate) struct StaysWell {
     next_look: Timestamp,
     /// Since when all have been together.
     well_since: Option<Timestamp>,
+    tally: Tally,
 }
 
 impl StaysWell {
-    fn is_settled(&self, look: Look<'_>) -> bool {
-        let settles = look.scenario.member_timeout * SETTLES;
-        let quiet = look.truth.quiet_since().zip(self.well_since);
-        quiet.is_some_and(|(quiet, well)| look.now >= quiet.max(well) + settles)
+    fn is_settled(&self, look: Look<'_>) -> Result<(), Exemption> {
+        let (quiet, settles) = (quiet_since(look)?, look.scenario.member_timeout * SETTLES);
+        Exemption::Settling.when(self.well_since.is_none_or(|well| look.now < quiet.max(well) + settles))
+    }
+}
+
+/// Whether a frame that TCP had to send again can cause this event. It never costs a member its place.
+fn may_follow_from_loss(look: Look<'_>, event: &Event) -> bool {
+    match event {
+        Event::ViewInstalled(change) => keeps_all(change),
+        Event::Excluded { .. } => false,
+        _ => look.scenario.member_timeout < LOSS_PROOF_TIMEOUT,
     }
 }
 
 impl Observer for StaysWell {
     fn name(&self) -> &'static str {
         "what is well stays well"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
@@ -47,7 +65,11 @@ impl Observer for StaysWell {
             | Event::FinalCheckFailed { .. } => true,
             _ => false,
         };
-        if !is_bad || !self.is_settled(look) {
+        if !is_bad || self.is_settled(look).is_err() {
+            return Ok(());
+        }
+        if look.truth.conditions.were_lossy_since(look.now) && may_follow_from_loss(look, event) {
+            self.tally.exempt(Exemption::PacketLoss);
             return Ok(());
         }
         let text = format!("{event:?}");
@@ -58,7 +80,8 @@ impl Observer for StaysWell {
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
         if look.now >= self.next_look {
             self.next_look = look.now + look.scenario.member_timeout / LOOKS_PER_TIMEOUT;
-            self.well_since = is_together(look).then(|| self.well_since.unwrap_or(look.now));
+            self.well_since = are_together(look).ok().map(|()| self.well_since.unwrap_or(look.now));
+            self.tally.admit(self.is_settled(look));
         }
         Ok(())
     }
@@ -66,10 +89,15 @@ impl Observer for StaysWell {
 
 /// Whether a view differs from the one before by newcomers and by roles that somebody gave up, and by nothing else.
 fn only_lets_in(change: &ViewChange) -> bool {
-    let ViewChange { view, joined, left, crashed, expelled, gone } = change;
+    let ViewChange { view, joined, .. } = change;
     let is_new =
         !joined.is_empty() || view.roles().iter().any(|role| role.since == view.id() || role.to.is_some());
-    is_new && left.is_empty() && crashed.is_empty() && expelled.is_empty() && gone.is_empty()
+    is_new && keeps_all(change)
+}
+
+fn keeps_all(change: &ViewChange) -> bool {
+    let ViewChange { left, crashed, expelled, gone, .. } = change;
+    left.is_empty() && crashed.is_empty() && expelled.is_empty() && gone.is_empty()
 }
 
 #[cfg(test)]

@@ -6,12 +6,16 @@ use gms_core::Token;
 use gms_core::member::ClusterId;
 use gms_core::seeds::SeedList;
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
+
+use super::one_cluster_acts::are_related;
 
 /// Remembers the largest token with which anybody acted for each cluster.
 #[derive(Debug, Default)]
 pub(crate) struct TokensGrow {
     largest: BTreeMap<ClusterId, (SeedList, Token)>,
+    tally: Tally,
 }
 
 impl Observer for TokensGrow {
@@ -19,22 +23,32 @@ impl Observer for TokensGrow {
         "tokens grow from one cluster to the next"
     }
 
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let process = &look.processes[by];
         let (Some(lease), Some(view)) = (process.node().lease(), process.view()) else { return Ok(()) };
-        if !process.may_act(look.now) {
+        if !process.claims_lease(look.now) {
             return Ok(());
         }
         let known = self.largest.entry(view.cluster()).or_insert_with(|| (view.seeds().clone(), Token::NONE));
         // The application has the lease's token, or that of the view.
         known.1 = known.1.max(view.token());
         let others = self.largest.iter().filter(|(cluster, _)| **cluster != view.cluster());
-        let mut near = others.filter(|(_, (seeds, _))| seeds.is_near(view.seeds()));
-        if let Some((cluster, (_, before))) = near.find(|(_, (_, token))| *token >= lease.token) {
+        self.tally.check();
+        for (cluster, (seeds, before)) in others.filter(|(_, (_, token))| *token >= lease.token) {
+            if let Err(reason) =
+                are_related(look, seeds, view.seeds()).and_then(|()| process.knows_the_time())
+            {
+                self.tally.exempt(reason);
+                continue;
+            }
             let (me, token) = (&process.member().name, lease.token);
-            return Err(format!(
+            return Err(look.truth.conditions.explain(format!(
                 "{me} acts with token {token}, and somebody of {cluster:?} did with {before}"
-            ));
+            )));
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ use gms_core::protocol::message::{CheckId, DatagramBody};
 use gms_core::trace::StepKind;
 use gms_core::{Event, MemberId};
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Follows what verifiers tell the checkers.
@@ -15,15 +16,23 @@ use crate::world::{Look, Observer};
 pub(crate) struct VerdictsFollow {
     /// Per checker and suspect: the check that asked verifiers last, and whether one of them saw life.
     asked: BTreeMap<(usize, MemberId), (CheckId, bool)>,
+    tally: Tally,
 }
 
 impl VerdictsFollow {
-    fn judge(&self, look: Look<'_>, by: usize, member: &Subject, evidence: &Evidence) -> Result<(), String> {
+    fn judge(
+        &mut self,
+        look: Look<'_>,
+        by: usize,
+        member: &Subject,
+        evidence: &Evidence,
+    ) -> Result<(), String> {
         let process = &look.processes[by];
         let (me, name) = (&process.member().name, &member.name);
         if evidence.verdict != Verdict::Silent {
             return Ok(());
         }
+        self.tally.check();
         if evidence.silent_for < process.timing(look.scenario).removal_silence() {
             return Err(format!("{me} takes {name} for silent after {:?}", evidence.silent_for));
         }
@@ -37,6 +46,10 @@ impl VerdictsFollow {
 impl Observer for VerdictsFollow {
     fn name(&self) -> &'static str {
         "a verdict follows from what was found"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {

@@ -11,12 +11,14 @@ use gms_core::trace::StepKind;
 use gms_core::view::{Change, Crashed, Digest, Expelled, ViewMember};
 use gms_core::{Event, Member, MemberId, View};
 
+use crate::coverage::{Exemption, Tally};
 use crate::world::{Look, Observer};
 
 /// Remembers the newest view of each process.
 #[derive(Debug, Default)]
 pub(crate) struct ViewsGoOn {
     newest: BTreeMap<usize, Arc<View>>,
+    tally: Tally,
 }
 
 impl ViewsGoOn {
@@ -32,15 +34,17 @@ impl ViewsGoOn {
             return Err(format!("{} went from view {old} to view {new}", me.name));
         }
         // Where views were skipped, or one came whole, the difference does not tell the changes.
-        if before.id().next() != view.id() || !change.gone.is_empty() {
-            return Ok(());
-        }
         // Nor does it tell in which order several new records came.
-        if updated(&before, view).len() > 1 {
-            return Ok(());
-        }
-        let linked = digest_of(&before, change);
-        if linked == view.digest() {
+        let is_opaque =
+            before.id().next() != view.id() || !change.gone.is_empty() || updated(&before, view).len() > 1;
+        let Some(()) = self.tally.admit(Exemption::Unobserved.when(is_opaque)) else { return Ok(()) };
+        let linked = digest_of(&before, change, view.coordinator().id);
+        // A change that takes the seat of its own proposer still names it, and the next in office coordinates.
+        let mut unseated =
+            before.office().filter(|member| view.contains(&member.id) && !view.is_holder(&member.id));
+        if linked == view.digest()
+            || unseated.any(|member| digest_of(&before, change, member.id) == view.digest())
+        {
             return Ok(());
         }
         let (name, number, digest) = (&me.name, view.id(), view.digest());
@@ -49,7 +53,7 @@ impl ViewsGoOn {
 }
 
 /// The digest of the view that a change reported to the application makes of `base`.
-fn digest_of(base: &View, change: &ViewChange) -> Digest {
+fn digest_of(base: &View, change: &ViewChange, coordinator: MemberId) -> Digest {
     let ids = |subjects: &[Subject]| -> Vec<MemberId> { subjects.iter().map(|subject| subject.id).collect() };
     let crashed =
         |id: &MemberId, evidence: &Arc<Evidence>| Crashed { member: *id, evidence: Arc::clone(evidence) };
@@ -70,7 +74,7 @@ fn digest_of(base: &View, change: &ViewChange) -> Digest {
         updated: updated(base, &change.view),
         roles: roles(base, &change.view),
         seeds: Some(change.view.seeds()).filter(|seeds| *seeds != base.seeds()).cloned(),
-        ..Change::empty(base, change.view.coordinator().id)
+        ..Change::empty(base, coordinator)
     };
     made.digest()
 }
@@ -94,6 +98,10 @@ fn roles(base: &View, view: &View) -> Vec<RoleChange> {
 impl Observer for ViewsGoOn {
     fn name(&self) -> &'static str {
         "views form one chain and nobody goes back"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {

@@ -7,6 +7,7 @@ use gms_core::protocol::message::{Ballot, FrameBody};
 use gms_core::trace::StepKind;
 use gms_core::view::{Change, ViewId};
 
+use crate::coverage::Tally;
 use crate::world::{Look, Observer};
 
 /// Proposals remembered.
@@ -16,14 +17,24 @@ const BALLOTS_MAX: usize = 1_024;
 #[derive(Debug, Default)]
 pub(crate) struct VotersKnow {
     proposals: BTreeMap<(ClusterTag, ViewId, Ballot), Change>,
+    tally: Tally,
 }
 
 impl VotersKnow {
-    fn accepted(&self, look: Look<'_>, by: usize, vote: (ClusterTag, ViewId, Ballot)) -> Result<(), String> {
+    fn accepted(
+        &mut self,
+        look: Look<'_>,
+        by: usize,
+        vote: (ClusterTag, ViewId, Ballot),
+    ) -> Result<(), String> {
         let process = &look.processes[by];
         let me = process.member();
         let change = self.proposals.get(&vote).filter(|change| change.evicts(&me.id));
-        if change.is_none() || process.lease_until() <= process.clock.local(look.now) {
+        if change.is_none() {
+            return Ok(());
+        }
+        self.tally.check();
+        if !process.claims_lease(look.now) {
             return Ok(());
         }
         Err(format!("{} votes for its own removal from view {} and has a lease", me.name, vote.1))
@@ -33,6 +44,10 @@ impl VotersKnow {
 impl Observer for VotersKnow {
     fn name(&self) -> &'static str {
         "who votes itself out is isolated"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {

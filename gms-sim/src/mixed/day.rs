@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
+use crate::clock::DRIFT_PPM_MAX;
 use crate::network::{Host, Link, Squatter, StreamMode};
 use crate::scenario::{Fault, Scenario, Step};
 
-/// What clocks may differ by: `R (1 - ρ) ≥ T (1 + ρ)`, the fine print of p-5, bears this much.
-const DRIFT_PPM_MAX: i32 = 100_000;
 /// Farthest that a wall clock jumps, in T. With what machines are wrong from the beginning, two clocks differ by less than R.
 const JUMP_MAX: f64 = 0.25;
 
@@ -19,6 +18,8 @@ pub(super) struct Day {
     member_timeout: Duration,
     seeds: usize,
     hosts: usize,
+    /// Whether clocks may stand still. With roles, that gives two owners, and no protocol can prevent it.
+    clocks_stop: bool,
     /// Whose wall clock has jumped.
     jumped: BTreeSet<Host>,
     now: Duration,
@@ -37,6 +38,7 @@ impl Day {
             member_timeout: scenario.member_timeout,
             seeds: scenario.seed_count(),
             hosts: scenario.members,
+            clocks_stop: scenario.roles + scenario.shards == 0,
             jumped: BTreeSet::new(),
             now: Duration::ZERO,
             end: scenario.run_for,
@@ -123,6 +125,7 @@ impl Day {
             let (way, elsewhere, mixes) = (self.rng.u32(0..5), self.rng.bool(), self.rng.bool());
             for host in hosts {
                 self.push(match way {
+                    0 if mixes && elsewhere => Fault::Stop { host },
                     0 => Fault::Down { host },
                     1 if mixes && host % 2 == 0 => Fault::Down { host },
                     // A seed is found at its name only.
@@ -136,6 +139,7 @@ impl Day {
                 0 => {
                     for host in 0..self.hosts {
                         self.push(Fault::Up { host });
+                        self.push(Fault::Continue { host });
                         self.push(Fault::Start { host });
                     }
                     self.wait(3_500, 6_000);
@@ -295,7 +299,7 @@ impl Day {
             5..=6 => {
                 Fault::Starve { host, share: 0.02 + 0.9 * self.rng.f64(), period: self.period(5, 3_000) }
             }
-            7 => Fault::Suspend { host, span: self.span(), clock_stops: self.rng.bool() },
+            7 => Fault::Suspend { host, span: self.span(), clock_stops: self.rng.bool() && self.clocks_stop },
             8 => Fault::Drift { host, ppm: self.rng.i32(-DRIFT_PPM_MAX..=DRIFT_PPM_MAX) },
             9 if self.jumped.insert(host) => {
                 let most = JUMP_MAX * self.member_timeout.as_secs_f64();

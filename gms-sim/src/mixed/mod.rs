@@ -5,6 +5,7 @@
 //! shows a death and who was started with a wrong seed list are drawn apart from the faults.
 
 mod day;
+mod site;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -86,6 +87,7 @@ pub fn scenario(seed: u64) -> Scenario {
     }
     scenario.faults = day.faults();
     scenario.faults.extend(forgets(&scenario));
+    site::add(&mut scenario);
     scenario.faults.sort_by_key(|step| step.at);
     scenario
 }
@@ -107,7 +109,7 @@ fn recipients(seed: u64) -> Option<HeartbeatRecipients> {
     (rng.u32(0..4) == 0).then(|| HeartbeatRecipients::Predecessors(rng.u16(1..=6)))
 }
 
-/// On a third of the days datagrams alone show deaths.
+/// On a third of the days the members use QUIC.
 fn transport(seed: u64) -> Transport {
     let mut rng = Rng::with_seed(seed ^ 0x7175_6963_0000_0000);
     if rng.u32(0..3) == 0 { Transport::Quic } else { Transport::Udp }
@@ -195,6 +197,6 @@ mod tests {
         let steps = (0..100).flat_map(|seed| scenario(seed).faults);
         let kinds: BTreeSet<String> = steps.map(|step| kind(&step.fault)).collect();
         // All but none: the list grows with the enum.
-        assert_eq!(kinds.len(), 26, "{kinds:?}");
+        assert_eq!(kinds.len(), 32, "{kinds:?}");
     }
 }

@@ -1,6 +1,7 @@
 //! The network: links between hosts, cuts, hosts that are off, and what the hosts' kernels do for processes.
 
 mod link;
+mod mild;
 pub(crate) mod streams;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use link::HEADS_BYTES;
 pub use link::Link;
+pub(crate) use mild::MILD_LOSS;
 
 /// A machine on the network. Its address is made of its number.
 pub type Host = usize;
@@ -63,6 +65,14 @@ pub enum Squatter {
     Garbage,
 }
 
+/// A user-space proxy that publishes a host's port.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Proxy {
+    pub(crate) is_alive: bool,
+    /// It keeps the source address and port of connections.
+    pub(crate) is_transparent: bool,
+}
+
 /// One host's state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HostState {
@@ -72,6 +82,8 @@ pub(crate) struct HostState {
     pub(crate) rejects: bool,
     pub(crate) streams: StreamMode,
     pub(crate) squatter: Option<Squatter>,
+    pub(crate) proxy: Option<Proxy>,
+    pub(crate) drops_watches: bool,
     pub(crate) loss_in: f64,
     pub(crate) loss_out: f64,
     group: u32,
@@ -80,6 +92,18 @@ pub(crate) struct HostState {
     errors_at: Timestamp,
     /// When its interface has sent what was given to it, where bandwidth is limited.
     egress_free_at: Timestamp,
+}
+
+impl HostState {
+    /// Whether the port refuses even while the member lives.
+    pub(crate) fn refuses(&self) -> bool {
+        self.rejects || self.proxy.is_some_and(|proxy| !proxy.is_alive)
+    }
+
+    /// What answers at the port when no member does. A proxy accepts a connection before it finds that out.
+    pub(crate) fn stand_in(&self) -> Option<Squatter> {
+        self.squatter.or_else(|| self.proxy.filter(|proxy| proxy.is_alive).map(|_| Squatter::Resets))
+    }
 }
 
 /// Links between hosts.
@@ -109,6 +133,10 @@ impl Network {
 
     pub(crate) fn host(&self, host: Host) -> Option<&HostState> {
         self.hosts.get(host)
+    }
+
+    pub(crate) fn is_down(&self, host: Host) -> bool {
+        self.host(host).is_none_or(|state| state.is_down)
     }
 
     /// Sets what all links do that have nothing of their own.
@@ -148,7 +176,8 @@ impl Network {
         self.cuts.clear();
         self.is_partitioned = false;
         for host in &mut self.hosts {
-            *host = HostState { egress_free_at: host.egress_free_at, ..HostState::default() };
+            let proxy = host.proxy.map(|proxy| Proxy { is_alive: true, ..proxy });
+            *host = HostState { proxy, egress_free_at: host.egress_free_at, ..HostState::default() };
         }
     }
 
@@ -204,7 +233,7 @@ impl Network {
     pub fn is_calm(&self) -> bool {
         let works = |host: &HostState| {
             let no_loss = host.loss_in == 0.0 && host.loss_out == 0.0;
-            no_loss && !host.rejects && host.streams == StreamMode::Work && host.squatter.is_none()
+            no_loss && !host.refuses() && host.streams == StreamMode::Work && host.squatter.is_none()
         };
         let slow = self.default.delay_mean > Duration::from_millis(5) || self.default.tail_chance > 0.0;
         !slow

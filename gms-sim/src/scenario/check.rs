@@ -6,14 +6,14 @@ use std::time::Duration;
 use gms_core::roles::{ROLES_MAX, WISHES_MAX};
 use gms_core::seeds::SEEDS_MAX;
 
-use super::{Fault, Scenario, ScenarioError, Step};
+use super::{Fault, Scenario, ScenarioError};
 use crate::network::{HOSTS_MAX, Host};
 
 /// Longest first and second phase.
 const SPAN_MAX: Duration = Duration::from_secs(1_000 * 3_600);
 
 /// Longest jump of a wall clock, in seconds: thirty years.
-const JUMP_MAX: f64 = 1e9;
+pub(super) const JUMP_MAX: f64 = 1e9;
 
 impl Scenario {
     /// Checks all values.
@@ -57,6 +57,14 @@ impl Scenario {
             if let Some(fault) = fault_of(&step.fault) {
                 return wrong(format!("fault at {:?}: {fault}", step.at));
             }
+            if let Fault::KillProxy { host } = step.fault
+                && !self.has_proxy(host, step.at)
+            {
+                return wrong(format!(
+                    "fault at {:?}: host {host} has no proxy, start one with do = \"proxy\"",
+                    step.at
+                ));
+            }
             if step.at > self.run_for {
                 let text = format!("fault at {:?}: the run ends at {:?}", step.at, self.run_for);
                 return wrong(format!("{text}, let it happen earlier or lengthen it (`for`, --for)"));
@@ -79,6 +87,12 @@ impl Scenario {
         let started = self.started();
         let stray = self.lists.keys().find(|host| !started.contains(host));
         stray.map_or(Ok(()), |host| wrong(format!("lists: {}", self.no_process(*host))))
+    }
+
+    fn has_proxy(&self, on: Host, at: Duration) -> bool {
+        self.faults
+            .iter()
+            .any(|step| step.at <= at && matches!(step.fault, Fault::Proxy { host, .. } if host == on))
     }
 
     /// How many seeds there are: no more than members.
@@ -107,8 +121,10 @@ impl Scenario {
 
     /// The hosts on which processes start; of more than there may be the first.
     fn started(&self) -> BTreeSet<Host> {
-        let starts = |step: &&Step| matches!(step.fault, Fault::Start { .. } | Fault::Restart { .. });
-        let later = self.faults.iter().filter(starts).flat_map(|step| hosts_of(&step.fault));
+        let later = self.faults.iter().filter_map(|step| match step.fault {
+            Fault::Start { host } | Fault::Restart { host, .. } | Fault::AddSeed { host, .. } => Some(host),
+            _ => None,
+        });
         later.chain(0..self.members.min(HOSTS_MAX)).collect()
     }
 
@@ -160,6 +176,9 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
         Fault::Cut { from, to } if from == to => {
             Some(format!("from and to are {from}: name the two ends of a link"))
         }
+        Fault::Recover { host, lost } if lost.is_empty() || lost.contains(host) => {
+            Some(format!("lost is {lost:?}: name the lost seeds, without the survivor on host {host}"))
+        }
         Fault::Partition { groups } => fault_of_groups(groups),
         Fault::Link { link, .. } | Fault::Links { link } => link.fault(),
         _ => None,
@@ -193,12 +212,18 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::Streams { host, .. }
         | Fault::Reject { host, .. }
         | Fault::Forget { host }
+        | Fault::Proxy { host, .. }
+        | Fault::KillProxy { host }
+        | Fault::DropWatches { host, .. }
         | Fault::Squat { host, .. }
         | Fault::Starve { host, .. }
         | Fault::Drift { host, .. }
         | Fault::HostLoss { host, .. }
         | Fault::FlipFlop { host, .. } => vec![*host],
-        Fault::Expel { host, by } => vec![*host, *by],
+        Fault::Recover { host, lost } => [&[*host], &lost[..]].concat(),
+        Fault::Expel { host, by } | Fault::AddSeed { host, by } | Fault::RemoveSeed { host, by } => {
+            vec![*host, *by]
+        }
         Fault::Cut { from, to } | Fault::Link { from, to, .. } => vec![*from, *to],
         Fault::Partition { groups } => groups.concat(),
         Fault::Loss { .. } | Fault::Links { .. } | Fault::Heal => Vec::new(),

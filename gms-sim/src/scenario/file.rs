@@ -11,7 +11,7 @@ use toml::{Spanned, Table, Value};
 
 use super::check::fault_of;
 use super::values::Hosts;
-use super::{Fault, Scenario, ScenarioError, Step};
+use super::{Fault, Scenario, ScenarioError, Step, retired};
 use crate::network::Host;
 
 /// What a file may contain.
@@ -73,11 +73,21 @@ impl Scenario {
     /// [`ScenarioError`] with the line: unknown keys and kinds of faults with what is possible, values of the wrong
     /// type or out of bounds, and hosts on which no process ever starts.
     pub fn from_toml(text: &str) -> Result<Self, ScenarioError> {
-        let (scenario, spans) = scenario(text).map_err(|mistake| mistake.in_file(text))?;
+        Self::from_toml_with_warnings(text).map(|(scenario, _)| scenario)
+    }
+
+    /// Reads a scenario like [`Scenario::from_toml`], and returns a warning for each setting that only earlier versions obeyed.
+    ///
+    /// # Errors
+    ///
+    /// As [`Scenario::from_toml`].
+    pub fn from_toml_with_warnings(text: &str) -> Result<(Self, Vec<String>), ScenarioError> {
+        let mut warnings = Vec::new();
+        let (scenario, spans) = scenario(text, &mut warnings).map_err(|mistake| mistake.in_file(text))?;
         scenario.validate()?;
         match scenario.stray() {
             Some((step, host)) => Err(Mistake::at(&spans[step], scenario.no_process(host)).in_file(text)),
-            None => scenario.check_hosts().map(|()| scenario),
+            None => scenario.check_hosts().map(|()| (scenario, warnings)),
         }
     }
 
@@ -95,20 +105,23 @@ impl Scenario {
 }
 
 /// The scenario in the file, and where each of its steps stands.
-fn scenario(text: &str) -> Result<(Scenario, Vec<Range<usize>>), Mistake> {
+fn scenario(text: &str, warnings: &mut Vec<String>) -> Result<(Scenario, Vec<Range<usize>>), Mistake> {
     let root = DeTable::parse(text)?;
     let span = root.span();
     let mut table = root.into_inner();
+    retired::remove_keys(&mut table, warnings);
     if let Some(key) = table.keys().find(|key| !KEYS.contains(&key.get_ref().as_ref())) {
         let message = format!("unknown key `{}`, possible are {}", key.get_ref(), KEYS.join(", "));
         return Err(Mistake::at(&key.span(), message));
     }
     let faults = table.remove("fault").map(tables).transpose()?.unwrap_or_default();
     let mut scenario: Scenario = read(Spanned::new(span, DeValue::Table(table)))?;
+    retired::limit_seeds(&mut scenario, warnings);
     let mut spans = Vec::new();
     for fault in faults {
         let span = fault.span();
-        for step in steps(fault)? {
+        for mut step in steps(fault)? {
+            retired::limit_jump(&mut step.fault, warnings);
             if let Some(problem) = fault_of(&step.fault) {
                 return Err(Mistake::at(&span, problem));
             }

@@ -2,6 +2,7 @@
 
 mod check;
 mod file;
+mod retired;
 pub(crate) mod values;
 
 use std::collections::BTreeMap;
@@ -199,6 +200,48 @@ pub enum Fault {
     },
     /// The network works, stopped and starved processes run again, sick ones are well.
     Heal,
+    /// A user-space proxy starts and publishes the host's port. Watchers connect again, through it.
+    Proxy {
+        /// Where.
+        host: Host,
+        /// Whether it keeps the source address and port, so that members can't notice it.
+        #[serde(default)]
+        transparent: bool,
+    },
+    /// The host's proxy dies: its connections close and the port refuses, while the member runs on.
+    KillProxy {
+        /// Where.
+        host: Host,
+    },
+    /// A firewall silently drops watch connections to the host, like one that lets QUIC pass but no TCP.
+    DropWatches {
+        /// Which.
+        host: Host,
+        /// Whether it does.
+        on: bool,
+    },
+    /// An operator starts a process on the host with the longer seed list, and runs `gms seeds add`.
+    AddSeed {
+        /// The new seed.
+        host: Host,
+        /// Where the operator sits.
+        by: Host,
+    },
+    /// An operator runs `gms seeds remove`.
+    RemoveSeed {
+        /// The seed to remove.
+        host: Host,
+        /// Where the operator sits.
+        by: Host,
+    },
+    /// An operator runs `gms recover`.
+    Recover {
+        /// The survivor at which the operator sits.
+        host: Host,
+        /// The seeds that the operator declares lost.
+        #[serde(deserialize_with = "values::hosts")]
+        lost: Vec<Host>,
+    },
 }
 
 /// A fault and its time.
@@ -228,12 +271,12 @@ pub enum Transport {
     /// Watch connections end when a process dies, and ICMP errors answer datagrams.
     #[default]
     Udp,
-    /// ICMP errors alone: members take turns with their heartbeats.
+    /// The same, through a TCP connection beside QUIC. Members also take turns with their heartbeats.
     Quic,
 }
 
 impl Transport {
-    /// Whether a watch connection ends when the process at its other end dies.
+    /// Whether members rely on watch connections to show a crash. Over QUIC they don't, because a firewall may block TCP.
     pub const fn watch_shows_crashes(self) -> bool {
         matches!(self, Self::Udp)
     }

@@ -129,6 +129,11 @@ fn out_of_range<E: Error>(value: &dyn fmt::Display) -> E {
     E::custom(format!("host {value} is out of range: hosts are 0 to {}", HOSTS_MAX - 1))
 }
 
+/// A list of hosts, written as [`Hosts`].
+pub(super) fn hosts<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Host>, D::Error> {
+    Hosts::deserialize(from).map(|Hosts(hosts)| hosts)
+}
+
 /// Groups of hosts, each as [`Hosts`].
 pub(super) fn groups<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Vec<Host>>, D::Error> {
     let groups = Vec::<Hosts>::deserialize(from)?;

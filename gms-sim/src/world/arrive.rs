@@ -19,7 +19,10 @@ impl World {
     pub(super) fn happen(&mut self, item: Item) {
         match item {
             // A firewall's word for it looks like that of a kernel.
-            Item::Datagram { host, port, from, bytes } if self.net.host(host).is_some_and(|h| h.rejects) => {
+            Item::Datagram { host, port, from, bytes }
+                if self.net.host(host).is_some_and(|h| h.refuses()) =>
+            {
+                self.truth.conditions.note_false_refusal(self.now, host);
                 self.report_unreachable(host, port, from);
                 self.recycle(bytes);
             }
@@ -46,15 +49,16 @@ impl World {
                 if self.listener(host, crate::network::PORT + slot).is_none()
                     && self.processes[after].is_alive
                 {
-                    self.begin(host, slot, Some(after));
+                    self.reincarnate(after);
                 }
             }
             Item::Fault(fault) => self.apply(*fault),
+            Item::Order { order, until } => self.insist(*order, until),
             Item::Move { role } => self.move_role(role),
             Item::WorkEnds { process, role, token } => self.end_work(process, role, token),
             Item::Awake { host } => self.wake_machine(host),
-            Item::WatchOpens { process, watch, host, port, address } => {
-                self.open_watch(process, watch, (host, port), address);
+            Item::WatchOpens { process, watch, host, port } => {
+                self.open_watch(process, watch, (host, port));
             }
             Item::FlipFlop { host, outward, lossy, period, until } => {
                 self.flip_flop(host, outward, lossy, period, until);
@@ -89,8 +93,8 @@ impl World {
         let back = self.now + self.net.transit(to_host, from_host);
         let mode = self.net.stream_mode(from_host, to_host, bytes.len());
         let state = self.net.host(to_host).cloned().unwrap_or_default();
-        let is_refused = state.rejects || mode == StreamMode::Refuse;
-        if is_refused || (to.is_none() && state.squatter.is_none()) {
+        let is_refused = state.refuses() || mode == StreamMode::Refuse;
+        if is_refused || (to.is_none() && state.stand_in().is_none()) {
             let failure = match parcel.to {
                 Route::Listener(..) => SendFailure::Refused,
                 Route::Process(_) => SendFailure::Broken,
@@ -150,13 +154,11 @@ impl World {
                 self.show(index, &StepKind::CheckAsked { from: sender, request: &request });
                 Input::CheckAsked { handle, request }
             }
+            Arrival::Handshake { from, watch } => return self.answer_handshake(index, from, watch),
+            Arrival::WatchEnded { watch, report } => return self.read_watch_end(index, watch, report),
             Arrival::Result(input) => {
                 match *input {
                     Input::ProbeDone { probe, .. } if !self.streams.close_probe(index, probe) => return,
-                    Input::WatchEnded { watch, end } => {
-                        let Some(address) = self.watches.close(index, watch) else { return };
-                        self.show(index, &StepKind::WatchEnded { address, end });
-                    }
                     Input::Unreachable { to } => self.show(index, &StepKind::Unreachable { to }),
                     _ => {}
                 }

@@ -6,7 +6,8 @@ use gms_core::Timestamp;
 use gms_core::protocol::input::WatchEnd;
 use gms_core::protocol::{Command, Input};
 
-use crate::network::{Host, PORT};
+use crate::clock::DRIFT_PPM_MAX;
+use crate::network::{Host, Proxy};
 use crate::process::Running;
 use crate::scenario::Fault;
 use crate::truth::LossKind;
@@ -19,6 +20,7 @@ impl World {
         // Observers look at the world while the fault is being applied.
         self.truth.note_change(self.now);
         self.apply_one(fault.clone());
+        self.note_conditions(&fault);
         self.observe(|observer, look| {
             observer.inflicted(look, &fault);
             Ok(())
@@ -30,14 +32,14 @@ impl World {
         match fault {
             Fault::Start { host } => {
                 if self.resident(host).is_none() {
-                    self.begin(host, 0, None);
+                    self.start(host, 0);
                 }
             }
             Fault::Crash { host } => self.crash(host),
             Fault::Restart { host, elsewhere } => {
                 let slot = self.resident(host).map_or(0, |index| self.processes[index].slot);
                 self.crash(host);
-                self.begin(host, if elsewhere { (slot + 1) % 1_000 } else { slot }, None);
+                self.start(host, if elsewhere { (slot + 1) % 1_000 } else { slot });
             }
             Fault::Stop { host } => {
                 if let Some(index) = self.process_on(host) {
@@ -57,7 +59,7 @@ impl World {
                 }
             }
             Fault::Suspend { host, span, clock_stops } => {
-                self.net.host_mut(host).is_down = true;
+                self.apply_to_network(Fault::Down { host });
                 if let Some(index) = self.process_on(host) {
                     self.set_running(index, Running::Stopped);
                     if clock_stops {
@@ -90,6 +92,7 @@ impl World {
                     self.set_sick(index, sick);
                 }
             }
+            Fault::AddSeed { .. } | Fault::RemoveSeed { .. } | Fault::Recover { .. } => self.operate(fault),
             fault => self.apply_to_network(fault),
         }
     }
@@ -133,9 +136,36 @@ impl World {
             Fault::Squat { host, squatter } if self.process_on(host).is_none() => {
                 self.net.host_mut(host).squatter = Some(squatter);
             }
+            Fault::Proxy { host, transparent } => {
+                self.net.host_mut(host).proxy = Some(Proxy { is_alive: true, is_transparent: transparent });
+                self.forget_connections(host);
+            }
+            Fault::KillProxy { host } => self.kill_proxy(host),
+            Fault::DropWatches { host, on } => self.net.host_mut(host).drops_watches = on,
             Fault::Heal => self.heal(),
             _ => {}
         }
+    }
+
+    /// Records what a fault means for the promises.
+    fn note_conditions(&mut self, fault: &Fault) {
+        let assumption = match *fault {
+            Fault::Leave { host } | Fault::Expel { host, .. } | Fault::Sick { host, sick: true } => {
+                return self.truth.conditions.note_churn(self.now, host);
+            }
+            Fault::Suspend { clock_stops: true, .. } => "a clock stood still",
+            Fault::Drift { ppm, .. } if ppm.saturating_abs() > DRIFT_PPM_MAX => {
+                "a clock drifts by more than 10 %"
+            }
+            Fault::JumpWallClock { seconds, .. }
+                if seconds.abs() >= self.scenario.member_timeout.as_secs_f64() =>
+            {
+                "a wall clock jumped by T or more"
+            }
+            Fault::Proxy { transparent: true, .. } => "a proxy keeps source addresses and ports",
+            _ => return,
+        };
+        self.truth.conditions.note_broken_assumption(assumption);
     }
 
     /// The process that is up on a host.
@@ -144,7 +174,7 @@ impl World {
     }
 
     /// The process that exists on a host, also where it waits before it comes back. There is never more than one.
-    fn resident(&self, host: Host) -> Option<usize> {
+    pub(super) fn resident(&self, host: Host) -> Option<usize> {
         let listeners = self.listeners.get(host)?;
         listeners.iter().map(|(_, index)| *index).find(|index| self.processes[*index].exists())
     }
@@ -158,7 +188,7 @@ impl World {
         self.command(index, Command::SetSick(sick));
     }
 
-    fn crash(&mut self, host: Host) {
+    pub(super) fn crash(&mut self, host: Host) {
         let Some(index) = self.resident(host) else { return };
         self.truth.lost(self.now, &self.processes, index, LossKind::Crashed);
         self.processes[index].is_alive = false;
@@ -206,7 +236,8 @@ impl World {
         self.note_calm();
     }
 
-    fn note_calm(&mut self) {
+    pub(super) fn note_calm(&mut self) {
+        self.truth.conditions.update(self.now, self.scenario.member_timeout, &self.net, &self.processes);
         let running = self.processes.iter().filter(|p| p.is_up()).all(|p| p.running == Running::Yes);
         self.truth.note_calm(self.now, running && self.net.is_calm(), self.streams.all_arrived());
     }
@@ -229,12 +260,6 @@ impl World {
     /// Heals, and has the seeds run at their names.
     pub(crate) fn restore(&mut self) {
         self.apply(Fault::Heal);
-        for host in 0..self.scenario.seed_count() {
-            if self.owner(host, PORT).is_none() {
-                // A process on another port has the name of the one that is to run here.
-                self.crash(host);
-                self.begin(host, 0, None);
-            }
-        }
+        self.restore_seeds();
     }
 }

@@ -43,7 +43,7 @@ impl World {
         scenario.validate()?;
         let mut rng = Rng::with_seed(scenario.seed);
         let net = Network::new(rng.u64(..), scenario.network.clone());
-        let truth = Truth::new(GENESIS, scenario.members, scenario.member_timeout);
+        let truth = Truth::new(GENESIS, &scenario);
         let mut world = Self {
             now: GENESIS,
             began: GENESIS,
@@ -53,6 +53,7 @@ impl World {
             net,
             streams: Streams::default(),
             watches: super::watches::Watches::default(),
+            operator: super::operator::Operator::default(),
             queue: Queue::new(),
             plans: 0,
             truth,
@@ -66,8 +67,9 @@ impl World {
             events_at_now: 0,
             scenario,
         };
+        world.note_calm();
         for host in 0..world.scenario.members {
-            world.begin(host, 0, None);
+            world.start(host, 0);
         }
         if world.scenario.start == Start::Formed {
             world.form(meanwhile)?;

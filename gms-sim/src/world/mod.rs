@@ -4,9 +4,11 @@ mod arrive;
 mod faults;
 mod form;
 mod observe;
+mod operator;
 mod roles;
 mod send;
 mod show;
+mod start;
 mod watches;
 
 use std::net::SocketAddr;
@@ -14,23 +16,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
-use gms_core::protocol::Past;
-use gms_core::protocol::RejoinBackoff;
-use gms_core::protocol::input::{CheckHandle, Command, Input};
+use gms_core::protocol::WatchReport;
+use gms_core::protocol::input::{CheckHandle, Input};
 use gms_core::protocol::message::CheckRequest;
 use gms_core::protocol::output::{FrameToken, WatchId};
 use gms_core::trace::TraceSink;
 use gms_core::{Timestamp, Token, View};
 
-use crate::clock::Clock;
 use crate::metrics::Metrics;
 use crate::network::streams::Streams;
-use crate::network::{Host, Network, address};
-use crate::process::{Birth, Process, Running};
+use crate::network::{Host, Network};
+use crate::process::{Process, Running};
 use crate::queue::Queue;
 use crate::scenario::{Fault, Scenario};
 use crate::truth::Truth;
 
+use operator::Operator;
 use watches::Watches;
 
 pub use observe::{Look, Observer, Violation};
@@ -47,6 +48,8 @@ pub(crate) enum Arrival {
     Datagram { from: SocketAddr, at: Timestamp, bytes: Vec<u8> },
     Frame { from: usize, bytes: Vec<u8> },
     Check { from: usize, handle: CheckHandle, request: CheckRequest },
+    Handshake { from: usize, watch: WatchId },
+    WatchEnded { watch: WatchId, report: WatchReport },
     Result(Box<Input>),
 }
 
@@ -103,7 +106,6 @@ enum Item {
         watch: WatchId,
         host: Host,
         port: u16,
-        address: SocketAddr,
     },
     /// An application stops working on a role.
     WorkEnds {
@@ -114,6 +116,11 @@ enum Item {
     /// An operator wants a role elsewhere.
     Move {
         role: String,
+    },
+    /// An operator repeats a command that was refused.
+    Order {
+        order: Box<Fault>,
+        until: Timestamp,
     },
     /// A machine that slept wakes.
     Awake {
@@ -141,6 +148,7 @@ pub struct World {
     net: Network,
     streams: Streams,
     watches: Watches,
+    operator: Operator,
     queue: Queue<Item>,
     plans: u64,
     truth: Truth,
@@ -301,58 +309,6 @@ impl World {
         self.plans += 1;
         process.wake = Some((at, self.plans));
         self.queue.push(at, Item::Wake { process: index, plan: self.plans });
-    }
-
-    /// Starts a process; `after` is the one whose next incarnation it is.
-    fn begin(&mut self, host: Host, slot: u16, after: Option<usize>) {
-        self.net.host_mut(host).squatter = None;
-        let now = self.now;
-        let birth = match after {
-            Some(before) => self.processes[before].rebirth(now),
-            None => {
-                let clock = Clock::new(now, self.wall_shift_of(host));
-                let (backoff, past) = (RejoinBackoff::new(), Past::default());
-                Birth { host, slot, now, born_at: now, wanted_since: now, clock, backoff, past }
-            }
-        };
-        let process = Process::start(&self.scenario, birth, &mut self.rng);
-        let index = self.processes.len();
-        self.truth.process_started(index, &process);
-        self.processes.push(process);
-        if self.listeners.len() <= host {
-            self.listeners.resize_with(host + 1, Vec::new);
-        }
-        self.listeners[host].retain(|(port, _)| *port != address(host, slot).port());
-        self.listeners[host].push((address(host, slot).port(), index));
-        self.timeout(index);
-        match after {
-            Some(before) => self.go_on_as(before, index),
-            None => self.take_roles(index),
-        }
-    }
-
-    /// The next incarnation lives in the same process, whose loop, connections and watchdog are as they were.
-    fn go_on_as(&mut self, before: usize, index: usize) {
-        self.watches.hand_over(before, index);
-        let Process { running, is_sick, .. } = self.processes[before];
-        if is_sick {
-            self.processes[index].is_sick = true;
-            self.handle(index, Input::Command(Command::SetSick(true)));
-        }
-        if matches!(running, Running::Starved { .. }) {
-            self.set_running(index, running);
-        }
-    }
-
-    /// By how many milliseconds a machine's wall clock is wrong: as it was, else anything up to a quarter of R either way.
-    fn wall_shift_of(&mut self, host: Host) -> i64 {
-        let known = self.processes.iter().rev().find(|process| process.host == host);
-        if let Some(known) = known {
-            return known.clock.wall_shift_ms();
-        }
-        let quarter = self.scenario.member_timeout * 5 / 16;
-        let most = i64::try_from(quarter.as_millis()).expect("timeouts are short");
-        self.rng.i64(-most..=most)
     }
 
     /// The process that listens at a port of a host and whose node answers.

@@ -7,6 +7,7 @@ use gms_core::Timestamp;
 use gms_core::member::ShortId;
 use gms_core::trace::StepKind;
 
+use crate::coverage::Tally;
 use crate::network::Network;
 use crate::process::Process;
 use crate::scenario::{Fault, Scenario};
@@ -44,6 +45,11 @@ impl Look<'_> {
         view.contains(&self.processes[from].member().id).then_some(from)
     }
 
+    /// Whether a process runs on a host that is on the network.
+    pub(crate) fn is_present(&self, process: &Process) -> bool {
+        process.is_running() && !self.network.is_down(process.host())
+    }
+
     /// What broke at this moment.
     pub(super) fn violation(&self, invariant: &'static str, text: String) -> Violation {
         Violation { invariant, at: self.now, after: self.now.since(self.began), text }
@@ -78,6 +84,11 @@ pub trait Observer: fmt::Debug {
     fn handled(&mut self, look: Look<'_>, by: usize, outputs: usize) -> Result<(), String> {
         let (_, _, _) = (look, by, outputs);
         Ok(())
+    }
+
+    /// What it has checked and exempted so far. An observer that does not count returns zeros.
+    fn tally(&self) -> Tally {
+        Tally::default()
     }
 }
 

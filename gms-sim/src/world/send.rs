@@ -140,7 +140,7 @@ impl World {
         };
         self.net.host_mut(to);
         let state = self.net.host(to).expect("made in the line before");
-        let (rejects, squatter) = (state.rejects, state.squatter);
+        let (refuses, squatter) = (state.refuses(), state.stand_in());
         let mode = self.net.stream_mode(host, to, CHECK_BYTES);
         let passes = self.net.passes_both_ways(host, to);
         let transit = self.net.stream_transit(host, to, deadline).filter(|_| passes);
@@ -148,10 +148,12 @@ impl World {
         self.push_result(end, from, done(ProbeOutcome::TimedOut));
         let Some(transit) = transit else { return };
         let back = self.now + transit + self.net.transit(to, host);
-        match mode {
-            _ if rejects => return self.push_result(back, from, done(ProbeOutcome::Refused)),
+        match if refuses { StreamMode::Refuse } else { mode } {
             StreamMode::Work => {}
-            StreamMode::Refuse => return self.push_result(back, from, done(ProbeOutcome::Refused)),
+            StreamMode::Refuse => {
+                self.truth.conditions.note_false_refusal(back, to);
+                return self.push_result(back, from, done(ProbeOutcome::Refused));
+            }
             StreamMode::Break => return self.push_result(back, from, done(ProbeOutcome::Reset)),
             StreamMode::Hang => return,
         }
@@ -183,7 +185,10 @@ impl World {
             Event::RoleLost { role, token } | Event::HandoverAsked { role, token } => {
                 self.stop_work(index, role, *token)
             }
-            Event::ViewInstalled(change) => self.share(index, &change.view),
+            Event::ViewInstalled(change) => {
+                self.follow_seeds(&change.view);
+                self.share(index, &change.view);
+            }
             Event::Stopped { reason } => {
                 self.streams.forget(index);
                 self.watches.forget(index);

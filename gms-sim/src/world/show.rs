@@ -3,9 +3,16 @@
 use gms_core::protocol::Output;
 use gms_core::trace::{StepKind, TraceStep};
 
+use crate::coverage::Coverage;
+
 use super::{Look, Observer, Violation, World};
 
 impl World {
+    /// What each observer has checked and exempted so far, including the time in which the members formed.
+    pub fn coverage(&self) -> Coverage {
+        Coverage(self.observers.iter().map(|observer| (observer.name(), observer.tally())).collect())
+    }
+
     pub(super) fn show_output(&mut self, index: usize, output: &Output) {
         let kind = match output {
             Output::Send { to, datagram } => StepKind::SentDatagram { to: *to, datagram },

@@ -6,20 +6,46 @@ use std::time::Duration;
 
 use gms_core::protocol::input::{Input, WatchEnd};
 use gms_core::protocol::output::WatchId;
+use gms_core::protocol::{NoProof, WatchReport};
+use gms_core::trace::StepKind;
+use gms_core::{MemberId, Timestamp};
 
 use crate::network::{Host, StreamMode, host_of};
 
-use super::{Item, World};
+use super::{Arrival, Item, World};
 
 /// How long a kernel takes to tear a killed process down: the median measured for an idle TCP connection on Linux 6.18.
 const TEARDOWN: Duration = Duration::from_micros(2_900);
 /// How long a connection is tried: three unanswered ARP requests, one second each.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Open watch connections: by process and name, where they lead and, once open, to which process.
+/// One watch connection.
+#[derive(Clone, Copy, Debug)]
+struct Watch {
+    address: SocketAddr,
+    /// The incarnation that the watcher wants to shake hands with.
+    expected: Option<MemberId>,
+    /// The process at the other end, once the connection is open.
+    target: Option<usize>,
+    /// Whether an orderly close would prove a death, going by the handshake.
+    handshake: Result<(), NoProof>,
+}
+
+impl Watch {
+    /// What the watcher's transport reports when the other end closes the connection. It can't see who closed it.
+    fn closed(&self, end: WatchEnd) -> WatchReport {
+        match (end, self.handshake) {
+            (WatchEnd::Broken, Ok(())) => WatchReport::proved(),
+            (WatchEnd::Broken, Err(why)) => WatchReport::unproved(end, why),
+            _ => end.into(),
+        }
+    }
+}
+
+/// Open watch connections, by watcher and name.
 #[derive(Debug, Default)]
 pub(super) struct Watches {
-    open: BTreeMap<(usize, WatchId), (SocketAddr, Option<usize>)>,
+    open: BTreeMap<(usize, WatchId), Watch>,
 }
 
 impl Watches {
@@ -28,9 +54,10 @@ impl Watches {
         self.open.remove(&(process, watch));
     }
 
-    /// Forgets one that has ended. Returns where it led, if it was wanted.
-    pub(super) fn close(&mut self, process: usize, watch: WatchId) -> Option<SocketAddr> {
-        self.open.remove(&(process, watch)).map(|(address, _)| address)
+    /// The connections for which `wanted` holds of the watcher and the target.
+    fn select(&self, wanted: impl Fn(usize, Option<usize>) -> bool) -> Vec<((usize, WatchId), Watch)> {
+        let selected = self.open.iter().filter(|((watcher, _), open)| wanted(*watcher, open.target));
+        selected.map(|(key, open)| (*key, *open)).collect()
     }
 
     /// Forgets those that a process opened.
@@ -40,8 +67,8 @@ impl Watches {
 
     /// The next incarnation of a process has the connections that others opened to it.
     pub(super) fn hand_over(&mut self, before: usize, after: usize) {
-        for (_, target) in self.open.values_mut().filter(|(_, target)| *target == Some(before)) {
-            *target = Some(after);
+        for open in self.open.values_mut().filter(|open| open.target == Some(before)) {
+            open.target = Some(after);
         }
     }
 }
@@ -49,98 +76,120 @@ impl Watches {
 impl World {
     /// A process opens a watch connection.
     pub(super) fn start_watch(&mut self, process: usize, watch: WatchId, address: SocketAddr) {
-        if !self.scenario.transport.watch_shows_crashes() {
-            return;
-        }
-        self.watches.open.insert((process, watch), (address, None));
-        let failed = Input::WatchEnded { watch, end: WatchEnd::Failed };
+        let expected = self.processes[process].node.watched_member(watch);
+        let open = Watch { address, expected, target: None, handshake: Err(NoProof::NoHandshake) };
+        self.watches.open.insert((process, watch), open);
         let Some((host, port)) = host_of(address) else {
-            return self.push_result(self.now, process, failed);
+            return self.report_watch(self.now, process, watch, WatchEnd::Failed.into());
         };
         self.net.host_mut(host);
         let own = self.processes[process].host;
         match self.net.stream_transit(own, host, CONNECT_TIMEOUT) {
             Some(transit) if self.net.passes_both_ways(own, host) => {
-                let item = Item::WatchOpens { process, watch, host, port, address };
+                let item = Item::WatchOpens { process, watch, host, port };
                 self.queue.push(self.now + transit, item);
             }
-            _ => self.push_result(self.now + CONNECT_TIMEOUT, process, failed),
+            _ => self.report_watch(self.now + CONNECT_TIMEOUT, process, watch, WatchEnd::Failed.into()),
         }
     }
 
     /// A watch connection reaches the other end: a kernel accepts for whoever listens, also where its process is stopped.
-    pub(super) fn open_watch(
-        &mut self,
-        process: usize,
-        watch: WatchId,
-        (host, port): (Host, u16),
-        address: SocketAddr,
-    ) {
+    pub(super) fn open_watch(&mut self, process: usize, watch: WatchId, (host, port): (Host, u16)) {
         let own = self.processes[process].host;
         let back = self.now + self.net.transit(host, own);
         let state = self.net.host(host).cloned().unwrap_or_default();
-        let end = |end| Input::WatchEnded { watch, end };
         if !self.net.passes_both_ways(own, host) {
-            return self.push_result(self.now + CONNECT_TIMEOUT, process, end(WatchEnd::Failed));
+            return self.report_watch(self.now + CONNECT_TIMEOUT, process, watch, WatchEnd::Failed.into());
         }
         let mode = self.net.stream_mode(own, host, 0);
-        match self.owner(host, port) {
-            _ if mode == StreamMode::Break => self.push_result(back, process, end(WatchEnd::Broken)),
-            _ if state.rejects || mode == StreamMode::Refuse => {
-                self.push_result(back, process, end(WatchEnd::Refused))
-            }
+        let end = match self.owner(host, port) {
+            _ if state.drops_watches => WatchEnd::Failed,
+            _ if mode == StreamMode::Break => WatchEnd::Broken,
+            _ if state.refuses() || mode == StreamMode::Refuse => WatchEnd::Refused,
             Some(target) => {
-                if let Some(open) = self.watches.open.get_mut(&(process, watch)) {
-                    *open = (address, Some(target));
+                self.watches.open.entry((process, watch)).and_modify(|open| open.target = Some(target));
+                if mode == StreamMode::Work && self.net.stream_mode(host, own, 0) == StreamMode::Work {
+                    self.arrive(target, Arrival::Handshake { from: process, watch });
                 }
+                return;
             }
-            None if state.squatter.is_some() => {}
-            None => self.push_result(back, process, end(WatchEnd::Refused)),
+            None if state.squatter.is_some() => return,
+            None if state.proxy.is_some() => WatchEnd::Broken,
+            None => WatchEnd::Refused,
+        };
+        self.report_watch(back, process, watch, end.into());
+    }
+
+    /// A process tells its watcher which incarnation it is, and from which address it sees the connection come.
+    pub(super) fn answer_handshake(&mut self, target: usize, watcher: usize, watch: WatchId) {
+        let target = &self.processes[target];
+        let Some(open) = self.watches.open.get_mut(&(watcher, watch)) else { return };
+        if open.expected == Some(target.member.id)
+            && self.net.passes(target.host, self.processes[watcher].host)
+        {
+            let proxy = self.net.host(target.host).and_then(|host| host.proxy);
+            let looks_direct = proxy.is_none_or(|proxy| proxy.is_transparent);
+            open.handshake = if looks_direct { Ok(()) } else { Err(NoProof::NotDirect) };
         }
     }
 
-    /// A process is gone, or closes in order: watchers learn of it where packets pass.
+    fn report_watch(&mut self, at: Timestamp, process: usize, watch: WatchId, report: WatchReport) {
+        self.queue.push(at, Item::Arrival { process, arrival: Arrival::WatchEnded { watch, report } });
+    }
+
+    /// A watcher learns how its connection ended, unless it has closed the connection itself.
+    pub(super) fn read_watch_end(&mut self, index: usize, watch: WatchId, report: WatchReport) {
+        let Some(open) = self.watches.open.remove(&(index, watch)) else { return };
+        self.show(index, &StepKind::WatchEnded { address: open.address, end: report.end });
+        let process = &mut self.processes[index];
+        process.node.handle_watch_report(process.clock.local(self.now), watch, report);
+        self.drain(index);
+    }
+
+    /// A process is gone, or closes in order.
     pub(super) fn end_watches(&mut self, target: usize, end: WatchEnd) {
         self.watches.forget(target);
-        let watched: Vec<(usize, WatchId)> = self
-            .watches
-            .open
-            .iter()
-            .filter(|(_, (_, to))| *to == Some(target))
-            .map(|(key, _)| *key)
-            .collect();
+        self.close_watches_of(target, end);
+    }
+
+    /// A host's proxy dies. The kernel closes its connections just as it closes those of a dead member.
+    pub(super) fn kill_proxy(&mut self, host: Host) {
+        let Some(proxy) = &mut self.net.host_mut(host).proxy else { return };
+        proxy.is_alive = false;
+        if let Some(target) = self.resident(host) {
+            self.close_watches_of(target, WatchEnd::Broken);
+        }
+    }
+
+    /// Closes the connections that lead to a process. Its watchers learn of it where packets pass.
+    fn close_watches_of(&mut self, target: usize, end: WatchEnd) {
         let host = self.processes[target].host;
-        for (process, watch) in watched {
+        if self.net.host(host).is_some_and(|state| state.drops_watches) {
+            return;
+        }
+        for ((process, watch), open) in self.watches.select(|_, to| to == Some(target)) {
             let own = self.processes[process].host;
             let is_told = self.net.stream_mode(host, own, 0) != StreamMode::Hang;
             if is_told && self.net.passes_both_ways(host, own) {
                 let at = self.now + TEARDOWN + self.net.transit(host, own);
-                self.push_result(at, process, Input::WatchEnded { watch, end });
+                self.report_watch(at, process, watch, open.closed(end));
             }
         }
     }
 
-    /// A connection tracker forgets the connections to and from a host.
+    /// A connection tracker forgets the connections to and from a host, and resets them.
     pub(super) fn forget_connections(&mut self, host: Host) {
-        let touches = |process: usize, to: Option<usize>| {
-            let host_of = |index: usize| self.processes[index].host;
-            host_of(process) == host || to.is_some_and(|to| host_of(to) == host)
-        };
-        let broken: Vec<(usize, WatchId)> = self
-            .watches
-            .open
-            .iter()
-            .filter(|((process, _), (_, to))| touches(*process, *to))
-            .map(|(key, _)| *key)
-            .collect();
-        for (process, watch) in broken {
-            self.push_result(self.now, process, Input::WatchEnded { watch, end: WatchEnd::Broken });
+        let is_there = |index: usize| self.processes[index].host == host;
+        let broken = self.watches.select(|from, to| is_there(from) || to.is_some_and(is_there));
+        for ((process, watch), open) in broken {
+            let why = open.handshake.err().unwrap_or(NoProof::Reset);
+            self.report_watch(self.now, process, watch, WatchReport::unproved(WatchEnd::Broken, why));
         }
     }
 
     /// A datagram found nobody: the host's kernel says so, if it may.
     pub(super) fn report_unreachable(&mut self, host: Host, port: u16, from: SocketAddr) {
-        let is_up = self.net.host(host).is_some_and(|state| !state.is_down && state.squatter.is_none());
+        let is_up = self.net.host(host).is_some_and(|state| !state.is_down && state.stand_in().is_none());
         let Some((sender_host, sender_port)) = host_of(from) else { return };
         if !is_up || !self.net.passes(host, sender_host) || !self.net.takes_error(self.now, host) {
             return;

@@ -41,7 +41,7 @@ const fn case(
 }
 
 pub(crate) static MIXED: Workload = plain("mixed", mixed::scenario);
-static SINGLE: Workload =
+pub(crate) static SINGLE: Workload =
     plain("mixed without shards", |seed| Scenario { shards: 0, ..mixed::scenario(seed) });
 static SPLIT: Workload = plain("even split", scripts::even_split);
 static LEAVERS: Workload = plain("leavers kept it connected", scripts::leavers_kept_it_connected);

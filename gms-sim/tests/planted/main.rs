@@ -5,21 +5,30 @@
 mod cases;
 mod restarts;
 mod scripts;
+#[path = "../support/sweep.rs"]
+mod sweep;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use cases::{CASES, Case, MASKED, MIXED, Workload};
+use cases::{CASES, Case, MASKED, MIXED, SINGLE, Workload};
 use gms_core::protocol::planted::{Planted, plant};
 use gms_sim::run;
+use sweep::short_or_full;
 
 /// Environment variable: looks at so many seeds of the mixed workload for each fault, and prints the table.
 const SEEDS: &str = "GMS_PLANTED_SEEDS";
 
 /// Seeds of each script that must break nothing where nothing is planted.
 const CALM_SEEDS: u64 = 32;
+
+/// The cases to run. Those that search random days belong to the full sweep.
+fn cases() -> Vec<Case> {
+    let is_scripted = |case: &Case| ![MIXED.name, SINGLE.name].contains(&case.workload.name);
+    CASES.iter().copied().filter(|case| short_or_full(is_scripted(case), true)).collect()
+}
 
 /// Runs one seed with `faults` planted. Returns what broke.
 fn broken_by(faults: &[Planted], workload: &Workload, seed: u64) -> Option<String> {
@@ -71,7 +80,7 @@ fn in_parallel<J: Sync, R: Send>(jobs: &[J], work: impl Fn(&J) -> R + Sync) -> V
 
 #[test]
 fn each_planted_fault_is_caught_and_without_it_nothing_is() {
-    let told = in_parallel(CASES, |Case { faults, workload, seeds, caught_by }| {
+    let told = in_parallel(&cases(), |Case { faults, workload, seeds, caught_by }| {
         let Some((seed, what)) = first_broken(faults, workload, *seeds) else {
             return Some(format!("{faults:?}: {seeds} seeds of {:?} show nothing", workload.name));
         };
@@ -90,10 +99,10 @@ fn each_planted_fault_is_caught_and_without_it_nothing_is() {
 
 #[test]
 fn without_a_fault_the_first_seeds_of_all_scripts_break_nothing() {
-    let scripts: BTreeMap<&str, &Workload> = CASES.iter().map(|c| (c.workload.name, c.workload)).collect();
+    let scripts: BTreeMap<&str, &Workload> = cases().iter().map(|c| (c.workload.name, c.workload)).collect();
     let scripts: Vec<&Workload> = scripts.into_values().filter(|w| w.name != MIXED.name).collect();
     let told = in_parallel(&scripts, |workload| {
-        let alarm = first_broken(&[], workload, CALM_SEEDS);
+        let alarm = first_broken(&[], workload, short_or_full(2, CALM_SEEDS));
         alarm.map(|(seed, what)| format!("seed {seed} of {:?}: {what}", workload.name))
     });
     let failed: Vec<String> = told.into_iter().flatten().collect();

@@ -1,13 +1,18 @@
 //! Situations that must end well, in the simulated world with all invariants: see docs/testing.md.
 
 mod agreement;
+mod coverage;
+mod files;
 mod machines;
 mod members;
 mod network;
+mod operator;
 mod published;
 mod seeds;
 mod sick;
 mod signs;
+#[path = "../support/sweep.rs"]
+mod sweep;
 
 use std::time::Duration;
 

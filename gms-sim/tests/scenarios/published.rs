@@ -2,31 +2,33 @@
 
 use gms_sim::published::{self, Published, Role};
 
+use crate::sweep::short_or_full;
+
 fn holds(published: Published) {
     let judged = published.run().expect("a valid scenario");
     assert_eq!(judged.broken, Vec::<String>::new(), "{}", gms_sim::Report::new(&judged.outcome));
 }
 
 #[test]
-fn a_hundred_that_start_at_once_see_few_view_sizes() {
-    holds(published::bootstrap(100, 1));
+fn a_mass_start_makes_few_view_sizes() {
+    holds(published::bootstrap(short_or_full(30, 100), 1));
 }
 
 #[test]
-fn one_in_a_hundred_lost_at_once_is_out_in_one_view_in_time() {
-    holds(published::crashes(100, 1));
-    holds(published::lost_hosts(100, 1));
+fn simultaneous_losses_make_one_view_in_time() {
+    holds(published::crashes(short_or_full(30, 100), 1));
+    holds(published::lost_hosts(short_or_full(30, 100), 1));
 }
 
 #[test]
 fn links_that_come_and_go_make_few_views_and_remove_no_healthy_member() {
-    holds(published::flip_flop(20, 1));
+    holds(published::flip_flop(short_or_full(10, 20), 1));
 }
 
 #[test]
 fn most_packets_lost_to_or_from_one_member_remove_no_healthy_one() {
-    holds(published::lossy(20, false, 1));
-    holds(published::lossy(20, true, 1));
+    holds(published::lossy(short_or_full(10, 20), false, 1));
+    holds(published::lossy(short_or_full(10, 20), true, 1));
 }
 
 #[test]
@@ -44,7 +46,7 @@ fn seventeen_get_in_where_a_tenth_of_everything_is_lost() {
 
 #[test]
 fn members_without_a_processor_have_no_healthy_one_removed() {
-    for starving in [1, 4, 8] {
+    for starving in short_or_full(vec![4], vec![1, 4, 8]) {
         holds(published::starved(20, starving, 1));
     }
 }

@@ -6,9 +6,10 @@ use std::time::Duration;
 use fastrand::Rng;
 use gms_core::config::CrashDetection;
 use gms_sim::network::StreamMode;
-use gms_sim::{Fault, Report, Scenario, Step, Transport};
+use gms_sim::{Fault, Report, Scenario, Step, Transport, World};
 
-use crate::{assert_ends_with, assert_untouched, at, run, scenario, seconds};
+use crate::sweep::short_or_full;
+use crate::{T, assert_ends_with, assert_untouched, at, run, scenario, seconds};
 
 /// Longer than a kernel takes to tear a process down, a look, a final check, a batch and two rounds; far below a heartbeat.
 const AT_ONCE: Duration = Duration::from_millis(60);
@@ -45,7 +46,7 @@ fn every_pattern_of_deaths_below_half_of_seven_makes_one_view_at_once() {
 
 #[test]
 fn five_of_fifty_wherever_they_stand_make_one_view_at_once() {
-    for seed in 0..8 {
+    for seed in 0..short_or_full(1, 8) {
         let mut hosts: Vec<usize> = (0..50).collect();
         Rng::with_seed(seed).shuffle(&mut hosts);
         die_together(50, &hosts[..5], seed);
@@ -54,14 +55,38 @@ fn five_of_fifty_wherever_they_stand_make_one_view_at_once() {
 
 #[test]
 fn five_neighbours_of_fifty_with_the_coordinator_make_one_view_at_once() {
-    for first in [48, 20, 47] {
+    for first in short_or_full(vec![48], vec![48, 20, 47]) {
         let lost: Vec<usize> = (first..first + 5).map(|host| host % 50).collect();
         die_together(50, &lost, 3);
     }
 }
 
-/// As over QUIC: of the dead only datagrams tell that find nobody, and somebody sends one soon.
-fn by_datagrams(members: usize, seconds: u64, faults: Vec<Step>) -> Scenario {
+#[test]
+//= docs/protocol.md#ro-6
+fn only_a_direct_watch_passes_roles_at_once() {
+    let all_owned = |world: &World| {
+        (0..6).all(|shard| world.up().any(|process| process.node().turn(&format!("s/{shard}")).is_some()))
+    };
+    for transport in [Transport::Udp, Transport::Quic] {
+        for (path, is_proof) in [
+            (None, true),
+            (Some(Fault::Proxy { host: 2, transparent: false }), false),
+            (Some(Fault::DropWatches { host: 2, on: true }), false),
+        ] {
+            let faults = path.iter().map(|fault| at(0, fault.clone())).collect();
+            let mut world = run(Scenario { transport, shards: 6, ..scenario(3, 10, faults) }).world;
+            world.inflict(Fault::Crash { host: 2 });
+            let crashed_at = world.now();
+            assert!(world.run_until(crashed_at + T * 2, all_owned), "{:?}", world.violation());
+            let took = world.now().since(crashed_at);
+            assert!(if is_proof { took <= AT_ONCE } else { took >= T }, "{transport:?}, {path:?}: {took:?}");
+        }
+    }
+}
+
+/// QUIC behind a firewall that blocks TCP: of the dead only datagrams tell that find nobody, and somebody sends one soon.
+fn by_datagrams(members: usize, seconds: u64, mut faults: Vec<Step>) -> Scenario {
+    faults.extend((0..members).map(|host| at(0, Fault::DropWatches { host, on: true })));
     Scenario { transport: Transport::Quic, ..scenario(members, seconds, faults) }
 }
 

@@ -83,6 +83,12 @@ fn everything() -> Vec<Fault> {
         Fault::Forget { host: 1 },
         Fault::Squat { host: 1, squatter: Squatter::Garbage },
         Fault::Heal,
+        Fault::Proxy { host: 1, transparent: true },
+        Fault::KillProxy { host: 1 },
+        Fault::DropWatches { host: 1, on: true },
+        Fault::AddSeed { host: 8, by: 0 },
+        Fault::RemoveSeed { host: 1, by: 0 },
+        Fault::Recover { host: 0, lost: vec![1, 2] },
     ]
 }
 
@@ -177,7 +183,9 @@ fn mistakes_are_named_with_their_line_and_what_is_possible() {
         ("lists = { 5 = [0, 1] }", &["lists: host 5 has no process"]),
         ("lists = { 4 = [] }", &["list of host 4 names 0 seeds"]),
         ("lists = { four = [0] }", &["line 1", "\"four\" is no host"]),
-        ("seeds = 10", &["seeds is 10: a cluster has 1, 3 or 5, and 9 at most"]),
+        (&fault("do = \"kill-proxy\"\nhost = 2"), &["host 2 has no proxy"]),
+        (&fault("do = \"recover\"\nhost = 0\nlost = \"0-1\""), &["line 3", "without the survivor"]),
+        ("seeds = 1001", &["seeds is 1001: a cluster has 1, 3 or 5, and 9 at most"]),
         (&fault("do = \"cut\"\nfrom = 2\nto = 2"), &["line 3", "from and to are 2"]),
         (&fault("do = \"partition\"\ngroups = []"), &["line 3", "groups has none"]),
         (&fault("do = \"partition\"\ngroups = [[0, 1], [1]]"), &["line 3", "host 1 is named twice"]),

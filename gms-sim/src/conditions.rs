@@ -1,0 +1,99 @@
+//! The conditions that promises depend on: a network that is good enough, hosts that stay, assumptions that hold.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use gms_core::Timestamp;
+
+use crate::coverage::Exemption;
+use crate::network::{Host, Network};
+use crate::process::{Process, Running};
+
+/// Four TCP retransmissions in a row. Under mild loss, one frame in ten million needs more.
+const RETRANSMISSIONS: Duration = Duration::from_secs(3);
+
+/// How the conditions changed during a run.
+#[derive(Debug, Default)]
+pub(crate) struct Conditions {
+    /// The last thing that ruled out time limits, and when it ended.
+    trouble: Option<(Exemption, Timestamp)>,
+    /// When packet loss ended.
+    lossy_until: Timestamp,
+    /// Hosts that are off the network, or whose process is frozen or sick.
+    absent: BTreeSet<Host>,
+    /// When the member on a host last returned, left, was expelled or fell sick.
+    churn: BTreeMap<Host, Timestamp>,
+    /// When something other than its kernel last refused a connection to a host.
+    false_refusals: BTreeMap<Host, Timestamp>,
+    broken_assumptions: BTreeSet<&'static str>,
+}
+
+impl Conditions {
+    /// Looks at the world after a fault.
+    pub(crate) fn update(&mut self, now: Timestamp, t: Duration, network: &Network, processes: &[Process]) {
+        let living = || processes.iter().filter(|process| process.exists());
+        let is_starved = living().any(|process| matches!(process.running, Running::Starved { .. }));
+        let verdict = Exemption::BadNetwork
+            .when(!network.is_mild(t))
+            .and_then(|()| Exemption::Starved.when(is_starved));
+        self.trouble = match verdict {
+            Ok(()) => self.trouble.map(|(reason, until)| (reason, until.min(now))),
+            Err(reason) => Some((reason, Timestamp::FAR_FUTURE)),
+        };
+        self.lossy_until =
+            if network.worst_loss() > 0.0 { Timestamp::FAR_FUTURE } else { self.lossy_until.min(now) };
+        let is_absent = |process: &&Process| {
+            process.running == Running::Stopped || process.is_sick || network.is_down(process.host)
+        };
+        let was_absent =
+            std::mem::replace(&mut self.absent, living().filter(is_absent).map(Process::host).collect());
+        let returned = living()
+            .map(Process::host)
+            .filter(|host| was_absent.contains(host) && !self.absent.contains(host));
+        self.churn.extend(returned.map(|host| (host, now)));
+    }
+
+    /// Whether time limits have applied without a break since `since`.
+    pub(crate) fn were_fair_since(&self, since: Timestamp) -> Result<(), Exemption> {
+        self.trouble.map_or(Ok(()), |(reason, until)| reason.when(until > since))
+    }
+
+    pub(crate) fn were_lossy_since(&self, since: Timestamp) -> bool {
+        self.lossy_until > since
+    }
+
+    /// What a time limit grows by if packets were lost since `since`: the protocol repeats datagrams within T, and TCP backs off.
+    pub(crate) fn loss_allowance(&self, since: Timestamp, t: Duration) -> Duration {
+        if self.were_lossy_since(since) { t + RETRANSMISSIONS } else { Duration::ZERO }
+    }
+
+    pub(crate) fn note_churn(&mut self, now: Timestamp, host: Host) {
+        self.churn.insert(host, now);
+    }
+
+    /// The hosts whose members came or went since `since`, other than by a start or a loss.
+    pub(crate) fn churn_since(&self, since: Timestamp) -> BTreeSet<Host> {
+        self.churn.iter().filter(|(_, at)| **at >= since).map(|(host, _)| *host).collect()
+    }
+
+    pub(crate) fn note_false_refusal(&mut self, now: Timestamp, host: Host) {
+        self.false_refusals.insert(host, now);
+    }
+
+    pub(crate) fn was_falsely_refused_since(&self, host: Host, since: Timestamp) -> bool {
+        self.false_refusals.get(&host).is_some_and(|at| *at >= since)
+    }
+
+    pub(crate) fn note_broken_assumption(&mut self, what: &'static str) {
+        self.broken_assumptions.insert(what);
+    }
+
+    /// Adds the assumptions that the scenario broke to the text of a violation. They may explain it, but they don't excuse it.
+    pub(crate) fn explain(&self, violation: String) -> String {
+        if self.broken_assumptions.is_empty() {
+            return violation;
+        }
+        let broken: Vec<&str> = self.broken_assumptions.iter().copied().collect();
+        format!("{violation} (the scenario broke an assumption: {})", broken.join("; "))
+    }
+}

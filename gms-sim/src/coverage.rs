@@ -1,0 +1,94 @@
+//! What the invariants of a run checked, and what they exempted and why.
+
+mod exemption;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::Serialize;
+
+pub use exemption::Exemption;
+
+/// The cases that one invariant met. A case is what it judges: a view, a loss, a step or a periodic look.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct Tally {
+    /// Cases in which a wrong result would have failed the run.
+    pub checked: u64,
+    /// Cases that it let pass, by reason.
+    pub exempt: BTreeMap<Exemption, u64>,
+}
+
+impl Tally {
+    pub(crate) const fn check(&mut self) {
+        self.checked += 1;
+    }
+
+    pub(crate) fn exempt(&mut self, reason: Exemption) {
+        *self.exempt.entry(reason).or_default() += 1;
+    }
+
+    /// Counts a case, and returns it unless it is exempt.
+    pub(crate) fn admit<T>(&mut self, case: Result<T, Exemption>) -> Option<T> {
+        case.inspect(|_| self.check()).inspect_err(|reason| self.exempt(*reason)).ok()
+    }
+
+    fn add(&mut self, other: &Self) {
+        self.checked += other.checked;
+        for (reason, count) in &other.exempt {
+            *self.exempt.entry(*reason).or_default() += count;
+        }
+    }
+}
+
+/// The tallies of all invariants, by name. [`World::coverage`](crate::World::coverage) returns those of a run.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct Coverage(pub(crate) BTreeMap<&'static str, Tally>);
+
+impl Coverage {
+    /// The tally of the invariant with this name.
+    pub fn of(&self, invariant: &str) -> Option<&Tally> {
+        self.0.get(invariant)
+    }
+
+    /// All invariants, sorted by name.
+    pub fn iter(&self) -> impl Iterator<Item = (&'static str, &Tally)> {
+        self.0.iter().map(|(name, tally)| (*name, tally))
+    }
+
+    /// Adds the counts of another run.
+    pub fn add(&mut self, other: &Self) {
+        for (name, tally) in other.iter() {
+            self.0.entry(name).or_default().add(tally);
+        }
+    }
+
+    /// The closing line for a run without a violation.
+    pub fn summary(&self) -> String {
+        let mut total = Tally::default();
+        self.0.values().for_each(|tally| total.add(tally));
+        // The other exemptions skip a check. These three pardon one that failed.
+        let pardons = [Exemption::StoppedClock, Exemption::FalseRefusal, Exemption::DistantLists];
+        match pardons.iter().find(|reason| total.exempt.contains_key(reason)) {
+            Some(reason) => format!("a promise did not hold because its assumption did not: {reason}"),
+            None => format!(
+                "all promises held where they were checked ({} exempt)",
+                total.exempt.values().sum::<u64>()
+            ),
+        }
+    }
+}
+
+/// A table with a row for each invariant, and below it a row for each of its exemptions.
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{:>10} {:>8}  invariant", "checked", "exempt")?;
+        for (name, tally) in self.iter() {
+            writeln!(f, "{:>10} {:>8}  {name}", tally.checked, tally.exempt.values().sum::<u64>())?;
+            for (reason, count) in &tally.exempt {
+                writeln!(f, "{:23}{count} because {reason}", "")?;
+            }
+        }
+        Ok(())
+    }
+}

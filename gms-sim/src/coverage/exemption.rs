@@ -1,0 +1,86 @@
+//! The reasons for which an invariant lets a case pass. `docs/reference/simulator.md` gives the limits of each.
+
+use std::fmt;
+
+use serde::Serialize;
+
+/// Why an invariant did not judge a case.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Exemption {
+    /// A member's clock stood still.
+    StoppedClock,
+    /// A firewall or a dead proxy refused connections to a living member.
+    FalseRefusal,
+    /// Two clusters were started with different seed lists.
+    DistantLists,
+    /// Only a minority of the seeds heard the removed member.
+    HeardByMinority,
+    /// The network was cut, blocked, slow or very lossy.
+    BadNetwork,
+    /// A process got too little processor time.
+    Starved,
+    /// A member was sick.
+    Sick,
+    /// No majority of the seeds was running.
+    NoMajority,
+    /// The cluster was still recovering from the last fault.
+    Settling,
+    /// A removed member was waiting to rejoin, or had just begun to.
+    Rejoining,
+    /// A process had a seed list that the cluster refuses.
+    WrongList,
+    /// The lost member came back.
+    Returned,
+    /// Members were coming or going at the same time.
+    Churn,
+    /// Other members were lost at another moment or in another way.
+    OtherLosses,
+    /// Nothing could show the crash at once.
+    NoSign,
+    /// Packets were being lost.
+    PacketLoss,
+    /// The run ended before the deadline.
+    RunEnded,
+    /// The observing member had been paused.
+    Paused,
+    /// The member that sent the view was leaving too.
+    SenderLeaves,
+    /// The simulator could not see the step before.
+    Unobserved,
+}
+
+impl Exemption {
+    /// Exempts a case if `applies`, for use with `?`.
+    pub(crate) const fn when(self, applies: bool) -> Result<(), Self> {
+        if applies { Err(self) } else { Ok(()) }
+    }
+}
+
+impl fmt::Display for Exemption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::StoppedClock => "a member's clock stood still",
+            Self::FalseRefusal => "a firewall or a dead proxy refused connections to a living member",
+            Self::DistantLists => "two clusters were started with different seed lists",
+            Self::HeardByMinority => "only a minority of the seeds heard the removed member",
+            Self::BadNetwork => "the network was cut, blocked, slow or very lossy",
+            Self::Starved => "a process got too little processor time",
+            Self::Sick => "a member was sick",
+            Self::NoMajority => "no majority of the seeds was running",
+            Self::Settling => "the cluster was still recovering from the last fault",
+            Self::Rejoining => "a removed member was waiting to rejoin, or had just begun to",
+            Self::WrongList => "a process had a seed list that the cluster refuses",
+            Self::Returned => "the lost member came back",
+            Self::Churn => "members were coming or going at the same time",
+            Self::OtherLosses => "other members were lost at another moment or in another way",
+            Self::NoSign => "nothing could show the crash at once",
+            Self::PacketLoss => "packets were being lost",
+            Self::RunEnded => "the run ended before the deadline",
+            Self::Paused => "the observing member had been paused",
+            Self::SenderLeaves => "the member that sent the view was leaving too",
+            Self::Unobserved => "the simulator could not see the step before",
+        })
+    }
+}

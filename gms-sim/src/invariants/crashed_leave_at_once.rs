@@ -1,0 +1,78 @@
+//! A process whose host refuses connections after its death is out of every survivor's view within milliseconds (p-1).
+
+use gms_core::Timestamp;
+use gms_core::config::CrashDetection;
+
+use crate::coverage::{Exemption, Tally};
+use crate::network::HostState;
+use crate::scenario::Fault;
+use crate::world::{Look, Observer};
+
+use super::losses::{Group, Limit, Losses};
+
+/// Waits for each crash's deadline.
+#[derive(Debug, Default)]
+pub(crate) struct CrashedLeaveAtOnce {
+    losses: Losses,
+    /// When a fault last reset watch connections, or let them through again.
+    watches_reset_at: Timestamp,
+    tally: Tally,
+}
+
+impl CrashedLeaveAtOnce {
+    fn witnesses(&self, look: Look<'_>, group: &Group) -> Result<Vec<usize>, Exemption> {
+        let witnesses = group.undisturbed_witnesses(look)?;
+        let hides = |host: &HostState| host.is_down || host.drops_watches || host.proxy.is_some();
+        let is_hidden =
+            group.lost.iter().filter_map(|index| look.network.host(look.processes[*index].host())).any(hides);
+        // A watcher probes and reconnects at most once per heartbeat interval.
+        let was_reset = self.watches_reset_at + look.scenario.member_timeout / 2 >= group.at;
+        let is_strict = look.scenario.crash_detection == Some(CrashDetection::Strict);
+        Exemption::NoSign.when(is_hidden || was_reset || is_strict).map(|()| witnesses)
+    }
+}
+
+impl Observer for CrashedLeaveAtOnce {
+    fn name(&self) -> &'static str {
+        "a crashed process is out within milliseconds"
+    }
+
+    fn tally(&self) -> Tally {
+        self.losses.with_open(&self.tally)
+    }
+
+    fn inflicted(&mut self, look: Look<'_>, fault: &Fault) {
+        if matches!(
+            fault,
+            Fault::Forget { .. } | Fault::Proxy { .. } | Fault::DropWatches { .. } | Fault::Heal
+        ) {
+            self.watches_reset_at = look.now;
+        }
+    }
+
+    fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
+        for group in self.losses.follow(look, Limit::AtOnce) {
+            if let Some(witnesses) = self.tally.admit(self.witnesses(look, &group)) {
+                group.is_out(look, &witnesses)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::{T, formed};
+    use super::*;
+
+    #[test]
+    fn a_crashed_member_that_lingers_is_seen() {
+        let mut world = formed(4);
+        world.inflict(Fault::Crash { host: 3 });
+        let mut observer = CrashedLeaveAtOnce::default();
+        let after = |span| Look { now: world.now() + span, ..world.look() };
+        assert_eq!(observer.handled(after(T / 10), 0, 0), Ok(()));
+        let error = observer.handled(after(T / 8), 0, 0).unwrap_err();
+        assert!(error.contains("still has m3 in its view"), "{error}");
+    }
+}

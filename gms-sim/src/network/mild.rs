@@ -1,0 +1,48 @@
+//! Whether the network is good enough for the time limits of the promises.
+
+use std::time::Duration;
+
+use super::{HostState, Link, Network, StreamMode};
+
+/// The largest share of packets that a mild network loses on any path.
+pub(crate) const MILD_LOSS: f64 = 0.02;
+/// A delay that is mild whatever T is.
+const LOCAL_DELAY: Duration = Duration::from_millis(5);
+
+impl Network {
+    /// Whether all hosts that are on the network reach each other, with little loss and a delay of at most T/100.
+    pub(crate) fn is_mild(&self, t: Duration) -> bool {
+        let is_open = |link: &Link| {
+            link.bandwidth.is_none()
+                && link.mtu.is_none()
+                && link.stream_mtu.is_none()
+                && link.streams == StreamMode::Work
+        };
+        let works =
+            |host: &HostState| !host.refuses() && host.streams == StreamMode::Work && host.squatter.is_none();
+        self.cuts.is_empty()
+            && !self.is_partitioned
+            && self.hosts.iter().all(works)
+            && self.all_links().all(is_open)
+            && self.worst_loss() <= MILD_LOSS
+            && self.worst_delay() <= LOCAL_DELAY.max(t / 100)
+    }
+
+    /// An upper bound on the share of packets that any path loses.
+    pub(crate) fn worst_loss(&self) -> f64 {
+        let at_hosts = |loss: fn(&HostState) -> f64| self.hosts.iter().map(loss).fold(0.0, f64::max);
+        let on_links = self.all_links().map(|link| link.loss).fold(0.0, f64::max);
+        on_links + at_hosts(|host| host.loss_out) + at_hosts(|host| host.loss_in)
+    }
+
+    /// The mean delay of the slowest link, plus its tail.
+    pub(crate) fn worst_delay(&self) -> Duration {
+        let delay =
+            |link: &Link| link.delay_mean + if link.tail_chance > 0.0 { link.tail } else { Duration::ZERO };
+        self.all_links().map(delay).max().unwrap_or_default()
+    }
+
+    fn all_links(&self) -> impl Iterator<Item = &Link> {
+        self.links.values().chain([&self.default])
+    }
+}

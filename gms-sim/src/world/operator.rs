@@ -1,0 +1,141 @@
+//! The operator, who changes the seed list and recovers a cluster as the manual says.
+
+use gms_core::protocol::{Command, Input};
+use gms_core::seeds::{SeedChange, SeedList, SeedName};
+use gms_core::{Timestamp, Token, View};
+
+use crate::network::{Host, PORT};
+use crate::process::{seed_host, seed_name};
+use crate::scenario::Fault;
+
+use super::{Item, World};
+
+/// How long the operator repeats a command that is refused, in T.
+const PATIENCE: u32 = 5;
+
+/// What the operator remembers.
+#[derive(Debug, Default)]
+pub(super) struct Operator {
+    /// Whether the scenario has tried to change the seed list.
+    has_acted: bool,
+    /// The token of the newest view that any member installed.
+    newest: Token,
+    refused: Vec<String>,
+}
+
+impl World {
+    /// The seed changes and recoveries of the scenario that members refused, each with the reason.
+    pub fn refused_commands(&self) -> &[String] {
+        &self.operator.refused
+    }
+
+    /// Begins an `add-seed`, a `remove-seed` or a `recover`.
+    pub(super) fn operate(&mut self, order: Fault) {
+        self.operator.has_acted = true;
+        // A process takes a seat only if its own list names it.
+        if let Fault::AddSeed { host, .. } = order
+            && let Some(list) = self.truth.seeds.changed(&SeedChange::Add(seed_name(host)))
+        {
+            self.crash(host);
+            self.start_with(host, 0, list);
+        }
+        let until = self.now + self.scenario.member_timeout * PATIENCE;
+        self.insist(order, until.min(self.began + self.scenario.run_for));
+    }
+
+    /// Gives a command, and plans to repeat it if the member refuses.
+    pub(super) fn insist(&mut self, order: Fault, until: Timestamp) {
+        let result = match &order {
+            Fault::AddSeed { host, by } => self.change_seeds(*by, SeedChange::Add(seed_name(*host))),
+            Fault::RemoveSeed { host, by } => self.change_seeds(*by, SeedChange::Remove(seed_name(*host))),
+            Fault::Recover { host, lost } => self.recover(*host, lost),
+            _ => return,
+        };
+        let again = self.now + self.scenario.member_timeout / 2;
+        match result {
+            Ok(()) => {}
+            Err(_) if again < until => self.queue.push(again, Item::Order { order: Box::new(order), until }),
+            Err(reason) => self.operator.refused.push(format!("{order}: {reason}")),
+        }
+    }
+
+    fn answering(&self, host: Host) -> Result<usize, String> {
+        let index = self.process_on(host).filter(|index| !self.processes[*index].is_held(self.now));
+        index.ok_or_else(|| format!("no member answers on host {host}"))
+    }
+
+    fn change_seeds(&mut self, by: Host, change: SeedChange) -> Result<(), String> {
+        let index = self.answering(by)?;
+        let process = &self.processes[index];
+        let view = process.view().filter(|_| process.may_act(self.now)).ok_or("the member has no lease")?;
+        if let SeedChange::Add(name) = &change
+            && !view.records().any(|member| member.seat.as_ref() == Some(name))
+        {
+            return Err(format!("{name} has not joined with the new list"));
+        }
+        // The operator confirms only what is true: no process runs there with an older list.
+        let is_current = |name: &&SeedName| {
+            self.resident(seed_host(name))
+                .is_none_or(|index| self.processes[index].join.has_names_of(view.seeds()))
+        };
+        let confirmed: Vec<SeedName> =
+            view.seeds().names().iter().chain(view.retired_seed()).filter(is_current).cloned().collect();
+        if let Some(refusal) = process.node.refuses_seeds(&change, &confirmed) {
+            return Err(refusal.to_string());
+        }
+        self.truth.note_change(self.now);
+        self.handle(index, Input::Command(Command::ChangeSeeds { change, confirmed }));
+        Ok(())
+    }
+
+    fn recover(&mut self, host: Host, lost_hosts: &[Host]) -> Result<(), String> {
+        let index = self.answering(host)?;
+        let process = &self.processes[index];
+        let lost: Vec<SeedName> = lost_hosts.iter().copied().map(seed_name).collect();
+        if let Some(refusal) = process.node.refuses_recovery(process.clock.local(self.now), &lost) {
+            return Err(refusal.to_string());
+        }
+        let left = process.node.seeds().names().iter().filter(|name| !lost.contains(name)).cloned().collect();
+        self.configure(left);
+        if lost_hosts.iter().any(|host| self.resident(*host).is_some()) {
+            self.truth.conditions.note_broken_assumption("recover named a seed that still runs");
+        }
+        self.handle(index, Input::Command(Command::Recover { lost }));
+        Ok(())
+    }
+
+    /// Keeps the configuration in step with the seed list of the newest view.
+    pub(super) fn follow_seeds(&mut self, view: &View) {
+        if view.token() <= self.operator.newest {
+            return;
+        }
+        self.operator.newest = view.token();
+        if self.operator.has_acted && !view.seeds().has_names_of(&self.truth.seeds) {
+            self.configure(view.seeds().names().to_vec());
+        }
+    }
+
+    /// Sets the list with which processes start from now on.
+    fn configure(&mut self, names: Vec<SeedName>) {
+        self.truth.note_change(self.now);
+        for name in &names {
+            self.truth.conditions.note_churn(self.now, seed_host(name));
+        }
+        self.truth.seeds = SeedList::new(names).expect("the names come from a valid list");
+    }
+
+    /// Starts the seeds that don't run at their names, and restarts the processes that missed a change of the list.
+    pub(super) fn restore_seeds(&mut self) {
+        let seeds = &self.truth.seeds;
+        let missing = seeds.names().iter().map(seed_host).filter(|host| self.owner(*host, PORT).is_none());
+        let outdated = self.processes.iter().filter(|process| {
+            self.operator.has_acted && process.exists() && !process.node.seeds().has_names_of(seeds)
+        });
+        let hosts: Vec<Host> = missing.chain(outdated.map(|process| process.host)).collect();
+        for host in hosts {
+            // A process on another port has the name of the one that is to run here.
+            self.crash(host);
+            self.start(host, 0);
+        }
+    }
+}

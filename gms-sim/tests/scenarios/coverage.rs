@@ -1,0 +1,116 @@
+//! What the invariants check, and that they own up to what they don't.
+
+use gms_sim::coverage::{Exemption, Tally};
+use gms_sim::invariants::{self, PROGRESS};
+use gms_sim::network::Link;
+use gms_sim::run::Outcome;
+use gms_sim::{Fault, Scenario};
+
+use crate::files::load;
+use crate::{T, at, run, scenario, seconds};
+
+const AT_ONCE: &str = "a crashed process is out within milliseconds";
+const IN_TIME: &str = "who dies is out in time";
+const LIVENESS: [&str; 4] =
+    [IN_TIME, PROGRESS, "each role has an owner where all is well", "what is well stays well"];
+
+fn tally(outcome: &Outcome, invariant: &str) -> Tally {
+    outcome.world.coverage().of(invariant).expect("the name of an invariant").clone()
+}
+
+fn assert_checked(outcome: &Outcome, invariants: &[&str]) {
+    for invariant in invariants {
+        assert!(tally(outcome, invariant).checked > 0, "{invariant}\n{}", outcome.world.coverage());
+    }
+}
+
+#[test]
+fn every_invariant_counts_its_cases() {
+    let faults = vec![
+        at(1, Fault::Crash { host: 5 }),
+        at(1, Fault::Crash { host: 6 }),
+        at(10, Fault::Down { host: 4 }),
+        at(20, Fault::Leave { host: 3 }),
+        at(25, Fault::Expel { host: 2, by: 1 }),
+        at(35, Fault::Cut { from: 2, to: 1 }),
+        at(45, Fault::Heal),
+    ];
+    let outcome = run(Scenario { shards: 2, ..scenario(7, 100, faults) });
+    assert_checked(&outcome, &invariants::all().iter().map(|invariant| invariant.name()).collect::<Vec<_>>());
+}
+
+#[test]
+fn liveness_is_checked_under_loss_delay_and_freezes() {
+    let network = Link { loss: 0.02, delay_mean: T / 100, ..Link::default() };
+    let outcome =
+        run(Scenario { network, roles: 1, ..scenario(5, 80, vec![at(0, Fault::Stop { host: 3 })]) });
+    assert_checked(&outcome, &LIVENESS);
+}
+
+#[test]
+fn heavy_loss_is_reported_as_an_exemption() {
+    let network = Link { loss: 0.1, ..Link::default() };
+    let outcome =
+        run(Scenario { network, roles: 1, ..scenario(5, 40, vec![at(0, Fault::Down { host: 3 })]) });
+    for invariant in LIVENESS {
+        let Tally { checked, exempt, .. } = tally(&outcome, invariant);
+        assert_eq!((checked, exempt.into_keys().collect()), (0, vec![Exemption::BadNetwork]), "{invariant}");
+    }
+}
+
+#[test]
+fn large_clusters_are_checked_like_small_ones() {
+    let outcome =
+        run(scenario(132, 28, vec![at(0, Fault::Crash { host: 7 }), at(1, Fault::Down { host: 70 })]));
+    let by_pairs = ["no healthy member is removed", "fences are honest", "contact is first-hand and new"];
+    assert_checked(&outcome, &by_pairs);
+    assert_checked(&outcome, &[AT_ONCE, IN_TIME, PROGRESS]);
+    assert!(outcome.world.look().truth.last_heard(0, 131).is_some());
+}
+
+#[test]
+fn staggered_losses_are_both_checked() {
+    let outcome = run(load("regressions/staggered-losses.toml").0);
+    assert_eq!(tally(&outcome, IN_TIME).checked, 2);
+    assert!(outcome.metrics.detections.iter().any(|detection| detection.after > T * 2));
+}
+
+#[test]
+fn only_churn_among_seeds_exempts_a_loss() {
+    for (leaver, checked) in [(4, 1), (1, 0)] {
+        let outcome =
+            run(scenario(5, 20, vec![at(3, Fault::Leave { host: leaver }), at(2, Fault::Down { host: 3 })]));
+        let tally = tally(&outcome, IN_TIME);
+        assert_eq!((tally.checked, tally.exempt.contains_key(&Exemption::Churn)), (checked, checked == 0));
+    }
+}
+
+#[test]
+fn a_deadline_after_the_end_is_reported() {
+    let outcome = run(scenario(5, 5, vec![at(2, Fault::Down { host: 3 })]));
+    assert_eq!(tally(&outcome, IN_TIME).exempt, [(Exemption::RunEnded, 1)].into());
+}
+
+#[test]
+fn pardoned_failures_show_in_the_summary() {
+    let pause = Fault::Suspend { host: 2, span: seconds(10), clock_stops: true };
+    for (scenario, reason) in [
+        (scenario(3, 20, vec![at(1, pause)]), Exemption::StoppedClock),
+        (load("regressions/proxy-dies.toml").0, Exemption::FalseRefusal),
+        (load("regressions/firewall-refuses-a-new-watcher.toml").0, Exemption::FalseRefusal),
+    ] {
+        let summary = run(scenario).world.coverage().summary();
+        assert!(summary.ends_with(&reason.to_string()) && !summary.contains("held"), "{summary}");
+    }
+}
+
+#[test]
+fn the_reference_names_every_invariant_and_exemption() {
+    let page = include_str!("../../../docs/reference/simulator.md");
+    let sentences =
+        include_str!("../../src/coverage/exemption.rs").split("impl fmt::Display").nth(1).unwrap();
+    let exemptions = sentences.split('"').skip(1).step_by(2);
+    for text in invariants::all().iter().map(|invariant| invariant.name()).chain(exemptions) {
+        assert!(page.contains(text), "{text}");
+    }
+}

@@ -1,0 +1,104 @@
+//! Stored scenarios: regressions, broken assumptions, and the files of an earlier release.
+
+use std::path::{Path, PathBuf};
+
+use gms_core::config::CrashDetection;
+use gms_sim::{Fault, Report, Scenario, Transport, run};
+
+use crate::sweep::short_or_full;
+
+fn in_tests(path: impl AsRef<Path>) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(path)
+}
+
+/// The scenario in a file below `tests/`, and its warnings.
+pub(crate) fn load(path: impl AsRef<Path>) -> (Scenario, Vec<String>) {
+    let path = in_tests(path);
+    let text = std::fs::read_to_string(&path).expect("a readable file");
+    Scenario::from_toml_with_warnings(&text).unwrap_or_else(|error| panic!("{path:?}: {error}"))
+}
+
+/// The scenario as stored, then over the other transport, with heartbeats to all, and without reset connections.
+fn variants(stored: Scenario) -> Vec<Scenario> {
+    let transport = if stored.transport == Transport::Udp { Transport::Quic } else { Transport::Udp };
+    let mut variants = vec![stored.clone(); 3];
+    variants[0].transport = transport;
+    variants[0].faults.retain(|step| !matches!(step.fault, Fault::DropWatches { .. }));
+    variants[1].heartbeat_recipients = None;
+    variants[2].faults.retain(|step| !matches!(step.fault, Fault::Forget { .. }));
+    variants.retain(|variant| *variant != stored);
+    variants.insert(0, stored);
+    variants
+}
+
+/// Runs so many variants of each file in a folder.
+fn all_hold(folder: &str, variants_max: usize) {
+    let entries = std::fs::read_dir(in_tests(folder)).expect("a readable folder");
+    let files: Vec<PathBuf> =
+        entries.map(|entry| entry.expect("a readable entry").path()).filter(|path| path.is_file()).collect();
+    assert!(!files.is_empty());
+    let mut failures = Vec::new();
+    for file in files {
+        for (number, scenario) in variants(load(&file).0).into_iter().take(variants_max).enumerate() {
+            let violation = run::run(scenario).expect("a valid scenario").violation;
+            failures.extend(
+                violation.map(|violation| format!("{}, variant {number}: {violation}", file.display())),
+            );
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn regressions_stay_fixed() {
+    all_hold("regressions", usize::MAX);
+}
+
+#[test]
+fn random_days_that_once_failed_stay_fixed() {
+    all_hold("regressions/days", short_or_full(1, usize::MAX));
+}
+
+#[test]
+fn a_broken_assumption_never_excuses_two_owners() {
+    for (name, assumption) in [
+        ("stopped-clock", "a clock stood still"),
+        ("transparent-proxy", "a proxy keeps source addresses"),
+        ("wrong-recovery", "recover named a seed that still runs"),
+        ("distant-lists", "seed lists differ"),
+    ] {
+        let outcome = run::run(load(format!("assumptions/{name}.toml")).0).unwrap();
+        let report = Report::new(&outcome).to_string();
+        assert!(outcome.violation.is_some() && report.contains(assumption), "{name}: {report}");
+        assert!(!report.contains("all promises held"), "{name}: {report}");
+    }
+}
+
+#[test]
+fn strict_detection_survives_a_transparent_proxy() {
+    let (scenario, _) = load("assumptions/transparent-proxy.toml");
+    let outcome = crate::run(Scenario { crash_detection: Some(CrashDetection::Strict), ..scenario });
+    assert_eq!(outcome.metrics.removals, 1);
+}
+
+#[test]
+fn examples_of_the_first_release_still_run() {
+    all_hold("fixtures/bd52e3c", 1);
+    let (scenario, warnings) = load("fixtures/bd52e3c/hard-day.toml");
+    assert_eq!((scenario.members, scenario.faults.len()), (9, 7));
+    let said: Vec<&str> = warnings.iter().filter_map(|warning| warning.split(':').next()).collect();
+    assert_eq!(said, ["`weights` has no effect", "`not_eligible` has no effect"]);
+    assert_eq!(load("fixtures/bd52e3c/crash.toml").1, [""; 0]);
+}
+
+#[test]
+fn values_of_the_first_release_are_capped() {
+    let text = r#"
+        members = 20
+        seeds = 20
+        fault = [{ at = "1s", do = "jump-wall-clock", host = 1, seconds = -2000000000 }]
+    "#;
+    let (scenario, warnings) = Scenario::from_toml_with_warnings(text).unwrap();
+    assert_eq!((scenario.seeds, warnings.len()), (9, 2));
+    assert_eq!(scenario.faults[0].fault, Fault::JumpWallClock { host: 1, seconds: -1e9 });
+}

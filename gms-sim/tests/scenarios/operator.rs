@@ -1,0 +1,57 @@
+//! An operator changes the seed list or recovers the cluster, while a role has an owner.
+
+use gms_sim::run::Outcome;
+use gms_sim::{Fault, Scenario, Step};
+
+use crate::{at, run, scenario};
+
+fn run_with_role(faults: Vec<Step>) -> Outcome {
+    run(Scenario { roles: 1, ..scenario(5, 110, faults) })
+}
+
+/// So many members run, and each has a lease of a cluster with these seeds.
+fn assert_seeds(outcome: &Outcome, members: usize, seeds: &[usize]) {
+    let seeds: Vec<String> =
+        seeds.iter().map(|host| gms_sim::network::address(*host, 0).to_string()).collect();
+    let acting = outcome.world.up().filter(|process| process.may_act(outcome.world.now()));
+    let lists: Vec<String> = acting.map(|process| process.node().seeds().to_string()).collect();
+    assert_eq!(lists, vec![seeds.join(","); members], "{:?}", outcome.world.refused_commands());
+}
+
+#[test]
+//= docs/protocol.md#st-12
+fn a_seed_is_replaced_in_two_steps() {
+    let mut faults = vec![at(1, Fault::AddSeed { host: 5, by: 1 })];
+    faults.extend((0..5).map(|host| at(10 + 8 * host as u64, Fault::Restart { host, elsewhere: false })));
+    faults.push(at(50, Fault::RemoveSeed { host: 0, by: 1 }));
+    // These two were a majority of the first list.
+    faults.extend([0, 1].map(|host| at(70, Fault::Crash { host })));
+    assert_seeds(&run_with_role(faults), 4, &[1, 2, 5]);
+}
+
+#[test]
+fn the_coordinator_gives_up_its_seat() {
+    assert_seeds(&run_with_role(vec![at(1, Fault::RemoveSeed { host: 0, by: 1 })]), 5, &[1, 2]);
+}
+
+#[test]
+fn a_refused_change_is_reported() {
+    let outcome = run_with_role(vec![
+        at(1, Fault::AddSeed { host: 3, by: 1 }),
+        at(20, Fault::RemoveSeed { host: 0, by: 1 }),
+    ]);
+    assert_seeds(&outcome, 5, &[0, 1, 2, 3]);
+    let refused = outcome.world.refused_commands();
+    assert!(
+        matches!(refused, [only] if only.starts_with("remove-seed") && only.contains("--join")),
+        "{refused:?}"
+    );
+}
+
+#[test]
+//= docs/protocol.md#st-13
+fn survivors_go_on_after_recover() {
+    let mut faults = [0, 1].map(|host| [at(1, Fault::Down { host }), at(1, Fault::Crash { host })]).concat();
+    faults.push(at(10, Fault::Recover { host: 2, lost: vec![0, 1] }));
+    assert_seeds(&run_with_role(faults), 3, &[2]);
+}
