@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
 
+use gms_sim::coverage::Coverage;
 use gms_sim::run::{self, Spectator};
 use gms_sim::{Report, Violation, World};
 use serde_json::{Value, json};
@@ -28,6 +29,7 @@ struct Brief {
     healed_after: Option<Duration>,
     violation: Option<Violation>,
     checks: Vec<String>,
+    coverage: Coverage,
 }
 
 /// What all seeds brought, up to the first that is broken.
@@ -49,6 +51,7 @@ pub(super) struct Sum {
     joins_failed: u64,
     leaves_timed_out: u64,
     slowest_heal: Option<(Duration, u64)>,
+    coverage: Coverage,
 }
 
 impl Sum {
@@ -65,7 +68,8 @@ impl Sum {
             }
         };
         self.done += 1;
-        let Brief { report, simulated, healed_after, violation, checks } = brief;
+        let Brief { report, simulated, healed_after, violation, checks, coverage } = brief;
+        self.coverage.add(&coverage);
         self.simulated += simulated;
         self.events += report.events;
         self.losses += report.losses as u64;
@@ -112,8 +116,12 @@ impl Sum {
                 after.as_secs_f64()
             ));
         }
-        text.push_str(if self.broken.is_none() { "all promises held" } else { "a promise broke" });
-        text
+        let summary = match (&self.broken, &self.failed) {
+            (Some(_), _) => String::from("a promise broke"),
+            (None, Some(_)) => String::from("a run failed"),
+            (None, None) => self.coverage.summary(),
+        };
+        format!("{text}\n{}\n{summary}", self.coverage)
     }
 
     /// For programs.
@@ -134,6 +142,7 @@ impl Sum {
             "joins_failed": self.joins_failed,
             "leaves_timed_out": self.leaves_timed_out,
             "slowest_heal": heal,
+            "coverage": self.coverage,
         })
     }
 }
@@ -211,5 +220,6 @@ fn brief(plan: &Plan, seed: u64, is_over: &AtomicBool) -> Result<Brief, String> 
         healed_after: outcome.healed_after,
         violation: outcome.violation.clone(),
         checks: failed.collect(),
+        coverage: outcome.world.coverage(),
     })
 }

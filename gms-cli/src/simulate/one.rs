@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 
 use gms_core::event::State;
+use gms_sim::coverage::Coverage;
 use gms_sim::published::Check;
 use gms_sim::run::{self, Outcome, Spectator};
 use gms_sim::{Report, Scenario, Violation, World};
@@ -24,6 +25,9 @@ pub(super) struct Done {
     /// How far it came, where it was interrupted.
     interrupted: Option<String>,
     end: End,
+    coverage: Coverage,
+    /// Commands of the scenario that members refused.
+    refused: Vec<String>,
 }
 
 /// How the world is when the run is over.
@@ -116,6 +120,8 @@ impl Done {
             violation: outcome.violation.clone(),
             checks: checks.iter().map(|check| (check.says(), check.look(outcome).err())).collect(),
             interrupted,
+            coverage: outcome.world.coverage(),
+            refused: outcome.world.refused_commands().to_vec(),
             end: End { live, view: first.filter(|_| is_one).map(|(_, number)| number), without_majority },
         }
     }
@@ -133,12 +139,14 @@ impl Done {
     /// For people; what broke is told elsewhere.
     pub(super) fn text(&self) -> String {
         let report = Report { violation: None, ..self.report.clone() };
-        let mut text = match &self.interrupted {
-            Some(interrupted) => format!("{interrupted}\n{report}"),
-            None => report.to_string(),
-        };
-        if self.violation.is_some() {
-            text = text.replace("all promises held\n", "");
+        let mut text =
+            self.interrupted.as_ref().map(|interrupted| format!("{interrupted}\n")).unwrap_or_default();
+        // The report's own closing line knows nothing of exemptions.
+        text.push_str(report.to_string().trim_end_matches("all promises held\n"));
+        text.extend(self.refused.iter().map(|command| format!("refused      {command}\n")));
+        text.push_str(&format!("\n{}\n", self.coverage));
+        if self.violation.is_none() {
+            text.push_str(&format!("{}\n", self.coverage.summary()));
         }
         text.push_str(&match (self.end.live, self.end.view) {
             (0, _) => String::from("at the end   no member alive"),
@@ -170,6 +178,8 @@ impl Done {
                 .iter()
                 .map(|(says, found)| json!({ "says": says, "ok": found.is_none(), "found": found }));
             object.insert("checks".into(), checks.collect());
+            object.insert("coverage".into(), json!(self.coverage));
+            object.insert("refused".into(), json!(self.refused));
         }
         Ok(value)
     }

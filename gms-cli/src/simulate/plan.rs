@@ -10,7 +10,7 @@ use gms_sim::{ScenarioError, Transport, mixed};
 
 use crate::args::{FaultArgs, SimulateArgs, TransportName, WorldArgs};
 use crate::exit::Failure;
-use crate::files;
+use crate::{files, output};
 
 /// Members where nothing else is said: enough for a ring that one death does not concern everybody in.
 const MEMBERS: usize = 20;
@@ -136,10 +136,14 @@ fn read(file: &Path) -> Result<Scenario, Failure> {
     let text = text.map_err(|error| {
         Failure::usage(format!("--scenario {} can't be read ({error}): name a readable file", file.display()))
     })?;
-    Scenario::from_toml(&text).map_err(|error| match error {
+    let (scenario, warnings) = Scenario::from_toml_with_warnings(&text).map_err(|error| match error {
         ScenarioError::File(text) => Failure::usage(format!("{}, {}", file.display(), cut(&text))),
         error => Failure::usage(format!("{}: {error}", file.display())),
-    })
+    })?;
+    for warning in warnings {
+        output::complain(&format!("warning: {}: {warning}", file.display()));
+    }
+    Ok(scenario)
 }
 
 /// The beginning of what is said of a file: it may quote a line of any length.

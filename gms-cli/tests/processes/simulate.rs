@@ -33,6 +33,40 @@ fn a_death_is_reported_for_people() {
 }
 
 #[test]
+fn reports_count_checked_and_exempt_cases() {
+    let strict = ["--crash", "1", "--crash-detection", "strict"];
+    for (more, runs) in [(&[][..], 1), (&["--seeds", "2"], 2)] {
+        let (_, text, _) = simulated(&[&strict, more].concat());
+        assert!(text.contains(&format!("{runs} because nothing could show the crash at once")), "{text}");
+        let (_, json, _) = simulated(&[&strict, more, &["--json"]].concat());
+        let coverage = &serde_json::from_str::<Value>(&json).unwrap()["coverage"];
+        assert_eq!(coverage["who dies is out in time"]["checked"], runs);
+        assert_eq!(coverage["a crashed process is out within milliseconds"]["exempt"]["no_sign"], runs);
+    }
+}
+
+/// Runs a scenario file of the simulator's own tests.
+fn stored(name: &str) -> (i32, String, String) {
+    let output =
+        run(&["simulate", "--scenario", &format!("{}/../gms-sim/tests/{name}", env!("CARGO_MANIFEST_DIR"))]);
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+}
+
+#[test]
+fn two_owners_after_a_stopped_clock_fail() {
+    let (code, told, said) = stored("assumptions/stopped-clock.toml");
+    assert!(code == 1 && !told.contains("all promises held"), "{told}");
+    assert!(said.contains("a role has one owner") && said.contains("a clock stood still"), "{said}");
+}
+
+#[test]
+fn retired_scenario_keys_get_one_warning_each() {
+    let (code, _, said) = stored("fixtures/bd52e3c/hard-day.toml");
+    assert_eq!((code, said.matches("has no effect").count()), (0, 2), "{said}");
+}
+
+#[test]
 fn the_same_seed_is_the_same_report_and_trace() {
     let dir = tempfile::tempdir().unwrap();
     let twice = ["first.jsonl", "second.jsonl"].map(|name| {
