@@ -8,9 +8,9 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use gms_bench::interrupt::Interrupt;
-use gms_bench::nemesis::{self, Check, Fault, HOSTS, Nemesis, Options, PROXIED, Round, SEEDS, Step};
+use gms_bench::nemesis::{self, Check, Fault, HOSTS, Links, Nemesis, Options, PROXIED, Round, SEEDS, Step};
 use gms_bench::transport::Carrier;
-use gms_lab::Firewall;
+use gms_lab::{Firewall, Packets};
 
 #[test]
 fn a_resetting_firewall_makes_no_second_owner() {
@@ -36,6 +36,32 @@ fn a_dying_proxy_makes_no_second_owner() {
 fn a_dying_quic_proxy_makes_no_second_owner() {
     let Some(nemesis) = start(Carrier::Quic) else { return };
     expect_takeover(nemesis, PROXIED[1], vec![lasting(0.0, Fault::KillProxy(PROXIED[1]))]);
+}
+
+#[test]
+fn an_owner_cut_from_the_seeds_is_replaced() {
+    let Some(nemesis) = start(Carrier::Udp) else { return };
+    expect_takeover(nemesis, 1, vec![lasting(0.0, Fault::Cut(Links::between(&[1], &[0, 2]), Packets::All))]);
+}
+
+#[test]
+fn a_brief_cut_leaves_the_owner_alone() {
+    let Some(mut nemesis) = start(Carrier::Udp) else { return };
+    nemesis.play(&Round { number: 0, owner: 1, steps: Vec::new() }).unwrap();
+    let before = nemesis.report().held(Check::Undisturbed);
+    // The harm depends on where a cut falls between two heartbeats, so each one falls T/20 later.
+    let starts = [0.0, 1.65, 3.3, 4.95];
+    let cut =
+        |from| Step { fault: Fault::Cut(Links::around(&[1]), Packets::All), from, until: Some(from + 0.52) };
+    for number in 1..=20 {
+        nemesis.play(&Round { number, owner: 1, steps: starts.map(cut).to_vec() }).unwrap();
+        assert!(nemesis.report().findings().is_empty(), "{}", nemesis.finish());
+        // A round has one verdict at its start, and two for each cut that a busy machine did not make too long.
+        if nemesis.report().held(Check::Undisturbed) >= before + number + 2 * starts.len() as u64 {
+            return;
+        }
+    }
+    panic!("the machine is too busy for brief cuts: {}", nemesis.finish());
 }
 
 const fn lasting(from: f64, fault: Fault) -> Step {

@@ -130,7 +130,7 @@ impl Turns {
         if self.blamed.insert((write.token, write.pid)) {
             let what = if self.knows(write) { "two programs were at work" } else { "a token did not grow" };
             self.findings.push(format!(
-                "{what}: {} wrote with token {} at {:.3}, after {} had begun with token {} at {:.3}",
+                "{what}: a write of {} (token {}, begun at {:.3}) arrived after the first of {} (token {}, begun at {:.3})",
                 name(write.place),
                 write.token,
                 write.at as f64 / 1e9,

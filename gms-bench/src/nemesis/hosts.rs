@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Write as _;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -45,6 +46,7 @@ pub(super) struct Hosts {
 #[derive(Debug)]
 pub(super) struct Life {
     pid: u32,
+    trace: PathBuf,
     pub(super) usage: Usage,
     /// Whether it has been part of a whole cluster.
     pub(super) has_joined: bool,
@@ -147,6 +149,7 @@ impl Hosts {
         let pid = self.cluster.member(place).map_or(0, |member| member.pid);
         self.lives[place] = Some(Life {
             pid,
+            trace: self.cluster.folder.path().join(&trace),
             usage: Usage::default(),
             has_joined: false,
             is_ending: false,
@@ -157,6 +160,14 @@ impl Hosts {
             name(place)
         ));
         Ok(())
+    }
+}
+
+impl Life {
+    /// Whether it was excluded more than once, and may thus take its time to come back.
+    pub(super) fn may_stay_out(&self) -> bool {
+        std::fs::read_to_string(&self.trace)
+            .is_ok_and(|trace| trace.matches(r#""event":"excluded""#).count() > 1)
     }
 }
 

@@ -162,8 +162,7 @@ impl Judge<'_> {
 
     fn undisturbed(&self, phase: usize, stint: &Stint, end: u64) -> Verdict {
         let (so_far, at) = (self.record.conditions(0..phase + 1), stopped_at(stint));
-        let (cut, brief) = (self.only_cut(), self.record.t * BRIEF / 100);
-        let cut = cut.filter(|cut| cut.end - cut.start <= brief);
+        let (cut, brief) = (self.brief_cut(phase), self.record.t * BRIEF / 100);
         if so_far.is_hit(stint.place) {
             Verdict::Exempt("the owner was killed, frozen, drained or removed")
         } else if self.record.moved.contains(&stint.token)
@@ -184,11 +183,20 @@ impl Judge<'_> {
         }
     }
 
-    /// The time of the cut, if the round consists of one cut.
-    fn only_cut(&self) -> Option<Range<u64>> {
-        let [_, cut, healed] = &self.record.phases[..] else { return None };
-        let is_alone = matches!(cut.faults[..], [Fault::Cut(..)]) && healed.faults.is_empty();
-        is_alone.then_some(cut.change.start..healed.change.end)
+    /// The time of the newest cut up to this phase, if there were only cuts that must disturb nothing: brief ones, T apart.
+    fn brief_cut(&self, phase: usize) -> Option<Range<u64>> {
+        let (t, mut newest) = (self.record.t, None::<Range<u64>>);
+        for pair in self.record.phases[1..].chunks(2).take(phase.div_ceil(2)) {
+            let [cut, healed] = pair else { return None };
+            let time = cut.change.start..healed.change.end;
+            let is_alone = matches!(cut.faults[..], [Fault::Cut(..)]) && healed.faults.is_empty();
+            let is_apart = newest.is_none_or(|before| before.end + t <= time.start);
+            if !is_alone || !is_apart || time.end - time.start > t * BRIEF / 100 {
+                return None;
+            }
+            newest = Some(time);
+        }
+        newest
     }
 
     /// The length of a cut, together with the stalls next to it.

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::hosts::Hosts;
+use super::hosts::{Hosts, Life};
 use super::judge::{Judge, Phase, Record};
 use super::report::{Check, Report, Verdict};
 use super::stalls::Stalls;
@@ -235,8 +235,7 @@ impl Nemesis {
                 }
             } else if now() > patience {
                 self.restart_stragglers(owner);
-                // A new process has no reason to wait.
-                patience = deadline;
+                patience = self.after(STRAGGLING);
             }
         }
         Ok(false)
@@ -263,12 +262,12 @@ impl Nemesis {
         let view = self.hosts.cluster.json(owner, "view");
         let Some(members) = view["members"].as_array() else { return };
         for place in self.count_seeds(owner)..HOSTS {
-            if members.iter().all(|member| member["name"] != name(place)) {
+            if members.iter().all(|member| member["name"] != name(place))
+                && self.hosts.lives[place].as_ref().is_some_and(Life::may_stay_out)
+            {
                 self.note(&format!("  {} is still out, and is restarted", name(place)));
-                self.report.add(
-                    Check::Whole,
-                    Verdict::Exempt("a member without a vote may stay out for 60 T, and was restarted"),
-                );
+                self.report
+                    .add(Check::Whole, Verdict::Exempt("a repeatedly excluded member may stay out for 60 T"));
                 self.hosts.kill(place);
             }
         }

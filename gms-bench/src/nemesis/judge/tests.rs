@@ -86,6 +86,15 @@ fn sigterm_in_a_brief_cut_is_found() {
 }
 
 #[test]
+fn brief_cuts_must_be_a_timeout_apart() {
+    let cut = [cut(0, &[1, 2])];
+    for (again, finding) in [(250, DISTURBED), (249, "")] {
+        let record = record(&[(100, &cut), (150, &[]), (again, &cut), (300, &[])]);
+        assert_eq!(found(&record, &[(0, 0, 290), (1, 310, END)]), finding);
+    }
+}
+
+#[test]
 fn a_stall_excuses_only_its_own_length() {
     let (record, stalls) = (record(&[(100, &[Fault::Leave(0)])]), [200 * S..210 * S, 900 * S..999 * S]);
     let report = judge(&record, &stints(&[(0, 0, 100), (1, 410, END)]), &stalls);
