@@ -32,12 +32,14 @@ pub enum Carrier {
     #[default]
     Udp,
     /// QUIC without certificates
-    #[serde(alias = "quic-tcp")]
     Quic,
+    /// QUIC with its TCP watch. Reports from when the watch was optional list it beside `Quic`.
+    #[value(hide = true)]
+    QuicTcp,
 }
 
 impl Carrier {
-    /// All of them, in the order of tables.
+    /// Those that are measured, in the order of tables.
     pub const ALL: [Self; 2] = [Self::Udp, Self::Quic];
 
     /// Its name on the command line.
@@ -50,6 +52,7 @@ impl Carrier {
         match self {
             Self::Udp => "UDP",
             Self::Quic => "QUIC",
+            Self::QuicTcp => "QUIC, watch TCP",
         }
     }
 
@@ -62,7 +65,7 @@ impl Carrier {
         let addr = addr.to_string();
         Ok(match self {
             Self::Udp => builder.start(UdpTransport::bind(&addr).await?).await?,
-            Self::Quic => builder.start(QuicTransport::bind(CLUSTER, &addr).await?).await?,
+            Self::Quic | Self::QuicTcp => builder.start(QuicTransport::bind(CLUSTER, &addr).await?).await?,
         })
     }
 }

@@ -90,7 +90,7 @@ fn crashes(report: &Report, members: usize, gms: Tuning) -> Vec<Target> {
         let interval = gms.member_timeout_ms as f64 / 5e3;
         targets.push(match gms.carrier {
             Carrier::Udp => at_most("one of 10 killed, 99th percentile".into(), CRASH_P99_S, one.p99),
-            Carrier::Quic => at_most(
+            Carrier::Quic | Carrier::QuicTcp => at_most(
                 format!("one of 10 killed{over}, largest"),
                 interval + CRASH_BEYOND_INTERVAL_S,
                 one.max,

@@ -182,3 +182,24 @@ fn charts_show_every_scenario_that_was_run() {
         }
     }
 }
+
+/// The files are reports that those releases published, cut down to one run of each kind.
+#[test]
+fn reports_of_earlier_releases_open_whole() {
+    use serde_json::Value;
+
+    fn assert_kept(old: &Value, new: &Value) {
+        match old {
+            Value::Object(fields) => fields.iter().for_each(|(key, old)| assert_kept(old, &new[key])),
+            Value::Array(items) => items.iter().enumerate().for_each(|(at, old)| assert_kept(old, &new[at])),
+            _ => assert_eq!(old, new),
+        }
+    }
+    for (release, row) in [("bd52e3c", "QUIC, watch TCP"), ("5488347", "memberlist")] {
+        let file = format!("{}/tests/released/{release}.json", env!("CARGO_MANIFEST_DIR"));
+        let report = Report::read(file.as_ref()).unwrap();
+        let stored = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
+        assert_kept(&stored, &serde_json::to_value(&report).unwrap());
+        assert!(markdown::render(&report, &[]).contains(row), "{release}");
+    }
+}

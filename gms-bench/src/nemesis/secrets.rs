@@ -30,7 +30,7 @@ impl Secrets {
         let name = name(place);
         match self.transport {
             Carrier::Udp => vec!["--key=gms.key".into()],
-            Carrier::Quic => vec![
+            Carrier::Quic | Carrier::QuicTcp => vec![
                 "--tls-ca=ca.pem".into(),
                 format!("--tls-cert={name}.pem"),
                 format!("--tls-key={name}.key"),
@@ -60,7 +60,7 @@ impl Secrets {
         let gms = |words: &[&str]| cluster.gms(0, words).map(drop);
         match self.transport {
             Carrier::Udp => gms(&["keygen", "--out", &format!("{dir}/gms.key")]),
-            Carrier::Quic => {
+            Carrier::Quic | Carrier::QuicTcp => {
                 gms(&["certs", "ca", "--out", &dir])?;
                 (0..HOSTS).try_for_each(|place| {
                     gms(&["certs", "member", &name(place), "--ca", &dir, "--out", &dir])
