@@ -107,6 +107,7 @@ fn a_view_names_who_left_it_and_why() {
 #[test]
 fn every_event_has_the_documented_name_and_fields() {
     let subject = || Subject { id: id(3), name: "m3".into() };
+    let seed = || SeedName::parse("a").unwrap();
     let names = Names::default();
     let fields = |event: &Event| {
         let object = event_json(SystemTime::UNIX_EPOCH, "m1", event, &names);
@@ -151,6 +152,16 @@ fn every_event_has_the_documented_name_and_fields() {
         (Event::Waiting { seeds: Vec::new(), refusal: None }, "event me seeds refusal advice"),
         (Event::Stopped { reason: StopReason::Left }, "event me reason"),
         (Event::Lagged(3), "event me missed"),
+        (
+            Event::JoinerRefused {
+                joiner: subject(),
+                address: member(3).endpoint.addr,
+                reason: JoinRefusal::IdInUse,
+            },
+            "event me member addr reason",
+        ),
+        (Event::SeedMisfit { seed: seed(), answer: SeedAnswer::Refused }, "event me seed answer"),
+        (Event::HandoverAsked { role: "job".into(), token: gms_core::Token(7) }, "event me role token"),
     ] {
         assert_eq!(fields(&event), expected, "{event:?}");
     }

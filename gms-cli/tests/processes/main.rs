@@ -14,6 +14,7 @@ mod durable;
 mod keys;
 mod lead;
 mod quic;
+mod released;
 mod roles;
 mod seeds;
 #[cfg(target_os = "linux")]

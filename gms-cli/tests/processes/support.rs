@@ -1,5 +1,6 @@
 //! Processes under test: started on free ports, followed by their events, killed when dropped.
 
+use std::borrow::BorrowMut;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::process::{Child, Command, Output, Stdio};
@@ -16,8 +17,15 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 pub(crate) const MEMBER_TIMEOUT: &str = "500ms";
 
 /// The program, without the environment of whoever runs the tests.
+///
+/// `GMS_TEST_PROGRAM` names another build to test.
 pub(crate) fn gms(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_gms"));
+    build(std::env::var("GMS_TEST_PROGRAM").as_deref().unwrap_or(env!("CARGO_BIN_EXE_gms")), args)
+}
+
+/// The same for the build at `path`.
+pub(crate) fn build(path: &str, args: &[&str]) -> Command {
+    let mut command = Command::new(path);
     for (variable, _) in std::env::vars_os() {
         if variable.to_string_lossy().starts_with("GMS_") {
             command.env_remove(variable);
@@ -29,8 +37,13 @@ pub(crate) fn gms(args: &[&str]) -> Command {
 
 /// Runs the program to its end; fails the test if that does not come.
 pub(crate) fn run(args: &[&str]) -> Output {
+    finish(&mut gms(args))
+}
+
+/// The same for any command.
+pub(crate) fn finish(command: &mut Command) -> Output {
     let mut child =
-        Guard(gms(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
+        Guard(command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
     let drain = |stream: Option<Box<dyn std::io::Read + Send>>| {
         std::thread::spawn(move || {
             let mut bytes = Vec::new();
@@ -83,7 +96,7 @@ pub(crate) struct Member {
     process: Guard,
     events: Receiver<Value>,
     log: Receiver<String>,
-    seen: Vec<Value>,
+    pub(crate) seen: Vec<Value>,
 }
 
 impl Member {
@@ -108,7 +121,8 @@ impl Member {
     }
 
     /// Starts a command that runs a member with `--json`.
-    pub(crate) fn spawn(name: &str, mut command: Command) -> Self {
+    pub(crate) fn spawn(name: &str, mut command: impl BorrowMut<Command>) -> Self {
+        let command = command.borrow_mut();
         let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let mut process = Guard(child.unwrap());
         let (logged, log) = channel();

@@ -1,0 +1,199 @@
+//! Routes, exit codes, JSON fields and metrics.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
+use regex::Regex;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::record::{Record, is_recording};
+use super::{command, stdout, until, wait_ready};
+use crate::support::{Guard, Member, finish, free_addr};
+
+/// Takes a cluster through its life, and notes what member `a` answers.
+struct Tour {
+    seeds: [String; 3],
+    a: Member,
+    record: Record,
+}
+
+#[test]
+fn routes_exit_codes_fields_and_metrics_remain() {
+    let seeds = [free_addr(), free_addr(), free_addr()];
+    let lead =
+        |name, n: usize| start(&seeds, "lead job", name, &seeds[n], "--member-timeout 3s -- sleep 600");
+    let mut tour = Tour { seeds: seeds.clone(), a: lead("a", 0), record: Record::default() };
+    let follower = command("events --json").env("GMS_AT", &tour.a.http).stdout(Stdio::piped()).spawn();
+    let mut follower = Guard(follower.unwrap());
+    tour.record.add_json("event started", &tour.a.seen[0]);
+    tour.event("waiting");
+    tour.http("GET /readyz", &Value::Null, 503);
+    let (b, c) = (lead("b", 1), lead("c", 2));
+    wait_ready(&tour.a, 3);
+    tour.read();
+    tour.metrics();
+    tour.write();
+    tour.unwanted_members();
+    tour.lose_seeds(&b, &c);
+
+    let streamed = BufReader::new(follower.0.stdout.take().unwrap());
+    drop(follower);
+    let mut streamed = streamed.lines().map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap());
+    tour.record.add_json("GET /v1/events", &streamed.find(|it| it["event"] == "isolated").unwrap());
+    tour.record.check("interface.txt");
+}
+
+fn start(seeds: &[String], verb: &str, name: &str, bind: &str, more: &str) -> Member {
+    let common = format!(
+        "--join {} --key gms.key --tag zone=a --http 127.0.0.1:0 --json --log error",
+        seeds.join(",")
+    );
+    Member::spawn(name, command(&format!("{verb} --name {name} --bind {bind} {common} {more}")))
+}
+
+impl Tour {
+    fn read(&mut self) {
+        until("an owner", || self.a.http("GET /v1/roles/job", "").1, |role| role["state"] == "owned");
+        for route in
+            "view members/b seeds roles roles/job explain/b history?views=9 sd keys config".split(' ')
+        {
+            self.http(&format!("GET /v1/{route}"), &Value::Null, 200);
+        }
+        for (route, status) in [("/", 200), ("/healthz", 200), ("/readyz", 200), ("/v1/members/z", 404)] {
+            self.http(&format!("GET {route}"), &Value::Null, status);
+        }
+        for line in
+            ["status", "members", "view", "seeds", "roles", "versions", "history", "why b", "key status"]
+        {
+            self.ask(&format!("{line} --json"), 0);
+        }
+        self.ask("check b", 0);
+        self.ask("check z", 1);
+        self.ask("wait --members 9 --timeout 100ms", 1);
+        self.ask("view --no-such-flag", 2);
+        let past = stdout(command("events --last 1000 --json").env("GMS_AT", &self.a.http));
+        let waiting = past.lines().find(|line| line.contains(r#""event":"waiting""#)).unwrap();
+        self.record.add_json("gms events --last", &serde_json::from_str(waiting).unwrap());
+    }
+
+    fn metrics(&mut self) {
+        let label = Regex::new(r#"\w+="[^" ]*""#).unwrap();
+        for line in self.a.http_text("GET /metrics").lines() {
+            if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' ')) {
+                self.record.add(name, kind);
+            } else if line.starts_with("gms_") {
+                let name = line.split(['{', ' ']).next().unwrap();
+                self.record.add(name, "sample");
+                for label in label.find_iter(line).map(|found| found.as_str()) {
+                    // Which messages a member has seen is a matter of chance.
+                    self.record.add(name, if label.starts_with("message=") { "message" } else { label });
+                }
+            }
+        }
+    }
+
+    fn write(&mut self) {
+        self.http("POST /v1/tags", &json!({ "set": { "rack": "1" }, "remove": ["row"] }), 202);
+        self.http("POST /v1/wire-version", &json!({ "limit": 1 }), 202);
+        self.http("POST /v1/members/b/check", &Value::Null, 200);
+        self.http("POST /v1/members/b/suspect", &json!({ "reason": "slow" }), 202);
+        // This one is refused if `a` has the role already.
+        self.a.http("POST /v1/roles/job/move", r#"{"to": "a"}"#);
+        self.event("role_acquired");
+        self.http("POST /v1/roles/job/move", &json!({ "to": "b" }), 202);
+        self.event("role_lost");
+        self.http("POST /v1/drain", &Value::Null, 202);
+        self.http("POST /v1/undrain", &Value::Null, 202);
+    }
+
+    fn unwanted_members(&mut self) {
+        let mut refused = start(&self.seeds, "run", "d", "127.0.0.1:0", "--member-timeout 9s");
+        self.record.add_json("event stopped", &refused.wait_event("stopped"));
+        assert_eq!(refused.ended(), Some(3));
+        let mut removed = start(&self.seeds, "run", "e", "127.0.0.1:0", "--no-rejoin");
+        removed.wait_event("joined");
+        self.http("POST /v1/members/e/remove", &json!({ "reason": "old" }), 202);
+        self.record.add_json("event excluded", &removed.wait_event("excluded"));
+        assert_eq!(removed.ended(), Some(4));
+    }
+
+    fn lose_seeds(&mut self, b: &Member, c: &Member) {
+        c.signal(Signal::KILL);
+        self.a.wait_gone("crashed", "c");
+        self.ask("status --json", 1);
+        self.http("POST /v1/seeds", &json!({ "remove": c.addr, "confirm": [c.addr] }), 202);
+        until("two seeds", || self.a.http("GET /v1/view", "").1, |view| view["quorum"]["seeds"] == 2);
+        b.signal(Signal::KILL);
+        self.event("isolated");
+        self.ask("status --json", 2);
+        self.ask("members", 6);
+        self.ask("view", 6);
+        self.http("POST /v1/recover", &json!({ "lost": [b.addr] }), 202);
+        self.event("rejoined");
+        self.http("POST /v1/leave", &Value::Null, 200);
+        assert_eq!(self.a.ended(), Some(0));
+        self.ask("status", 3);
+    }
+
+    fn http(&mut self, request: &str, body: &Value, status: u16) {
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        let (_, answer) = until(request, || self.a.http(request, &body), |answer| answer.0 == status);
+        self.record.add_json(&format!("{request} {status}"), &answer);
+    }
+
+    fn ask(&mut self, line: &str, code: i32) {
+        let run = || finish(command(line).env("GMS_AT", &self.a.http));
+        let output = until(line, run, |output| output.status.code() == Some(code));
+        let answer = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        self.record.add_json(&format!("gms {line}, exit {code}"), &answer);
+    }
+
+    fn event(&mut self, name: &str) {
+        self.record.add_json(&format!("event {name}"), &self.a.wait_event(name));
+    }
+}
+
+#[test]
+fn reports_of_the_tools_keep_their_fields() {
+    let mut record = Record::default();
+    for line in [
+        "demo --members 3 --member-timeout 2s",
+        "doctor --key gms.key --bind 127.0.0.1:0 --http off",
+        "simulate --members 5 --for 20s --join 1 --crash 1 --heal 30s",
+        "simulate --members 3 --for 20s --heal 30s --seeds 2",
+        "simulate --members 5 --for 2s --crash 1 --crash-detection strict --heal 1ms",
+        "simulate --published p1-stopped-watcher-1s",
+        "simulate --published list",
+    ] {
+        let report = finish(command(line).arg("--json"));
+        let source = format!("gms {line}, exit {}", report.status.code().unwrap());
+        record.add_json(&source, &serde_json::from_slice(&report.stdout).unwrap());
+    }
+    record.check("reports.txt");
+}
+
+/// Real processes show most events only by chance. The simulator writes them with the same code.
+#[test]
+fn events_and_trace_lines_keep_their_fields() {
+    // The record has what every seed showed, and any seed may show it again. So new timing does not look like a loss.
+    let mut record = Record::default();
+    for seed in 0..8 {
+        let trace = tempfile::NamedTempFile::new().unwrap();
+        let mut simulate = command(&format!("simulate --scenario scenario.toml --seed {seed} --trace"));
+        // No deadline: the run waits for nothing, and takes as long as the machine's load makes it.
+        let output = simulate.arg(trace.path()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        for line in std::fs::read_to_string(trace).unwrap().lines() {
+            let line: Value = serde_json::from_str(line).unwrap();
+            let kind = ["event", "message", "step"].into_iter().find(|key| line[key].is_string()).unwrap();
+            let kind = if line["step"] == "failed" { "step" } else { kind };
+            record.add_json(&format!("{kind} {}", line[kind].as_str().unwrap()), &line);
+        }
+        if is_recording() {
+            std::mem::take(&mut record).check("trace.txt");
+        } else if seed == 7 || record.lost("trace.txt").is_empty() {
+            return record.check("trace.txt");
+        }
+    }
+}

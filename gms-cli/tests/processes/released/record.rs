@@ -1,0 +1,103 @@
+//! What a build offers to programs, as a set of facts that may only grow.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::{RECORDED, recorded};
+
+/// Facts by their source, such as `.quorum.needed:number` of `GET /v1/view 200`. A file has one line for each source.
+#[derive(Default)]
+pub(super) struct Record(BTreeMap<String, BTreeSet<String>>);
+
+impl Record {
+    pub(super) fn add(&mut self, source: &str, fact: impl Into<String>) {
+        self.0.entry(source.into()).or_default().insert(fact.into());
+    }
+
+    /// Adds the path and the type of each field.
+    pub(super) fn add_json(&mut self, source: &str, value: &Value) {
+        self.add_below(source, "", value);
+    }
+
+    fn add_below(&mut self, source: &str, path: &str, value: &Value) {
+        let kind = match value {
+            Value::Null => "null",
+            Value::Bool(_) => "bool",
+            Value::Number(_) => "number",
+            Value::String(_) => "string",
+            Value::Array(items) => {
+                items.iter().for_each(|item| self.add_below(source, &format!("{path}[]"), item));
+                "array"
+            }
+            Value::Object(fields) => {
+                for (key, field) in fields {
+                    // The keys of `builds` are version numbers.
+                    let key = if path == ".builds" { "*" } else { key };
+                    self.add_below(source, &format!("{path}.{key}"), field);
+                }
+                "object"
+            }
+        };
+        self.add(source, format!("{path}:{kind}"));
+    }
+
+    /// Fails if a fact of the recorded `file` is missing.
+    pub(super) fn check(mut self, file: &str) {
+        if is_recording() {
+            return self.write(file);
+        }
+        let lost = self.lost(file);
+        assert!(lost.is_empty(), "the release had these, and this build lacks them: {lost:#?}");
+    }
+
+    /// The facts of the recorded `file` that are missing.
+    pub(super) fn lost(&self, file: &str) -> BTreeMap<String, BTreeSet<String>> {
+        let mut lost = Self::parse(&recorded(file));
+        assert!(!lost.0.is_empty(), "{file} is empty");
+        lost.retain(|source, fact| !self.has(source, fact));
+        lost.0
+    }
+
+    /// Null matches every type: whether a round trip has been measured yet, say, is a matter of timing.
+    fn has(&self, source: &str, fact: &str) -> bool {
+        let matches = |own: &String| match (own.rsplit_once(':'), fact.rsplit_once(':')) {
+            (Some((a, "null")), Some((b, _))) | (Some((a, _)), Some((b, "null"))) => a == b,
+            _ => own == fact,
+        };
+        self.0.get(source).is_some_and(|facts| facts.iter().any(matches))
+    }
+
+    fn retain(&mut self, keep: impl Fn(&str, &str) -> bool) {
+        self.0.retain(|source, facts| {
+            facts.retain(|fact| keep(source, fact));
+            !facts.is_empty()
+        });
+    }
+
+    fn parse(text: &str) -> Self {
+        let lines = text.lines().map(|line| line.split_once(" => ").unwrap());
+        Self(
+            lines
+                .map(|(source, facts)| (source.into(), facts.split(' ').map(Into::into).collect()))
+                .collect(),
+        )
+    }
+
+    /// Keeps only what earlier recordings saw too, which weeds out what appears by chance.
+    fn write(&mut self, file: &str) {
+        let path = format!("{RECORDED}/{file}");
+        if let Ok(earlier) = std::fs::read_to_string(&path).map(|text| Self::parse(&text)) {
+            self.retain(|source, fact| earlier.has(source, fact));
+        }
+        let lines = self.0.iter().map(|(source, facts)| {
+            format!("{source} => {}\n", Vec::from_iter(facts.iter().cloned()).join(" "))
+        });
+        std::fs::write(path, lines.collect::<String>()).unwrap();
+    }
+}
+
+/// Recording needs a named build, so that nobody accepts a break by accident.
+pub(super) fn is_recording() -> bool {
+    ["GMS_RECORD", "GMS_TEST_PROGRAM"].iter().all(|name| std::env::var_os(name).is_some())
+}
