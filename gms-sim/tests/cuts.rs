@@ -4,6 +4,8 @@
 
 #[path = "cuts/case.rs"]
 mod case;
+#[path = "support/sweep.rs"]
+mod sweep;
 
 use fastrand::Rng;
 use gms_sim::Fault;
@@ -11,8 +13,8 @@ use gms_sim::Fault;
 use case::{Case, Cluster, Cut, T};
 
 /// Runs about `sample` of the cases, each at another phase of the heartbeats.
+#[expect(clippy::print_stdout, reason = "the sweep says how much it covered")]
 fn sweep(cases: Vec<Case>, sample: usize) {
-    let is_full = std::env::var("GMS_SWEEP").is_ok_and(|sweep| sweep == "full");
     let with_kills = cases.into_iter().flat_map(|case| {
         [None, Some(T / 10), Some(T * 4)].map(|kill_after| Case { kill_after, ..case.clone() })
     });
@@ -20,7 +22,7 @@ fn sweep(cases: Vec<Case>, sample: usize) {
     let all = cases.len();
     assert!(all >= sample, "only {all} cases");
     Rng::with_seed(0).shuffle(&mut cases);
-    cases.truncate(if is_full { all } else { sample });
+    cases.truncate(sweep::short_or_full(sample, all));
     let (mut gaps, mut failures) = (Vec::new(), Vec::new());
     for (number, case) in &cases {
         match case.run(T / 5 * (number % 17) / 17) {

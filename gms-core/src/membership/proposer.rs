@@ -168,7 +168,7 @@ impl Proposer {
             self.collect_until = None;
             // The one earlier in office comes back sooner, so that two of them do not chase each other. The steps grow with the
             // rounds, because on a slow network a ballot takes longer than the first step.
-            let step = facts.timing().retry_interval() / 8 * (1 << higher.round.saturating_sub(2).min(4));
+            let step = facts.timing().retry_interval() / 8 * (1 << higher.round.saturating_sub(3).min(4));
             self.back_off_until = facts.now + step * ballot.place.min(8) + step.mul_f64(rng.f64());
         }
     }

@@ -219,12 +219,16 @@ fn an_accepted_change_without_install_is_unfinished() {
     let prepare = FrameBody::Prepare { ballot, change: Change::empty(&view, id(0)) };
     node.handle_input(at(1_010), frame(0, 2, &view, 1, prepare));
     let base = view.id();
+    let vote = drain(&mut node).into_iter().find_map(|output| match output {
+        Output::SendStream { to: Destination::Reply(_), frame, .. } => Some(frame.body),
+        _ => None,
+    });
+    assert_eq!(vote, Some(FrameBody::Accepted { ballot, base }));
     let said = frames(run(&mut node, 1_500));
-    let accepted = (at(1_010), addr(0), FrameBody::Accepted { ballot, base });
     // Looked at with each heartbeat, a check_timeout of 250 ms after it was accepted at the earliest.
     let why = UnfinishedReason::Accepted;
     let unfinished = (at(1_400), addr(0), FrameBody::Request(ChangeRequest::Unfinished { base, why }));
-    assert_eq!(said, [accepted, unfinished]);
+    assert_eq!(said, [unfinished]);
 }
 
 #[test]

@@ -76,7 +76,8 @@ impl Keeper {
             && self.is_settled(facts, ViewId::NONE.next())
             && facts.view.roles().iter().all(|role| is_calm(facts, role));
         let planned = self.look_at.filter(|at| *at > facts.now);
-        self.look_at = (!is_calm).then(|| planned.unwrap_or(facts.now + facts.timing().ask_interval()));
+        self.look_at =
+            (!is_calm).then(|| planned.unwrap_or_else(|| facts.now + facts.timing().ask_interval()));
     }
 
     /// When to call [`Keeper::look`] between two heartbeats.
