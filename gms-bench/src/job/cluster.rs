@@ -235,7 +235,11 @@ impl Cluster {
     }
 
     fn read(&mut self) -> Result<(), Failure> {
+        let known = self.turns.stints.len();
         let read = self.folder.read_lines(|line| self.turns.add(line));
+        for stint in &mut self.turns.stints[known..] {
+            stint.held_up = Process::open(stint.pid).map_or(0, Process::held_up);
+        }
         read.map_err(|error| Failure::fault(format!("what the program wrote can't be read: {error}")))
     }
 

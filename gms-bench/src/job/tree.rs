@@ -55,6 +55,16 @@ impl Process {
         mask.is_some_and(|mask| mask & 1 != 0)
     }
 
+    /// How many nanoseconds this program and its guardians have waited for a processor so far.
+    pub(super) fn held_up(self) -> u64 {
+        let parent = |child: &Self| Self::open(child.status("PPid:")?.parse().ok()?).filter(Self::has_role);
+        let waited = |process: Self| {
+            let times = std::fs::read_to_string(format!("/proc/{}/schedstat", process.pid)).ok()?;
+            times.split(' ').nth(1)?.parse::<u64>().ok()
+        };
+        std::iter::successors(Some(self), parent).filter_map(waited).sum()
+    }
+
     /// A field of `/proc/PID/status`.
     pub(crate) fn status(&self, field: &str) -> Option<String> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid)).ok()?;

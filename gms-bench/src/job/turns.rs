@@ -16,6 +16,8 @@ pub(crate) struct Stint {
     pub(crate) last: u64,
     /// When it noticed SIGTERM, if it outlived that.
     pub(crate) told_at: Option<u64>,
+    /// How long it and its guardians waited for a processor while they started.
+    pub(crate) held_up: u64,
 }
 
 /// How many writes there were of each kind.
@@ -110,7 +112,7 @@ impl Turns {
             Some(stint) if is_by(stint, write) && thawed_at.is_none_or(|thaw| thaw <= stint.last) => {
                 (stint.last, stint.told_at) = (at, stint.told_at.or(told_at));
             }
-            _ => self.stints.push(Stint { token, place, pid, first: at, last: at, told_at }),
+            _ => self.stints.push(Stint { token, place, pid, first: at, last: at, told_at, held_up: 0 }),
         }
     }
 

@@ -12,6 +12,7 @@ use super::report::{Check, Report, Verdict};
 use super::secrets::Secrets;
 use super::usage::Usage;
 use super::{Fault, HOSTS, Options, PROXIED, SEEDS, wall_clock};
+use crate::cluster::nanos;
 use crate::failure::Failure;
 use crate::interrupt::Interrupt;
 use crate::job::{Cluster, Launch, Setup, name};
@@ -54,6 +55,8 @@ pub(super) struct Life {
     pub(super) is_ending: bool,
     /// How often the nemesis has killed its program or a guardian.
     pub(super) program_kills: u32,
+    /// When to tell it that its drain is over.
+    pub(super) undrain_at: Option<u64>,
 }
 
 /// `socat` with a child for each connection. Dropping it kills them all.
@@ -126,8 +129,17 @@ impl Hosts {
                 self.launch(place)?;
                 report.count("start with a clock offset");
             }
+            self.undrain(place);
         }
         Ok(())
+    }
+
+    /// An isolated member refuses the command, so it is repeated.
+    fn undrain(&mut self, place: usize) {
+        if self.lives[place].as_ref().and_then(|life| life.undrain_at).is_some_and(|at| at <= now()) {
+            let again = self.ask(place, &["undrain"]).is_err().then(|| now() + nanos(self.t / 2));
+            self.lives[place].iter_mut().for_each(|life| life.undrain_at = again);
+        }
     }
 
     fn launch(&mut self, place: usize) -> Result<(), Failure> {
@@ -154,6 +166,7 @@ impl Hosts {
             has_joined: false,
             is_ending: false,
             program_kills: 0,
+            undrain_at: None,
         });
         self.note(&format!(
             "  start {}: clock {offset:+.3} s, program stops in {linger} ms, {trace}",

@@ -61,8 +61,7 @@ impl Hosts {
         self.note(&format!("  - {fault}"));
         match fault {
             Fault::Signal(place, _) => self.cluster.thaw(place, self.t / 4)?,
-            // A member that does not answer has been restarted, which ends a drain, too.
-            Fault::Drain(place) => drop(self.cluster.gms(place, &["undrain"])),
+            Fault::Drain(place) => self.lives[place].iter_mut().for_each(|life| life.undrain_at = Some(0)),
             Fault::KillProxy(place) => self.start_proxy(place)?,
             _ => {}
         }
@@ -117,7 +116,7 @@ impl Hosts {
         (first..first + HOSTS).map(|place| place % HOSTS).find(|place| !is_hit(*place)).unwrap_or(0)
     }
 
-    fn ask(&self, place: usize, words: &[&str]) -> Result<(), Failure> {
+    pub(super) fn ask(&self, place: usize, words: &[&str]) -> Result<(), Failure> {
         self.cluster.gms(place, &[words, &["--timeout=1s"]].concat()).map(drop)
     }
 

@@ -114,14 +114,17 @@ impl Judge<'_> {
     fn owner_in_time(&self, phase: usize, time: Range<u64>, limit: u64) -> Verdict {
         let (mut longest, mut doubt) = (None, None);
         for (index, before) in self.stints.iter().enumerate() {
-            let next = self.stints.get(index + 1).map_or(u64::MAX, |next| next.first);
+            let (next, held_up) =
+                self.stints.get(index + 1).map_or((u64::MAX, 0), |next| (next.first, next.held_up));
             let gap = before.last.max(time.start)..next.min(time.end);
             if gap.is_empty() {
                 continue;
             }
             let since = if self.may_stop_late(phase, before) { gap.start } else { time.start };
             let waited = gap.end - since;
-            if waited > limit + self.stalled(since..gap.end) {
+            // A slow start explains only the end of the gap.
+            let starting = next.saturating_sub(held_up).clamp(gap.start, gap.end);
+            if starting > since + limit + self.stalled(since..starting) {
                 let what = if gap.start > since + limit {
                     "the job did not keep its owner"
                 } else {

@@ -8,9 +8,9 @@ use super::{Fault, HOSTS, Links, PROXIED, Round, SEEDS, Step};
 use crate::job::{Hit, guardian_hits};
 
 /// A leak shows only in a process that lives long. So in each era of so many rounds, one seed is spared from kills…
-const ERA: u64 = 80;
+const ERA: u64 = 240;
 /// …after so many rounds in which everything may restart.
-const UNSPARED: u64 = 20;
+const UNSPARED: u64 = 60;
 
 pub(super) fn draw(seed: u64, number: u64) -> Round {
     let mut rng = Rng::with_seed(Rng::with_seed(seed).u64(..) ^ Rng::with_seed(!number).u64(..));
@@ -53,7 +53,7 @@ impl Dice {
     }
 
     /// Makes a living owner look dead, or a lost one look alive. These are the hardest cases, and chance alone draws too few.
-    fn deception(&mut self) -> Fault {
+    fn deception(&self) -> Fault {
         if PROXIED.contains(&self.owner) {
             Fault::KillProxy(self.owner)
         } else {

@@ -281,6 +281,8 @@ impl Nemesis {
                 life.usage.sample(&member);
             }
         }
+        let usage: Vec<String> = self.hosts.lives.iter().flatten().map(|life| life.usage.newest()).collect();
+        self.note(&format!("  whole; KiB/descriptors: {}", usage.join(" ")));
     }
 
     fn count_seeds(&self, at: usize) -> usize {
@@ -304,9 +306,9 @@ impl Nemesis {
     /// Writes new owners and new findings to the journal.
     fn note_news(&mut self) {
         for stint in &self.hosts.cluster.turns.stints[self.noted_stints..] {
-            let since = stint.first as f64 / 1e9;
+            let (since, ms) = (stint.first as f64 / 1e9, stint.held_up / 1_000_000);
             self.hosts.note(&format!(
-                "  {} works since {since:.3}, token {}",
+                "  {} works since {since:.3}, token {}, held up for {ms} ms",
                 name(stint.place),
                 stint.token
             ));

@@ -5,8 +5,8 @@ use crate::job::Process;
 
 /// With fewer samples, a leak looks like a process that is warming up.
 const SAMPLES_MIN: usize = 12;
-/// Growth that bounded histories and the allocator explain.
-const MEMORY_KIB: u64 = 2048;
+/// A member keeps its last 1024 events and 1024 views, which take hundreds of rounds to gather. This allows 2 KiB for each.
+const MEMORY_KIB: u64 = 4096;
 /// Growth that connections to and from four other members explain.
 const DESCRIPTORS: u64 = 10;
 
@@ -24,6 +24,11 @@ impl Usage {
         self.memory_kib.extend(memory.and_then(|text| text.strip_suffix(" kB")?.parse::<u64>().ok()));
         self.descriptors
             .extend(std::fs::read_dir(format!("/proc/{}/fd", member.pid)).map(|all| all.count() as u64));
+    }
+
+    /// The newest sample, for the journal.
+    pub(super) fn newest(&self) -> String {
+        format!("{}/{}", self.memory_kib.last().unwrap_or(&0), self.descriptors.last().unwrap_or(&0))
     }
 
     pub(super) fn judge(&self, member: &str, report: &mut Report) {
@@ -46,6 +51,11 @@ fn levels_off(samples: &[u64], allowance: u64, what: &str) -> Verdict {
     if growth > allowance && late.saturating_sub(middle) > allowance / 2 {
         return Verdict::Broken(format!("{what} keeps growing: {samples:?}"));
     }
+    if late.saturating_sub(middle) > allowance / 8 {
+        return Verdict::Exempt(
+            "it was still growing, but by no more than bounded histories and pools explain",
+        );
+    }
     Verdict::Held(growth as f64)
 }
 
@@ -60,6 +70,7 @@ mod tests {
         assert!(matches!(judge(60, |round| 20 + round / 3), Verdict::Broken(_)));
         assert_eq!(judge(60, |round| round.min(20)), Verdict::Held(20.0));
         assert_eq!(judge(60, |round| 20 + round % 2 * round), Verdict::Held(0.0));
+        assert!(matches!(judge(60, |round| 20 + round / 10), Verdict::Exempt(_)));
         assert!(matches!(judge(11, |_| 20), Verdict::Exempt(_)));
     }
 }

@@ -103,6 +103,16 @@ fn a_stall_excuses_only_its_own_length() {
 }
 
 #[test]
+fn a_slow_start_excuses_only_its_own_length() {
+    let (record, mut work) = (record(&[(100, &[Fault::Leave(0)])]), stints(&[(0, 0, 100), (1, 410, END)]));
+    for (held_up, verdicts) in [(10, (0, 1)), (9, (1, 0))] {
+        work[1].held_up = held_up * S;
+        let report = judge(&record, &work, &[]);
+        assert_eq!((report.findings().len(), report.exempt(Check::OwnerUnderFault)), verdicts);
+    }
+}
+
+#[test]
 fn a_frozen_host_must_be_replaced() {
     let frozen = |hits| found(&record(&[(100, &[Fault::Signal(0, hits)])]), &[(0, 0, 100)]);
     assert_eq!(frozen([Hit::Stop; 4]), LATE);
@@ -130,6 +140,7 @@ fn stints(work: &[(usize, u64, u64)]) -> Vec<Stint> {
         first: first * S,
         last: last * S,
         told_at: None,
+        held_up: 0,
     };
     (0..).zip(work).map(stint).collect()
 }
