@@ -13,6 +13,11 @@
 //! Two events matter most. [`ViewInstalled`](Event::ViewInstalled) says who is in the cluster.
 //! [`Isolated`](Event::Isolated) says that the others may act in this member's place from now on.
 //!
+//! # Old paths
+//!
+//! The modules `codec`, `input`, `message`, `node`, `output`, `quorum`, `ring`, `runtime`, `time` and `timer` keep
+//! old code compiling. New code finds their items at the root or in [`protocol`].
+//!
 //! # Features
 //!
 //! - `runtime` (default): everything that needs threads and a clock. Without it, only the state machine in [`protocol`]
@@ -47,27 +52,17 @@ mod rejoin;
 mod token;
 
 // Public only because an earlier release exported these paths. `#[deprecated]` on a module would also mark its
-// items under their current paths.
-#[doc(hidden)]
+// items under their current paths, and with `#[doc(hidden)]` cargo-semver-checks takes `Transport` for sealed.
 pub mod codec;
-#[doc(hidden)]
 pub mod input;
-#[doc(hidden)]
 pub mod message;
-#[doc(hidden)]
 pub mod node;
-#[doc(hidden)]
 pub mod output;
-#[doc(hidden)]
 pub mod quorum;
-#[doc(hidden)]
 pub mod ring;
 #[cfg(feature = "runtime")]
-#[doc(hidden)]
 pub mod runtime;
-#[doc(hidden)]
 pub mod time;
-#[doc(hidden)]
 pub mod timer;
 
 #[cfg(test)]
@@ -84,11 +79,13 @@ pub use event::Event;
 #[doc(inline)]
 pub use member::{Member, MemberId};
 #[cfg(feature = "runtime")]
+#[doc(inline)]
 pub use runtime::{
     Advertise, Builder, CommandError, EventStream, Gms, Histogram, JoinError, Lease, Measured, MoveError,
     Role, RoleError, SeedsError, Shards, StampedEvent, StartError, Stats, Turn, Watchdog, clock, metrics,
     trace,
 };
+#[doc(inline)]
 pub use time::Timestamp;
 pub use token::Token;
 #[cfg(feature = "runtime")]

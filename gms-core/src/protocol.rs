@@ -12,31 +12,39 @@
 //!                          └──────────┘
 //! ```
 
+#[doc(inline)]
 pub use crate::input::{Command, Input};
 pub use crate::membership::past::Past;
+#[doc(inline)]
 pub use crate::node::Node;
+#[doc(inline)]
 pub use crate::output::Output;
 pub use crate::proof::{NoProof, WatchReport};
 pub use crate::rejoin::RejoinBackoff;
+#[doc(inline)]
 pub use crate::timer::WakeReason;
 
 /// Messages to bytes and back.
 pub mod codec {
+    #[doc(inline)]
     pub use crate::codec::*;
 }
 
 /// What goes into a [`Node`].
 pub mod input {
+    #[doc(inline)]
     pub use crate::input::*;
 }
 
 /// The messages: who sends each, and who answers with what.
 pub mod message {
+    #[doc(inline)]
     pub use crate::message::*;
 }
 
 /// What comes out of a [`Node`].
 pub mod output {
+    #[doc(inline)]
     pub use crate::output::*;
 }
 
@@ -48,6 +56,7 @@ pub mod planted {
 
 /// How votes are counted.
 pub mod quorum {
+    #[doc(inline)]
     pub use crate::quorum::*;
 }
 
@@ -58,5 +67,6 @@ pub mod reach {
 
 /// Who watches whom.
 pub mod ring {
+    #[doc(inline)]
     pub use crate::ring::*;
 }
