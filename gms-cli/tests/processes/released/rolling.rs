@@ -28,11 +28,8 @@ fn upgrade_and_downgrade_over_quic() {
 fn there_and_back(transport: &'static str) {
     let Ok(old) = &std::env::var("GMS_RELEASED") else {
         // The test runner would swallow `eprintln!`.
-        return writeln!(
-            std::io::stderr(),
-            "skipped the rolling upgrade: GMS_RELEASED names no released gms"
-        )
-        .unwrap();
+        drop(writeln!(std::io::stderr(), "skipped the rolling upgrade: GMS_RELEASED names no released gms"));
+        return;
     };
     let mut cluster = Cluster::start(old, transport);
     let id = cluster.view(0)["cluster_id"].clone();
