@@ -166,8 +166,8 @@ impl Drop for ResetOnDrop {
     }
 }
 
-#[cfg(test)]
 #[cfg(target_os = "linux")]
+#[cfg(test)]
 mod tests {
     use std::io::Read as _;
     use std::net::TcpListener;

@@ -27,11 +27,11 @@ use crate::event_loop::{self, Opening};
 use crate::identity::Identity;
 use crate::limits::{CHECK_BYTES_MAX, Limits};
 use crate::outbox::Queued;
+use crate::reload::Certificates;
 use crate::running::Running;
 use crate::shared::Shared;
 use crate::tcp;
 use crate::tls;
-use crate::tls_error::TlsError;
 use crate::watch;
 
 /// How long a connection may carry nothing, in member timeouts, and at least: so long that the protocol has decided
@@ -289,34 +289,6 @@ impl QuicTransport {
     /// Runs a task on the transport's thread; it ends when nobody waits for it.
     fn run<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> Running<T> {
         Running(self.shared.runtime.spawn(task))
-    }
-}
-
-/// A handle to the certificates of a running transport, returned by
-/// [`QuicTransport::certificates`].
-#[derive(Clone, Debug)]
-pub struct Certificates {
-    shared: Arc<Shared>,
-    identity: Identity,
-    cluster: String,
-    idle: Duration,
-}
-
-impl Certificates {
-    /// Rereads the certificate files for new connections. Existing connections stay open.
-    ///
-    /// Logs a warning if the CA has changed.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the files are unusable. The transport then keeps its old certificates.
-    pub fn reload(&self) -> Result<(), TlsError> {
-        let (tls, _) = tls::prepare(&self.identity, &self.cluster, self.idle)?;
-        if let Some(trouble) = self.shared.tls().replaced_by(&tls) {
-            tracing::warn!(target: "gms::quic", "{trouble}");
-        }
-        self.shared.replace_tls(tls);
-        Ok(())
     }
 }
 
