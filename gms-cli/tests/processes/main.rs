@@ -13,6 +13,7 @@ mod doctor;
 mod durable;
 mod keys;
 mod lead;
+mod proof;
 mod quic;
 mod released;
 mod roles;

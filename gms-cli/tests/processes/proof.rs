@@ -1,0 +1,79 @@
+//! `gms why` and `gms doctor` explain a takeover that waits for lack of proof.
+
+#[path = "../../../gms-conformance/src/proxy.rs"]
+mod proxy;
+
+use rustix::process::Signal;
+use tokio::runtime::Runtime;
+
+use crate::support::{Member, free_addr, gms, run};
+
+fn said(args: &[&str]) -> String {
+    String::from_utf8(run(args).stdout).unwrap()
+}
+
+/// A seed, and the owner of a role, which the seed watches.
+fn seed_and_owner(owner_flags: &[&str]) -> (Member, Member) {
+    let start = |name, command: &[&str], flags: &[&str]| {
+        let mut command = gms(command);
+        command
+            .args(["--name", name, "--json", "--http", "127.0.0.1:0", "--member-timeout", "2s"])
+            .args(flags);
+        Member::spawn(name, command)
+    };
+    let seed = start("seed", &["run", "--bind", "127.0.0.1:0"], &[]);
+    let flags = [owner_flags, &["--", "sleep", "600"]].concat();
+    let mut owner = start("owner", &["lead", "job", "--join", &seed.addr], &flags);
+    owner.wait_event("role_acquired");
+    (seed, owner)
+}
+
+fn expect_cause(seed: &mut Member, cause: &str, words: &str) {
+    assert_eq!(seed.wait_event("takeover_waits")["cause"], cause);
+    seed.wait_answer("GET /v1/explain/owner", |story| story.to_string().contains(words));
+    let story = said(&["why", "owner", "--at", &seed.http]);
+    assert!(story.contains("Its roles had to wait") && story.contains(words), "{story}");
+}
+
+#[test]
+fn why_names_the_proxy() {
+    let (runtime, bind) = (Runtime::new().unwrap(), free_addr());
+    let (published, proxy) = runtime.block_on(proxy::start(bind.parse().unwrap()));
+    let (mut seed, _owner) = seed_and_owner(&["--bind", &bind, "--advertise", &published.to_string()]);
+    drop(proxy);
+    expect_cause(&mut seed, "not_direct", "a proxy or NAT");
+}
+
+#[test]
+fn why_names_the_old_wire_version() {
+    let (mut seed, owner) = seed_and_owner(&["--bind", &free_addr()]);
+    said(&["versions", "limit", "1", "--at", &seed.http]);
+    seed.wait_answer("GET /v1/view", |view| view["wire_version"] == 1);
+    owner.signal(Signal::KILL);
+    expect_cause(&mut seed, "old_wire", "wire version 1");
+}
+
+#[test]
+fn the_doctor_warns_of_a_proxy() {
+    let runtime = Runtime::new().unwrap();
+    for transport in ["udp", "quic"] {
+        let seed = Member::start_at("seed", &free_addr(), &[], &["--transport", transport]);
+        let (published, _proxy) = runtime.block_on(proxy::start(seed.addr.parse().unwrap()));
+        for (join, words) in
+            [(seed.addr.clone(), "ok       takeover"), (published.to_string(), "is not direct")]
+        {
+            let report = said(&[
+                "doctor",
+                "--transport",
+                transport,
+                "--http",
+                "off",
+                "--bind",
+                &free_addr(),
+                "--join",
+                &join,
+            ]);
+            assert!(report.contains(words), "{report}");
+        }
+    }
+}
