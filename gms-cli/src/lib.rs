@@ -41,6 +41,9 @@ use crate::exit::{Code, Failure};
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
+    if let Some(args) = lead::guard_args() {
+        return lead::guard(&args).map_or_else(|failure| output::failure(&failure), ExitCode::from);
+    }
     let cli = match Cli::read() {
         Ok(cli) => cli,
         Err(Misread::Args(error)) => return output::usage(&error),

@@ -28,6 +28,20 @@ const LEFT_ALONE: Duration = Duration::from_secs(10);
 /// Exit code of a program that can't be run, as shells have it.
 const NOT_RUN: i32 = 127;
 
+/// The arguments of this process, if [`next_in_line`] wrote them. A takeover starts three such processes in a row, and
+/// most of their time would go into building the parser for all commands.
+pub(crate) fn own_args() -> Option<GuardArgs> {
+    let words: Vec<_> = std::env::args_os().skip(1).collect();
+    let dashes = words.iter().position(|word| word == "--")?;
+    let child_of = match &words[..dashes] {
+        [verb] if verb == "guard" => None,
+        [verb, flag, pid] if verb == "guard" && flag == "--child-of" => Some(pid.to_str()?.parse().ok()?),
+        _ => return None,
+    };
+    let program = words[dashes + 1..].to_vec();
+    (!program.is_empty()).then_some(GuardArgs { child_of, program })
+}
+
 /// `gms guard`, which `gms lead` starts.
 pub(crate) fn command(args: &GuardArgs) -> Result<Code, Failure> {
     let fault = |error: io::Error| {

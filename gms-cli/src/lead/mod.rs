@@ -29,7 +29,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-pub(crate) use guardian::command as guard;
+pub(crate) use guardian::{command as guard, own_args as guard_args};
 use run::Ended;
 pub(crate) use watches::Watches;
 

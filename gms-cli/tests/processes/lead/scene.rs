@@ -118,5 +118,5 @@ pub(super) fn works(words: &[&str], needed_for: &str) -> bool {
 /// The test harness hides what `eprintln!` writes in a test that passes.
 pub(super) fn say(text: &str) {
     use std::io::Write as _;
-    writeln!(std::io::stderr(), "{text}").unwrap();
+    drop(writeln!(std::io::stderr(), "{text}"));
 }
