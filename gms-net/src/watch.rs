@@ -16,10 +16,13 @@ use std::{fmt, io};
 use gms_core::MemberId;
 use gms_core::transport::{NoProof, WatchEnd, WatchReport};
 use rustix::io::Errno;
-use socket2::{Domain, Socket, Type};
+use socket2::{Domain, Socket, TcpKeepalive, Type};
 
 /// The question or the answer. Both have one size, so a stranger gets no more than it sent.
 pub type Handshake = [u8; 19];
+
+/// How often the watcher's kernel asks whether the other end still has the connection.
+const KEEPALIVE: Duration = Duration::from_secs(15);
 
 const HELD: u8 = 0;
 const OTHER_INCARNATION: u8 = 1;
@@ -33,6 +36,8 @@ const NOT_SHARED: u8 = 2;
 pub fn connect(to: SocketAddr) -> io::Result<TcpStream> {
     let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
     socket.set_nonblocking(true)?;
+    // Nobody repeats a lost reset. Without this, the watcher would hold a dead connection for good.
+    socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
     // The port must not keep a server from starting.
     socket.set_reuse_address(true)?;
     // `connect` shares source ports between destinations, so a proxy on this host could get the

@@ -17,7 +17,7 @@ use crate::tcp;
 
 /// How long a watch lasts that got no TCP connection. The next one tries again, so a firewall
 /// rule that is lifted does not slow takeovers down for good.
-const RETRY_TCP_AFTER: Duration = Duration::from_secs(30);
+const RETRY_TCP_AFTER: Duration = Duration::from_secs(5);
 
 /// Watches `member` over TCP, because only its kernel can prove a death. Falls back to [`watch`].
 pub(crate) async fn prove(

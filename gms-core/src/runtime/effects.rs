@@ -16,8 +16,8 @@ use crate::input::{CheckHandle, SendFailure};
 use crate::member::MemberId;
 use crate::message::{CheckAnswer, CheckRequest, Datagram, Frame};
 use crate::output::{CheckTarget, Destination, FrameToken, ProbeId, WatchId};
-use crate::proof::WatchReport;
-use crate::transport::{Outgoing, ProbeReply, Transport, TransportError};
+use crate::proof::{NoProof, WatchReport};
+use crate::transport::{Outgoing, ProbeReply, Transport, TransportError, Watch, WatchEnd};
 
 /// Most frames on their way at once: a proposal to each member of the largest view, twice.
 const FRAMES_IN_FLIGHT_MAX: usize = 2048;
@@ -27,6 +27,8 @@ const FRAME_BYTES_IN_FLIGHT_MAX: usize = 256 << 20;
 const ANSWERS_IN_FLIGHT_MAX: usize = 1024;
 /// How much longer than its deadline a transport may take before it is not waited for.
 const SLACK: Duration = Duration::from_millis(100);
+/// How long a watch connection is kept that the other side could not share.
+const UNSHARED_WATCH_MAX: Duration = Duration::from_secs(5);
 
 /// What became of something that the node asked for.
 #[derive(Debug)]
@@ -160,7 +162,7 @@ impl Effects {
         let transport = Arc::clone(&self.transport);
         let task = self.tasks.spawn(async move {
             let report = match member {
-                Some(member) => transport.open_watch(address, member).await.ended().await,
+                Some(member) => hold(transport.open_watch(address, member).await).await,
                 None => transport.watch(address).await.into(),
             };
             Done::Watch { watch, report: Report::WatchEnded { watch, address, report } }
@@ -258,6 +260,16 @@ impl std::fmt::Debug for Effects {
             .field("probes", &self.probes)
             .finish_non_exhaustive()
     }
+}
+
+/// Waits for the end of a watch. One that the other side could not share ends early, because the
+/// cause may pass, and the next one can then bring proof.
+async fn hold(watch: Watch<'_>) -> WatchReport {
+    if watch.handshake() != Err(NoProof::NotShared) {
+        return watch.ended().await;
+    }
+    let given_up = WatchReport::unproved(WatchEnd::Failed, NoProof::NotShared);
+    timeout(UNSHARED_WATCH_MAX, watch.ended()).await.unwrap_or(given_up)
 }
 
 /// What the bytes that came back mean, compared with what was asked.

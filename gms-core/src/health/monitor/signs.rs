@@ -30,11 +30,7 @@ impl Health {
         // Others may accuse it already, and yet know less: they did not hold a connection to it.
         if self.may_accuse(facts, &member) {
             self.signs.look(facts, &mut self.peers, member, out);
-        } else if self.awaits_proof(&member)
-            && self.has_proof(facts, &member)
-            && !facts.isolated
-            && !facts.sick
-        {
+        } else if self.may_prove(facts, &member) {
             self.raise(facts, &[member], Reason::Disconnected, None, out);
         }
     }
@@ -49,14 +45,19 @@ impl Health {
         self.signs.proof(member).err().unwrap_or(NoProof::Unreported)
     }
 
+    /// Whether this member has proof against `member`, has not reported it yet, and may do so.
     //= docs/protocol.md#fd-34
-    fn has_proof(&self, facts: &Facts, member: &MemberId) -> bool {
-        facts.view.wire_version() >= WireVersion::V2 && self.signs.proof(member).is_ok()
+    fn may_prove(&self, facts: &Facts, member: &MemberId) -> bool {
+        let may_accuse_again = self.awaits_proof(member) && !facts.isolated && !facts.sick;
+        facts.view.wire_version() >= WireVersion::V2
+            && self.signs.proof(member).is_ok()
+            && (self.may_accuse(facts, member) || may_accuse_again)
     }
 
-    /// Whether this member has accused `member` on a refused connection alone.
+    /// Whether this member has accused `member` on a sign of death that is no proof.
     fn awaits_proof(&self, member: &MemberId) -> bool {
-        self.peers.of(member).suspicion.is_some_and(|suspicion| suspicion.reason == Reason::Refused)
+        let reason = self.peers.of(member).suspicion.map(|suspicion| suspicion.reason);
+        matches!(reason, Some(Reason::Refused | Reason::Replaced | Reason::Silent))
     }
 
     /// A datagram to that address found nobody.
@@ -74,7 +75,8 @@ impl Health {
 
     /// Lets the watch connection follow the subject.
     pub(super) fn follow_subject(&mut self, facts: &Facts, out: &mut Outbox) {
-        // A dying process may close its listener first. Moving on would lose the proof that follows.
+        // A dying process may close its listener first, or fall silent while its program stops.
+        // Moving on would lose the proof that follows.
         if self.signs.connected_to().is_some_and(|member| self.awaits_proof(&member)) {
             return;
         }
@@ -96,9 +98,7 @@ impl Health {
         let Some((member, finding)) = found else { return false };
         match finding {
             Some(Finding::Alive) => self.peers.reconsider(),
-            Some(Finding::Refused | Finding::Other(_))
-                if self.has_proof(facts, &member) && self.may_accuse(facts, &member) =>
-            {
+            Some(Finding::Refused | Finding::Other(_)) if self.may_prove(facts, &member) => {
                 self.raise(facts, &[member], Reason::Disconnected, None, out);
             }
             Some(Finding::Other(other)) => self.handle_replaced(facts, member, other, out),
@@ -139,7 +139,7 @@ impl Health {
         let is_checked = peer.final_check.is_some() || self.verifications.is_running(&member);
         let is_accused = peer.accusations.is_any_recent(facts.now, facts.timing().heartbeat_interval);
         // Only the watcher can bring proof, so it goes on whatever the others do.
-        self.may_accuse(facts, &member) && (self.has_proof(facts, &member) || !is_checked && !is_accused)
+        self.may_prove(facts, &member) || self.may_accuse(facts, &member) && !is_checked && !is_accused
     }
 }
 
