@@ -34,8 +34,8 @@ fn unproved_endings_accuse_without_proof() {
     }
 }
 
-#[test]
-fn wire_version_one_carries_no_proof() {
+/// m2 in a view in which m4 speaks only wire version 1.
+fn beside_an_old_build() -> Desk {
     let view = view_with(5, 5, timing());
     let wire = WireVersions { oldest: WireVersion(1), newest: WireVersion(1) };
     let old = Member { version: 1, wire, ..view.member(&id(4)).unwrap().clone() };
@@ -43,6 +43,23 @@ fn wire_version_one_carries_no_proof() {
     let mut desk = Desk::in_view(view, 2);
     desk.pass(100, &[0, 1, 3, 4]);
     desk.watches();
+    desk
+}
+
+#[test]
+fn the_last_upgrade_reopens_the_watch() {
+    let mut desk = beside_an_old_build();
+    desk.installs_without(&[4]);
+    desk.settle();
+    assert_eq!(desk.watches(), ["100 stop watch", "100 watch m3"]);
+    desk.watch_ends(WatchReport::proved());
+    desk.probe_brings(ProbeOutcome::Refused);
+    assert_eq!(reasons(&mut desk), [Reason::Disconnected.to_string()]);
+}
+
+#[test]
+fn wire_version_one_carries_no_proof() {
+    let mut desk = beside_an_old_build();
     desk.watch_ends(WatchReport::proved());
     desk.probe_brings(ProbeOutcome::Refused);
     assert_eq!(reasons(&mut desk), [Reason::Refused.to_string()]);
