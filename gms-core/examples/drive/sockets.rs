@@ -123,6 +123,10 @@ impl Sockets {
             }
             // Somebody watches this process: the kernel closes the connection if the process dies.
             Ok(b'W') => drop(stream.read(&mut purpose)),
+            // The same with a handshake. Status 1 says that the end of this connection proves nothing.
+            Ok(b'P') if read(&mut stream).and_then(|_| write(&mut stream, &[1; 19])).is_ok() => {
+                drop(stream.read(&mut purpose));
+            }
             _ => {}
         }
     }
