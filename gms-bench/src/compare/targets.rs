@@ -127,7 +127,8 @@ fn with_sentinel(report: &Report, members: usize, gms: Tuning) -> impl Iterator<
 
 fn hosts(report: &Report, members: usize, gms: Tuning) -> Vec<Target> {
     let timeout = gms.member_timeout_ms as f64 / 1e3;
-    let (from, to) = (1.25 * timeout, 1.5 * timeout + 0.1);
+    // Silence counts from the last heartbeat, which may be T/5 older than the fault.
+    let (from, to) = (1.05 * timeout, 1.5 * timeout + 0.1);
     [Scenario::HostLoss, Scenario::HostLossSeveral]
         .into_iter()
         .filter_map(|scenario| {

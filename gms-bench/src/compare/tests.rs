@@ -112,7 +112,7 @@ Note: left out: serf: no.
 | --- | --- | --- | --- |
 | one of 10 killed, median | at most 20.0 ms | 20.1 ms | **no** |
 | one of 10 killed, 99th percentile | at most 60.0 ms | 30.2 ms | yes |
-| host-loss, 10 members, median | 6.25 s to 7.60 s | 6.80 s | yes |
+| host-loss, 10 members, median | 5.25 s to 7.60 s | 6.80 s | yes |
 | idle, 10 members, CPU | at most 1.90 ms/s (serf) | 0.50 ms/s | yes |
 | idle, 10 members, RSS | less than 10 MiB | 5.6 MiB | yes |
 | healthy members not seen under loss, in 1 runs at all settings | 0 | 0 | yes |
