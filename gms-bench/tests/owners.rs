@@ -1,7 +1,7 @@
 //! Network faults that threaten a job with two owners or with none, played against real processes and judged by the nemesis.
 //!
 //! Needs what `gms-bench nemesis` needs, root above all. Where something is missing, the tests say that they did not run.
-//! `GMS_NETNS=required` turns that into a failure, and `GMS_NETNS=skip` leaves them out. `GMS_UNDER_TEST` names another build of `gms`.
+//! `GMS_NETNS=required` turns that into a failure, and `GMS_NETNS=skip` leaves them out. `GMS_TEST_PROGRAM` names another build of `gms`.
 
 use std::io::{Write as _, stderr};
 use std::sync::LazyLock;
@@ -93,7 +93,7 @@ fn start(transport: Carrier) -> Option<Nemesis> {
     }
     let options = Options {
         bench: env!("CARGO_BIN_EXE_gms-bench").into(),
-        gms: std::env::var_os("GMS_UNDER_TEST").map(Into::into),
+        gms: std::env::var_os("GMS_TEST_PROGRAM").map(Into::into),
         out: std::env::temp_dir(),
         transport,
         member_timeout: Duration::from_secs(2),

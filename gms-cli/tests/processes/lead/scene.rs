@@ -110,7 +110,7 @@ pub(super) fn expect_end(program: Pid) {
 pub(super) fn works(words: &[&str], needed_for: &str) -> bool {
     let works = Command::new("env").args(words).output().is_ok_and(|output| output.status.success());
     if !works {
-        say(&format!("NOT RUN: {needed_for}, because `{}` fails here", words.join(" ")));
+        say(&format!("skipped {needed_for}, because `{}` fails here", words.join(" ")));
     }
     works
 }

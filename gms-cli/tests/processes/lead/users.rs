@@ -40,7 +40,7 @@ fn a_program_out_of_reach_is_reported() {
 #[test]
 fn a_delegated_cgroup_kills_another_users_program() {
     let Some(cgroup) = has_users().then(delegated_cgroup).flatten() else {
-        return say("NOT RUN: the test with a delegated cgroup, because none can be made here");
+        return say("skipped the test with a delegated cgroup, because none can be made here");
     };
     let enter =
         ["sh", "-c", r#"echo $$ > "$0/cgroup.procs" && exec "$@""#, cgroup.0.path().to_str().unwrap()];
