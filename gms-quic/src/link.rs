@@ -69,6 +69,11 @@ impl Link {
         });
     }
 
+    /// Puts a connection that had been replaced back in use.
+    pub(crate) fn reinstate(&self) {
+        self.end.send_replace(None);
+    }
+
     /// Waits until it ends.
     pub(crate) async fn ended(&self) -> LinkEnd {
         let mut end = self.end.subscribe();

@@ -153,7 +153,11 @@ impl Peers {
         let spare =
             self.links.values().rev().find(|other| other.peer == link.peer && other.rank != link.rank);
         match spare.cloned() {
-            Some(spare) => drop(self.set(link.peer, Peer::Linked(spare))),
+            Some(spare) => {
+                // Otherwise each watch over it would end at once, and never finish its handshake.
+                spare.reinstate();
+                self.set(link.peer, Peer::Linked(spare));
+            }
             None => drop(self.by_addr.remove(&link.peer)),
         }
     }

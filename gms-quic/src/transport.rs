@@ -381,3 +381,6 @@ impl Drop for QuicTransport {
         self.shared.life.ended.block();
     }
 }
+
+#[cfg(test)]
+mod tests;
