@@ -219,7 +219,7 @@ impl fmt::Display for Report {
         }
         match &self.violation {
             Some(violation) => writeln!(f, "{violation}"),
-            None => writeln!(f, "all promises held"),
+            None => writeln!(f, "no violation"),
         }
     }
 }
@@ -289,6 +289,6 @@ mod tests {
             "{text}"
         );
         assert!(text.contains(", 5.0 ms of processor time\n"), "{text}");
-        assert!(text.ends_with("all promises held\n"), "{text}");
+        assert!(text.ends_with("no violation\n"), "{text}");
     }
 }

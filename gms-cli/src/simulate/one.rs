@@ -142,7 +142,7 @@ impl Done {
         let mut text =
             self.interrupted.as_ref().map(|interrupted| format!("{interrupted}\n")).unwrap_or_default();
         // The report's own closing line knows nothing of exemptions.
-        text.push_str(report.to_string().trim_end_matches("all promises held\n"));
+        text.push_str(report.to_string().trim_end_matches("no violation\n"));
         text.extend(self.refused.iter().map(|command| format!("refused      {command}\n")));
         text.push_str(&format!("\n{}\n", self.coverage));
         if self.violation.is_none() {

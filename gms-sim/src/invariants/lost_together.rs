@@ -29,14 +29,16 @@ pub(crate) struct LostTogether {
 
 impl LostTogether {
     fn judge(&mut self, look: Look<'_>, group: &Group) -> Result<(), String> {
-        if group.lost.len() == 1 || self.tally.admit(self.applies(look, group)).is_none() {
+        if group.lost.len() == 1 {
             return Ok(());
         }
         let out =
             |index: &usize| self.left_by.get(&(group.view.cluster(), look.processes[*index].member().id));
         let by: BTreeSet<ViewId> = group.lost.iter().filter_map(out).copied().collect();
         let is_for_them = |id: &&ViewId| !self.is_made_anyway(group.view.cluster(), **id);
-        if by.len() <= 1 || by.iter().filter(is_for_them).count() <= 1 {
+        let is_split_by_others = || by.len() > 1 && by.iter().filter(is_for_them).count() <= 1;
+        let applies = self.applies(look, group).and_then(|()| Exemption::Churn.when(is_split_by_others()));
+        if self.tally.admit(applies).is_none() || by.len() <= 1 {
             return Ok(());
         }
         Err(format!("{} were lost at one instant and left by the views {by:?}", group.names(look)))

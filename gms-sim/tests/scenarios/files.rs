@@ -70,7 +70,7 @@ fn a_broken_assumption_never_excuses_two_owners() {
         let outcome = run::run(load(format!("assumptions/{name}.toml")).0).unwrap();
         let report = Report::new(&outcome).to_string();
         assert!(outcome.violation.is_some() && report.contains(assumption), "{name}: {report}");
-        assert!(!report.contains("all promises held"), "{name}: {report}");
+        assert!(!report.contains("no violation"), "{name}: {report}");
     }
 }
 
