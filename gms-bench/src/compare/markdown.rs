@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::matching;
 use super::report::{Cell, Report};
-use super::targets;
 use crate::outcome::{Idle, Noticed};
 use crate::scenario::Scenario;
 use crate::system::{System, Tuning};
@@ -44,7 +43,6 @@ pub(super) fn render(report: &Report, charts: &[&str]) -> String {
         text.push_str(&costs(report, members));
     }
     text.push_str(&curve(report));
-    text.push_str(&targets::render(report));
     text.push_str(&losses_of_gms(report));
     for chart in charts {
         text.push_str(&format!("\n![{}]({chart})\n", chart.trim_end_matches(".svg").replace('-', " ")));

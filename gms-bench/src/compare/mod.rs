@@ -75,6 +75,8 @@ fn write_out(report: &Report, dir: &Path) -> Result<(), Failure> {
         write(name, svg)?;
     }
     print(&text)?;
+    // The targets are for those who work on GMS, so they stay out of the report.
+    targets::render(report).lines().for_each(tell);
     tell(&format!("written to {}: report.json, report.md {}", dir.display(), names.join(" ")));
     Ok(())
 }

@@ -106,6 +106,15 @@ Note: left out: serf: no.
 | gms (T 3.33 s, interval 1.665 s, recipients 1) | 0.40 | 9.0 | 310 | 5.6 |
 | serf | 1.90 | 9.0 | 314 | 5.6 |
 
+## Where others do better than `gms`
+
+- idle, 10 members, bytes/s: serf 314, gms 711
+- host-loss, 10 members, time: serf 5.50 s, gms 6.80 s
+
+![a chart](a-chart.svg)
+";
+    assert_eq!(markdown::render(&report(), &["a-chart.svg"]), expected);
+    let expected = "
 ## Figures to hold
 
 | what | demanded | measured | held |
@@ -117,15 +126,8 @@ Note: left out: serf: no.
 | idle, 10 members, RSS | less than 10 MiB | 5.6 MiB | yes |
 | healthy members not seen under loss, in 1 runs at all settings | 0 | 0 | yes |
 | healthy members not seen without loss, in 5 runs at all settings | 0 | 0 | yes |
-
-## Where others do better than `gms`
-
-- idle, 10 members, bytes/s: serf 314, gms 711
-- host-loss, 10 members, time: serf 5.50 s, gms 6.80 s
-
-![a chart](a-chart.svg)
 ";
-    assert_eq!(markdown::render(&report(), &["a-chart.svg"]), expected);
+    assert_eq!(super::targets::render(&report()), expected);
 }
 
 #[test]
