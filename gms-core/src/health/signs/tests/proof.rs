@@ -101,7 +101,7 @@ fn proof_after_a_slow_stop_is_reported() {
     let mut desk = resting(5, 2);
     datagram_returns(&mut desk);
     desk.probe_brings(ProbeOutcome::TimedOut);
-    desk.pass(400, &[0, 1, 4]);
+    desk.pass(900, &[0, 1, 4]);
     desk.watch_ends(WatchReport::proved());
     assert_eq!(reasons(&mut desk), [Reason::Silent, Reason::Disconnected].map(|reason| reason.to_string()));
 }
