@@ -90,7 +90,8 @@ New here? Run `gms demo`. It needs no setup and takes two seconds.
 Examples:
   gms demo
   gms run --name a --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
-  gms members --at 10.0.0.1:7780
+  gms lead web --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3 -- ./server
+  gms status
 
 Exit codes:
   0    Success
