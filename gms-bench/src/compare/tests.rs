@@ -148,7 +148,7 @@ fn the_curve_is_judged_by_its_best_points() {
         point(lean(1), 2000.0, 1.2),
         point(System::Peer(Peer::Serf), 300.0, 5.5),
     ];
-    let text = markdown::render(&report, &[]);
+    let text = super::targets::render(&report);
     assert!(
         text.contains(
             "| bytes at serf's own time to notice a lost host | at most 3 × serf's | \
