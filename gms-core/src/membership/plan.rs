@@ -8,7 +8,7 @@ use crate::facts::Facts;
 use crate::health::VerdictInForce;
 use crate::member::{Member, MemberId};
 use crate::quorum;
-use crate::roles::{self, Keeper, Move};
+use crate::roles::{self, Keeper, Move, Role};
 use crate::time::Timestamp;
 use crate::view::{Change, Crashed, Expelled, ViewId};
 
@@ -57,7 +57,7 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     }
     add_records(facts, agenda, &mut change);
     let is_view_due = agenda.requests.is_finish_due() || fences.is_lift_due();
-    let prompt = !change.is_empty() || is_view_due || agenda.roles.waiting_since().is_some();
+    let prompt = !change.is_empty() || is_view_due;
     let silences = add_silent(facts, (agenda, fences), &silent, &mut change, prompt);
     // Whoever is removed gets no new record: the change would apply to no view.
     let mut updated = std::mem::take(&mut change.updated);
@@ -71,8 +71,11 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     change.roles = roles::assign(facts, &change, agenda.roles, &moves);
     // A member that has to stay asks again after each view. Empty views would follow each other for ever.
     let is_idle = change.is_empty() && !is_view_due;
+    // A role waits for no other removal, unless its owner goes too: hosts that are lost together leave together.
+    let mut owners = facts.view.roles().iter().filter_map(Role::member);
+    let is_role_due = agenda.roles.waiting_since().is_some() && !owners.any(|id| change.removes_crashed(&id));
     match silences {
-        Silences::Wait(until) if is_idle || !prompt => Plan::Wait(until),
+        Silences::Wait(until) if is_idle || !(prompt || is_role_due) => Plan::Wait(until),
         _ if is_idle => Plan::Nothing,
         _ => Plan::Ready(change),
     }
