@@ -45,6 +45,18 @@ fn an_owner_that_reaches_no_seed_is_replaced() {
     }
 }
 
+/// Votes over TCP give it a lease, but no datagram comes to renew that.
+#[test]
+//= docs/protocol.md#ro-2
+fn a_deaf_coordinator_does_not_name_itself() {
+    let cluster = Cluster::with_each_owner(3, 3).next().unwrap();
+    let cuts = Cut::between(0, 1, 0b0011).chain(Cut::between(2, 0, 0b0001)).collect();
+    let case = Case { cluster, cuts, kill_after: None };
+    for phase in 0..17 {
+        case.run(T / 5 * phase / 17).unwrap();
+    }
+}
+
 #[test]
 //= docs/protocol.md#st-8
 fn three_seeds_bear_every_cut_at_one() {

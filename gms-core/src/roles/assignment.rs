@@ -7,6 +7,7 @@ use crate::member::{Member, MemberId};
 use crate::token::Token;
 use crate::view::{Change, ViewId};
 
+use super::absence::is_heard;
 use super::keeper::Keeper;
 use super::loads::{Held, Loads, even_out};
 use super::moves::Move;
@@ -155,20 +156,23 @@ impl<'a> Next<'a> {
     //= docs/protocol.md#ro-2
     fn is_able(&self, member: &Member) -> bool {
         let Self { facts, keeper, .. } = *self;
+        // The echo in a frame gives a lease even to a member that no datagram reaches, but only for T.
+        let deaf_after = facts.timing().reaction_time() * 4;
+        let is_deaf = |id: &MemberId| {
+            let echoed = facts.contacts.get(id).and_then(|record| record.echoed(|_| true));
+            echoed.is_some_and(|sent| facts.now.since(sent) > deaf_after)
+        };
         if facts.is_me(&member.id) {
-            return !facts.isolated && !facts.sick;
+            let renews = |id: &MemberId| facts.is_me(id) || is_heard(facts, id, deaf_after) && !is_deaf(id);
+            return !facts.isolated && !facts.sick && facts.view.is_majority(renews);
         }
         facts.contacts.get(&member.id).is_some_and(|record| {
             let flags = record.flags();
             let is_mute = !record.is_heard(facts.now, facts.timing().short_silence());
             // A joiner has lost nothing: it has sent no heartbeats yet, or they still say `isolated`.
             let has_lost_contact = (flags.isolated || is_mute) && record.contact_unmoved().is_some();
-            // The echo in a frame gives a lease even to a member that no datagram reaches, but only for T.
-            let is_deaf = record
-                .echoed(|_| true)
-                .is_some_and(|sent| facts.now.since(sent) > facts.timing().reaction_time() * 4);
             record.is_in_contact(facts.now, facts.timing().short_silence())
-                && !(has_lost_contact || is_deaf || flags.sick || flags.leaving)
+                && !(has_lost_contact || is_deaf(&member.id) || flags.sick || flags.leaving)
                 && record.newest_view() >= keeper.expected(facts)
                 && !keeper.absences.is_outdated(member)
         })
