@@ -134,6 +134,15 @@ fn the_seed_list_grows_one_by_one() {
     recovers(&mut world, 3, T * 5);
 }
 
+//= docs/protocol.md#st-12
+#[test]
+fn a_running_member_takes_its_new_seat() {
+    let mut world = World::with_seeds(4, 4, 3);
+    assert_eq!(add_seed(&mut world, 3), None);
+    let holders = |world: &World| world.view(0).holders().flatten().count();
+    assert!(world.run_until(T, |world| holders(world) == 4), "{}", world.describe());
+}
+
 //= docs/protocol.md#st-13
 #[test]
 fn survivors_go_on_without_lost_seeds() {

@@ -134,6 +134,8 @@ impl InView {
         let is_new_list = self.facts.view.seeds() != old.seeds();
         if is_new_list {
             self.seeds.adopt(self.facts.now, self.facts.view.seeds());
+            // A seed that is given as an address is never resolved, so nothing else would ask.
+            self.ask_for_seat();
         }
         if is_new_seat || is_new_list {
             self.agreement.delay_fence_votes(&self.facts);
