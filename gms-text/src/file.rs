@@ -1,0 +1,113 @@
+//! Reads whole files with a limit. Errors are clauses, and the caller adds the file's name.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read};
+use std::path::Path;
+use std::sync::mpsc;
+use std::time::Duration;
+
+use crate::encoding::{decode, utf16_order};
+use crate::limits;
+
+/// How long a named pipe may lack a writer. A script starts both ends at about the same time.
+const WRITER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Reads the text of a file or a pipe.
+///
+/// # Errors
+///
+/// As [`open`] and [`read_from`].
+pub fn read(path: &Path, bytes_max: u64) -> io::Result<String> {
+    read_from(open(path)?, bytes_max)
+}
+
+/// Reads the text of a regular file.
+///
+/// # Errors
+///
+/// As [`open_plain`] and [`read_from`].
+pub fn read_plain(path: &Path, bytes_max: u64) -> io::Result<String> {
+    read_from(open_plain(path)?, bytes_max)
+}
+
+/// Opens a file or a pipe, such as a shell's `<(…)`.
+///
+/// # Errors
+///
+/// Also fails for a directory, and for a named pipe that nobody opens for writing.
+pub fn open(path: &Path) -> io::Result<File> {
+    match open_plain(path) {
+        Err(error) if error.kind() == ErrorKind::InvalidInput => {}
+        result => return result,
+    }
+    // Opening a pipe can't be cancelled, so the thread stays until the process ends.
+    let (path, (sender, opened)) = (path.to_owned(), mpsc::channel());
+    std::thread::Builder::new().spawn(move || sender.send(File::open(path)))?;
+    let unused = |_| io::Error::new(ErrorKind::TimedOut, "it is a pipe that nobody writes to");
+    opened.recv_timeout(WRITER_TIMEOUT).map_err(unused)?
+}
+
+/// Opens a regular file. Use it for files that are read again or written.
+///
+/// # Errors
+///
+/// Also fails with `IsADirectory`, or with `InvalidInput` for a pipe, a socket or a device.
+pub fn open_plain(path: &Path) -> io::Result<File> {
+    match fs::metadata(path)? {
+        it if it.is_file() => File::open(path),
+        it if it.is_dir() => Err(io::Error::new(ErrorKind::IsADirectory, "it is a directory")),
+        _ => Err(io::Error::new(ErrorKind::InvalidInput, "it is not a plain file")),
+    }
+}
+
+/// Reads to the end, and [`decode`]s the text.
+///
+/// # Errors
+///
+/// As [`bytes_from`], or `InvalidData` for another encoding: a guess could change a name.
+pub fn read_from(from: impl Read, bytes_max: u64) -> io::Result<String> {
+    let bytes = bytes_from(from, bytes_max)?;
+    let invalid = str::from_utf8(&bytes).err().filter(|_| utf16_order(&bytes).is_none());
+    let text = decode(&bytes);
+    // NUL bytes are the sign of UTF-16 without a mark, and of binary files.
+    match invalid.and_then(|_| text.find(char::REPLACEMENT_CHARACTER)).or_else(|| text.find('\0')) {
+        None => Ok(text),
+        Some(at) => {
+            let line = text[..at].matches('\n').count() + 1;
+            Err(io::Error::new(ErrorKind::InvalidData, format!("line {line} is not UTF-8 text")))
+        }
+    }
+}
+
+/// Reads to the end.
+///
+/// # Errors
+///
+/// Also fails with `FileTooLarge`, as soon as there are more than `bytes_max`.
+pub fn bytes_from(from: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
+    // A buffer that grows would leave copies of a key behind.
+    let mut bytes = Vec::with_capacity(limits::KEYS as usize + 1);
+    if from.take(bytes_max + 1).read_to_end(&mut bytes)? as u64 > bytes_max {
+        let why = format!("it is larger than {}", limits::display(bytes_max));
+        return Err(io::Error::new(ErrorKind::FileTooLarge, why));
+    }
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_is_exact() {
+        assert_eq!(read_from(io::repeat(b'a').take(1024), 1024).unwrap().len(), 1024);
+        assert_eq!(read_from(io::repeat(b'a'), 1024).unwrap_err().to_string(), "it is larger than 1 KiB");
+    }
+
+    #[test]
+    fn other_encodings_are_refused_with_the_line() {
+        for bytes in [&b"a\ncaf\xe9"[..], b"a\nb\0"] {
+            assert_eq!(read_from(bytes, 1024).unwrap_err().to_string(), "line 2 is not UTF-8 text");
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! Text from outside: files as editors save them, lists as people type them, and words that a
+//! terminal must not obey.
+//!
+//! This crate serves the other GMS crates, and may change in any release.
+
+mod encoding;
+mod escape;
+mod file;
+pub mod limits;
+mod lines;
+mod list;
+
+pub use encoding::{decode, pem, transcode};
+pub use escape::{escape, excerpt};
+pub use file::{bytes_from, open, open_plain, read, read_from, read_plain};
+pub use lines::{Line, Lines, Skipped};
+pub use list::{addresses, list};
