@@ -16,7 +16,7 @@ shift
 targets=("$@")
 [ "${#targets[@]}" -gt 0 ] || targets=(datagram frame node sealed connection)
 folder=${CARGO_TARGET_DIR:-$PWD/target}/fuzz
-corpora=gms-core/fuzz/corpus
+corpora=fuzz/corpus
 triple=$(rustc -vV | sed -n 's/^host: //p')
 
 features=()
@@ -27,7 +27,7 @@ for option in level=4 inline-8bit-counters pc-table; do
     flags+=" -Cllvm-args=-sanitizer-coverage-$option"
 done
 CARGO_TARGET_DIR=$folder RUSTFLAGS="$flags -Cllvm-args=-simplifycfg-branch-fold-threshold=0" \
-    cargo build --release --locked --target "$triple" --manifest-path gms-core/fuzz/Cargo.toml "${features[@]}" "${targets[@]/#/--bin=}"
+    cargo build --release --locked --target "$triple" --manifest-path fuzz/Cargo.toml "${features[@]}" "${targets[@]/#/--bin=}"
 
 fuzzer() {
     local target=$1

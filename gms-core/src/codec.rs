@@ -30,6 +30,8 @@ pub const CHECK_BYTES_MAX: usize = 64;
 /// Largest datagram that a `Coordinator` answer makes: nine seeds with long names, IPv6 addresses, numbers of full length.
 pub const COORDINATOR_BYTES_MAX: usize = 1128;
 
+/// Largest value in a mark on a wish or a role.
+const MARK_BYTES_MAX: usize = 1_024;
 /// The kind byte of [`DatagramBody::Heartbeat`], which is read and written by hand.
 const HEARTBEAT_KIND: u8 = 0;
 /// bincode claims a number's full width from its limit where one byte is on the wire, so that a limit of eight times
@@ -183,6 +185,19 @@ pub fn encode_check_answer(answer: &CheckAnswer) -> Vec<u8> {
 /// [`DecodeError`]: the bytes are no answer.
 pub fn decode_check_answer(bytes: &[u8]) -> Result<CheckAnswer, DecodeError> {
     decode_check(bytes)
+}
+
+/// The bytes of a value in a mark on a wish or a role.
+pub(crate) fn encode_mark<T: Serialize>(value: &T) -> Vec<u8> {
+    let mut out = Vec::new();
+    append(value, &mut out, 0, FRAME_BYTES_MAX, "mark").expect("a mark's fields have bounded sizes");
+    out
+}
+
+/// The value at the start of `bytes`. Later builds may append fields.
+pub(crate) fn decode_mark<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let config: Config<MARK_BYTES_MAX> = bincode::config::standard().with_limit();
+    bounded::decode::<T, _>(bytes, config, MARK_BYTES_MAX).ok().map(|(value, _)| value)
 }
 
 fn encode_check<T: Serialize>(message: &T) -> Vec<u8> {

@@ -18,13 +18,13 @@ pub use crate::deprecated::Profile;
 pub use crash_detection::CrashDetection;
 pub use recipients::{AUTO_PREDECESSORS, AUTO_RECIPIENTS_VIEW_MAX, HeartbeatRecipients};
 
+/// The largest supported cluster. Further joiners wait for room, unless they are seeds.
+pub const MEMBERS_MAX: usize = 1024;
+
 /// Shortest member timeout: below it, scheduling noise of a loaded machine looks like death.
 pub const MEMBER_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 /// Longest member timeout.
 pub const MEMBER_TIMEOUT_MAX: Duration = Duration::from_secs(600);
-
-/// See [`Timing::batch_window`].
-const BATCH_WINDOW: Duration = Duration::from_millis(5);
 
 /// The cluster's timing, as a view carries it. One knob, `member_timeout` (T); the rest derives from it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -41,7 +41,7 @@ pub struct Timing {
     pub check_timeout: Duration,
     /// Shortest wait for a late sign of life after a refused connection. Shorter, and a port that is closed for a moment, while a
     /// firewall reads its rules again, say, costs a living member its place. Default 10 ms, at most
-    /// `check_timeout`; four smoothed round trips if those are longer. No Geode counterpart.
+    /// `check_timeout`; four smoothed round trips if those are longer. Proof of death ends the wait. No Geode counterpart.
     pub refused_grace: Duration,
     /// Who gets heartbeats. No Geode counterpart: there only the ring neighbour and whoever one talks to anyway.
     pub heartbeat_recipients: HeartbeatRecipients,
@@ -72,12 +72,6 @@ impl Timing {
     /// R = T + `check_timeout`: below this silence nobody is removed without proof.
     pub fn removal_silence(&self) -> Duration {
         self.member_timeout + self.check_timeout
-    }
-
-    /// How long changes are collected into one view: enough for processes that are killed together, and nothing that people notice.
-    /// Geode `member-request-collection-interval` (300 ms).
-    pub fn batch_window(&self) -> Duration {
-        BATCH_WINDOW.min(self.heartbeat_interval)
     }
 
     /// Silence beyond which a member is looked at together with one that is already being checked.

@@ -87,3 +87,11 @@ impl protocol::Node {
         self.lease().map_or(Timestamp::ZERO, |lease| lease.until)
     }
 }
+
+impl crate::config::Timing {
+    /// How long an idle coordinator collects changes before it proposes them: zero.
+    #[deprecated(note = "the coordinator proposes at once, and batches what arrives during a round")]
+    pub const fn batch_window(&self) -> Duration {
+        Duration::ZERO
+    }
+}

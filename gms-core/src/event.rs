@@ -55,9 +55,9 @@ pub struct QuorumReport {
 /// Two-way contact as a member sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ContactReport {
-    /// Names of the members heard within T.
+    /// Names of the members heard within T, or within T/2 for [`Event::Isolated`].
     pub heard_from: Vec<String>,
-    /// Names of the members that showed within T that they heard this one.
+    /// Names of the members that showed within that time that they heard this one.
     pub heard_by: Vec<String>,
 }
 
@@ -74,7 +74,8 @@ pub enum ExclusionCause {
         /// Name of the member at which the operator asked.
         by: String,
     },
-    /// The single changes are not known; a view of its own former members does not contain it.
+    /// The single changes are not known; a view of its own former members does not contain it. Also follows
+    /// [`Event::AddressChanged`].
     Unknown,
     /// So many seeds were restarted that those which are left can't decide anything any more.
     MajorityRestarted,
@@ -349,6 +350,14 @@ pub enum Event {
         watcher: Subject,
         /// The condition that failed, as far as this member knows.
         why: NoProof,
+    },
+    /// This host has another address. The member gives up its view, if it has one, and joins under a new id.
+    #[non_exhaustive]
+    AddressChanged {
+        /// What it advertised.
+        from: SocketAddr,
+        /// What it advertises from here on.
+        to: SocketAddr,
     },
 }
 

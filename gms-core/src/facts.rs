@@ -7,6 +7,7 @@ use crate::config::Timing;
 use crate::event::Subject;
 use crate::health::contacts::Contacts;
 use crate::member::{Member, MemberId};
+use crate::reach;
 use crate::time::{Timestamp, WallClock};
 use crate::view::View;
 
@@ -73,6 +74,12 @@ impl Facts {
     /// Whether the view names this member as its coordinator.
     pub(crate) fn is_coordinator(&self) -> bool {
         self.is_me(&self.view.coordinator().id)
+    }
+
+    /// Whether this member has no seat in a large view. Hundreds of others then do the same as it does, at the same moment.
+    //= docs/protocol.md#lv-8
+    pub(crate) fn is_one_of_many(&self) -> bool {
+        reach::is_large(&self.view) && !self.view.is_holder(&self.me.id)
     }
 
     /// Whether `id` is another member of the view.

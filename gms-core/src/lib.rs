@@ -29,6 +29,7 @@
 #[macro_use]
 mod planted;
 
+pub mod clients;
 pub mod config;
 pub mod event;
 pub mod evidence;
@@ -73,17 +74,21 @@ pub(crate) mod testing;
 #[doc = include_str!("../../docs/guide/extending.md")]
 struct Driving;
 
+#[doc(inline)]
+pub use clients::ClaimError;
 pub use deprecated::root::*;
 #[doc(inline)]
 pub use event::Event;
 #[doc(inline)]
 pub use member::{Member, MemberId};
+#[doc(inline)]
+pub use roles::RoleOptions;
 #[cfg(feature = "runtime")]
 #[doc(inline)]
 pub use runtime::{
-    Advertise, Builder, CommandError, EventStream, Gms, Histogram, JoinError, Lease, Measured, MoveError,
-    Role, RoleError, SeedsError, Shards, StampedEvent, StartError, Stats, Turn, Watchdog, clock, metrics,
-    trace,
+    Advertise, Builder, ClientClaim, CommandError, EventStream, ForgetError, Gms, Histogram, JobError,
+    JobResult, JoinError, Lease, Measured, MoveError, Reporter, Role, RoleError, SeedsError, Shards,
+    StampedEvent, StartError, Stats, Turn, Watchdog, clock, metrics, trace,
 };
 #[doc(inline)]
 pub use time::Timestamp;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::roles::{RoleWish, WISHES_MAX, extension_bytes_max};
+use crate::roles::{RoleWish, extension_bytes_max, has_plausible_wishes};
 use crate::seeds::{SeedName, SeedsTag};
 use crate::wire::WireVersions;
 
@@ -119,7 +119,7 @@ pub struct Member {
     pub tags: Vec<(String, String)>,
     /// Whether it gives its roles to others and takes no more, because it is about to leave.
     pub drains: bool,
-    /// The roles that it wants, at most [`WISHES_MAX`].
+    /// The roles that it wants, at most [`MEMBER_ROLES_MAX`](crate::roles::MEMBER_ROLES_MAX).
     pub roles: Vec<RoleWish>,
     /// How often the record has changed since the process began. An old record that arrives late is known by it.
     pub version: u32,
@@ -151,6 +151,12 @@ impl Member {
         }
     }
 
+    /// Whether this record was made after the one with `version`. A busy lock uses up all versions within weeks, so they wrap
+    /// around and compare as in RFC 1982.
+    pub(crate) const fn is_newer_than(&self, version: u32) -> bool {
+        self.version.wrapping_sub(version).cast_signed() > 0
+    }
+
     /// What is out of bounds in this record, if anything: checked by a joiner before it starts and by whoever
     /// receives a record from outside.
     pub fn fault(&self) -> Option<RecordFault> {
@@ -166,7 +172,7 @@ impl Member {
         if self.tags.len() > TAGS_MAX || !self.tags.iter().all(tag_fits) {
             return Some(RecordFault::Tags);
         }
-        if self.roles.len() > WISHES_MAX || !self.roles.iter().all(RoleWish::is_plausible) {
+        if !has_plausible_wishes(self) {
             return Some(RecordFault::Roles);
         }
         let is_long = |(number, bytes): &(u8, Vec<u8>)| bytes.len() > extension_bytes_max(self, *number);
@@ -201,7 +207,9 @@ pub enum RecordFault {
     )]
     Tags,
     /// Too many roles, or one with too long a name.
-    #[error("a member wants at most 64 roles, with names of 1 to 64 bytes: leave some out, or shorten them")]
+    #[error(
+        "a member wants at most 2048 roles (64 in wire version 1), with names of 1 to 64 bytes: leave some out, or shorten them"
+    )]
     Roles,
     /// What it says of its build, or what later builds add, is out of bounds.
     #[error("the name of its build, its wire versions or its extensions are out of bounds")]

@@ -29,6 +29,9 @@ pub(crate) enum Action {
 /// Room for actions that is kept when none waits; what a change of a large view took beyond it is given back.
 const ACTIONS_KEPT: usize = 64;
 
+/// Names the frames that should travel as datagrams. Other tokens begin at 1.
+pub(crate) const DETOUR: FrameToken = FrameToken(0);
+
 /// Collects actions and hands out the names of probes and frames.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
@@ -56,6 +59,11 @@ impl Outbox {
         let token = self.next_token();
         self.actions.push_back(Action::Frame { to, body, token });
         token
+    }
+
+    /// A frame to a member of the view, in a datagram.
+    pub(crate) fn detour(&mut self, to: MemberId, body: FrameBody) {
+        self.actions.push_back(Action::Frame { to, body, token: DETOUR });
     }
 
     /// A frame to an address: that of somebody outside the view, or of a member whose record may be gone by then.

@@ -143,6 +143,28 @@ faults! {
     SharesStayUneven,
     /// wr-7: no fault, but the build that comes after this one. It speaks one more wire version and places roles differently.
     NextBuild,
+    /// cl-1: a client gets T, however little is left of the member's lease.
+    TimeOutlastsLease,
+    /// cl-1: a client counts its time from the answer.
+    TimeCountsFromAnswer,
+    /// cl-3: a member gives an ended turn up without waiting for its client.
+    ClientsStopAtOnce,
+    /// cl-4: a closed connection proves that the client is dead.
+    HangUpIsDeath,
+    /// cl-5: proof of a member's death passes its clients' roles on.
+    ClientsDieWithMember,
+    /// cl-6: a release ends whichever turn the client has.
+    ReleaseIgnoresToken,
+    /// ro-14: a free role goes to any candidate, whatever its priority.
+    PrioritiesIgnored,
+    /// sc-1: a slot starts as soon as the owner's clock says so.
+    OwnersClockDecides,
+    /// sc-3: skipped slots are not counted as missed.
+    MissedSlotsUncounted,
+    /// sc-4: a retry has the number of the attempt before it.
+    RetryKeepsAttempt,
+    /// sc-5: each turn starts the schedule afresh.
+    TurnsForgetProgress,
 }
 
 /// Whether this fault is planted: never, without the feature.
@@ -167,10 +189,10 @@ mod switch {
     const VARIABLE: &str = "GMS_PLANTED";
 
     thread_local! {
-        static PLANTED: Cell<u64> = Cell::new(from_environment());
+        static PLANTED: Cell<u128> = Cell::new(from_environment());
     }
 
-    const _: () = assert!(Planted::ALL.len() <= u64::BITS as usize, "one bit each");
+    const _: () = assert!(Planted::ALL.len() <= u128::BITS as usize, "one bit each");
 
     /// Whether this fault is planted in this thread.
     pub(crate) fn is(fault: Planted) -> bool {
@@ -187,7 +209,7 @@ mod switch {
     /// While it lives, faults are planted in this thread.
     #[derive(Debug)]
     pub struct PlantedGuard {
-        before: u64,
+        before: u128,
         /// Not to be sent to another thread.
         here: PhantomData<*const ()>,
     }
@@ -198,11 +220,11 @@ mod switch {
         }
     }
 
-    const fn bit(fault: Planted) -> u64 {
+    const fn bit(fault: Planted) -> u128 {
         1 << fault as u64
     }
 
-    fn from_environment() -> u64 {
+    fn from_environment() -> u128 {
         let names = std::env::var(VARIABLE).unwrap_or_default();
         let known = |name: &str| Planted::ALL.iter().find(|fault| format!("{fault:?}") == name);
         names.split(',').filter(|name| !name.is_empty()).fold(0, |set, name| {

@@ -31,6 +31,9 @@ pub enum NoProof {
     /// The coordinator had no proof from the watcher when it removed the member.
     #[error("its watcher reported no proof before the removal")]
     Unreported,
+    /// The work runs in a client of the member.
+    #[error("it held the role for a client, which may have outlived it")]
+    Client,
 }
 
 /// How a watch connection ended, and whether that proves the death of the watched process.

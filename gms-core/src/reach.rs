@@ -12,17 +12,20 @@ use crate::view::View;
 pub fn predecessors(view: &View) -> Option<usize> {
     match view.timing().heartbeat_recipients {
         HeartbeatRecipients::All => None,
-        HeartbeatRecipients::Auto => {
-            (view.len() > AUTO_RECIPIENTS_VIEW_MAX).then_some(usize::from(AUTO_PREDECESSORS))
-        }
+        HeartbeatRecipients::Auto => is_large(view).then_some(usize::from(AUTO_PREDECESSORS)),
         HeartbeatRecipients::Predecessors(n) => Some(usize::from(n)),
     }
+}
+
+/// Whether the view is so large that a message to every member is worth saving.
+pub(crate) const fn is_large(view: &View) -> bool {
+    view.len() > AUTO_RECIPIENTS_VIEW_MAX
 }
 
 /// Whether whole views are too large to be sent unasked: from the coordinator to each joiner.
 //= docs/protocol.md#lv-5
 pub fn spreads_views(view: &View) -> bool {
-    predecessors(view).is_some() || view.len() > AUTO_RECIPIENTS_VIEW_MAX
+    predecessors(view).is_some() || is_large(view)
 }
 
 /// Places of the members that get the heartbeats of the one at `me`; `None` for all.

@@ -6,11 +6,21 @@
 
 mod absence;
 mod assignment;
+mod candidacy;
+mod contest;
 mod keeper;
+mod keys;
 mod label;
+mod ledger;
+mod limits;
 mod loads;
+mod locks;
 mod marks;
 mod moves;
+mod options;
+mod overview;
+mod planner;
+mod progress;
 mod stopped;
 mod table;
 #[cfg(test)]
@@ -20,18 +30,33 @@ mod wishes;
 
 pub(crate) use absence::UNASKED;
 pub(crate) use assignment::assign;
+pub use candidacy::{Candidacy, Report, Unfit};
+pub use contest::ScheduleConflict;
 pub(crate) use keeper::Keeper;
+pub use keys::key_hash;
 #[cfg(feature = "runtime")]
 pub(crate) use label::appearance;
 pub use label::label;
-pub(crate) use marks::extension_bytes_max;
+pub(crate) use ledger::update_marks;
+pub use ledger::{Cause, RoleMark};
+pub use limits::MEMBER_ROLES_MAX;
+#[cfg(feature = "runtime")]
+pub(crate) use limits::overlaps;
+pub(crate) use limits::{is_role_name, names_max};
+pub(crate) use loads::MOVES_MAX;
+#[cfg(feature = "runtime")]
+pub(crate) use locks::only_locks_differ;
+pub(crate) use marks::{Kind, extension_bytes_max};
 pub(crate) use moves::can_move;
 pub use moves::{Move, MoveRefusal};
+pub use options::{ADDRESS_BYTES_MAX, OptionError, RoleOptions, SCHEDULE_BYTES_MAX};
+pub use overview::{JobState, JobStatus};
+pub use planner::{Planner, Step};
+pub use progress::{Action, Entry, Outcome, Progress, Run};
 pub(crate) use stopped::explain_waits;
-#[cfg(feature = "runtime")]
-pub(crate) use table::shard_of;
 pub use table::{Owner, ROLES_MAX, Role, RoleChange};
-pub(crate) use table::{changed, is_plausible};
-pub(crate) use turns::TurnFacts;
+pub(crate) use table::{changed, is_plausible, shard_of};
 pub use turns::Turns;
+pub(crate) use turns::{Terms, TurnFacts};
+pub(crate) use wishes::has_plausible_wishes;
 pub use wishes::{RoleWish, ShardsWish, WISHES_MAX};

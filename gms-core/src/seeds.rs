@@ -8,6 +8,8 @@ use crate::token::Token;
 
 pub use crate::membership::recovery::RecoveryRefusal;
 pub use crate::membership::seed_change::SeedChangeRefusal;
+#[cfg(feature = "runtime")]
+pub use crate::membership::seed_plan::SeedProgress;
 
 /// The port of a seed that names none.
 pub const DEFAULT_PORT: u16 = 7790;
@@ -162,6 +164,12 @@ impl SeedList {
         Self { stamp, ..self.clone() }
     }
 
+    /// The same names, with the age that they were stored with.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn restored(self, stamp: Token, is_recovered: bool) -> Self {
+        Self { stamp, is_recovered, ..self }
+    }
+
     /// The names, sorted.
     pub fn names(&self) -> &[SeedName] {
         &self.names
@@ -170,6 +178,15 @@ impl SeedList {
     /// The token of the view that decided the list.
     pub const fn stamp(&self) -> Token {
         self.stamp
+    }
+
+    /// Whether it comes from a cluster, and not from a command line.
+    pub(crate) fn is_decided(&self) -> bool {
+        self.stamp != Token::NONE
+    }
+
+    pub(crate) const fn is_recovered(&self) -> bool {
+        self.is_recovered
     }
 
     /// How many seats there are.

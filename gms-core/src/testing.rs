@@ -1,5 +1,6 @@
 //! Small builders that tests of several modules share.
 
+use std::cell::Cell;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +18,11 @@ use crate::seeds::{SeedList, SeedName};
 use crate::time::{Timestamp, WallClock};
 use crate::token::Token;
 use crate::view::{Change, Crashed, Founding, View, ViewId};
+
+thread_local! {
+    /// How often a member was looked up in a view: a measure of work that needs no clock.
+    pub(crate) static LOOK_UPS: Cell<usize> = const { Cell::new(0) };
+}
 
 /// The id of test member `n`: ids of different members differ in their first byte.
 pub(crate) fn id(n: u8) -> MemberId {

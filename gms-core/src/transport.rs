@@ -203,6 +203,10 @@ pub trait Transport: Send + Sync + 'static {
         let _ = member;
     }
 
+    /// Closes the connections that are kept for datagrams and frames, because this host has another
+    /// address. By default they stay until they time out, and the member rejoins that much later.
+    fn reconnect(&self) {}
+
     /// Opens a watch connection whose end can prove the death of `member`. Returns when the
     /// handshake is over or the connection has failed.
     ///
@@ -216,6 +220,8 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Whether [`watch`](Self::watch) ends when the process at the other end dies. Where it does not, members take turns with
     /// heartbeats, so that somebody's next one soon finds nobody.
+    ///
+    /// The runtime asks often, and the answer may change.
     fn watch_shows_crashes(&self) -> bool {
         false
     }

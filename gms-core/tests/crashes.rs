@@ -8,7 +8,7 @@ use gms_core::event::Event;
 use gms_core::evidence::Verdict;
 use world::World;
 
-/// 1.25 T and a little for the network and the batch window, with T = 1 s.
+/// 1.25 T and a little for the network, with T = 1 s.
 const BOUND: Duration = Duration::from_millis(1_350);
 
 fn gone_from_all(world: &World, victims: &[usize]) -> bool {

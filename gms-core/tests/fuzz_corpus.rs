@@ -2,7 +2,7 @@
 
 #![allow(clippy::print_stderr, reason = "says which input broke")]
 
-#[path = "../fuzz/src/lib.rs"]
+#[path = "../../fuzz/src/lib.rs"]
 mod fuzz;
 
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ const TARGETS: [(&str, Target); 3] =
     [("datagram", fuzz::datagram), ("frame", fuzz::frame), ("node", fuzz::node)];
 
 fn folder(target: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus").join(target)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus").join(target)
 }
 
 /// Every input of a corpus, in the order of the names.

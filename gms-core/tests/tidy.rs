@@ -2,6 +2,9 @@
 //!
 //! Looks at the repository's text only. A failure lists every place at once.
 
+#[path = "tidy/imports.rs"]
+mod imports;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
@@ -130,9 +133,32 @@ fn only_the_codec_sees_bytes_and_only_programs_see_json() {
         .filter(|file| !["codec", "seal"].iter().any(|m| is_module(&file.name, "gms-core/src", m)))
         .flat_map(|file| hits(&file.name, &code_only(file.product()), &["bincode"]));
     let json = product_files()
-        .filter(|file| !file.name.starts_with("gms-cli/") && !file.name.starts_with("gms-bench/"))
+        .filter(|file| {
+            !["gms-api/", "gms-http/", "gms-cli/", "gms-bench/"].iter().any(|it| file.name.starts_with(it))
+        })
         .flat_map(|file| hits(&file.name, &code_only(file.product()), &["serde_json"]));
-    expect_none("bincode outside the codec, or JSON outside the programs", bincode.chain(json));
+    expect_none(
+        "bincode outside the codec, or JSON outside the HTTP API and the programs",
+        bincode.chain(json),
+    );
+}
+
+#[test]
+fn the_program_reads_json_through_types() {
+    let mut found = Vec::new();
+    // The writer of traces sets fields by name, and reads none.
+    let is_checked =
+        |file: &File| file.name.starts_with("gms-cli/src/") && !file.name.ends_with("trace/fields.rs");
+    for file in product_files().filter(is_checked) {
+        let text = file.product();
+        let indexes = text
+            .match_indices("[\"")
+            .any(|(at, _)| text[..at].ends_with(|c| is_identifier(c) || "])?".contains(c)));
+        if indexes || text.contains(".get(\"") || text.contains(".pointer(") {
+            found.push(file.name);
+        }
+    }
+    expect_none("these look up a field by its name: use a type of gms-api", found);
 }
 
 #[test]
@@ -389,7 +415,7 @@ impl File {
     /// Whether the file has nothing but tests and what only tests use.
     fn is_test(&self) -> bool {
         let mut parts = self.name.split('/').map(|part| part.strip_suffix(".rs").unwrap_or(part));
-        let names = ["tests", "testing", "benches", "examples"];
+        let names = ["tests", "testing", "models", "benches", "examples"];
         parts.any(|part| names.contains(&part) || part.ends_with("_tests") || part.ends_with("_props"))
     }
 

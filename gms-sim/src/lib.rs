@@ -4,6 +4,7 @@
 //! through it; their messages pass the real codec. Observers watch every step; those in [`invariants`] say what must
 //! hold. `docs/testing.md` tells how to use it.
 
+mod client;
 mod clock;
 mod conditions;
 pub mod coverage;
@@ -22,6 +23,7 @@ pub mod shrink;
 pub mod truth;
 mod world;
 
+pub use client::{Takes, Work};
 pub use process::Process;
 pub use report::Report;
 pub use scenario::{Fault, Scenario, ScenarioError, Start, Step, Transport};

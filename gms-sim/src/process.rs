@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
+use gms_core::clients::Clients;
 use gms_core::config::{Config, Timing, TimingOverrides};
 use gms_core::event::StopReason;
 use gms_core::member::{Endpoint, Member, MemberId};
@@ -48,6 +49,7 @@ struct Nap {
 #[derive(Debug)]
 pub struct Process {
     pub(crate) node: Node,
+    pub(crate) clients: Clients,
     pub(crate) member: Member,
     pub(crate) host: Host,
     pub(crate) slot: u16,
@@ -146,6 +148,7 @@ impl Process {
         node.set_unix_time(clock.local(now), clock.unix_us(now));
         Self {
             node,
+            clients: Clients::default(),
             member,
             host,
             slot,

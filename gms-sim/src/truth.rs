@@ -6,10 +6,12 @@ use std::time::Duration;
 use gms_core::Timestamp;
 use gms_core::member::{ClusterId, MemberId, ShortId};
 use gms_core::protocol::message::{DatagramBody, FrameBody};
+use gms_core::roles::Run;
 use gms_core::seeds::SeedList;
 use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 
+use crate::client::{Client, Work};
 use crate::conditions::Conditions;
 use crate::process::{Process, seed_list};
 use crate::scenario::Scenario;
@@ -79,6 +81,10 @@ pub struct Truth {
     /// The seed list with which the operator starts processes.
     pub(crate) seeds: SeedList,
     pub(crate) conditions: Conditions,
+    pub(crate) clients: Vec<Client>,
+    pub(crate) work: Vec<Work>,
+    /// The scheduled runs that clients started, in order.
+    pub(crate) runs: Vec<Run>,
     gap_max: Duration,
 }
 
@@ -93,6 +99,9 @@ impl Truth {
             heard: Vec::new(),
             seeds: seed_list(0..scenario.seed_count()),
             conditions: Conditions::default(),
+            clients: Vec::new(),
+            work: Vec::new(),
+            runs: Vec::new(),
             gap_max: scenario.member_timeout.mul_f64(1.25 * 0.9),
         }
     }
@@ -121,6 +130,11 @@ impl Truth {
     /// Since when all has been calm and nothing has happened at all, not even a start or a death.
     pub fn quiet_since(&self) -> Option<Timestamp> {
         self.calm_since.map(|since| since.max(self.changed_at))
+    }
+
+    /// All work that clients did, in the order in which it began.
+    pub fn client_work(&self) -> &[Work] {
+        &self.work
     }
 
     /// The members that were lost, in order.

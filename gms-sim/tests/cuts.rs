@@ -7,8 +7,10 @@ mod case;
 #[path = "support/sweep.rs"]
 mod sweep;
 
+use std::time::Duration;
+
 use fastrand::Rng;
-use gms_sim::Fault;
+use gms_sim::{Fault, World};
 
 use case::{Case, Cluster, Cut, T};
 
@@ -54,6 +56,34 @@ fn a_deaf_coordinator_does_not_name_itself() {
     let case = Case { cluster, cuts, kill_after: None };
     for phase in 0..17 {
         case.run(T / 5 * phase / 17).unwrap();
+    }
+}
+
+#[test]
+//= docs/protocol.md#vw-25
+fn an_owner_without_streams_keeps_its_role() {
+    for cluster in Cluster::with_each_owner(4, 3) {
+        let cuts = Cut::streams_of(cluster.owner, cluster.members).collect();
+        assert_eq!(Case { cluster, cuts, kill_after: None }.run(T), Ok(Duration::ZERO), "{cluster:?}");
+    }
+}
+
+#[test]
+fn candidates_without_streams_delay_no_takeover() {
+    for cluster in Cluster::with_each_owner(7, 3).filter(|cluster| cluster.owner == 1) {
+        let cuts = (3..7).flat_map(|host| Cut::streams_of(host, cluster.members)).collect();
+        let case = Case { cluster, cuts, kill_after: None };
+        for phase in 0..17 {
+            let mut world = case.begin(T / 5 * phase / 17);
+            world.inflict(Fault::Down { host: cluster.owner });
+            let has_moved = |world: &World| case::turn(world).is_some_and(|(host, _)| host != cluster.owner);
+            world.run_until(world.now() + T * 17 / 10, has_moved);
+            assert!(
+                case::turn(&world).is_some_and(|(host, _)| host >= 3),
+                "{:?} in phase {phase}",
+                case::turn(&world)
+            );
+        }
     }
 }
 

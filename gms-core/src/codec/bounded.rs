@@ -76,6 +76,7 @@ impl<'de, X: Deserializer<'de>> Deserializer<'de> for Bounded<'_, X> {
         deserialize_u16 => deserialize_u16()
         deserialize_u32 => deserialize_u32()
         deserialize_u64 => deserialize_u64()
+        deserialize_i32 => deserialize_i32()
         deserialize_str => deserialize_str()
         deserialize_string => deserialize_str()
         deserialize_bytes => deserialize_bytes()
@@ -90,7 +91,7 @@ impl<'de, X: Deserializer<'de>> Deserializer<'de> for Bounded<'_, X> {
 
     // No message has these: bincode refuses them.
     serde::forward_to_deserialize_any! {
-        i8 i16 i32 i64 f32 f64 char byte_buf unit unit_struct map ignored_any
+        i8 i16 i64 f32 f64 char byte_buf unit unit_struct map ignored_any
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, X::Error> {
@@ -125,6 +126,7 @@ impl<'de, X: Visitor<'de>> Visitor<'de> for Bounded<'_, X> {
         visit_u16: u16
         visit_u32: u32
         visit_u64: u64
+        visit_i32: i32
         visit_str: &str
         visit_borrowed_str: &'de str
         visit_bytes: &[u8]

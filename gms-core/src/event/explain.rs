@@ -94,7 +94,7 @@ fn advice_on_misfit(seed: &SeedName, answer: &SeedAnswer) -> String {
         SeedAnswer::OtherCluster(name) => format!("start this member with the cluster name {name:?}"),
         SeedAnswer::OtherSeeds(_) => {
             return format!(
-                "seed {seed} {answer}: give both the same --join, and grow a running cluster with `gms seeds add`; if that seed is \
+                "seed {seed} {answer}: give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`; if that seed is \
                  off for good, restart this member"
             );
         }

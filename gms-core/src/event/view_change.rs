@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::evidence::Evidence;
-use crate::member::MemberId;
+use crate::member::{Member, MemberId};
 use crate::view::{Change, View};
 
 use super::Subject;
@@ -49,11 +49,10 @@ pub struct ViewChange {
 impl ViewChange {
     /// The first view, to an application that knows of none.
     pub(crate) fn first(view: &Arc<View>) -> Self {
-        Self::with_joiners(view, |_| true)
+        Self::with_joiners(view, view.records())
     }
 
-    fn with_joiners(view: &Arc<View>, is_new: impl Fn(&MemberId) -> bool) -> Self {
-        let joined = view.records().filter(|m| is_new(&m.id));
+    fn with_joiners<'a>(view: &Arc<View>, joined: impl Iterator<Item = &'a Member>) -> Self {
         Self {
             view: Arc::clone(view),
             joined: joined.map(Subject::from).collect(),
@@ -66,7 +65,10 @@ impl ViewChange {
 
     /// From `old` to `new`: by `change` where that is known, else by the difference.
     pub(crate) fn between(old: &View, new: &Arc<View>, change: Option<&Change>) -> Self {
-        let mut event = Self::with_joiners(new, |id| !old.contains(id));
+        let mut event = match change {
+            Some(change) => Self::with_joiners(new, change.joined.iter().map(|m| &**m)),
+            None => Self::with_joiners(new, new.records().filter(|m| !old.contains(&m.id))),
+        };
         let subject = |id: &MemberId| Subject { id: *id, name: old.name_of(id) };
         if let Some(change) = change {
             event.left = change.left.iter().map(subject).collect();

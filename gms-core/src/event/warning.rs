@@ -4,8 +4,9 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::config::MEMBERS_MAX;
 use crate::roles::label;
-use crate::seeds::{SeedList, SeedName};
+use crate::seeds::{SeedList, SeedName, names};
 
 /// Something that needs an operator. It prints as what is wrong, and [`Warning::advice`] says what to do.
 #[derive(Clone, PartialEq, Eq, Debug, strum::IntoStaticStr)]
@@ -36,6 +37,12 @@ pub enum Warning {
     },
     /// Two roles differ only in spaces or invisible characters.
     SimilarRoles(String, String),
+    /// The cluster has [`MEMBERS_MAX`] members.
+    ClusterFull,
+    /// The seed list can't be written to the state directory, for this reason.
+    SeedsNotStored(String),
+    /// This member was started with these seeds, which the cluster does not have.
+    UnusedSeeds(Vec<SeedName>),
 }
 
 impl Warning {
@@ -43,13 +50,18 @@ impl Warning {
     pub const fn advice(&self) -> &'static str {
         match self {
             Self::OtherSeeds { .. } => {
-                "give both the same --join, and grow a running cluster with `gms seeds add`"
+                "give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`"
             }
             Self::SharedSeedName(_) => SharedSeedName::ADVICE,
             Self::StuckHandover { .. } => {
                 "look at the owner's program: it must end on SIGTERM, or drop its turn when `handover_asked` returns"
             }
             Self::SimilarRoles(..) => "if they are one job, give all members the same role name",
+            Self::ClusterFull => "stop members that you don't need, or start a second cluster",
+            Self::SeedsNotStored(_) => "repair --state-dir; until then the seeds can't be changed",
+            Self::UnusedSeeds(_) => {
+                "change the seeds with `gms seeds set`, or correct --join and restart this member"
+            }
         }
     }
 }
@@ -68,6 +80,13 @@ impl fmt::Display for Warning {
                     Some(to) => write!(f, "the move to {to} is stuck"),
                     None => f.write_str("its drain is stuck"),
                 }
+            }
+            Self::ClusterFull => {
+                write!(f, "the cluster has reached its limit of {MEMBERS_MAX} members, so joiners wait")
+            }
+            Self::SeedsNotStored(why) => write!(f, "the seed list can't be stored ({why})"),
+            Self::UnusedSeeds(seeds) => {
+                write!(f, "--join names seeds that the cluster does not have ({})", names(seeds))
             }
             Self::SimilarRoles(one, other) => {
                 write!(f, "{one:?} and {other:?} look alike but are two roles, so one job may run twice")

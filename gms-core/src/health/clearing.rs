@@ -5,24 +5,12 @@ use std::time::Duration;
 
 use crate::config::Timing;
 use crate::health::contacts::{Contact, Record};
-use crate::health::peers::Peers;
+use crate::health::peers::{Clearing, Peers};
 use crate::member::MemberId;
 use crate::time::Timestamp;
 
 /// Doublings after which patience grows no further: 8 T.
 const DOUBLINGS_MAX: u32 = 3;
-
-/// That a member was cleared, until it has been heard for long enough.
-#[derive(Debug)]
-pub(super) struct Clearing {
-    pub(super) at: Timestamp,
-    /// How often this member's suspicion was cleared by what others saw, since its own contact last lasted.
-    times: u32,
-    /// Begin and end of the own contact that runs.
-    contact: Option<(Timestamp, Timestamp)>,
-    /// Whether it was told that the link is bad.
-    pub(super) is_degraded: bool,
-}
 
 impl Peers {
     /// The moment from which watching counts silence: last contact, or when it was last cleared.

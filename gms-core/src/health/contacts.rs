@@ -13,13 +13,14 @@ pub(crate) use exchange::Proof;
 pub(crate) use exchange::Shown;
 pub(crate) use record::{Contact, Record};
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::member::{MemberId, ShortId};
 use crate::message::{Answers, Echo, Head};
 use crate::time::Timestamp;
-use crate::view::{Index, View};
+use crate::view::{Index, View, ViewId};
 
 /// The records of the installed view's members, in view order; the own record stands at its place, unused.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +28,7 @@ pub(crate) struct Contacts {
     records: Vec<Record>,
     /// That of the view: looked at for every message.
     index: Arc<Index>,
+    installed: ViewId,
     /// The highest number that anything had which was sent to a former member.
     numbered: u64,
     /// Those of former members that hold a newer view than this member: they are in that one.
@@ -39,22 +41,24 @@ impl Contacts {
     /// Takes over the records of members that stay and begins new ones for those that joined.
     //= docs/protocol.md#fd-5
     pub(crate) fn install(&mut self, view: &View, now: Timestamp) {
-        let mut old = std::mem::take(self);
-        let kept: Vec<Option<Record>> =
-            view.members().iter().map(|m| old.get_mut(&m.member.id).map(Record::take)).collect();
-        // What is left in the old ones belongs to members that are out, and perhaps come in again.
-        let used = old.records.iter().map(Record::last_used_number).max().unwrap_or_default();
-        self.numbered = old.numbered.max(used);
-        let begin = |id| match old.ahead.iter().find(|before| before.id() == id) {
+        // Members keep their order from view to view, so one pass without look-ups finds nearly all.
+        let mut ids = view.records().map(|m| m.id).peekable();
+        let others = self.records.extract_if(.., |record| ids.next_if_eq(&record.id()).is_none());
+        let mut others: BTreeMap<MemberId, Record> = others.map(|record| (record.id(), record)).collect();
+        let rest: Vec<_> = ids.map(|id| (id, others.remove(&id))).collect();
+        // What is left belongs to members that are out, and perhaps come in again.
+        self.numbered = others.values().map(Record::last_used_number).fold(self.numbered, u64::max);
+        let begin = |id| match self.ahead.iter().find(|before| before.id() == id) {
             Some(before) => Record::again(before, now, self.numbered),
             None => Record::new(id, now, self.numbered),
         };
-        let ids = view.records().map(|m| m.id);
-        self.records = ids.zip(kept).map(|(id, kept)| kept.unwrap_or_else(|| begin(id))).collect();
+        self.records.reserve_exact(rest.len());
+        self.records.extend(rest.into_iter().map(|(id, kept)| kept.unwrap_or_else(|| begin(id))));
         let is_ahead = |r: &Record| r.newest_view() > view.id() && !view.contains(&r.id());
-        self.ahead = old.records.into_iter().chain(old.ahead).filter(is_ahead).collect();
+        self.ahead = others.into_values().chain(self.ahead.drain(..)).filter(is_ahead).collect();
         self.index = Arc::clone(view.index());
         self.expected = None;
+        self.installed = view.id();
     }
 
     /// Takes the index of an equal copy of the view in place of its own.
@@ -117,12 +121,12 @@ impl Contacts {
         answers: Answers,
         received_at: Timestamp,
     ) -> Contact {
-        self.records[place].handle_datagram(head, answers, received_at)
+        self.records[place].handle_datagram(head, self.installed, answers, received_at)
     }
 
     /// Takes a frame's head from the member at `place` into account.
     pub(crate) fn handle_frame(&mut self, place: usize, head: &Head, received_at: Timestamp) -> Contact {
-        self.records[place].handle_frame(head, received_at)
+        self.records[place].handle_frame(head, self.installed, received_at)
     }
 
     /// Moves every last contact by a pause of this process, at most to `now`.

@@ -1,10 +1,7 @@
-//! Final checks: those that run, and the verdicts that stand. A member is removed as crashed only after one of them, or when another
-//! process answers at its address.
+//! One final check: everything is asked at once, and what comes back decides.
 
-mod check;
-mod verifiers;
-
-pub(super) use check::FinalCheck;
+mod refusals;
+pub(super) mod verifiers;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,259 +9,351 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::event::Event;
-use crate::evidence::{Evidence, Finding, ProbeOutcome, Reason, Verdict, VerifierReport};
+use crate::evidence::{ACCUSATIONS_MAX, Evidence, Finding, ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
 use crate::health::accusations::Accusation;
 use crate::health::contacts::Contact;
-use crate::health::inquiry::is_proof_of_life;
-use crate::health::peers::{Peer, Peers};
-use crate::health::suspicion;
+use crate::health::inquiry::{Inquiry, TIMES};
+use crate::health::verdict::{Ended, VerdictInForce};
 use crate::input::CommandToken;
 use crate::member::MemberId;
-use crate::message::{CheckId, RequestId};
+use crate::message::CheckId;
 use crate::outbox::Outbox;
 use crate::output::ProbeId;
 use crate::time::Timestamp;
 
-/// A verdict that stands: `gone` or `silent`, until a sign of life, somebody's clearing, or a view without the member.
-#[derive(Clone, Debug)]
-pub(crate) struct VerdictInForce {
-    /// The verdict, and the chain that led to it; fences are the proposer's to add.
-    pub(crate) evidence: Arc<Evidence>,
-    /// The final check.
-    pub(crate) check: CheckId,
-    /// When that began.
-    pub(crate) began: Timestamp,
-    pub(crate) request: RequestId,
-    /// It was refused to this member alone: proof where there is no third.
-    pub(crate) rests_on_one_refusal: bool,
-    /// From when on any contact is one that was sent after the check began.
-    pub(crate) late_from: Timestamp,
-}
+use verifiers::Verifiers;
 
-impl VerdictInForce {
-    /// Whether a message takes the verdict back. Silence ends by any contact that can't be an old one; proof that the
-    /// process is gone does not end by what its kernel may still deliver.
-    fn is_refuted_by(&self, contact: &Contact) -> bool {
-        let is_late = contact.counts && contact.at >= self.late_from;
-        is_proof_of_life(contact, self.began, self.request)
-            || is_late && self.evidence.verdict == Verdict::Silent
-    }
-}
+/// Most users that wait for one verdict.
+const USERS_MAX: usize = 16;
 
-/// A final check that is over.
+/// One final check.
 #[derive(Debug)]
-pub(super) struct Ended {
-    pub(super) suspect: MemberId,
-    pub(super) evidence: Arc<Evidence>,
-    pub(super) is_official: bool,
-    /// Users that wait for the verdict.
-    pub(super) tokens: Vec<CommandToken>,
-    /// The verdict to stand, if it is against the member.
-    pub(super) standing: Option<VerdictInForce>,
-}
-
-/// Those that run and whose verdict is to stand.
-fn official(peers: &Peers) -> impl Iterator<Item = &FinalCheck> {
-    peers.iter().filter_map(|(_, peer)| peer.final_check.as_deref()).filter(|check| check.is_official())
-}
-
-/// Whether one runs whose verdict is to stand.
-pub(super) fn is_any_official(peers: &Peers) -> bool {
-    official(peers).next().is_some()
-}
-
-/// The latest moment, not after `limit`, at which a running check may end as silent.
-//= docs/protocol.md#vw-1
-pub(super) fn latest_end_before(facts: &Facts, peers: &Peers, limit: Timestamp) -> Option<Timestamp> {
-    official(peers).map(|check| check.silent_at(facts)).filter(|end| *end <= limit).max()
-}
-
-/// The latest moment until which another check is likely to prove that its member is gone.
-//= docs/protocol.md#vw-1
-pub(super) fn proof_expected_until(facts: &Facts, peers: &Peers) -> Option<Timestamp> {
-    official(peers).filter_map(|check| check.proof_expected_until(facts)).max()
-}
-
-/// A message of a member: it may show that it lives.
-pub(super) fn handle_contact(
-    facts: &Facts,
-    peers: &mut Peers,
-    contact: &Contact,
-    out: &mut Outbox,
-) -> Option<Ended> {
-    let peer = peers.known(&contact.from)?;
-    if let Some(check) = &peer.final_check {
-        return if check.is_alive_by(contact) { end(facts, peer, Verdict::Alive, out) } else { None };
-    }
-    let is_refuted = peer.verdict.as_ref()?.is_refuted_by(contact);
-    if is_refuted { revoke(facts, contact.from, peer, None) } else { None }
-}
-
-/// A datagram to a member found nobody. During the last look that is as good as a refused connection, and over QUIC it is the same.
-//= docs/protocol.md#fd-21
-pub(super) fn handle_unreachable(
-    facts: &Facts,
-    peers: &mut Peers,
-    member: &MemberId,
-    out: &mut Outbox,
-) -> Option<Ended> {
-    let peer = peers.known(member)?;
-    peer.final_check.as_ref().filter(|check| check.looks_again())?;
-    end(facts, peer, Verdict::Gone, out)
-}
-
-/// Another member was asked for a fence and has heard the suspect since the final check began.
-pub(super) fn handle_heard(
-    facts: &Facts,
-    peers: &mut Peers,
-    member: MemberId,
-    by: MemberId,
-    out: &mut Outbox,
-) -> Option<Ended> {
-    let peer = peers.known(&member)?;
-    if let Some(check) = &mut peer.final_check {
-        check.note_finding(by, Finding::Alive);
-        return end(facts, peer, Verdict::Alive, out);
-    }
-    let is_silent = peer.verdict.as_ref().is_some_and(|v| v.evidence.verdict == Verdict::Silent);
-    if is_silent { revoke(facts, member, peer, Some(by)) } else { None }
-}
-
-/// Begins a final check of each member in `found`, for the reason given there. None of them may have one already. `is_official` tells
-/// whether the verdicts are to stand: not where a user merely asks. If a suspect has yet to answer as a verifier, another member is
-/// asked instead.
-//= docs/protocol.md#fd-16
-//= docs/protocol.md#fd-24
-pub(super) fn begin(
-    facts: &Facts,
-    peers: &mut Peers,
-    found: &[(MemberId, Reason)],
+pub(super) struct FinalCheck {
+    id: CheckId,
+    inquiry: Inquiry,
     is_official: bool,
-    rng: &mut Rng,
-    out: &mut Outbox,
-) {
-    let is_doubtful =
-        |peer: &Peer| peer.is_suspect() || peer.accusations.is_any_in_force() || peer.final_check.is_some();
-    let mut barred: BTreeSet<MemberId> = found.iter().map(|(id, _)| *id).collect();
-    barred.extend(peers.those(is_doubtful));
-    for (suspect, reason) in found {
-        out.event(Event::FinalCheckStarted { member: facts.subject(suspect), reason: *reason });
-        let accusations = suspicion::accusations_of(facts, peers, suspect);
-        if !accusations.is_empty() {
-            // One per member and check timeout, however many accuse.
-            peers.of_mut(*suspect).accusable_from = facts.now + facts.timing().check_timeout;
+    accusations: Vec<Accusation>,
+    more_accusations: u32,
+    tokens: Vec<CommandToken>,
+    /// From when on any contact is one that was sent after the check began.
+    late_from: Timestamp,
+    outcome: Option<ProbeOutcome>,
+    /// When this member was last refused.
+    refused_at: Option<Timestamp>,
+    verifiers: Verifiers,
+    /// Two members were refused: when this one looks for the last time.
+    grace_ends: Option<Timestamp>,
+    /// Whether that last look is under way.
+    looks_again: bool,
+    /// Whether a datagram to the suspect found nobody.
+    is_unreachable: bool,
+    /// Whether the suspect's watcher died at about the time when this check began.
+    has_lost_watcher: bool,
+}
+
+impl FinalCheck {
+    /// A check of `suspect`, for which nobody of the `barred` is asked.
+    pub(super) fn new(
+        facts: &Facts,
+        (suspect, reason): (MemberId, Reason),
+        is_official: bool,
+        accusations: Vec<Accusation>,
+        barred: &BTreeSet<MemberId>,
+        rng: &mut Rng,
+    ) -> Self {
+        let is_barred = |id: &MemberId| barred.contains(id);
+        let chosen = verifiers::choose(facts, &suspect, &accusations, &is_barred, verifiers::WANTED, rng);
+        let id = CheckId(rng.u64(..));
+        let mut check = Self {
+            id,
+            inquiry: Inquiry::new(facts, rng, suspect, reason),
+            is_official,
+            accusations: Vec::new(),
+            more_accusations: 0,
+            tokens: Vec::new(),
+            late_from: facts.now + facts.timing().removal_silence(),
+            outcome: None,
+            refused_at: None,
+            verifiers: Verifiers::new(id, suspect, chosen),
+            grace_ends: None,
+            looks_again: false,
+            is_unreachable: false,
+            has_lost_watcher: false,
+        };
+        for accusation in accusations {
+            check.add(accusation);
         }
-        for check in peers.iter_mut().filter_map(|(_, peer)| peer.final_check.as_mut()) {
-            check.replace_verifier(facts, suspect, &barred, rng, out);
+        check
+    }
+
+    pub(super) const fn id(&self) -> CheckId {
+        self.id
+    }
+
+    pub(super) const fn looks_again(&self) -> bool {
+        self.looks_again
+    }
+
+    pub(super) const fn is_official(&self) -> bool {
+        self.is_official
+    }
+
+    pub(super) fn is_probed_by(&self, probe: ProbeId) -> bool {
+        self.inquiry.probe == Some(probe)
+    }
+
+    /// A further accusation, for which the verdict is to stand.
+    pub(super) fn accuse(&mut self, facts: &Facts, accusation: Accusation) {
+        self.is_official = true;
+        self.add(accusation);
+        self.consider_grace(facts);
+    }
+
+    /// Adds to the record. An accuser that is known already says nothing new, unless its connection broke meanwhile.
+    fn add(&mut self, accusation: Accusation) {
+        if let Some(known) = self.accusations.iter_mut().find(|a| a.by == accusation.by) {
+            if accusation.reason == Reason::Disconnected {
+                known.reason = accusation.reason;
+            }
+            return;
         }
-        let mut check = FinalCheck::new(facts, (*suspect, *reason), is_official, accusations, &barred, rng);
-        check.ask(facts, out);
-        peers.continue_final_checks(check.due(facts));
-        peers.of_mut(*suspect).final_check = Some(Box::new(check));
-    }
-}
-
-/// A further accusation joins the check that runs; its verdict is to stand.
-//= docs/protocol.md#fd-24
-pub(super) fn accuse(facts: &Facts, peers: &mut Peers, suspect: &MemberId, accusation: &Accusation) {
-    if let Some(check) = peers.known(suspect).and_then(|peer| peer.final_check.as_mut()) {
-        check.accuse(facts, accusation.clone());
-        let due = check.due(facts);
-        peers.continue_final_checks(due);
-    }
-}
-
-/// What a verifier found.
-pub(super) fn handle_verify_reply(
-    facts: &Facts,
-    peers: &mut Peers,
-    (from, id): (MemberId, CheckId),
-    suspect: &MemberId,
-    finding: Finding,
-    out: &mut Outbox,
-) -> Option<Ended> {
-    let peer = peers.known(suspect)?;
-    let check = peer.final_check.as_mut().filter(|check| check.id() == id)?;
-    if !check.handle_finding(facts, from, finding, out) {
-        return None;
-    }
-    let due = check.due(facts);
-    let ended = if finding == Finding::Alive { end(facts, peer, Verdict::Alive, out) } else { None };
-    peers.continue_final_checks(due);
-    ended
-}
-
-/// `None` if the probe was not one of these; else the end, if it ends the check.
-pub(super) fn handle_probe_done(
-    facts: &Facts,
-    peers: &mut Peers,
-    probe: ProbeId,
-    outcome: ProbeOutcome,
-    out: &mut Outbox,
-) -> Option<Option<Ended>> {
-    let is_probed = |peer: &Peer| peer.final_check.as_ref().is_some_and(|check| check.is_probed_by(probe));
-    let peer = peers.iter_mut().map(|(_, peer)| peer).find(|peer| is_probed(peer))?;
-    let check = peer.final_check.as_mut()?;
-    let verdict = check.handle_probe_done(facts, outcome);
-    let due = check.due(facts);
-    let ended = verdict.and_then(|verdict| end(facts, peer, verdict, out));
-    peers.continue_final_checks(due);
-    Some(ended)
-}
-
-/// Asks again and concludes what is due.
-pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> Vec<Ended> {
-    if facts.now < peers.timers.final_checks {
-        return Vec::new();
-    }
-    let mut concluded = Vec::new();
-    for (_, peer) in peers.iter_mut() {
-        let Some(check) = &mut peer.final_check else { continue };
-        match check.verdict(facts) {
-            Some(verdict) => concluded.push((peer, verdict)),
-            None => check.handle_timeout(facts, out),
-        }
-    }
-    let ended = concluded.into_iter().filter_map(|(peer, verdict)| end(facts, peer, verdict, out)).collect();
-    let running = peers.iter().filter_map(|(_, peer)| peer.final_check.as_ref());
-    peers.timers.final_checks = running.map(|check| check.due(facts)).min().unwrap_or(Timestamp::FAR_FUTURE);
-    ended
-}
-
-/// Another view is in place. Verdicts on those who are in stand, but for one refusal in a view of two that is larger now.
-//= docs/protocol.md#fd-25
-pub(super) fn handle_view_installed(facts: &Facts, peers: &mut Peers) {
-    for (_, peer) in peers.iter_mut() {
-        peer.verdict = peer.verdict.take().filter(|v| facts.view.len() <= 2 || !v.rests_on_one_refusal);
-        if let Some(check) = &mut peer.final_check {
-            check.handle_view_installed(facts);
+        if self.accusations.len() == ACCUSATIONS_MAX {
+            self.more_accusations = self.more_accusations.saturating_add(1);
+            // Proof must be in the record, however many members were faster.
+            if accusation.reason == Reason::Disconnected {
+                self.accusations[ACCUSATIONS_MAX - 1] = accusation;
+            }
+        } else {
+            self.accusations.push(accusation);
         }
     }
-}
 
-fn end(facts: &Facts, peer: &mut Peer, verdict: Verdict, out: &mut Outbox) -> Option<Ended> {
-    peer.final_check.take().map(|check| check.end(facts, verdict, out))
-}
-
-/// Ends a standing verdict by a sign of life.
-fn revoke(facts: &Facts, member: MemberId, peer: &mut Peer, by: Option<MemberId>) -> Option<Ended> {
-    let mut evidence = Arc::unwrap_or_clone(peer.verdict.take()?.evidence);
-    evidence.verdict = Verdict::Alive;
-    evidence.silent_for = facts.contacts.get(&member).map_or(Duration::ZERO, |r| r.silence(facts.now));
-    if let Some(by) = by {
-        let report = VerifierReport { by, finding: Some(Finding::Alive) };
-        verifiers::note_report(&mut evidence.verifiers, report);
+    /// A user waits for the verdict too. Returns whether there is room to.
+    pub(super) fn add_user(&mut self, token: CommandToken) -> bool {
+        let has_room = self.tokens.len() < USERS_MAX;
+        if has_room {
+            self.tokens.push(token);
+        }
+        has_room
     }
-    Some(Ended {
-        suspect: member,
-        evidence: Arc::new(evidence),
-        is_official: true,
-        tokens: Vec::new(),
-        standing: None,
-    })
-}
 
-#[cfg(test)]
-mod tests;
+    /// Asks the suspect on both channels, and the verifiers.
+    //= docs/protocol.md#fd-19
+    pub(super) fn ask(&mut self, facts: &Facts, out: &mut Outbox) {
+        // During the last look the host is left in peace: over QUIC a refusal is an ICMP error, and kernels send few of them.
+        if self.outcome == Some(ProbeOutcome::Sick) || self.grace_ends.is_some() {
+            self.inquiry.skip(facts.now);
+            return;
+        }
+        let ask_verifiers = self.inquiry.sent < TIMES;
+        self.inquiry.ask(facts.now, out);
+        self.ask_connection(facts, out);
+        if ask_verifiers {
+            self.verifiers.ask(out);
+        }
+    }
+
+    /// A verifier is a suspect itself: another one is asked, as long as its word may be of use. Those who died together would
+    /// wait for each other's until the requests are repeated.
+    //= docs/protocol.md#fd-19
+    pub(super) fn replace_verifier(
+        &mut self,
+        facts: &Facts,
+        verifier: &MemberId,
+        barred: &BTreeSet<MemberId>,
+        rng: &mut Rng,
+        out: &mut Outbox,
+    ) {
+        if self.outcome != Some(ProbeOutcome::Sick) && self.grace_ends.is_none() {
+            self.verifiers.replace(facts, verifier, &self.accusations, barred, rng, out);
+        }
+    }
+
+    /// What fresh contact proves. What was read R after the check began was sent after it, for no path holds a
+    /// datagram for so long: a member that hears nothing of this one, and so echoes nothing, is no subject for ever.
+    pub(super) fn is_alive_by(&self, contact: &Contact) -> bool {
+        self.inquiry.is_answered_by(contact) || contact.counts && contact.at >= self.late_from
+    }
+
+    /// Takes a verifier's word, `alive` included. Returns whether it was asked.
+    pub(super) fn handle_finding(
+        &mut self,
+        facts: &Facts,
+        by: MemberId,
+        finding: Finding,
+        out: &mut Outbox,
+    ) -> bool {
+        planted!(AliveIsIgnored => if finding == Finding::Alive { return false; });
+        let Some(is_news) = self.verifiers.take(by, finding) else { return false };
+        if is_news && matches!(finding, Finding::Other(other) if other != facts.me.id) {
+            self.ask_connection(facts, out);
+        }
+        self.consider_grace(facts);
+        true
+    }
+
+    pub(super) fn note_finding(&mut self, by: MemberId, finding: Finding) {
+        self.verifiers.note(by, finding);
+    }
+
+    /// Takes what the connection brought. Returns the verdict, if that decides.
+    pub(super) fn handle_probe_done(&mut self, facts: &Facts, outcome: ProbeOutcome) -> Option<Verdict> {
+        self.inquiry.probe = None;
+        planted!(ResetIsRefusal => if outcome == ProbeOutcome::Reset {
+            return self.handle_probe_done(facts, ProbeOutcome::Refused);
+        });
+        planted!(AcceptedIsAlive => if outcome == ProbeOutcome::TimedOut { return Some(Verdict::Alive); });
+        planted!(JoinersLive => if outcome == ProbeOutcome::Joining { return Some(Verdict::Alive); });
+        match outcome {
+            ProbeOutcome::Ok => {
+                self.outcome = Some(outcome);
+                Some(Verdict::Alive)
+            }
+            //= docs/protocol.md#fd-21
+            ProbeOutcome::Other(other) if !facts.is_me(&other) && other != self.inquiry.target => {
+                self.outcome = Some(outcome);
+                Some(Verdict::Gone)
+            }
+            ProbeOutcome::Elsewhere => {
+                self.outcome = Some(outcome);
+                Some(Verdict::Gone)
+            }
+            ProbeOutcome::Refused if self.looks_again => Some(Verdict::Gone),
+            // Nothing was said at all, and kernels limit how often they refuse a datagram: the last look is still to come.
+            //= docs/protocol.md#fd-21
+            ProbeOutcome::TimedOut if self.looks_again => {
+                self.looks_again = false;
+                self.grace_ends = Some(facts.now);
+                None
+            }
+            ProbeOutcome::Refused => {
+                self.outcome = Some(outcome);
+                self.refused_at = Some(facts.now);
+                self.consider_grace(facts);
+                None
+            }
+            // Its process lives, whatever was refused before.
+            //= docs/protocol.md#fd-28
+            ProbeOutcome::Sick => {
+                self.outcome = Some(outcome);
+                (self.looks_again, self.grace_ends) = (false, None);
+                None
+            }
+            // Silence: a stopped process keeps its listener, and its kernel accepts.
+            //= docs/protocol.md#fd-31
+            ProbeOutcome::Other(_)
+            | ProbeOutcome::Reset
+            | ProbeOutcome::TimedOut
+            | ProbeOutcome::Unreachable
+            | ProbeOutcome::Joining
+            | ProbeOutcome::Garbage => {
+                if std::mem::take(&mut self.looks_again) {
+                    // Somebody listens there again: nothing is proved any more.
+                    self.outcome = None;
+                    self.grace_ends = None;
+                }
+                let is_weaker = matches!(self.outcome, Some(ProbeOutcome::Refused | ProbeOutcome::Sick));
+                self.outcome = self.outcome.filter(|_| is_weaker).or(Some(outcome));
+                None
+            }
+            ProbeOutcome::LocalFault => {
+                if std::mem::take(&mut self.looks_again) {
+                    // The fault says nothing of the other end: the last look is still to come.
+                    self.grace_ends = Some(facts.now + self.inquiry.step);
+                }
+                self.outcome = self.outcome.or(Some(outcome));
+                None
+            }
+        }
+    }
+
+    /// The verdict that time alone brings.
+    //= docs/protocol.md#fd-22
+    pub(super) fn verdict(&self, facts: &Facts) -> Option<Verdict> {
+        planted!(OneLookIsEnough => if self.grace_ends.is_some_and(|ends| facts.now >= ends) { return Some(Verdict::Gone); });
+        (facts.now >= self.silent_at(facts)).then_some(Verdict::Silent)
+    }
+
+    /// When it ends as silent if nothing comes: its time is up and the silence has lasted R.
+    //= docs/protocol.md#fd-22
+    pub(super) fn silent_at(&self, facts: &Facts) -> Timestamp {
+        let last = facts
+            .contacts
+            .get(&self.inquiry.target)
+            .map_or(facts.now, |r| r.silent_since(self.inquiry.began));
+        let silence = facts.timing().removal_silence();
+        planted!(VerdictBeforeR => return self.inquiry.ends.max(last));
+        self.inquiry.ends.max(last + silence)
+    }
+
+    pub(super) fn due(&self, facts: &Facts) -> Timestamp {
+        let grace = self.grace_ends.filter(|_| !self.looks_again).unwrap_or(Timestamp::FAR_FUTURE);
+        self.silent_at(facts).min(self.inquiry.next_at).min(grace)
+    }
+
+    pub(super) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
+        if self.grace_ends.is_some_and(|ends| facts.now >= ends) && !self.looks_again {
+            self.look_again(facts, out);
+        }
+        if facts.now >= self.inquiry.next_at {
+            self.ask(facts, out);
+        }
+    }
+
+    /// Extends it by a pause of this process.
+    pub(super) fn move_by(&mut self, pause: Duration) {
+        self.late_from = self.late_from + pause;
+        self.inquiry.move_by(pause);
+        self.grace_ends = self.grace_ends.map(|end| end + pause);
+    }
+
+    /// Ends without a verdict; returns the users that wait.
+    pub(super) fn abandon(mut self, out: &mut Outbox) -> Vec<CommandToken> {
+        self.inquiry.disconnect(out);
+        self.tokens
+    }
+
+    /// Ends with a verdict.
+    pub(super) fn end(self, facts: &Facts, verdict: Verdict, out: &mut Outbox) -> Ended {
+        let record = facts.contacts.get(&self.inquiry.target);
+        let last = record.map_or(facts.now, |r| r.silent_since(self.inquiry.began));
+        let evidence = Arc::new(Evidence {
+            checker: facts.me.id,
+            reason: self.inquiry.reason,
+            accusations: self.accusations.iter().map(|a| a.record(facts.now)).collect(),
+            more_accusations: self.more_accusations,
+            silent_for: facts.now.since(last),
+            check_took: facts.now.since(self.inquiry.began),
+            requests_sent: self.inquiry.sent,
+            probe: self.outcome,
+            verifiers: self.verifiers.reports().to_vec(),
+            verdict,
+            fenced_by: Vec::new(),
+        });
+        let standing = (verdict != Verdict::Alive).then(|| VerdictInForce {
+            evidence: Arc::clone(&evidence),
+            check: self.id,
+            began: self.inquiry.began,
+            request: self.inquiry.request,
+            rests_on_one_refusal: self.rests_on_one_refusal(facts, verdict),
+            late_from: self.late_from,
+        });
+        Ended {
+            suspect: self.inquiry.target,
+            evidence,
+            is_official: self.is_official,
+            is_surely_dead: verdict == Verdict::Gone && self.needs_no_grace(facts),
+            tokens: self.abandon(out),
+            standing,
+        }
+    }
+
+    /// Makes a fresh connection, unless one is being made or has said all.
+    fn ask_connection(&mut self, facts: &Facts, out: &mut Outbox) {
+        if self.grace_ends.is_none() && self.outcome != Some(ProbeOutcome::Sick) {
+            let left = self.inquiry.ends.since(facts.now).max(self.inquiry.step);
+            self.inquiry.connect(facts, left, out);
+        }
+    }
+}

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::reach;
+use crate::roles::Owner;
 use crate::time::Timestamp;
 use crate::view::Change;
 
@@ -27,6 +28,14 @@ impl Heartbeats {
     /// The next ones go out at once.
     pub(crate) const fn hurry(&mut self, now: Timestamp) {
         self.at = now;
+    }
+
+    /// Turns begin after the next heartbeats. Members get back in step with the next view.
+    #[cfg(feature = "runtime")]
+    pub(crate) const fn set_take_turns(&mut self, takes_turns: bool) {
+        if self.takes_turns != takes_turns {
+            (self.takes_turns, self.turns_begin) = (takes_turns, takes_turns);
+        }
     }
 
     /// When to send them.
@@ -75,6 +84,9 @@ impl Heartbeats {
     /// nobody does, and n² heartbeats would hold up those who have yet to install it.
     //= docs/protocol.md#fd-4
     pub(crate) fn show_view(&mut self, facts: &Facts, decided: Option<&Change>) {
+        if reach::is_large(&facts.view) && decided.is_some_and(|change| !is_awaited(facts, change)) {
+            return;
+        }
         let only_losses = decided
             .is_some_and(|change| change.joined.is_empty() && change.left.is_empty() && !change.is_empty());
         self.turns_begin = self.takes_turns;
@@ -83,5 +95,34 @@ impl Heartbeats {
         } else {
             facts.now
         };
+    }
+}
+
+/// Whether somebody waits for this member to show a large view. Joiners don't: a holder answers their first heartbeat.
+//= docs/protocol.md#lv-8
+fn is_awaited(facts: &Facts, change: &Change) -> bool {
+    let me = facts.me.id;
+    change.roles.iter().any(|role| role.owner == Some(Owner::Member(me)))
+        || facts.view.is_holder(&me) && (change.is_empty() || !change.left.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{id, large_view, member};
+
+    //= docs/protocol.md#lv-8
+    #[test]
+    fn a_large_view_hurries_few_heartbeats() {
+        for (size, me, leaver, next) in
+            [(128, 5, None, 0), (129, 1, None, 200), (129, 5, Some(id(201)), 200), (129, 1, Some(id(201)), 0)]
+        {
+            let facts = Facts::of(large_view(size, 3, 3), me);
+            let mut heartbeats = Heartbeats::new(facts.now, false);
+            assert!(heartbeats.are_due(&facts));
+            let (joined, left) = (vec![member(200).into()], Vec::from_iter(leaver));
+            heartbeats.show_view(&facts, Some(&Change { joined, left, ..Change::empty(&facts.view, id(0)) }));
+            assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next));
+        }
     }
 }

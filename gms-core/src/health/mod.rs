@@ -4,6 +4,7 @@ mod accusations;
 mod clearing;
 pub(crate) mod contacts;
 mod final_check;
+mod final_checks;
 pub(crate) mod heartbeats;
 mod inquiry;
 pub(crate) mod isolation;
@@ -16,11 +17,12 @@ pub(crate) mod quorum_watch;
 mod signs;
 pub(crate) mod standing;
 mod suspicion;
+mod verdict;
 mod verification;
 mod watch;
 
-pub(crate) use final_check::VerdictInForce;
 pub(crate) use monitor::Health;
+pub(crate) use verdict::VerdictInForce;
 
 #[cfg(test)]
 mod testing;

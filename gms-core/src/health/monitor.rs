@@ -3,6 +3,7 @@
 
 mod commands;
 mod ending;
+mod large;
 mod office;
 mod signs;
 
@@ -14,12 +15,13 @@ use crate::event::{Event, MemberStatus};
 use crate::evidence::{Finding, ProbeOutcome, Reason};
 use crate::facts::Facts;
 use crate::health::contacts::Contact;
-use crate::health::final_check::{self, VerdictInForce};
+use crate::health::final_checks;
 use crate::health::link_watch::link_report;
 use crate::health::pause::PauseDetector;
 use crate::health::peers::{Peer, Peers, Timers};
 use crate::health::signs::Signs;
 use crate::health::suspicion::Suspicions;
+use crate::health::verdict::VerdictInForce;
 use crate::health::verification::Verifications;
 use crate::health::watch;
 use crate::member::MemberId;
@@ -37,12 +39,14 @@ use crate::timer::{Earliest, WakeReason};
 pub(crate) struct Health {
     rng: Rng,
     peers: Peers,
+    /// When a refused connection last began a final check.
+    last_death_at: Option<Timestamp>,
     suspicions: Suspicions,
     verifications: Verifications,
     signs: Signs,
     pauses: PauseDetector,
-    /// From when on the others may be sounded out again.
-    sound_out_from: Timestamp,
+    /// When the others were last sounded out.
+    sounded_out_at: Option<Timestamp>,
 }
 
 impl Health {
@@ -51,11 +55,12 @@ impl Health {
         Self {
             rng: Rng::with_seed(seed),
             peers: Peers::default(),
+            last_death_at: None,
             suspicions: Suspicions::default(),
             verifications: Verifications::default(),
             signs: Signs::default(),
             pauses: PauseDetector::default(),
-            sound_out_from: Timestamp::ZERO,
+            sounded_out_at: None,
         }
     }
 
@@ -66,7 +71,7 @@ impl Health {
         {
             self.suspicions.handle_answer(id);
         }
-        if let Some(ended) = final_check::handle_contact(facts, &mut self.peers, &contact, out) {
+        if let Some(ended) = final_checks::handle_contact(facts, &mut self.peers, &contact, out) {
             self.conclude(facts, ended, contact.from, out);
         }
         self.verifications.handle_contact(&contact, out);
@@ -136,7 +141,7 @@ impl Health {
         for member in accused {
             let told = self.peers.of(&member).accusations.in_force().find(|a| a.by == from).cloned();
             if let Some(told) = told {
-                final_check::accuse(facts, &mut self.peers, &member, &told);
+                final_checks::accuse(facts, &mut self.peers, &member, &told);
             }
         }
         self.sweep(facts, out);
@@ -190,7 +195,7 @@ impl Health {
         out: &mut Outbox,
     ) {
         let reply = (from, check);
-        let ended = final_check::handle_verify_reply(facts, &mut self.peers, reply, &suspect, finding, out);
+        let ended = final_checks::handle_verify_reply(facts, &mut self.peers, reply, &suspect, finding, out);
         if let Some(ended) = ended {
             self.conclude(facts, ended, facts.me.id, out);
         }
@@ -204,7 +209,7 @@ impl Health {
         outcome: ProbeOutcome,
         out: &mut Outbox,
     ) -> bool {
-        let Some(ended) = final_check::handle_probe_done(facts, &mut self.peers, probe, outcome, out) else {
+        let Some(ended) = final_checks::handle_probe_done(facts, &mut self.peers, probe, outcome, out) else {
             return self.verifications.handle_probe_done(facts, probe, outcome, out)
                 || self.handle_look_done(facts, probe, outcome, out);
         };
@@ -216,7 +221,7 @@ impl Health {
 
     /// `by`, asked for a fence, has heard `member` since the final check began.
     pub(crate) fn handle_heard(&mut self, facts: &Facts, member: MemberId, by: MemberId, out: &mut Outbox) {
-        if let Some(ended) = final_check::handle_heard(facts, &mut self.peers, member, by, out) {
+        if let Some(ended) = final_checks::handle_heard(facts, &mut self.peers, member, by, out) {
             self.conclude(facts, ended, facts.me.id, out);
         }
     }
@@ -244,7 +249,7 @@ impl Health {
         self.suspicions.drop_empty_rounds(&self.peers);
         self.verifications.handle_view_installed(facts, out);
         self.signs.handle_view_installed(facts, out);
-        final_check::handle_view_installed(facts, &mut self.peers);
+        final_checks::handle_view_installed(facts, &mut self.peers);
         let checks = dropped.into_iter().filter_map(|peer| peer.final_check);
         let tokens: Vec<_> = checks.flat_map(|check| check.abandon(out)).collect();
         for token in tokens {
@@ -291,7 +296,7 @@ impl Health {
 
     /// Does what is due.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
-        for ended in final_check::handle_timeout(facts, &mut self.peers, out) {
+        for ended in final_checks::handle_timeout(facts, &mut self.peers, out) {
             self.conclude(facts, ended, facts.me.id, out);
         }
         self.verifications.handle_timeout(facts, out);
@@ -332,13 +337,15 @@ impl Health {
     /// The latest moment, not after `limit`, at which a running final check may end as silent.
     //= docs/protocol.md#vw-1
     pub(crate) fn latest_check_end_before(&self, facts: &Facts, limit: Timestamp) -> Option<Timestamp> {
-        final_check::latest_end_before(facts, &self.peers, limit)
+        final_checks::latest_end_before(facts, &self.peers, limit)
     }
 
-    /// The latest moment until which a running final check is likely to prove that its member is gone.
+    /// The latest moment until which a running final check or the sounding out is likely to show that a member is gone.
     //= docs/protocol.md#vw-1
     pub(crate) fn proof_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
-        final_check::proof_expected_until(facts, &self.peers)
+        final_checks::proof_expected_until(facts, &self.peers)
+            .max(self.answers_expected_until(facts))
+            .max(self.reports_expected_until(facts))
     }
 
     /// Whether this member suspects `id` or holds a verdict against it.

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::config::Timing;
+use crate::evidence::Reason;
 use crate::health::accusations::Accusations;
-use crate::health::clearing::Clearing;
-use crate::health::final_check::{FinalCheck, VerdictInForce};
+use crate::health::final_check::FinalCheck;
 use crate::health::inquiry::Inquiry;
-use crate::health::signs::Look;
-use crate::health::suspicion::Suspicion;
+use crate::health::verdict::VerdictInForce;
 use crate::member::MemberId;
+use crate::message::AccusationId;
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -43,6 +43,8 @@ pub(super) struct Peer {
     pub(super) replaceable_from: Timestamp,
     /// From when on it is looked at again because a joiner wants its name.
     pub(super) nameable_from: Timestamp,
+    /// Until when its death counts as one with that of its watcher.
+    pub(super) unwatched_until: Timestamp,
 }
 
 /// What is known of a member of which nothing is.
@@ -64,6 +66,7 @@ impl Peer {
             accusable_from: Timestamp::ZERO,
             replaceable_from: Timestamp::ZERO,
             nameable_from: Timestamp::ZERO,
+            unwatched_until: Timestamp::ZERO,
         }
     }
 
@@ -77,7 +80,13 @@ impl Peer {
         let is_checked = self.check.is_some() || self.final_check.is_some() || self.repeated_look.is_some();
         let is_remembered = self.clearing.is_some() || !self.accusations.is_empty();
         let is_told = self.is_announced || self.is_link_degraded;
-        let waits = [self.look_from, self.accusable_from, self.replaceable_from, self.nameable_from];
+        let waits = [
+            self.look_from,
+            self.accusable_from,
+            self.replaceable_from,
+            self.nameable_from,
+            self.unwatched_until,
+        ];
         !(self.is_suspect() || is_checked || is_remembered || is_told)
             && waits.into_iter().all(|from| from <= now)
     }
@@ -101,6 +110,36 @@ impl Peer {
             verdict.late_from = verdict.late_from + pause;
         }
     }
+}
+
+/// That this member suspects another.
+//= docs/protocol.md#fd-32
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Suspicion {
+    pub(super) since: Timestamp,
+    pub(super) reason: Reason,
+    pub(super) replaced_by: Option<MemberId>,
+    pub(super) round: AccusationId,
+}
+
+/// That a member was cleared, until it has been heard for long enough.
+#[derive(Debug)]
+pub(super) struct Clearing {
+    pub(super) at: Timestamp,
+    /// How often this member's suspicion was cleared by what others saw, since its own contact last lasted.
+    pub(super) times: u32,
+    /// Begin and end of the own contact that runs.
+    pub(super) contact: Option<(Timestamp, Timestamp)>,
+    /// Whether it was told that the link is bad.
+    pub(super) is_degraded: bool,
+}
+
+/// A fresh connection, and how often it was reset before.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Look {
+    /// Whom it is about.
+    pub(super) member: MemberId,
+    pub(super) resets: usize,
 }
 
 /// When to go through the records next, and what for. A moment may come too early, since contact puts things off, but never too

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::evidence::{Finding, ProbeOutcome};
 use crate::facts::Facts;
 use crate::health::inquiry::{check_target, finding};
-use crate::health::peers::{Peer, Peers};
+use crate::health::peers::{Look, Peer, Peers};
 use crate::input::WatchEnd;
 use crate::member::MemberId;
 use crate::outbox::Outbox;
@@ -23,11 +23,9 @@ use crate::wire::WireVersion;
 /// errors can't make a member connect to everybody.
 const LOOKS_MAX: usize = 64;
 
-/// When a look that was reset is repeated first; each time waits twice as long. A kernel that tears a killed process down
-/// closes its connections before its listener, within some milliseconds, and resets what it accepted in between.
-const AGAIN_AFTER: Duration = Duration::from_millis(1);
-/// How often it is repeated at most: over 63 ms, which a loaded machine may take.
-const AGAIN_MAX: u32 = 6;
+/// After how many milliseconds a look that was reset is repeated. A kernel closes a killed process's connections before its
+/// listener, and then resets what it accepted in between. So the first repetition usually finds the port closed.
+const AGAIN_AFTER_MS: [u64; 7] = [0, 1, 2, 4, 8, 16, 32];
 
 /// The watch connection, or the wish for one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,14 +35,6 @@ struct Watched {
     /// `None` while it waits to be opened again.
     watch: Option<WatchId>,
     reopen_at: Timestamp,
-}
-
-/// A fresh connection, and how often it was reset before.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Look {
-    /// Whom it is about.
-    pub(super) member: MemberId,
-    resets: u32,
 }
 
 /// The watch connection to the subject, and the looks that signs have caused.
@@ -119,7 +109,7 @@ impl Signs {
     /// Looks at a member on a fresh connection, unless that was done a moment ago.
     pub(super) fn look(&mut self, facts: &Facts, peers: &mut Peers, member: MemberId, out: &mut Outbox) {
         let peer = peers.of_mut(member);
-        let is_looking = self.looks.values().any(|look| look.member == member);
+        let is_looking = self.is_looking_at(&member);
         // The limit is for signs that anybody can forge.
         if !is_looking && (facts.now >= peer.look_from || self.proof(&member).is_ok()) {
             peer.look_from = facts.now + facts.timing().heartbeat_interval;
@@ -127,9 +117,14 @@ impl Signs {
         }
     }
 
+    /// Whether a look at `member` is under way.
+    pub(super) fn is_looking_at(&self, member: &MemberId) -> bool {
+        self.looks.values().any(|look| look.member == *member)
+    }
+
     /// Makes the connection of a look.
     pub(super) fn connect(&mut self, facts: &Facts, look: Look, out: &mut Outbox) {
-        if self.looks.len() >= LOOKS_MAX || self.looks.values().any(|l| l.member == look.member) {
+        if self.looks.len() >= LOOKS_MAX || self.is_looking_at(&look.member) {
             return;
         }
         let Some(target) = check_target(facts, &look.member) else { return };
@@ -147,8 +142,10 @@ impl Signs {
         outcome: ProbeOutcome,
     ) -> Option<(MemberId, Option<Finding>)> {
         let Look { member, resets } = self.looks.remove(&probe)?;
-        if outcome == ProbeOutcome::Reset && resets < AGAIN_MAX {
-            let at = facts.now + AGAIN_AFTER * 2_u32.pow(resets);
+        if outcome == ProbeOutcome::Reset
+            && let Some(pause) = AGAIN_AFTER_MS.get(resets)
+        {
+            let at = facts.now + Duration::from_millis(*pause);
             peers.of_mut(member).repeated_look = Some((at, Look { member, resets: resets + 1 }));
         }
         if outcome == ProbeOutcome::Ok

@@ -169,14 +169,16 @@ impl Standing {
 }
 
 fn event_of(facts: &Facts, change: IsolationChange) -> Event {
-    let report = || {
-        let (me, span) = (&facts.me.id, facts.timing().member_timeout);
-        let (heard_from, heard_by) = isolation::heard(&facts.view, me, &facts.contacts, facts.now, span);
+    let report = |span| {
+        let (heard_from, heard_by) =
+            isolation::heard(&facts.view, &facts.me.id, &facts.contacts, facts.now, span);
         ContactReport { heard_from, heard_by }
     };
+    let timeout = facts.timing().member_timeout;
     match change {
-        IsolationChange::Isolated => Event::Isolated(report()),
-        IsolationChange::Connected => Event::Connected(report()),
+        // Contact lapses less than T after a cut, so a whole T would include what was heard before it.
+        IsolationChange::Isolated => Event::Isolated(report(timeout / 2)),
+        IsolationChange::Connected => Event::Connected(report(timeout)),
         IsolationChange::FirstContact => Event::Joined { view: Arc::clone(&facts.view) },
     }
 }

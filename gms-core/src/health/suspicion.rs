@@ -7,7 +7,7 @@ use fastrand::Rng;
 use crate::evidence::Reason;
 use crate::facts::Facts;
 use crate::health::accusations::Accusation;
-use crate::health::peers::Peers;
+use crate::health::peers::{Peers, Suspicion};
 use crate::member::MemberId;
 use crate::message::{AccusationId, DatagramBody, FrameBody, SUSPECT_REQUESTS_PER_DATAGRAM, SuspectRequest};
 use crate::outbox::Outbox;
@@ -15,16 +15,6 @@ use crate::time::Timestamp;
 
 /// Largest view in which everybody is told.
 const EVERYONE_VIEW_MAX: usize = 9;
-
-/// That this member suspects another.
-//= docs/protocol.md#fd-32
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Suspicion {
-    pub(super) since: Timestamp,
-    pub(super) reason: Reason,
-    replaced_by: Option<MemberId>,
-    round: AccusationId,
-}
 
 /// What became suspect together and is told together.
 #[derive(Debug)]

@@ -6,10 +6,12 @@
 
 mod candidate;
 mod refusal;
+mod roster;
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use fastrand::Rng;
 
@@ -28,12 +30,18 @@ use crate::view::Crashed;
 
 use candidate::{Candidate, Progress};
 pub(crate) use refusal::{clash, clashes};
+pub(crate) use roster::Roster;
 
-/// Joiners queued at once. Ten times the largest start of a cluster that is planned for would still fit.
-const QUEUE_MAX: usize = 4096;
+/// Joiners without a seat that are queued at once; others ask again. This bounds the coordinator's work for each input, which
+/// delays its heartbeats. Joiners with a seat have as many places again.
+const QUEUE_MAX: usize = 256;
 /// Of them, those that name another host than they speak from, and have not answered there. Over QUIC, asking one sends that host 2.4 KB
 /// in a second.
 const CLAIMS_MAX: usize = 32;
+/// With this many joiners queued, more are likely to follow.
+const CROWD: usize = 16;
+/// Joiners gather for another T/20 for each time that the view has this many members.
+const MEMBERS_PER_GATHERING: usize = 256;
 /// Joiners remembered by a member that is not the coordinator.
 const WAITING_MAX: usize = 64;
 /// Joiners of which the application was told why they are refused, so that a repetition is no news.
@@ -95,8 +103,10 @@ pub(crate) struct Admission {
     queue: Vec<Candidate>,
     waiting: Vec<Waiting>,
     told: VecDeque<(MemberId, JoinRefusal)>,
-    /// Until when joiners without a seat gather, because others have just come in.
+    /// Until when joiners without a seat gather, because others have just come in or keep coming.
     gather_until: Option<Timestamp>,
+    /// The size at which the cluster takes only seeds.
+    pub(crate) members_max: usize,
 }
 
 impl Admission {
@@ -108,6 +118,7 @@ impl Admission {
             waiting: Vec::new(),
             told: VecDeque::new(),
             gather_until: None,
+            members_max: usize::MAX,
         }
     }
 
@@ -152,7 +163,7 @@ impl Admission {
                 let place = known.expect("the pattern's guard found it");
                 self.queue[place].handle_join_again(facts, join.reply, &mut self.rng, out);
             }
-            None if self.is_full_for(&join) => refuse(join.reply, recipient, JoinRefusal::Busy, out),
+            None if self.is_full_for(facts, &join) => refuse(join.reply, recipient, JoinRefusal::Busy, out),
             None => {
                 if let Some(place) = known {
                     self.queue.remove(place).stop(out);
@@ -203,19 +214,17 @@ impl Admission {
         self.queue.iter().map(Candidate::due).chain(self.gather_until).min()
     }
 
-    /// Whom the next change may take in, oldest join first. There is no limit: a joiner without a seat has no vote, and one with a
-    /// seat takes nothing away, because its seat counts already.
+    /// Whom the next change may take in, oldest join first. All may come at once: a joiner without a seat has no vote, and one
+    /// with a seat takes nothing away, because its seat counts already.
     //= docs/protocol.md#st-11
     pub(crate) fn admissible(&self, facts: &Facts) -> Admissible {
         let mut found = Admissible::default();
         if facts.isolated {
             return found;
         }
-        let gathers = self.gather_until.is_some_and(|until| until > facts.now);
-        let waits = |c: &Candidate| gathers && c.member.seat.is_none();
-        for candidate in self.queue.iter().filter(|c| !waits(c) && c.is_proved(facts) && !c.is_blocked(facts))
-        {
-            if !clashes(found.joiners.iter().map(|m| &**m), &candidate.member) {
+        let mut roster = Roster::default();
+        for candidate in self.ready(facts) {
+            if roster.add(&candidate.member) {
                 found.joiners.push(Arc::clone(&candidate.member));
                 found.replaced.extend(candidate.replaced(facts));
             }
@@ -236,7 +245,7 @@ impl Admission {
             let (reply, recipient) = (candidate.reply, candidate.member.id.short());
             if facts.view.contains(&candidate.member.id) {
                 // A crowd that starts at once makes a few views instead of one for every handful.
-                self.gather_until = Some(facts.now + facts.timing().ask_interval());
+                self.gather_until = Some(facts.now + gathering(facts));
                 candidate.stop(out);
             } else if let Some(info) = redirect {
                 candidate.stop(out);
@@ -251,9 +260,15 @@ impl Admission {
         }
     }
 
-    /// Whether nobody waits to be let in.
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.queue.is_empty()
+    /// Whether no joiner is ready for a view.
+    pub(crate) fn is_idle(&self, facts: &Facts) -> bool {
+        self.ready(facts).next().is_none()
+    }
+
+    fn ready(&self, facts: &Facts) -> impl Iterator<Item = &Candidate> {
+        let gathers = self.gather_until.is_some_and(|until| until > facts.now);
+        let waits = move |c: &Candidate| gathers && c.member.seat.is_none();
+        self.queue.iter().filter(move |c| !c.is_blocked && c.is_proved(facts) && !waits(c))
     }
 
     /// When the oldest join arrived that waits for a view: here for the acting coordinator, elsewhere for somebody who
@@ -282,9 +297,13 @@ impl Admission {
         });
     }
 
-    fn is_full_for(&self, join: &Join<'_>) -> bool {
+    //= docs/protocol.md#lv-6
+    fn is_full_for(&self, facts: &Facts, join: &Join<'_>) -> bool {
         let claims = || self.queue.iter().filter(|candidate| !candidate.is_reached).count();
-        self.queue.len() >= QUEUE_MAX || !join.is_from_its_host() && claims() >= CLAIMS_MAX
+        let room = self.members_max.saturating_sub(facts.view.len()).min(QUEUE_MAX);
+        // The majority may need a seed, so neither a crowd nor a full cluster keeps one out.
+        let room = if join.member.seat.is_some() { 2 * QUEUE_MAX } else { room };
+        self.queue.len() >= room || !join.is_from_its_host() && claims() >= CLAIMS_MAX
     }
 
     fn enqueue(&mut self, facts: &Facts, join: Join<'_>, out: &mut Outbox) {
@@ -296,6 +315,13 @@ impl Admission {
         let mut candidate = Candidate::new(facts.now, &join);
         candidate.follow_view(facts, &mut self.rng, out);
         self.queue.push(candidate);
+        //= docs/protocol.md#st-11
+        if self.queue.len() >= CROWD {
+            // A cluster that grows in small steps passes the sizes at which all greet all after each view.
+            let timeout = facts.timing().member_timeout;
+            let until = (facts.now + timeout / 10).min(self.queue[0].arrived + timeout / 2);
+            self.gather_until = self.gather_until.max(Some(until));
+        }
     }
 
     fn handle_progress(&mut self, place: usize, progress: Progress, out: &mut Outbox) {
@@ -319,6 +345,13 @@ impl Admission {
             self.waiting.push(Waiting { joiner, since: facts.now, last: facts.now });
         }
     }
+}
+
+/// How long joiners gather between two views. Every member pays for each view, so a large cluster makes fewer.
+//= docs/protocol.md#st-11
+fn gathering(facts: &Facts) -> Duration {
+    let steps = facts.view.len().div_ceil(MEMBERS_PER_GATHERING).min(4);
+    facts.timing().ask_interval() * u32::try_from(steps).expect("at most 4")
 }
 
 fn refuse(reply: ReplyHandle, recipient: ShortId, reason: JoinRefusal, out: &mut Outbox) {

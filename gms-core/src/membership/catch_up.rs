@@ -43,7 +43,9 @@ impl CatchUp {
     //= docs/protocol.md#vw-4
     pub(crate) fn note(&mut self, facts: &Facts, shown: ViewId, by: Option<MemberId>) {
         planted!(BehindForEver => return);
-        let ask_at = facts.now + PATIENCE.min(facts.timing().heartbeat_interval / 4);
+        let interval = facts.timing().heartbeat_interval;
+        let ask_at =
+            facts.now + if facts.is_one_of_many() { interval / 2 } else { PATIENCE.min(interval / 4) };
         match &mut self.wanted {
             Some(wanted) => {
                 wanted.by = by.or(wanted.by);

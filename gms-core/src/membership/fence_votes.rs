@@ -29,6 +29,8 @@ struct Hold {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FenceVotes {
     holds: BTreeMap<MemberId, Hold>,
+    /// Suspects of earlier views that still get no echoes, and until when.
+    lingering: BTreeMap<MemberId, Timestamp>,
     /// From when on this member may grant any.
     may_grant_from: Timestamp,
 }
@@ -90,6 +92,7 @@ impl FenceVotes {
         if !contact.counts {
             return;
         }
+        self.lingering.remove(&contact.from);
         let Some(hold) = self.holds.get_mut(&contact.from) else { return };
         let newer = contact.sent_after().is_some_and(|sent| sent > hold.began);
         if hold.is_worth_telling(newer) {
@@ -108,6 +111,7 @@ impl FenceVotes {
 
     /// Grants what can be granted by time alone.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
+        self.lingering.retain(|_, until| facts.now < *until);
         let is_due = |id: &MemberId| self.grantable_at(facts, id) <= facts.now;
         let due: Vec<MemberId> = self.open().filter(|id| is_due(id)).copied().collect();
         for member in due {
@@ -117,14 +121,22 @@ impl FenceVotes {
 
     /// When the next fence can be granted by time alone.
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<Timestamp> {
-        self.open().map(|id| self.grantable_at(facts, id)).min()
+        self.open().map(|id| self.grantable_at(facts, id)).chain(self.lingering.values().copied()).min()
     }
 
     /// Whether `id` gets no echoes from this member.
     //= docs/protocol.md#vw-21
     pub(crate) fn withholds_echo(&self, id: &MemberId) -> bool {
         planted!(EchoAfterGrant => return false);
-        self.holds.get(id).is_some_and(|hold| hold.withholds_echo)
+        self.holds.get(id).is_some_and(|hold| hold.withholds_echo) || self.lingering.contains_key(id)
+    }
+
+    /// Withholds the same echoes into the next view, until the proposer has had time to ask again. One echo in each view would put the
+    /// vote off for ever.
+    //= docs/protocol.md#vw-21
+    pub(crate) fn linger(&mut self, facts: &Facts) {
+        let suspects = self.holds.iter().filter(|(_, hold)| hold.withholds_echo);
+        self.lingering.extend(suspects.map(|(id, _)| (*id, facts.now + facts.timing().ask_interval())));
     }
 
     /// Lifts all fences: a newer view is installed.

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::member::ShortId;
-use crate::view::{Digest, View, ViewId};
+use crate::member::{NAME_BYTES_MAX, ShortId};
+use crate::view::{Change, Digest, View, ViewId};
 
 pub(crate) use crate::message::Decided;
 
@@ -12,6 +12,10 @@ pub(crate) use crate::message::Decided;
 const CHANGES_MAX: usize = 64;
 /// Most changes in one answer: the joins of a bootstrap are large, so fewer than [`CHANGES_MAX`].
 pub(super) const CHANGES_PER_ANSWER: usize = 16;
+
+/// Most bytes about roles in the changes that are kept. A record with a thousand wishes is large, and an answer has to
+/// fit one frame.
+const ROLE_BYTES_MAX: usize = 2 << 20;
 
 /// The newest changes that this member has installed one by one, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -27,9 +31,13 @@ impl History {
             Some(decided) => self.changes.push_back(decided),
             None => self.changes.clear(),
         }
-        if self.changes.len() > CHANGES_MAX {
-            self.changes.pop_front();
-        }
+        let mut bytes = 0;
+        let fitting = self.changes.iter().rev().take(CHANGES_MAX).take_while(|decided| {
+            bytes += role_bytes(&decided.change);
+            bytes <= ROLE_BYTES_MAX
+        });
+        let surplus = self.changes.len().saturating_sub(fitting.count().max(1));
+        self.changes.drain(..surplus);
     }
 
     /// Takes the records of `view` in place of equal ones in changes that were noted since it was last called.
@@ -68,6 +76,15 @@ impl History {
     pub(crate) fn has_let_go(&self, id: ShortId) -> bool {
         self.changes.back().is_some_and(|d| d.change.left.iter().any(|leaver| leaver.short() == id))
     }
+}
+
+/// About the most that the wishes, marks and roles of a change take on the wire.
+fn role_bytes(change: &Change) -> usize {
+    const ROW_BYTES: usize = 100;
+    let rows = change.roles.len() + change.updated.iter().map(|m| m.roles.len()).sum::<usize>();
+    let marks = change.updated.iter().flat_map(|m| &m.extensions).map(|(_, bytes)| bytes.len());
+    let long_rows = change.roles.iter().map(|row| row.role.len().saturating_sub(NAME_BYTES_MAX));
+    rows * ROW_BYTES + marks.chain(long_rows).sum::<usize>()
 }
 
 #[cfg(test)]

@@ -25,7 +25,9 @@ use super::founding::{FirstView, Founding};
 use super::joiner::Joiner;
 use super::past::Past;
 use super::recovery;
-use super::seed_table::SeedTable;
+use super::seed_table::{SeedTable, time_of};
+use super::shedding;
+use super::stored_seeds;
 use letting_in::Request;
 use sent::{Purpose, Sent};
 
@@ -60,6 +62,8 @@ pub(crate) struct Joining {
     request: Option<Request>,
     /// When a coordinator last said anything to this process's joins, or when the first join went out.
     last_word: Option<Timestamp>,
+    /// The least time between two requests; zero unless the seeds answer slowly.
+    back_off: Duration,
     sent: Sent,
     refusal: Option<JoinRefusal>,
     /// What the application was last told that this process waits for, and when to tell it more.
@@ -78,8 +82,9 @@ impl Joining {
     /// If `config` was not validated.
     pub(crate) fn new(config: &Config, me: &Member, past: Past, seed: u64, now: Timestamp) -> Self {
         let timing = config.timing.resolve().expect("a validated configuration has valid timing");
-        let newest =
-            past.seeds.clone().filter(|list| list.is_near(&config.seeds) || list.supersedes(&config.seeds));
+        let newest = past.seeds.clone().filter(|list| {
+            me.stores_seeds() || list.is_near(&config.seeds) || list.supersedes(&config.seeds)
+        });
         let list = newest.unwrap_or_else(|| config.seeds.clone());
         let mut seeds = SeedTable::new(me, &config.cluster_name, &list, config.seat.clone());
         seeds.ask_anew(now);
@@ -102,6 +107,7 @@ impl Joining {
             first_cluster_at: None,
             request: None,
             last_word: None,
+            back_off: Duration::ZERO,
             sent: Sent::default(),
             refusal: None,
             told: None,
@@ -172,8 +178,24 @@ impl Joining {
         }
         if self.joiner.seeds.record(now, info) {
             self.compare_clocks(now, info, out);
+            self.follow(now, info);
+            // The majority may need a seed, so a seed never backs off.
+            let took = self.joiner.me.seat.is_none().then(|| now.since(time_of(info.asked)));
+            self.back_off = shedding::back_off(took.unwrap_or_default(), &self.joiner.timing);
         }
         self.handle_timeout(now, out);
+    }
+
+    /// Takes over the list of a cluster that has changed its seeds without this process.
+    fn follow(&mut self, now: Timestamp, info: &ClusterInfo) {
+        let Joiner { me, seeds, cluster_name, timing, .. } = &self.joiner;
+        if stored_seeds::follows(me, seeds.list(), info)
+            && info.cluster_name == *cluster_name
+            && seeds.best_cluster(now, timing).is_none()
+        {
+            self.adopt(now, &info.seeds);
+            self.joiner.seeds.ask_anew(now);
+        }
     }
 
     /// Reports the first seed whose wall clock is so far off that tokens may come to depend on it.
@@ -271,7 +293,9 @@ impl Joining {
         if self.deadline.is_some_and(|deadline| now >= deadline) {
             return self.fail(now);
         }
-        if let Some(newer) = self.joiner.seeds.newer_list(now, &self.joiner.timing) {
+        if let Some(newer) = self.joiner.seeds.newer_list(now, &self.joiner.timing)
+            && stored_seeds::may_adopt(&self.joiner.me, self.joiner.seeds.list(), &newer)
+        {
             self.adopt(now, &newer);
         }
         self.joiner.me.seat = self.joiner.seeds.own_name().cloned();
@@ -312,6 +336,7 @@ impl Joining {
         let longest =
             if self.joiner.me.seat.is_some() { self.joiner.timing.ask_interval() } else { ASK_AFTER_MAX };
         let wait = ASK_AFTER_MIN.saturating_mul(1 << self.joiner.seeds.rounds().min(8)).min(longest);
+        let wait = wait.max(self.back_off);
         let next_at = now + wait * 3 / 4 + (wait / 2).mul_f64(self.rng.f64());
         let sent = self.joiner.seeds.ask(now, next_at, out);
         self.sent.remember(sent.into_iter().map(|(token, seat)| (token, Purpose::Seed(seat))));

@@ -24,12 +24,23 @@ pub(crate) struct Leaving {
     is_decided: bool,
     /// The leavers of the view that it decided last, until a majority holds that view.
     departures: Option<Departures>,
+    /// Until when a seed that was just added may still ask for its seat.
+    seat_due: Timestamp,
+    /// Whether it leaves, but the others are no majority without that seat.
+    awaits_seat: bool,
 }
 
 impl Leaving {
     /// That of a member which stays.
     pub(crate) const fn new(timeout: Option<Duration>) -> Self {
-        Self { timeout, deadline: None, is_decided: false, departures: None }
+        Self {
+            timeout,
+            deadline: None,
+            is_decided: false,
+            departures: None,
+            seat_due: Timestamp::ZERO,
+            awaits_seat: false,
+        }
     }
 
     /// The application wants to leave. Returns whether that is news.
@@ -74,10 +85,17 @@ impl Leaving {
         is_held && self.is_decided
     }
 
+    /// The seed list has grown. The new seed gets its seat in a later view, which may need this member's vote.
+    pub(crate) fn handle_seed_added(&mut self, facts: &Facts) {
+        self.seat_due = facts.now + facts.timing().check_timeout;
+    }
+
     /// Ends the wait where this member leaves and the others would be no majority: no view can let it go. Returns whether it stops.
     //= docs/protocol.md#st-2
     pub(crate) fn stop_if_needed(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
-        let must_stop = facts.leaving && !facts.view.is_majority(|id| !facts.is_me(id));
+        let is_needed = facts.leaving && !facts.view.is_majority(|id| !facts.is_me(id));
+        self.awaits_seat = is_needed && facts.now < self.seat_due;
+        let must_stop = is_needed && !self.awaits_seat;
         if must_stop {
             self.release_others(out);
         }
@@ -86,17 +104,18 @@ impl Leaving {
 
     /// Why this member stops now, if its time is up.
     pub(crate) fn handle_timeout(&mut self, now: Timestamp, out: &mut Outbox) -> Option<StopReason> {
-        self.deadline.filter(|deadline| *deadline <= now)?;
+        self.poll_timeout().filter(|deadline| *deadline <= now)?;
         self.release_others(out);
-        Some(if self.is_decided { StopReason::Left } else { StopReason::LeaveTimedOut })
+        Some(if self.is_decided || self.awaits_seat { StopReason::Left } else { StopReason::LeaveTimedOut })
     }
 
     /// When to call [`Leaving::handle_timeout`].
-    pub(crate) const fn poll_timeout(&self) -> Option<Timestamp> {
-        self.deadline
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
+        self.deadline.map(|deadline| if self.awaits_seat { deadline.min(self.seat_due) } else { deadline })
     }
 
-    fn release_others(&mut self, out: &mut Outbox) {
+    /// Tells the leavers that still wait.
+    pub(crate) fn release_others(&mut self, out: &mut Outbox) {
         if let Some(departures) = &mut self.departures {
             departures.release(out);
         }

@@ -18,7 +18,11 @@ pub(crate) mod proposer;
 pub(crate) mod recovery;
 pub(crate) mod requests;
 pub(crate) mod seed_change;
+#[cfg(feature = "runtime")]
+pub(crate) mod seed_plan;
 pub(crate) mod seed_table;
+pub(crate) mod shedding;
+pub(crate) mod stored_seeds;
 pub(crate) mod succession;
 pub(crate) mod unfinished;
 pub(crate) mod view_transfer;
@@ -26,6 +30,6 @@ pub(crate) mod view_transfer;
 #[cfg(test)]
 mod agreement_props;
 #[cfg(test)]
-mod model_props;
+mod models;
 #[cfg(test)]
 mod network_tests;

@@ -12,7 +12,7 @@ use crate::roles::{self, Keeper, Move, Role};
 use crate::time::Timestamp;
 use crate::view::{Change, Crashed, Expelled, ViewId};
 
-use super::admission::{self, Admissible};
+use super::admission::{self, Admissible, Roster};
 use super::fence_requests::{FenceRequests, FenceState};
 use super::proposer::Plan;
 use super::requests::OpenRequests;
@@ -23,7 +23,8 @@ use super::seed_change;
 pub(crate) struct Agenda<'a> {
     pub(crate) requests: &'a OpenRequests,
     pub(crate) verdicts: &'a [(&'a MemberId, &'a VerdictInForce)],
-    pub(crate) admissible: &'a Admissible,
+    /// Asked only when a change is built, and not for each input during a ballot.
+    pub(crate) admissible: &'a dyn Fn() -> Admissible,
     pub(crate) roles: &'a Keeper,
     /// Until when other running final checks are likely to prove that their members are gone.
     pub(crate) proof_expected_until: Option<Timestamp>,
@@ -39,7 +40,8 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     let is_not_leaving = |expelled: &&Expelled| !change.left.contains(&expelled.member);
     change.expelled = agenda.requests.removals().filter(is_not_leaving).cloned().collect();
     let mut silent = Vec::new();
-    for condemned in condemned(agenda) {
+    let Admissible { joiners, replaced } = (agenda.admissible)();
+    for condemned in condemned(agenda, &replaced) {
         if !facts.view.contains(&condemned.member) || change.removes(&condemned.member) {
             continue;
         }
@@ -55,7 +57,10 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
         // Processes killed together are proved gone within moments of each other, and leave in one view.
         return Plan::Wait(Some(until));
     }
-    add_records(facts, agenda, &mut change);
+    add_records(facts, agenda, &joiners, &mut change);
+    if let Some(until) = records_wait_until(facts, &change, &silent, fences) {
+        return Plan::Wait(Some(until));
+    }
     let is_view_due = agenda.requests.is_finish_due() || fences.is_lift_due();
     let prompt = !change.is_empty() || is_view_due;
     let silences = add_silent(facts, (agenda, fences), &silent, &mut change, prompt);
@@ -69,6 +74,7 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     name_coordinator(facts, &mut change);
     let moves: Vec<Move> = agenda.requests.moves().cloned().collect();
     change.roles = roles::assign(facts, &change, agenda.roles, &moves);
+    change.roles.extend(roles::update_marks(facts, &change));
     // A member that has to stay asks again after each view. Empty views would follow each other for ever.
     let is_idle = change.is_empty() && !is_view_due;
     // A role waits for no other removal, unless its owner goes too: hosts that are lost together leave together.
@@ -81,15 +87,30 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     }
 }
 
+/// Until when a change of nothing but records waits for answers about fences. Each view voids those, and locks can make one view after
+/// another.
+fn records_wait_until(
+    facts: &Facts,
+    change: &Change,
+    silent: &[Crashed],
+    fences: &FenceRequests,
+) -> Option<Timestamp> {
+    let until = silent.iter().find_map(|condemned| match fences.state(facts, &condemned.member) {
+        FenceState::Pending(until) => Some(until),
+        FenceState::Ready | FenceState::Open => None,
+    })?;
+    (!change.is_empty() && Change { updated: Vec::new(), ..change.clone() }.is_empty()).then_some(until)
+}
+
 /// Who is to be removed as crashed. Proof that a joiner brings takes the place of a silent verdict, which would wait for fences
 /// while the joiner is let in.
-fn condemned(agenda: Agenda<'_>) -> Vec<Crashed> {
+fn condemned(agenda: Agenda<'_>, replaced: &[Crashed]) -> Vec<Crashed> {
     let by_verdict = |(member, verdict): &(&MemberId, &VerdictInForce)| Crashed {
         member: **member,
         evidence: Arc::clone(&verdict.evidence),
     };
     let mut condemned: Vec<Crashed> = agenda.verdicts.iter().map(by_verdict).collect();
-    for proof in &agenda.admissible.replaced {
+    for proof in replaced {
         condemned.retain(|c| c.evidence.verdict == Verdict::Gone || c.member != proof.member);
         if !condemned.iter().any(|c| c.member == proof.member) {
             condemned.push(proof.clone());
@@ -100,19 +121,18 @@ fn condemned(agenda: Agenda<'_>) -> Vec<Crashed> {
 
 /// Adds joiners and new records that fit beside those who stay. A change that applies to no view would block everything, because a
 /// ballot's value is never replaced.
-fn add_records(facts: &Facts, agenda: Agenda<'_>, change: &mut Change) {
-    for joiner in &agenda.admissible.joiners {
-        let staying = staying(facts, change);
-        if !admission::clashes(staying.chain(change.joined.iter().map(|m| &**m)), joiner) {
-            change.joined.push(Arc::clone(joiner));
-        }
+fn add_records(facts: &Facts, agenda: Agenda<'_>, joiners: &[Arc<Member>], change: &mut Change) {
+    if !joiners.is_empty() {
+        let mut roster = Roster::of(staying(facts, change));
+        change.joined = joiners.iter().filter(|joiner| roster.add(joiner)).cloned().collect();
     }
     for record in agenda.requests.updates() {
         let new = change.joined.iter().chain(&change.updated).map(|m| &**m);
         let others = staying(facts, change).filter(|m| m.id != record.id).chain(new);
         let known = facts.view.member(&record.id).filter(|m| !change.removes(&m.id));
-        let is_news =
-            |m: &Member| m.name == record.name && m.endpoint == record.endpoint && m.version < record.version;
+        let is_news = |m: &Member| {
+            m.name == record.name && m.endpoint == record.endpoint && record.is_newer_than(m.version)
+        };
         if known.is_some_and(is_news) && !admission::clashes(others, record) {
             change.updated.push(Arc::clone(record));
         }
@@ -124,7 +144,7 @@ fn add_records(facts: &Facts, agenda: Agenda<'_>, change: &mut Change) {
     }
 }
 
-fn staying<'a>(facts: &'a Facts, change: &'a Change) -> impl Iterator<Item = &'a Member> {
+fn staying<'a>(facts: &'a Facts, change: &'a Change) -> impl Iterator<Item = &'a Member> + Clone {
     facts.view.records().filter(|m| !change.removes(&m.id))
 }
 

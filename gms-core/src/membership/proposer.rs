@@ -27,13 +27,6 @@ pub(crate) enum Plan {
     Ready(Change),
 }
 
-impl Plan {
-    /// Whether to go on at once: whoever died with these members was waited for while that was proved.
-    fn only_buries(&self) -> bool {
-        matches!(self, Self::Ready(change) if change.only_buries())
-    }
-}
-
 #[derive(Clone, Debug)]
 enum Stage {
     Idle,
@@ -49,8 +42,6 @@ pub(crate) struct Proposer {
     /// The highest ballot that was used here or that somebody named as promised: the next one is above it, so that one
     /// ballot never carries two values.
     highest: Option<Ballot>,
-    /// End of the batch window.
-    collect_until: Option<Timestamp>,
     /// When a plan that has to wait is looked at again.
     wait_until: Option<Timestamp>,
     retry_at: Option<Timestamp>,
@@ -67,7 +58,6 @@ impl Proposer {
         Self {
             stage: Stage::Idle,
             highest: None,
-            collect_until: None,
             wait_until: None,
             retry_at: None,
             back_off_until: Timestamp::ZERO,
@@ -86,7 +76,10 @@ impl Proposer {
     ) -> Option<Arc<Change>> {
         match &self.stage {
             Stage::Idle => self.advance_idle(facts, may_propose, acceptor, plan, out),
-            Stage::Promising { .. } if may_propose == MayPropose::No => self.stand_down(),
+            // Its ballot may have made the rightful proposer back off, so it takes the promises that are on their way.
+            Stage::Promising { .. } if may_propose == MayPropose::No && self.is_retry_due(facts) => {
+                self.stand_down()
+            }
             Stage::Promising { ballot, promised } => {
                 if facts.view.is_majority(|m| promised.contains_key(m)) {
                     //= docs/protocol.md#vw-8
@@ -100,16 +93,7 @@ impl Proposer {
             }
             //= docs/protocol.md#vw-1
             Stage::Promised { ballot, value } => {
-                let ballot = *ballot;
-                let found = value.clone().map_or_else(plan, Plan::Ready);
-                // What was found is as old as the ballot in which it was accepted, and gains nothing by waiting.
-                let is_urgent = value.is_some() || found.only_buries();
-                match found {
-                    _ if !is_urgent && self.collect_until.is_some_and(|until| until > facts.now) => {}
-                    Plan::Ready(change) => self.prepare(facts, ballot, change, out),
-                    Plan::Wait(until) => self.wait_until = until,
-                    Plan::Nothing => self.stand_down(),
-                }
+                self.propose(facts, *ballot, value.clone().map_or_else(plan, Plan::Ready), out);
             }
             Stage::Preparing { ballot, change, accepted } => {
                 //= docs/protocol.md#vw-3
@@ -165,7 +149,6 @@ impl Proposer {
         if *higher > ballot {
             self.stage = Stage::Idle;
             self.retry_at = None;
-            self.collect_until = None;
             // The one earlier in office comes back sooner, so that two of them do not chase each other. The steps grow with the
             // rounds, because on a slow network a ballot takes longer than the first step.
             let step = facts.timing().retry_interval() / 8 * (1 << higher.round.saturating_sub(3).min(4));
@@ -176,16 +159,13 @@ impl Proposer {
     /// When to go on.
     pub(crate) fn poll_timeout(&self, now: Timestamp) -> Option<Timestamp> {
         let back_off = (self.back_off_until > now).then_some(self.back_off_until);
-        // While promises are missing the end of the window changes nothing.
-        let collects = !matches!(self.stage, Stage::Promising { .. });
-        let window = self.collect_until.filter(|until| collects && *until > now);
         let wait = self.wait_until.filter(|until| *until > now);
-        [window, wait, self.retry_at, back_off].into_iter().flatten().min()
+        [wait, self.retry_at, back_off].into_iter().flatten().min()
     }
 
     /// Whether nothing is under way.
     pub(crate) const fn is_idle(&self) -> bool {
-        matches!(self.stage, Stage::Idle) && self.collect_until.is_none()
+        matches!(self.stage, Stage::Idle)
     }
 
     /// Since when it tries to gather a majority without success.
@@ -221,7 +201,6 @@ impl Proposer {
         out: &mut Outbox,
     ) {
         if may_propose == MayPropose::No || facts.now < self.back_off_until {
-            self.collect_until = None;
             return;
         }
         let is_round_zero = |b: Ballot| b == ROUND_ZERO;
@@ -229,7 +208,7 @@ impl Proposer {
         let round_zero_is_free =
             acceptor.promised().is_none_or(is_round_zero) && self.highest.is_none_or(is_round_zero);
         if may_propose == MayPropose::AsCoordinator && round_zero_is_free && !has_accepted {
-            return self.collect(facts, plan, out);
+            return self.propose(facts, ROUND_ZERO, plan(), out);
         }
         // What is accepted must be finished.
         if has_accepted || plan() != Plan::Nothing {
@@ -237,24 +216,13 @@ impl Proposer {
         }
     }
 
-    /// The coordinator collects for the batch window, then proposes in round 0.
+    /// Proposes as soon as the plan is ready. What arrives during this round goes into the next view together.
     //= docs/protocol.md#vw-1
-    fn collect(&mut self, facts: &Facts, plan: &dyn Fn() -> Plan, out: &mut Outbox) {
-        let plan = plan();
-        if !plan.only_buries() {
-            match self.collect_until {
-                Some(until) if until > facts.now => return,
-                None if plan != Plan::Nothing => {
-                    self.collect_until = Some(facts.now + facts.timing().batch_window());
-                    return;
-                }
-                _ => {}
-            }
-        }
+    fn propose(&mut self, facts: &Facts, ballot: Ballot, plan: Plan, out: &mut Outbox) {
         match plan {
             Plan::Nothing => self.stand_down(),
             Plan::Wait(again) => self.wait_until = again,
-            Plan::Ready(change) => self.prepare(facts, ROUND_ZERO, change, out),
+            Plan::Ready(change) => self.prepare(facts, ballot, change, out),
         }
     }
 
@@ -270,8 +238,6 @@ impl Proposer {
             ballot.round = round;
         }
         self.highest = Some(ballot);
-        // Promises may come faster than the signs of those who died at the same moment.
-        self.collect_until = Some(facts.now + facts.timing().batch_window());
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
         self.stage = Stage::Promising { ballot, promised: BTreeMap::new() };
@@ -279,15 +245,18 @@ impl Proposer {
     }
 
     fn prepare(&mut self, facts: &Facts, ballot: Ballot, change: Change, out: &mut Outbox) {
-        self.collect_until = None;
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
         self.stage = Stage::Preparing { ballot, change: Arc::new(change), accepted: BTreeSet::new() };
         self.send(facts, out);
     }
 
+    fn is_retry_due(&self, facts: &Facts) -> bool {
+        self.retry_at.is_none_or(|at| at <= facts.now)
+    }
+
     fn resend(&mut self, facts: &Facts, out: &mut Outbox) {
-        if self.retry_at.is_none_or(|at| at <= facts.now) {
+        if self.is_retry_due(facts) {
             self.send(facts, out);
         }
     }
@@ -315,7 +284,6 @@ impl Proposer {
     fn stand_down(&mut self) {
         self.stage = Stage::Idle;
         self.retry_at = None;
-        self.collect_until = None;
         self.wait_until = None;
         self.busy_since = None;
     }

@@ -34,7 +34,9 @@ impl ChangeRequest {
         match self {
             Self::Leave(member) => view.contains(member),
             Self::Remove(expelled) => view.contains(&expelled.member),
-            Self::Update(record) => view.member(&record.id).is_some_and(|old| old.version < record.version),
+            Self::Update(record) => {
+                view.member(&record.id).is_some_and(|old| record.is_newer_than(old.version))
+            }
             Self::ChangeSeeds { change, .. } => view.seeds().changed(change).is_some(),
             Self::MoveRole(wanted) => wanted.is_open(view),
             Self::Unfinished { base, .. } => *base == view.id(),
@@ -55,7 +57,7 @@ impl ChangeRequest {
 
     /// Whether `newer` has overtaken it on its way.
     fn is_older_than(&self, newer: &Self) -> bool {
-        matches!((self, newer), (Self::Update(one), Self::Update(newer)) if one.version < newer.version)
+        matches!((self, newer), (Self::Update(one), Self::Update(newer)) if newer.is_newer_than(one.version))
     }
 
     /// The same, with texts that are no longer than a change can carry.
@@ -97,6 +99,10 @@ impl OpenRequests {
     /// Forgets what the installed view has answered.
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
         self.0.retain(|(_, request)| request.is_open(&facts.view));
+        if facts.me.stores_seeds() && facts.view.seeds().stamp() == facts.view.token() {
+            // Another operator was first. This step was chosen for the list before, and no restart would end it.
+            self.0.retain(|(_, request)| !matches!(request, ChangeRequest::ChangeSeeds { .. }));
+        }
     }
 
     /// Who wants to leave, in the order of asking.
@@ -181,9 +187,22 @@ impl OwnRequests {
         let mut record = self.record(facts).clone();
         change(&mut record);
         if record != *self.record(facts) {
-            record.version += 1;
-            self.begin(facts, ChangeRequest::Update(Arc::new(record)));
+            self.update(facts, record);
         }
+    }
+
+    /// Begins to ask for a view with the next version of this record, even if it says nothing new.
+    pub(crate) fn update(&mut self, facts: &Facts, mut record: Member) {
+        record.version = record.version.wrapping_add(1);
+        self.begin(facts, ChangeRequest::Update(Arc::new(record)));
+    }
+
+    /// The record that no view has taken yet, and since when one has waited.
+    pub(crate) fn pending(&self) -> Option<(Timestamp, &Member)> {
+        self.open.0.iter().find_map(|(since, request)| match request {
+            ChangeRequest::Update(record) => Some((*since, &**record)),
+            _ => None,
+        })
     }
 
     /// Says that the installed view is half-decided, or that it is not any more.
@@ -230,6 +249,10 @@ impl OwnRequests {
     /// A view answers what it can.
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
         self.open.handle_view_installed(facts);
+        if self.record(facts).wire.newest < facts.view.wire_versions().oldest {
+            // Another record has outgrown that version first. No view would take this one, nor any that follows it.
+            self.amend(facts, |me| me.wire.newest = facts.me.wire.newest);
+        }
         self.was_asked = false;
         self.retry_at = (!self.open.is_empty()).then_some(facts.now);
     }

@@ -21,7 +21,8 @@ use crate::token::Token;
 use crate::view::View;
 
 pub(crate) use questions::asked;
-use questions::{Questions, seat_of, time_of};
+pub(super) use questions::time_of;
+use questions::{Questions, seat_of};
 use seed::{Heard, Seed, Speaker};
 
 /// How long an answer is good enough to join a cluster by it. Whoever is not a seed asks less often.
@@ -46,6 +47,8 @@ pub(crate) struct SeedTable {
     cluster_name: String,
     /// The seat that the user says this process has.
     claimed: Option<SeedName>,
+    /// Whether the seeds can change while that setting stays.
+    may_be_renamed: bool,
     list: SeedList,
     /// In the order of the list.
     seeds: Vec<Seed>,
@@ -64,6 +67,7 @@ impl SeedTable {
             my_addr: canonical(me.endpoint.addr),
             cluster_name: cluster_name.to_owned(),
             claimed,
+            may_be_renamed: me.stores_seeds(),
             list: list.clone(),
             seeds: Vec::new(),
             numbered_at: Timestamp::ZERO,
@@ -113,10 +117,9 @@ impl SeedTable {
     /// The seat in which this process sits: the one that it was given, else the first whose name leads here.
     //= docs/protocol.md#st-5
     pub(crate) fn own_seat(&self) -> Option<usize> {
-        if let Some(claimed) = &self.claimed {
-            return self.list.seat(claimed);
-        }
-        self.seeds.iter().position(|seed| self.leads_here(seed))
+        let claimed = self.claimed.as_ref().map(|claimed| self.list.seat(claimed));
+        let claimed = claimed.filter(|seat| seat.is_some() || !self.may_be_renamed);
+        claimed.unwrap_or_else(|| self.seeds.iter().position(|seed| self.leads_here(seed)))
     }
 
     fn leads_here(&self, seed: &Seed) -> bool {
@@ -266,7 +269,10 @@ impl SeedTable {
         let known = heard.filter(|h| now.since(h.at) <= span);
         let clusters = known.filter_map(|h| Some((h.at, &h.info, h.info.membership.as_ref()?)));
         let living = clusters.filter(|(_, _, membership)| !membership.isolated);
-        let best = living.max_by_key(|(at, info, m)| (info.token, m.view, *at));
+        let (_, _, newest) = living.clone().max_by_key(|(at, info, m)| (info.token, m.view, *at))?;
+        // A token from a file may be ahead of its cluster, so it does not tell which member's answer is the newest.
+        let best =
+            living.filter(|(_, _, m)| m.cluster == newest.cluster).max_by_key(|(at, _, m)| (m.view, *at));
         best.map(|(_, info, membership)| (info, membership))
     }
 

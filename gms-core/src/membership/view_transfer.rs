@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::input::ReplyHandle;
@@ -17,6 +18,8 @@ use super::history::History;
 
 /// Outsiders remembered so that each is told at most once an interval that it is no member.
 const OUTSIDERS_MAX: usize = 64;
+/// Half of the time after which transports close an idle connection.
+const KEEP_OPEN_EVERY: Duration = Duration::from_secs(30);
 
 /// What this member gave to whom, and the changes from which it gives.
 #[derive(Debug, Default)]
@@ -26,6 +29,8 @@ pub(crate) struct ViewTransfer {
     giver_turn: usize,
     /// Who was told that it is no member, and when.
     outsiders: VecDeque<(SocketAddr, Timestamp)>,
+    /// When this member last sent a frame to all others.
+    told_all_at: Timestamp,
 }
 
 impl ViewTransfer {
@@ -119,6 +124,20 @@ impl ViewTransfer {
         FrameBody::Install(whole_view(facts, &facts.view))
     }
 
+    /// Keeps the coordinator's connections open in a quiet cluster. Otherwise the next view would wait for a handshake with each member.
+    //= docs/protocol.md#lv-7
+    pub(crate) fn keep_connections(&mut self, facts: &Facts, out: &mut Outbox) {
+        if reach::is_large(&facts.view)
+            && facts.is_coordinator()
+            && facts.now >= self.told_all_at + KEEP_OPEN_EVERY
+        {
+            self.told_all_at = facts.now;
+            for member in facts.others() {
+                out.frame(member.id, FrameBody::Installed { view: facts.view.id() });
+            }
+        }
+    }
+
     /// Sends the change that made `next` of `old` to the members of `next`. Joiners get the whole view, or are told who has it.
     /// If this member is in `next`, it must have installed it.
     pub(crate) fn tell_decision(
@@ -129,6 +148,7 @@ impl ViewTransfer {
         is_suspect: &dyn Fn(&MemberId) -> bool,
         out: &mut Outbox,
     ) {
+        self.told_all_at = facts.now;
         let is_in_next = next.contains(&facts.me.id);
         for m in next.records().filter(|m| !facts.is_me(&m.id)) {
             let body = if old.contains(&m.id) {
@@ -155,4 +175,24 @@ fn whole_view(facts: &Facts, view: &View) -> Installation {
 fn is_view_held(facts: &Facts) -> bool {
     planted!(LeaversLetGoEarly => return true);
     facts.view.is_majority(|id| facts.is_me(id) || facts.has_shown_view(id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{frames, large_view};
+
+    //= docs/protocol.md#lv-7
+    #[test]
+    fn a_large_views_coordinator_keeps_connections_open() {
+        for (size, me, told) in [(129, 0, 128), (129, 1, 0), (128, 0, 0)] {
+            let mut facts = Facts::of(large_view(size, 3, 3), me);
+            let (mut views, mut out) = (ViewTransfer::default(), Outbox::default());
+            let sent = [30_000, 59_999, 60_000].map(|millis| {
+                views.keep_connections(facts.at(millis), &mut out);
+                frames(&mut out).len()
+            });
+            assert_eq!(sent, [told, 0, told]);
+        }
+    }
 }

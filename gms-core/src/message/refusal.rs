@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::TimingConflict;
+use crate::config::{MEMBERS_MAX, TimingConflict};
 use crate::wire::{WireVersion, WireVersions};
 
 /// Why a join is refused.
@@ -58,8 +58,10 @@ pub enum JoinRefusal {
         /// What the cluster uses.
         cluster: WireVersion,
     },
-    /// Too many joiners at once.
-    #[error("too many members are joining at this moment")]
+    /// Too many joiners at once, or a cluster of [`MEMBERS_MAX`] members.
+    #[error(
+        "too many members are joining at this moment, or the cluster has reached its limit of {MEMBERS_MAX} members"
+    )]
     Busy,
 }
 

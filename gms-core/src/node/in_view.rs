@@ -3,9 +3,11 @@
 mod agree;
 mod commands;
 mod datagrams;
+mod detours;
 mod discovery;
 mod frames;
 mod install;
+mod seeds;
 mod status;
 mod timers;
 
@@ -30,6 +32,7 @@ use crate::membership::letting_go;
 use crate::membership::past::Past;
 use crate::membership::requests::{OpenRequests, OwnRequests};
 use crate::membership::seed_table::SeedTable;
+use crate::membership::shedding::Shedding;
 use crate::membership::view_transfer::ViewTransfer;
 use crate::message::{Echo, Flags};
 use crate::outbox::Outbox;
@@ -53,15 +56,19 @@ pub(super) struct InView {
     pub(super) facts: Facts,
 
     // Who is alive.
-    heartbeats: Heartbeats,
+    pub(super) heartbeats: Heartbeats,
     pub(super) health: Health,
     standing: Standing,
 
     // Who is in: the next view, and who waits for it.
     agreement: Agreement,
     requests: OpenRequests,
-    admission: Admission,
+    pub(super) admission: Admission,
+    shedding: Shedding,
     roles: Keeper,
+    /// When this member last saw somebody join.
+    #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime sets the seeds"))]
+    last_join: Timestamp,
 
     // What this member asks others for, and gives them.
     own_requests: OwnRequests,
@@ -83,7 +90,10 @@ impl InView {
     /// If that view does not contain it.
     pub(super) fn new(now: Timestamp, config: &Config, joiner: Joiner, first: FirstView, seed: u64) -> Self {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let Joiner { me, past, clock, seeds, .. } = joiner;
+        let Joiner { me, mut past, clock, seeds, .. } = joiner;
+        if me.stores_seeds() {
+            past.seeds = Some(seeds.list().clone());
+        }
         let me = first.view.member(&me.id).expect("a member installs only views that contain it").clone();
         let mut member = Self {
             facts: Facts { clock, ..Facts::new(now, me, Arc::new(first.view)) },
@@ -96,7 +106,9 @@ impl InView {
             leaving: Leaving::new(config.leave_timeout),
             admission: Admission::new(rng.u64(..)),
             agreement: Agreement::new(rng),
+            shedding: Shedding::default(),
             roles: Keeper::default(),
+            last_join: now,
             seeds,
             past,
             heartbeats: Heartbeats::new(now, config.take_turns),
@@ -113,6 +125,9 @@ impl InView {
 
     /// Takes one arrival, result or command.
     pub(super) fn handle_input(&mut self, input: Input, out: &mut Outbox) {
+        if self.sheds(&input) {
+            return;
+        }
         match input {
             Input::Datagram { from, received_at, datagram } => {
                 self.handle_datagram(canonical(from), received_at.min(self.facts.now), &datagram, out);
@@ -195,7 +210,12 @@ impl InView {
     /// What the process keeps when this incarnation ends.
     //= docs/protocol.md#st-6
     pub(super) fn past(&self) -> Past {
-        let past = self.past.after(self.facts.now, &self.facts.view, self.facts.rest_ends);
+        let mut past = self.past.after(self.facts.now, &self.facts.view, self.facts.rest_ends);
+        //= docs/protocol.md#st-14
+        if self.facts.me.stores_seeds() {
+            // A founding that failed gives an old list a new stamp, and no restart would clear that.
+            past.seeds.clone_from(&self.past.seeds);
+        }
         Past { token: past.token.max(self.seeds.largest_token()), ..past }
     }
 

@@ -1,10 +1,14 @@
 //! The node: one dispatcher over the health monitor and the membership machines. What it decides itself is which of them sees an input
 //! first.
 
+mod detours;
 mod in_view;
 mod joining;
+#[cfg(feature = "runtime")]
+mod letting_go;
 mod outgoing;
 mod roles;
+mod seeds;
 mod sharing;
 mod status;
 mod watches;
@@ -19,12 +23,11 @@ use crate::member::Member;
 use crate::membership::founding::FirstView;
 use crate::membership::joining::{JoinOutcome, Joining};
 use crate::membership::past::Past;
-use crate::membership::seed_change;
 use crate::message::{CheckAnswer, FrameBody, Installation};
 use crate::outbox::Outbox;
 use crate::output::Output;
 use crate::roles::Turns;
-use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName};
+use crate::seeds::{SeedList, SeedName};
 use crate::time::{Timestamp, WallClock};
 use crate::timer::WakeReason;
 use crate::view::View;
@@ -40,10 +43,13 @@ use in_view::{End, InView};
 #[derive(Debug)]
 pub struct Node {
     config: Config,
+    /// The runtime sets this before the first input. Simulated clusters may be larger than real ones.
+    pub(crate) members_max: usize,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
     turns: Turns,
+    followed: roles::Followed,
     phase: Phase,
     out: Outbox,
     outputs: VecDeque<Output>,
@@ -94,10 +100,12 @@ impl Node {
         let joining = Joining::new(&config, &me, past, rng.u64(..), now);
         Ok(Self {
             config,
+            members_max: usize::MAX,
             me,
             now,
             rng,
             turns,
+            followed: roles::Followed::default(),
             next: joining.poll_timeout(),
             phase: Phase::Joining(Box::new(joining)),
             out: Outbox::default(),
@@ -158,32 +166,6 @@ impl Node {
         Past { turns: self.turns.clone(), ..past }
     }
 
-    /// The seed list in use: the cluster's, or that of the command line.
-    pub fn seeds(&self) -> &SeedList {
-        match &self.phase {
-            Phase::Joining(joining) => joining.joiner.seeds.list(),
-            Phase::InView(member) => member.facts.view.seeds(),
-            Phase::Stopped(..) => &self.config.seeds,
-        }
-    }
-
-    /// Why [`Command::Recover`] with these seeds would be refused now.
-    pub fn refuses_recovery(&self, now: Timestamp, lost: &[SeedName]) -> Option<RecoveryRefusal> {
-        match &self.phase {
-            Phase::Joining(joining) => joining.list_without(now, lost).err(),
-            Phase::InView(member) => member.list_without(lost).err(),
-            Phase::Stopped(..) => None,
-        }
-    }
-
-    /// Why [`Command::ChangeSeeds`] with these would be refused, as far as this member can tell.
-    pub fn refuses_seeds(&self, change: &SeedChange, confirmed: &[SeedName]) -> Option<SeedChangeRefusal> {
-        match &self.phase {
-            Phase::InView(member) => seed_change::next_list(&member.facts, change, confirmed).err(),
-            Phase::Joining(_) | Phase::Stopped(..) => None,
-        }
-    }
-
     /// Why the message that the last call took was dropped without looking at what it says; `None` if it was not.
     pub const fn dropped(&self) -> Option<DropCause> {
         self.out.dropped()
@@ -227,6 +209,15 @@ impl Node {
             },
         }
         self.settle();
+    }
+
+    /// Changes [`Config::take_turns`], because a transport may meet a firewall at any time.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn set_take_turns(&mut self, take_turns: bool) {
+        self.config.take_turns = take_turns;
+        if let Phase::InView(member) = &mut self.phase {
+            member.heartbeats.set_take_turns(take_turns);
+        }
     }
 
     /// Does what is due at `now`: the clock's reading, not the deadline's.
@@ -358,7 +349,8 @@ impl Node {
             debug_assert!(false, "an incarnation joins once");
             return;
         };
-        let member = InView::new(self.now, &self.config, joining.joiner, first, self.rng.u64(..));
+        let mut member = InView::new(self.now, &self.config, joining.joiner, first, self.rng.u64(..));
+        member.admission.members_max = self.members_max;
         self.phase = Phase::InView(Box::new(member));
         self.handle_timeout_in_view();
     }

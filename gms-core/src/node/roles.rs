@@ -1,13 +1,51 @@
 //! This member's turns in roles, which outlive its views.
 
+use std::time::Duration;
+
 use crate::event::Event;
 use crate::input::RoleCommand;
 use crate::member::MemberId;
 use crate::output::Output;
-use crate::roles::{self, MoveRefusal};
+use crate::roles::{self, MoveRefusal, Turns};
+use crate::time::Timestamp;
 use crate::token::Token;
+use crate::view::{DigestTag, ViewId};
 
-use super::{Node, Phase};
+use super::{InView, Node, Phase};
+
+/// What the turns were last worked out from. Most inputs change none of it, so a heartbeat costs the same with a thousand roles.
+#[derive(Debug, Default)]
+pub(super) struct Followed {
+    basis: Option<Basis>,
+    /// Whether the application has asked for something since.
+    is_outdated: bool,
+    /// When an application that still works in an ended turn has had its time, or a candidate begins to preempt.
+    until: Option<Timestamp>,
+    /// A record is due after this version, even without news.
+    repeat_after: Option<u32>,
+    /// Until when it is normal to be in no cluster yet.
+    starts_until: Option<Timestamp>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Basis {
+    view: ViewId,
+    lease: Option<u64>,
+    /// The change that this member has voted for.
+    vote: Option<DigestTag>,
+    awaits_record: bool,
+}
+
+impl Basis {
+    fn of(member: &InView) -> Self {
+        Self {
+            view: member.facts.view.id(),
+            lease: member.lease().map(|lease| lease.number),
+            vote: member.accepted_tag(),
+            awaits_record: member.awaits_record(),
+        }
+    }
+}
 
 impl Node {
     /// The turn in which this member owns `role`, as of the last call. It is valid for as long as the lease is.
@@ -20,8 +58,58 @@ impl Node {
         roles::can_move(self.view()?, role, to).err()
     }
 
-    /// Takes what the application wants of a role.
-    pub(super) fn handle_role_command(&mut self, role: &str, wish: RoleCommand) {
+    pub(crate) const fn turns(&self) -> &Turns {
+        &self.turns
+    }
+
+    /// Changes take effect with the next input or timeout, or with [`Node::apply_wishes`].
+    pub(crate) const fn turns_mut(&mut self) -> &mut Turns {
+        self.followed.is_outdated = true;
+        &mut self.turns
+    }
+
+    /// Takes a lock or a client's role that has news.
+    pub(crate) fn poll_changed_role(&mut self) -> Option<String> {
+        self.turns.poll_changed()
+    }
+
+    /// Carries out what the application has asked for since the last input. Returns whether there was anything.
+    pub(crate) fn apply_wishes(&mut self, now: Timestamp) -> bool {
+        let is_due = self.followed.is_outdated;
+        if is_due {
+            self.begin(now);
+            self.settle();
+        }
+        is_due
+    }
+
+    /// Asks for a view that is decided after this call. It will have a newer version of this member's record than the one returned.
+    pub(crate) fn ask_for_fresh_view(&mut self) -> u32 {
+        let version = match &self.phase {
+            Phase::InView(member) => record_version(member),
+            Phase::Joining(_) | Phase::Stopped(..) => self.me().version,
+        };
+        (self.followed.repeat_after, self.followed.is_outdated) = (Some(version), true);
+        version
+    }
+
+    /// Whether the process has never been in a cluster, and has not tried for long.
+    pub(crate) fn is_starting(&self) -> bool {
+        self.followed.starts_until.is_none_or(|until| self.now < until)
+    }
+
+    /// Whether a view should have taken this member's newest record by now.
+    pub(crate) fn is_record_overdue(&self) -> bool {
+        matches!(&self.phase, Phase::InView(member) if member.turn_facts().pending.is_some() && !member.awaits_record())
+    }
+
+    /// That of the cluster, or as configured.
+    pub(crate) fn member_timeout(&self) -> Duration {
+        self.view_in_place().map_or_else(|| self.timing().member_timeout, |view| view.timing().member_timeout)
+    }
+
+    /// Takes what the application wants of a role. It takes effect as with [`Node::turns_mut`].
+    pub(crate) fn handle_role_command(&mut self, role: &str, wish: RoleCommand) {
         let mut events = Vec::new();
         match wish {
             RoleCommand::Take => self.turns.take(role),
@@ -31,21 +119,48 @@ impl Node {
             RoleCommand::Quit => self.turns.quit(role, &mut events),
         }
         self.tell(events);
-        if let Phase::Joining(joining) = &mut self.phase {
-            joining.set_roles(self.turns.first_wishes());
-        }
+        self.followed.is_outdated = true;
     }
 
     /// Begins and ends turns as the view and the lease say, and has the record say what the application wants.
     pub(super) fn follow_roles(&mut self) {
-        if self.turns.is_empty() {
+        if self.followed.starts_until.is_none() {
+            let is_first =
+                matches!(&self.phase, Phase::Joining(it) if it.joiner.past.leases_end == Timestamp::ZERO);
+            self.followed.starts_until =
+                Some(if is_first { self.now + self.member_timeout() * 2 } else { self.now });
+        }
+        let is_outdated = std::mem::take(&mut self.followed.is_outdated);
+        let Phase::InView(member) = &mut self.phase else {
+            if is_outdated {
+                self.end_turns();
+                if let Phase::Joining(joining) = &mut self.phase {
+                    joining.set_roles(self.turns.first_wishes());
+                }
+            }
+            return;
+        };
+        let has_no_roles =
+            self.turns.is_empty() && self.followed.basis.is_none() && member.facts.me.roles.is_empty();
+        let is_current = || {
+            self.followed.basis == Some(Basis::of(member))
+                && self.followed.until.is_none_or(|until| self.now < until)
+        };
+        if !is_outdated && (has_no_roles || is_current()) {
             return;
         }
         let mut events = Vec::new();
-        if let Phase::InView(member) = &mut self.phase {
-            self.turns.follow(self.now, Some(member.turn_facts()), &mut events);
+        self.turns.follow(self.now, Some(member.turn_facts()), &mut events);
+        if !member.awaits_record() {
             member.want_roles(&self.turns);
+            if self.followed.repeat_after.take() == Some(record_version(member)) {
+                member.repeat_record();
+            }
         }
+        let patience = member.facts.timing().removal_silence();
+        let moments = self.turns.ends().map(|end| end + patience).chain(self.turns.preemptions());
+        self.followed.until = moments.filter(|at| *at > self.now).min();
+        self.followed.basis = Some(Basis::of(member));
         self.tell(events);
     }
 
@@ -59,4 +174,8 @@ impl Node {
     fn tell(&mut self, events: Vec<Event>) {
         self.outputs.extend(events.into_iter().map(Output::Event));
     }
+}
+
+fn record_version(member: &InView) -> u32 {
+    member.turn_facts().pending.unwrap_or(&member.facts.me).version
 }

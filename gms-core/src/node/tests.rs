@@ -8,7 +8,7 @@ use super::*;
 use crate::input::{CheckHandle, ReplyHandle};
 use crate::message::{
     Answers, Asked, Ballot, ChangeRequest, CheckRequest, ClusterInfo, Datagram, DatagramBody, Echo, Frame,
-    UnfinishedReason,
+    JoinRefusal, UnfinishedReason,
 };
 use crate::output::Destination;
 use crate::testing::{CLUSTER, addr, first_view, head, id, member, seeds_of, timing};
@@ -115,6 +115,21 @@ fn a_seed_that_never_joined_knows_its_seat_at_its_end() {
     assert!(node.is_stopped() && node.me().seat.is_some(), "{:?}", node.me());
 }
 
+#[test]
+//= docs/protocol.md#vw-11
+fn a_joiner_ignores_answers_to_another_incarnation() {
+    let view = first_view(CLUSTER, 3, timing());
+    let refused = FrameBody::JoinRefused { reason: JoinRefusal::AddressInUse("127.0.0.1:7790".into()) };
+    let admitted = FrameBody::Admitted { view: view.id(), giver: id(0), endpoint: member(0).endpoint };
+    let mut node = joiner(2, &mut Config::new("test"));
+    for body in [refused.clone(), admitted] {
+        node.handle_input(at(1_000), frame(1, 7, &view, 1, body));
+        assert_eq!((node.is_stopped(), node.dropped()), (false, Some(DropCause::OtherRecipient)));
+    }
+    node.handle_input(at(1_000), frame(1, 2, &view, 1, refused));
+    assert!(node.is_stopped());
+}
+
 /// An operator wants to know what keeps the others away.
 #[test]
 fn a_member_without_contact_says_what_its_seeds_answer() {
@@ -156,6 +171,20 @@ fn after_a_view_members_take_turns_with_heartbeats() {
         let shown = at(1_000);
         assert_eq!(sent[..3], [shown, shown + turn, shown + turn + interval], "member {me}");
     }
+}
+
+#[test]
+#[cfg(feature = "runtime")]
+//= docs/protocol.md#fd-4
+fn turns_begin_when_watches_fail() {
+    let mut config = Config::new("test");
+    config.take_turns = false;
+    let (mut node, _) = configured_member_of_three(0, config);
+    heartbeats(&mut node, 1_100);
+    node.set_take_turns(true);
+    let mut sent: Vec<_> = heartbeats(&mut node, 1_400).into_iter().map(|(when, ..)| when).collect();
+    sent.dedup();
+    assert_eq!(sent, [at(1_200), at(1_200) + Duration::from_millis(200) / 3]);
 }
 
 #[test]
@@ -263,7 +292,7 @@ fn an_empty_change_finishes_a_view() {
     let said = frames(run(&mut node, 1_100));
     let prepare =
         FrameBody::Prepare { ballot: Ballot { round: 0, place: 0 }, change: Change::empty(&view, id(0)) };
-    assert_eq!(said, [1, 2].map(|n| (at(1_015), addr(n), prepare.clone())));
+    assert_eq!(said, [1, 2].map(|n| (at(1_010), addr(n), prepare.clone())));
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::message::{CheckId, DatagramBody};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
+use super::marks::notices;
 use super::table::Role;
 use super::wishes::has_given_up;
 
@@ -46,14 +47,21 @@ impl Absences {
         }
     }
 
-    /// Reports this member if `record` gives a turn up and no view has taken it for 0.75 T. The others would wait for ever on an owner that
+    /// Reports this member if `record` gives a turn up or has a new entry, and no view has taken it for 0.75 T. The others would wait for ever on an owner that
     /// looks healthy.
     //= docs/protocol.md#ro-7
     pub(crate) fn report_myself(&mut self, facts: &Facts, record: &Member, out: &mut Outbox) {
         let Facts { me, view, now, .. } = facts;
         let mut owned = view.roles().iter().filter(|role| role.member() == Some(me.id));
-        let is_outdated = record.version > me.version
-            && owned.any(|role| has_given_up(record, &role.name, view.turn_token(role)));
+        let has_open_entry = || {
+            let mut entries = notices(record).filter_map(|(role, notice)| Some((role, notice.entry?)));
+            entries.any(|(role, entry)| {
+                view.progress(role, entry.turn).is_some_and(|it| it.version == entry.after)
+            })
+        };
+        let is_outdated = record.is_newer_than(me.version)
+            && (owned.any(|role| has_given_up(record, &role.name, view.turn_token(role)))
+                || has_open_entry());
         let known = self.own_outdated.filter(|(version, _)| *version == me.version);
         self.own_outdated = is_outdated.then(|| known.unwrap_or((me.version, *now)));
         if self

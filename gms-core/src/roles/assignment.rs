@@ -1,19 +1,23 @@
 //! Who owns which role after a change: worked out by its proposer, and part of what is agreed on.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
 use crate::token::Token;
 use crate::view::{Change, ViewId};
+use crate::wire::WireVersion;
 
 use super::absence::is_heard;
+use super::contest::Contest;
 use super::keeper::Keeper;
 use super::loads::{Held, Loads, even_out};
+use super::marks::{Kind, needs_version_two};
 use super::moves::Move;
 use super::stopped::has_stopped;
 use super::table::{Owner, ROLES_MAX, Role, RoleChange, shard_count, shard_of};
-use super::wishes::{agrees, has_given_up, suits};
+use super::wishes::{agrees, cover, group_wish, has_given_up, place_of, suits};
 
 /// What becomes of a role with a change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -36,7 +40,8 @@ pub(crate) fn assign(facts: &Facts, change: &Change, keeper: &Keeper, moves: &[M
     let next = Next::new(facts, change, keeper);
     let new = next.new_roles();
     let known = facts.view.roles().iter().map(|role| role.name.as_str());
-    let (mut loads, mut held, mut open) = (Loads::default(), Vec::new(), Vec::new());
+    let (mut loads, mut open) = (Loads::new(&next.records), Vec::new());
+    let mut held: BTreeMap<&str, Vec<Held<'_>>> = BTreeMap::new();
     let (mut changes, mut waiting) = (BTreeMap::new(), BTreeMap::new());
     for name in known.chain(new.iter().map(String::as_str)) {
         match next.fate(name) {
@@ -46,12 +51,14 @@ pub(crate) fn assign(facts: &Facts, change: &Change, keeper: &Keeper, moves: &[M
                     waiting.extend(shard_of(name));
                     continue;
                 };
-                let to = next.successor(role, moves);
+                let to = next.successor(role, moves).or_else(|| next.challenger(name, owner));
                 if to != role.to {
                     changes.insert(name, RoleChange::to(name, to));
                 }
                 loads.add(name, to.unwrap_or(owner));
-                held.push(Held { role: name, owner, since: role.since, to });
+                if let Some((group, _)) = shard_of(name) {
+                    held.entry(group).or_default().push(Held { role: name, owner, since: role.since, to });
+                }
             }
             Fate::Blocked => {
                 waiting.extend(shard_of(name));
@@ -64,7 +71,11 @@ pub(crate) fn assign(facts: &Facts, change: &Change, keeper: &Keeper, moves: &[M
         if let Some(owner) = next.choose(&loads, moves, name) {
             loads.add(name, owner);
             changes.insert(name, RoleChange::owner(name, Owner::Member(owner)));
-        } else if facts.view.role(name).is_some_and(|role| role.owner != Owner::Free) {
+        } else if facts
+            .view
+            .role(name)
+            .is_some_and(|role| role.owner != Owner::Free || next.is_abandoned(name))
+        {
             changes.insert(name, RoleChange::owner(name, Owner::Free));
         }
     }
@@ -72,7 +83,8 @@ pub(crate) fn assign(facts: &Facts, change: &Change, keeper: &Keeper, moves: &[M
     for group in next.counts.keys().filter(|group| !waiting.contains_key(*group)) {
         let candidates: Vec<&Member> =
             next.records.iter().copied().filter(|m| next.shares(m, group)).collect();
-        changes.extend(even_out(group, &candidates, &held, &mut loads));
+        let held = held.get(group).map_or(&[][..], Vec::as_slice);
+        changes.extend(even_out(group, &candidates, held, &mut loads));
     }
     changes.into_values().collect()
 }
@@ -96,6 +108,9 @@ struct Next<'a> {
     keeper: &'a Keeper,
     records: Vec<&'a Member>,
     counts: BTreeMap<&'a str, u16>,
+    contests: BTreeMap<&'a str, Contest>,
+    /// Whether an old build may be in the view, or may join it. It would take a client's turn for the member's own.
+    is_old: bool,
 }
 
 impl<'a> Next<'a> {
@@ -106,7 +121,22 @@ impl<'a> Next<'a> {
         let groups: BTreeSet<&str> = wishes.map(|wish| wish.role.as_str()).collect();
         let count = |group| Some((group, shard_count(&facts.view, records.iter().copied(), group)?));
         let counts = groups.into_iter().filter_map(count).collect();
-        Self { facts, change, keeper, records, counts }
+        let mut all = records.iter().copied().chain(change.joined.iter().map(|m| &**m));
+        let is_old = all.any(|m| m.wire.newest < WireVersion::V2);
+        let contests = Contest::all(&facts.view, &records);
+        Self { facts, change, keeper, records, counts, contests, is_old }
+    }
+
+    /// Whether the last wish for a lock goes. A view drops a free role only with a change of roles.
+    //= docs/protocol.md#ro-11
+    fn is_abandoned(&self, name: &str) -> bool {
+        self.records.iter().all(|m| cover(m, name).is_none()) && self.facts.view.is_lock(name)
+    }
+
+    /// Whether a member asks for a client or with a schedule, and the next view can't protect that.
+    //= docs/protocol.md#cl-5
+    fn is_barred(&self, member: &Member, role: &str) -> bool {
+        self.is_old && needs_version_two(member, role)
     }
 
     /// Roles that somebody wants and no view has named.
@@ -138,6 +168,7 @@ impl<'a> Next<'a> {
             Owner::Blocked => opens(role.since),
             Owner::Member(owner) if self.is_over(name, (owner, facts.view.turn_token(role))) => Fate::Open,
             Owner::Member(owner) => match record(facts, self.change, &owner) {
+                Some(record) if self.is_barred(record, name) => Fate::Blocked,
                 Some(record) if !keeper.is_absent(facts, record, role.since) => Fate::Stays,
                 Some(_) | None => Fate::Blocked,
             },
@@ -187,7 +218,16 @@ impl<'a> Next<'a> {
             .filter(|to| record(self.facts, self.change, to).is_some_and(|m| self.suits(m, &role.name)))
     }
 
-    /// The member that was chosen, if it is a candidate; else the one with the fewest roles, and with the fewest shards of that group.
+    /// The best member that preempts `owner`, and the oldest of equals.
+    fn challenger(&self, role: &str, owner: MemberId) -> Option<MemberId> {
+        let able = self.contests.get(role)?.challengers(owner).filter(|(id, _)| {
+            record(self.facts, self.change, id).is_some_and(|m| self.suits(m, role) && self.is_able(m))
+        });
+        able.rev().max_by_key(|(_, priority)| *priority).map(|(id, _)| id)
+    }
+
+    /// The member that was chosen, if it is a candidate; else one with the highest priority.
+    /// Of those, the one with the fewest roles, and with the fewest shards of that group.
     /// The last owner of a role gets it back only if nobody else wants it: a program that fails there may do better elsewhere. A shard
     /// rather stays where its data is. Where several have as few, it goes to the one that gave it up longest ago, so that each gets a
     /// try; then a hash decides, so that a role tends to come back to the same member.
@@ -201,13 +241,20 @@ impl<'a> Next<'a> {
         if let Some(chosen) = chosen.filter(|chosen| candidates().any(|m| m.id == *chosen)) {
             return Some(chosen);
         }
+        let given_up = |m: &Member| place_of(m, (false, name)).map(|place| m.roles[place].done);
+        //= docs/protocol.md#ro-11
+        if self.records.iter().any(|m| Kind::of(m, name).is_lock) {
+            // By load, a member with many roles would never get a busy lock.
+            return candidates().min_by_key(|m| (last == Some(m.id), given_up(m))).map(|m| m.id);
+        }
         // After a long wait, no time is left to try a member whose streams may be cut. This one is sure to get the view.
         let waited = self.keeper.waiting_since().map(|since| self.facts.now.since(since));
         let is_late = last.is_some() && waited > Some(self.facts.timing().reaction_time());
         let load = |m: &Member| {
             let (shards, all) = loads.of(name, m.id);
-            let given_up = m.roles.iter().find(|wish| wish.role == name).map(|wish| wish.done);
-            (shards, last == Some(m.id), is_late && !self.facts.is_me(&m.id), all, given_up)
+            //= docs/protocol.md#ro-14
+            let priority = Reverse(self.priority(m, name));
+            (priority, shards, last == Some(m.id), is_late && !self.facts.is_me(&m.id), all, given_up(m))
         };
         let best = candidates().min_by(|one, other| {
             load(one).cmp(&load(other)).then_with(|| rank(name, &other.name).cmp(&rank(name, &one.name)))
@@ -217,13 +264,19 @@ impl<'a> Next<'a> {
 
     fn suits(&self, member: &Member, role: &str) -> bool {
         let count = shard_of(role).and_then(|(group, _)| self.counts.get(group).copied());
-        suits(member, role, count)
+        suits(member, role, count) && !self.is_barred(member, role) && self.priority(member, role).is_some()
+    }
+
+    /// `None` if the member has no eligible candidate.
+    fn priority(&self, member: &Member, role: &str) -> Option<i32> {
+        let priority = self.contests.get(role).map_or(Some(0), |contest| contest.priority(member, role));
+        planted!(PrioritiesIgnored => return priority.map(|_| 0));
+        priority
     }
 
     /// Whether a member gets its share of a group.
     fn shares(&self, member: &Member, group: &str) -> bool {
-        let wants = member.roles.iter().any(|wish| wish.role == group && wish.shards.is_some());
-        wants
+        group_wish(member, group).is_some()
             && !member.drains
             && agrees(member, group, self.counts.get(group).copied())
             && self.is_able(member)
@@ -231,7 +284,7 @@ impl<'a> Next<'a> {
 }
 
 /// The record of a member after a change, if it stays.
-fn record<'a>(facts: &'a Facts, change: &'a Change, id: &MemberId) -> Option<&'a Member> {
+pub(super) fn record<'a>(facts: &'a Facts, change: &'a Change, id: &MemberId) -> Option<&'a Member> {
     if change.removes(id) {
         return None;
     }

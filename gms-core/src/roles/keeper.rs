@@ -12,6 +12,7 @@ use crate::view::{Change, View, ViewId};
 
 use super::absence::{Absences, is_heard};
 use super::assignment::changes_owner;
+use super::ledger::next_slot_due;
 use super::table::{Owner, Role};
 
 /// The memory.
@@ -75,9 +76,11 @@ impl Keeper {
         let is_calm = self.waiting_since.is_none()
             && self.is_settled(facts, ViewId::NONE.next())
             && facts.view.roles().iter().all(|role| is_calm(facts, role));
+        // A look that was planned for a slot may be up to T away.
+        let latest = facts.now + facts.timing().ask_interval();
         let planned = self.look_at.filter(|at| *at > facts.now);
-        self.look_at =
-            (!is_calm).then(|| planned.unwrap_or_else(|| facts.now + facts.timing().ask_interval()));
+        let soon = (!is_calm).then(|| planned.map_or(latest, |at| at.min(latest)));
+        self.look_at = soon.into_iter().chain(next_slot_due(facts)).min();
     }
 
     /// When to call [`Keeper::look`] between two heartbeats.
@@ -133,7 +136,7 @@ impl Keeper {
     }
 
     /// The newest view that was installed at least `span` ago, for spans up to R.
-    fn installed_ago(&self, facts: &Facts, span: Duration) -> ViewId {
+    pub(crate) fn installed_ago(&self, facts: &Facts, span: Duration) -> ViewId {
         let old = self.recent.partition_point(|(_, at)| facts.now.since(*at) >= span);
         self.recent[..old].last().map_or(self.settled, |(id, _)| *id)
     }
@@ -153,4 +156,19 @@ fn is_calm(facts: &Facts, role: &Role) -> bool {
     let Some(owner) = role.member() else { return role.owner == Owner::Free };
     let knows = facts.contacts.get(&owner).is_some_and(|record| record.newest_view() >= role.since);
     facts.is_me(&owner) || knows && is_heard(facts, &owner, facts.timing().member_timeout)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::roles::RoleWish;
+    use crate::roles::testing::Desk;
+
+    #[test]
+    fn a_distant_slot_does_not_delay_a_waiting_role() {
+        let mut desk = Desk::new(3, &RoleWish::new("job"));
+        let (now, asked) = (desk.facts.now, desk.empty());
+        desk.keeper.look_at = Some(now + desk.facts.timing().member_timeout);
+        desk.keeper.look(&desk.facts, &asked, Some(now));
+        assert_eq!(desk.keeper.poll_timeout(), Some(now + desk.facts.timing().ask_interval()));
+    }
 }

@@ -5,18 +5,21 @@ use std::collections::BTreeMap;
 use crate::member::{Member, MemberId};
 use crate::view::ViewId;
 
+use super::marks::weights;
 use super::table::{Owner, RoleChange, shard_of};
 use super::wishes::wants;
 
 /// Most shards of a group that one member is asked for at a time. A shard stands still while it moves, so the others go on meanwhile;
 /// and each round costs a view, so one at a time would take long.
-pub(super) const MOVES_MAX: usize = 4;
+pub(crate) const MOVES_MAX: usize = 4;
 
 /// How many roles each member will have, once all moves that are under way are done.
 #[derive(Debug, Default)]
 pub(super) struct Loads<'a> {
     all: BTreeMap<MemberId, usize>,
     shards: BTreeMap<(&'a str, MemberId), usize>,
+    /// How many clients share a member's shards of a group, if more than one.
+    weights: BTreeMap<(&'a str, MemberId), usize>,
 }
 
 /// A role whose owner goes on.
@@ -29,6 +32,12 @@ pub(super) struct Held<'a> {
 }
 
 impl<'a> Loads<'a> {
+    /// None of these members has a role yet.
+    pub(super) fn new(records: &[&'a Member]) -> Self {
+        let all = records.iter().flat_map(|m| weights(m).map(|(group, weight)| ((group, m.id), weight)));
+        Self { weights: all.collect(), ..Self::default() }
+    }
+
     /// A member has a role, or gets it.
     pub(super) fn add(&mut self, role: &'a str, member: MemberId) {
         *self.all.entry(member).or_default() += 1;
@@ -37,14 +46,27 @@ impl<'a> Loads<'a> {
         }
     }
 
-    /// How many shards of the group of `role` a member has, and how many roles in all.
+    /// How many shards of the group of `role` a member has for each client, and how many roles in all.
     pub(super) fn of(&self, role: &str, member: MemberId) -> (usize, usize) {
-        let shards = shard_of(role).map_or(0, |(group, _)| self.of_group(group, member));
+        let shards = shard_of(role).map_or(0, |(group, _)| self.fewest(group, member));
         (shards, self.all.get(&member).copied().unwrap_or_default())
     }
 
-    fn of_group(&self, group: &str, member: MemberId) -> usize {
-        self.shards.get(&(group, member)).copied().unwrap_or_default()
+    /// The shards of the member's client with the fewest. A member without clients counts as one.
+    //= docs/protocol.md#cl-8
+    fn fewest(&self, group: &str, member: MemberId) -> usize {
+        let (shards, clients) = self.share(group, member);
+        shards / clients
+    }
+
+    fn most(&self, group: &str, member: MemberId) -> usize {
+        let (shards, clients) = self.share(group, member);
+        shards.div_ceil(clients)
+    }
+
+    fn share(&self, group: &str, member: MemberId) -> (usize, usize) {
+        let key = (group, member);
+        (self.shards.get(&key).copied().unwrap_or(0), self.weights.get(&key).copied().unwrap_or(1))
     }
 }
 
@@ -57,10 +79,9 @@ pub(super) fn even_out<'a>(
     held: &[Held<'a>],
     loads: &mut Loads<'a>,
 ) -> Vec<(&'a str, RoleChange)> {
-    let is_in_group = |held: &&Held<'_>| shard_of(held.role).is_some_and(|(of, _)| of == group);
     let mut by_owner: BTreeMap<MemberId, Vec<&Held<'a>>> = BTreeMap::new();
     let mut room: BTreeMap<MemberId, usize> = candidates.iter().map(|m| (m.id, MOVES_MAX)).collect();
-    for held in held.iter().filter(is_in_group) {
+    for held in held {
         match held.to {
             None => by_owner.entry(held.owner).or_default().push(held),
             Some(_) => {
@@ -71,13 +92,12 @@ pub(super) fn even_out<'a>(
     by_owner.values_mut().for_each(|shards| shards.sort_by_key(|held| std::cmp::Reverse(held.since)));
     let mut changes = Vec::new();
     planted!(SharesStayUneven => return changes);
-    while let Some(to) = candidates.iter().min_by_key(|m| loads.of_group(group, m.id)) {
-        let few = loads.of_group(group, to.id);
+    while let Some(to) = candidates.iter().min_by_key(|m| loads.fewest(group, m.id)) {
+        let few = loads.fewest(group, to.id);
         let can_give = |(member, room): &(&MemberId, &mut usize)| {
-            **room > 0 && loads.of_group(group, **member) > few + 1 && by_owner.contains_key(*member)
+            **room > 0 && loads.most(group, **member) > few + 1 && by_owner.contains_key(*member)
         };
-        let giver =
-            room.iter_mut().filter(can_give).max_by_key(|(member, _)| loads.of_group(group, **member));
+        let giver = room.iter_mut().filter(can_give).max_by_key(|(member, _)| loads.most(group, **member));
         let Some((from, room)) = giver else { break };
         *room -= 1;
         let shards = by_owner.get_mut(from).expect("it was looked for");

@@ -6,6 +6,8 @@ use crate::member::MemberId;
 use crate::token::Token;
 use crate::view::View;
 
+use super::marks::job_place;
+
 /// Most roles that a refusal names.
 const NAMED_MAX: usize = 10;
 
@@ -68,6 +70,9 @@ pub enum MoveRefusal {
         /// The member's name.
         member: String,
     },
+    /// The member asks for the role, but is unfit or has another schedule.
+    #[error("{0} is unfit for the role or has another schedule: see `gms roles`, or choose another member")]
+    NotEligible(String),
 }
 
 /// The turn that has to end before `to` can have the role.
@@ -82,6 +87,7 @@ pub(crate) fn can_move(view: &View, role: &str, to: &MemberId) -> Result<Token, 
         None => Err(MoveRefusal::NotOwned(role)),
         Some(owner) if owner == *to => Err(MoveRefusal::IsOwner { role, member }),
         Some(_) if record.drains => Err(MoveRefusal::Drains(member)),
+        Some(_) if !is_wanted && job_place(record, &role).is_some() => Err(MoveRefusal::NotEligible(member)),
         Some(_) if !is_wanted => Err(MoveRefusal::NotWanted { role, member }),
         Some(_) => Ok(view.turn_token(found)),
     }

@@ -12,7 +12,7 @@ use crate::token::Token;
 use crate::view::{Change, Crashed, View};
 use crate::wire::WireVersion;
 
-use super::marks::has_wish_marks;
+use super::marks::Kind;
 use super::table::Owner;
 use super::wishes::has_given_up;
 
@@ -26,24 +26,31 @@ pub(super) fn has_stopped(
     planted!(RemovedHasStopped => return true);
     let crashed = change.crashed.iter().find(|crashed| crashed.member == owner);
     // A silent member lost its lease before the holders granted their fences.
-    crashed.is_some_and(|c| c.evidence.verdict == Verdict::Silent || proof(&facts.view, c).is_ok())
+    crashed.is_some_and(|c| c.evidence.verdict == Verdict::Silent || proof(&facts.view, c, role).is_ok())
         || facts.view.member(&owner).is_some_and(|record| has_given_up(record, role, turn))
 }
 
-/// Whether the evidence proves that all work of a member that is `gone` has ended.
-fn proof(view: &View, crashed: &Crashed) -> Result<(), NoProof> {
+/// Whether the evidence proves that the work on `role` of a member that is `gone` has ended.
+fn proof(view: &View, crashed: &Crashed, role: &str) -> Result<(), NoProof> {
     if view.timing().crash_detection == CrashDetection::Strict {
         return Err(NoProof::Strict);
     }
     if view.wire_version() < WireVersion::V2 {
         return Err(NoProof::OldWire);
     }
-    if view.member(&crashed.member).is_some_and(has_wish_marks) {
-        return Err(NoProof::NotShared);
+    if serves_client(view, &crashed.member, role) {
+        return Err(NoProof::Client);
     }
     // A verdict outlives views, so an accuser that has left may have been an old build.
     let mut accusations = crashed.evidence.accusations.iter().filter(|a| view.contains(&a.by));
     if accusations.any(|a| a.reason == Reason::Disconnected) { Ok(()) } else { Err(NoProof::Unreported) }
+}
+
+/// A member's death says nothing about its clients.
+//= docs/protocol.md#cl-5
+fn serves_client(view: &View, member: &MemberId, role: &str) -> bool {
+    planted!(ClientsDieWithMember => return false);
+    view.member(member).is_some_and(|record| Kind::of(record, role).is_client)
 }
 
 /// Tells the application why `change` blocks the roles of crashed owners. `seen_here` gives what
@@ -55,11 +62,11 @@ pub(crate) fn explain_waits(
     out: &mut Outbox,
 ) {
     for crashed in &change.crashed {
-        let mut blocked = change.roles.iter().filter(|role| role.owner == Some(Owner::Blocked));
-        if !blocked.any(|role| base.turn_of(&crashed.member, &role.role).is_some()) {
-            continue;
-        }
-        let why = match proof(base, crashed) {
+        let blocked = change.roles.iter().filter(|role| role.owner == Some(Owner::Blocked));
+        let lost = blocked.filter(|role| base.turn_of(&crashed.member, &role.role).is_some());
+        // That clients' roles wait is normal, so the reason for another role says more.
+        let Some(lost) = lost.min_by_key(|role| base.is_client_turn(&role.role)) else { continue };
+        let why = match proof(base, crashed, &lost.role) {
             Ok(()) | Err(NoProof::Unreported) => seen_here(&crashed.member),
             Err(why) => why,
         };

@@ -1,6 +1,7 @@
 //! What a view says about roles.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
@@ -8,8 +9,9 @@ use crate::member::{Member, MemberId, NAME_BYTES_MAX};
 use crate::token::Token;
 use crate::view::{View, ViewId, ViewMember};
 
+use super::contest::Contest;
 use super::marks::{ROLE_MARK_BYTES_MAX, is_role_mark};
-use super::wishes::suits;
+use super::wishes::{group_wish, suits};
 
 /// Most roles of one view.
 pub const ROLES_MAX: usize = 4_096;
@@ -84,8 +86,9 @@ impl View {
 
     /// The shards of a group, with their numbers.
     pub(crate) fn shards<'a>(&'a self, group: &'a str) -> impl Iterator<Item = (u16, &'a Role)> {
-        let from = self.roles.partition_point(|role| role.name.as_str() < group);
-        let near = self.roles[from..].iter().take_while(move |role| role.name.starts_with(group));
+        let names = shard_names(group);
+        let from = self.roles.partition_point(|role| role.name < names.start);
+        let near = self.roles[from..].iter().take_while(move |role| role.name < names.end);
         near.filter_map(move |role| {
             shard_of(&role.name).filter(|(of, _)| *of == group).map(|(_, shard)| (shard, role))
         })
@@ -97,16 +100,22 @@ impl View {
         shard_count(self, self.records(), group)
     }
 
-    /// The members that would take a role.
+    /// The members that would take a role now. [`View::candidacies`] also lists those that are unfit.
     pub fn candidates<'a>(&'a self, role: &'a str) -> impl Iterator<Item = &'a Member> {
         let count = shard_of(role).and_then(|(group, _)| self.shard_count(group));
-        self.records().filter(move |m| suits(m, role, count))
+        let contest = Contest::of(self, self.records(), role);
+        self.records().filter(move |m| suits(m, role, count) && contest.priority(m, role).is_some())
     }
 
     /// The token of the turn in which a role's owner works: that of the view that made it the owner.
     //= docs/protocol.md#ro-1
     pub const fn turn_token(&self, role: &Role) -> Token {
         Token(self.epoch.saturating_add(role.since.0))
+    }
+
+    /// The record of a role's owner.
+    pub(crate) fn owner_record(&self, role: &str) -> Option<&Member> {
+        self.member(&self.role(role)?.member()?)
     }
 
     /// The turn of `member` in a role, if it owns that.
@@ -123,16 +132,19 @@ pub(crate) fn shard_of(role: &str) -> Option<(&str, u16)> {
     Some((group, shard))
 }
 
+/// A range of names that holds all shards of `group`, and few others.
+pub(super) fn shard_names(group: &str) -> Range<String> {
+    // The colon follows the digits in ASCII.
+    format!("{group}/0")..format!("{group}/:")
+}
+
 /// As [`View::shard_count`], with the records of a view that is to come.
 pub(super) fn shard_count<'a>(
     view: &View,
     records: impl Iterator<Item = &'a Member> + Clone,
     group: &str,
 ) -> Option<u16> {
-    let count = |record: &Member| {
-        let wish = record.roles.iter().find(|wish| wish.role == group && wish.shards.is_some())?;
-        wish.shards.as_ref().map(|shards| shards.count)
-    };
+    let count = |record: &Member| group_wish(record, group).map(|shards| shards.count);
     let owner = view.shards(group).find_map(|(_, role)| {
         let owner = role.member()?;
         records.clone().find(|record| record.id == owner).and_then(count)

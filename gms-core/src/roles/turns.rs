@@ -1,15 +1,24 @@
-//! This member's turns: when each begins and ends, and what its record says that it wants.
+//! This member's turns: when each begins and ends.
+
+mod record;
+mod reports;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::event::{Event, Lease};
-use crate::member::MemberId;
+use crate::member::{Member, MemberId};
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::{Change, View};
+use crate::wire::WireVersion;
 
-use super::table::{Owner, shard_of};
-use super::wishes::{RoleWish, ShardsWish, WISHES_MAX};
+use super::ledger::{Cause, Notice};
+use super::limits::overlaps;
+use super::marks::Kind;
+use super::table::{Owner, shard_names, shard_of};
+use super::wishes::has_given_up;
+
+pub(crate) use reports::Terms;
 
 /// A turn that the application has not given up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,6 +41,8 @@ struct Wanted {
     /// The newest turn that is over and done with.
     done: Token,
     turn: Option<Turn>,
+    /// The address of the client that took the turn.
+    address: Option<String>,
 }
 
 /// All of them. They outlive the incarnation: an application that still works on a role of the last one takes no new turn.
@@ -41,6 +52,12 @@ pub struct Turns {
     roles: BTreeMap<String, Wanted>,
     /// The groups that it wants a share of.
     groups: BTreeMap<String, Group>,
+    /// The single roles and the groups that it asks for now.
+    asked: BTreeMap<String, Terms>,
+    /// Locks and clients' roles whose turn began, ended or was asked for, until `Clients` has seen that.
+    changed: BTreeSet<String>,
+    /// What the record says for the marks of roles.
+    notices: BTreeMap<String, Notice>,
 }
 
 /// A group that the application wants a share of.
@@ -60,6 +77,8 @@ pub(crate) struct TurnFacts<'a> {
     pub(crate) lease: Option<Lease>,
     /// The change that this member has voted for.
     pub(crate) accepted: Option<&'a Change>,
+    /// This member's newest record, if no view has taken it yet.
+    pub(crate) pending: Option<&'a Member>,
 }
 
 impl TurnFacts<'_> {
@@ -72,6 +91,21 @@ impl TurnFacts<'_> {
         changes.filter(|new| new.owner.is_some_and(is_taken)).map(|new| new.role.as_str()).collect()
     }
 
+    /// Whether a record on its way gives the turn up: the application quit the role and took it again.
+    //= docs/protocol.md#ro-4
+    fn is_withdrawn(&self, role: &str, token: Token) -> bool {
+        planted!(UsedTurnsBeginAgain => return false);
+        self.pending.is_some_and(|record| has_given_up(record, role, token))
+    }
+
+    /// Whether every later proposer will see this kind of turn for what it is.
+    //= docs/protocol.md#cl-5
+    fn is_marked(&self, role: &str, kind: Kind) -> bool {
+        let mut records = self.view.member(&self.me).into_iter().chain(self.pending);
+        records.all(|record| Kind::of(record, role).is_client == kind.is_client)
+            && !(kind.is_client && self.view.wire_version() < WireVersion::V2)
+    }
+
     /// Whether the owner of a role should hand it over.
     //= docs/protocol.md#ro-8
     fn is_wanted_elsewhere(&self, role: &str) -> bool {
@@ -81,20 +115,44 @@ impl TurnFacts<'_> {
 }
 
 impl Turns {
-    /// Whether the application has never wanted a role.
+    /// Whether the application wants no role and remembers none.
     pub(crate) fn is_empty(&self) -> bool {
-        self.roles.is_empty() && self.groups.is_empty()
+        self.roles.is_empty() && self.groups.is_empty() && self.notices.is_empty()
     }
 
     /// The application wants a role.
     pub(crate) fn take(&mut self, role: &str) {
         self.roles.entry(role.to_owned()).or_default().is_wanted = true;
+        self.asked.entry(role.to_owned()).or_default();
+    }
+
+    /// Says how a role or group that was taken is asked for.
+    pub(crate) fn set_terms(&mut self, name: &str, terms: Terms) {
+        if let Some(asked) = self.asked.get_mut(name) {
+            *asked = terms;
+        }
+    }
+
+    /// Puts a new wish for a lock behind those that members made before the view with this token.
+    //= docs/protocol.md#ro-11
+    pub(crate) fn queue_after(&mut self, lock: &str, token: Token) {
+        if let Some(wanted) = self.roles.get_mut(lock).filter(|wanted| wanted.turn.is_none()) {
+            wanted.done = wanted.done.max(token);
+        }
+    }
+
+    /// Publishes an address until the present turn is given up.
+    pub(crate) fn publish(&mut self, role: &str, address: &str) {
+        if let Some(wanted) = self.roles.get_mut(role) {
+            wanted.address = Some(address.to_owned());
+        }
     }
 
     /// The application wants its share of a group.
     pub(crate) fn take_shards(&mut self, group: &str, count: u16) {
         self.groups.insert(group.to_owned(), Group { count, is_closed: false });
-        for (role, wanted) in &mut self.roles {
+        self.asked.entry(group.to_owned()).or_default();
+        for (role, wanted) in self.roles.range_mut(shard_names(group)) {
             wanted.is_wanted |= shard_of(role).is_some_and(|(of, shard)| of == group && shard < count);
         }
     }
@@ -103,30 +161,39 @@ impl Turns {
     pub(crate) fn close_shards(&mut self, name: &str) {
         let Some(group) = self.groups.get_mut(name) else { return };
         group.is_closed = true;
-        for (role, wanted) in &mut self.roles {
-            wanted.is_wanted &= shard_of(role).is_none_or(|(of, _)| of != name);
+        for (role, wanted) in self.roles.range_mut(shard_names(name)) {
+            wanted.is_wanted &= wish_name(&self.groups, role) != name;
         }
     }
 
     /// The application wants a role or a group no more, and has stopped working on it.
     pub(crate) fn quit(&mut self, name: &str, events: &mut Vec<Event>) {
-        let group = self.groups.remove(name);
-        let is_meant = |role: &str| match shard_of(role) {
-            Some((of, shard)) if of == name => group.is_some_and(|group| shard < group.count),
-            _ => role == name,
-        };
-        for (role, wanted) in self.roles.iter_mut().filter(|(role, _)| is_meant(role)) {
+        let near = self.roles.range(shard_names(name)).map(|(role, _)| role.as_str());
+        let shards = near.filter(|role| wish_name(&self.groups, role) == name);
+        for role in [name].into_iter().chain(shards).map(str::to_owned).collect::<Vec<_>>() {
+            let Some(wanted) = self.roles.get_mut(&role) else { continue };
             wanted.is_wanted = false;
-            let turn = wanted.turn.map(|turn| turn.token);
-            turn.into_iter().for_each(|token| wanted.give_up(role, token, events));
+            if let Some(turn) = wanted.turn {
+                self.give_up(&role, turn.token, events);
+            }
         }
+        self.groups.remove(name);
+        self.asked.remove(name);
     }
 
     /// The application has stopped working in a turn.
     //= docs/protocol.md#ro-5
     pub(crate) fn give_up(&mut self, role: &str, token: Token, events: &mut Vec<Event>) {
-        if let Some(wanted) = self.roles.get_mut(role) {
-            wanted.give_up(role, token, events);
+        let Some(wanted) = self.roles.get_mut(role) else { return };
+        let Some(turn) = wanted.turn.take_if(|turn| turn.token == token) else { return };
+        (wanted.done, wanted.address) = (wanted.done.max(token), None);
+        if turn.ended.is_none() && !self.kind(role).is_lock {
+            events.push(Event::RoleLost { role: role.to_owned(), token });
+        }
+        if let Some(terms) = self.asked.get(role).filter(|terms| !terms.kind.is_lock) {
+            // If the view still names a turn that has ended, the lease ran out.
+            let lapsed = turn.ended.map(|_| Cause::Unreachable);
+            self.blame(role, token, lapsed.or_else(|| terms.options.candidate.said.report.cause()));
         }
     }
 
@@ -137,31 +204,26 @@ impl Turns {
         }
         let taken = facts.as_ref().map(TurnFacts::taken).unwrap_or_default();
         for (role, wanted) in &mut self.roles {
-            let owned = facts.filter(|_| !taken.contains(role.as_str())).and_then(|facts| {
-                let token = facts.view.turn_of(&facts.me, role)?;
-                Some((facts.me, token, facts.lease?))
-            });
-            if let Some(turn) = wanted.turn.as_mut().filter(|turn| turn.ended.is_none()) {
-                let goes_on =
-                    owned.is_some_and(|(_, token, lease)| (token, lease.number) == (turn.token, turn.lease));
-                if !goes_on {
-                    turn.ended = Some(now);
-                    events.push(Event::RoleLost { role: role.clone(), token: turn.token });
+            let kind = || kind_of(&self.asked, wish_name(&self.groups, role));
+            let before = events.len();
+            wanted.follow(
+                now,
+                (role, kind, self.asked.get(role)),
+                facts.filter(|_| !taken.contains(role.as_str())),
+                events,
+            );
+            if events.len() > before && kind() != Kind::default() {
+                self.changed.insert(role.clone());
+                if kind().is_lock {
+                    events.truncate(before);
                 }
             }
-            //= docs/protocol.md#ro-8
-            let is_asked = || facts.is_some_and(|facts| facts.is_wanted_elsewhere(role));
-            if let Some(turn) =
-                wanted.turn.as_mut().filter(|t| t.ended.is_none() && !t.is_asked && is_asked())
-            {
-                turn.is_asked = true;
-                events.push(Event::HandoverAsked { role: role.clone(), token: turn.token });
-            }
-            if let Some((me, token, lease)) = owned.filter(|(_, token, _)| wanted.may_begin(*token)) {
-                wanted.turn = Some(Turn { me, token, lease: lease.number, ended: None, is_asked: false });
-                events.push(Event::RoleAcquired { role: role.clone(), token });
-            }
         }
+        // A role that comes back into the view has a newer token, so its used ones need no memory.
+        //= docs/protocol.md#ro-11
+        let is_in_view = |role: &str| facts.is_some_and(|facts| facts.view.role(role).is_some());
+        self.roles.retain(|role, wanted| wanted.is_wanted || wanted.turn.is_some() || is_in_view(role));
+        self.follow_reports(now, facts);
     }
 
     /// Remembers the shards that this member owns now. What it has never owned takes no room.
@@ -181,72 +243,38 @@ impl Turns {
         }
     }
 
-    /// What this member's record is to say, if that is news. An application that has not given a turn up R after its end has had its
-    /// time, and one that still works for an earlier incarnation is no candidate.
-    //= docs/protocol.md#ro-2
-    //= docs/protocol.md#ro-5
-    pub(crate) fn news(
-        &self,
-        now: Timestamp,
-        facts: &TurnFacts<'_>,
-        told: &[RoleWish],
-    ) -> Option<Vec<RoleWish>> {
-        let (me, patience) = (facts.me, facts.view.timing().removal_silence());
-        let is_able = |wanted: &Wanted| match wanted.turn {
-            None => wanted.is_wanted,
-            Some(turn) => turn.me == me && turn.ended.is_none_or(|ended| now.since(ended) < patience),
-        };
-        let wishes =
-            self.wishes(is_able, |role, done| facts.view.turn_of(&me, role).is_some_and(|turn| turn <= done));
-        let is_told =
-            wishes.len() == told.len() && wishes.iter().zip(told).all(|(wish, told)| wish.is_said_by(told));
-        (!is_told).then_some(wishes)
+    /// When the turns ended that the application has not given up.
+    pub(crate) fn ends(&self) -> impl Iterator<Item = Timestamp> {
+        self.roles.values().filter_map(|wanted| wanted.turn?.ended)
     }
 
-    /// What the record of a joiner is to say, so that the view which lets it in needs no correction.
-    pub(crate) fn first_wishes(&self) -> Vec<RoleWish> {
-        self.wishes(|wanted| wanted.is_wanted && wanted.turn.is_none(), |_, _| false)
+    /// Takes a lock or a client's role that has news.
+    pub(crate) fn poll_changed(&mut self) -> Option<String> {
+        self.changed.pop_first()
     }
 
-    /// Wishes for what this member is able to own. `is_given_up` says whether the view still names a turn that is done with.
-    fn wishes(
-        &self,
-        is_able: impl Fn(&Wanted) -> bool,
-        is_given_up: impl Fn(&str, Token) -> bool,
-    ) -> Vec<RoleWish> {
-        let mut groups: BTreeMap<&str, (Token, ShardsWish)> = BTreeMap::new();
-        for (name, group) in &self.groups {
-            groups.insert(name, (Token::NONE, ShardsWish { count: group.count, ..ShardsWish::default() }));
-        }
-        let mut wishes = Vec::new();
-        for (role, wanted) in &self.roles {
-            let shard = shard_of(role).and_then(|(group, shard)| Some((groups.get_mut(group)?, shard)));
-            match shard.filter(|((_, shards), shard)| *shard < shards.count) {
-                Some(((_, shards), shard)) if !is_able(wanted) => shards.busy.push(shard),
-                Some(((done, shards), shard)) if wanted.turn.is_none() && is_given_up(role, wanted.done) => {
-                    shards.given_up.push(shard);
-                    *done = wanted.done.max(*done);
-                }
-                Some(_) => {}
-                None if is_able(wanted) => {
-                    wishes.push(RoleWish { role: role.clone(), done: wanted.done, shards: None });
-                }
-                None => {}
-            }
-        }
-        for (name, (_, shards)) in groups.iter_mut().filter(|(name, _)| self.groups[**name].is_closed) {
-            // All but those that it still works on: they go to others.
-            let works_on = |shard: &u16| self.roles.get(&format!("{name}/{shard}")).is_some_and(&is_able);
-            shards.busy = (0..shards.count).filter(|shard| !works_on(shard)).collect();
-        }
-        let groups = groups.into_iter();
-        wishes.extend(groups.map(|(group, (done, shards))| RoleWish {
-            role: group.to_owned(),
-            done,
-            shards: Some(shards),
-        }));
-        wishes.truncate(WISHES_MAX);
-        wishes
+    /// How many single roles and groups are asked for.
+    pub(crate) fn names(&self) -> usize {
+        self.asked.len()
+    }
+
+    /// Whether a role or group has its name or a shard in common with one that is asked for.
+    pub(crate) fn overlaps(&self, wish: (&str, Option<u16>)) -> bool {
+        overlaps(&self.asked, |_| None, wish) || overlaps(&self.groups, |group| Some(group.count), wish)
+    }
+
+    /// The name under which `role` is asked for: its own, or that of its group.
+    pub(crate) fn wish_name<'a>(&self, role: &'a str) -> &'a str {
+        wish_name(&self.groups, role)
+    }
+
+    fn kind(&self, name: &str) -> Kind {
+        kind_of(&self.asked, name)
+    }
+
+    /// The turn in `role` that was not given up, though it may have ended, and whether a handover is asked.
+    pub(crate) fn held(&self, role: &str) -> Option<(Token, bool)> {
+        self.roles.get(role)?.turn.map(|turn| (turn.token, turn.is_asked))
     }
 
     /// The turn in `role` that goes on, if there is one.
@@ -256,19 +284,55 @@ impl Turns {
     }
 }
 
+fn wish_name<'a>(groups: &BTreeMap<String, Group>, role: &'a str) -> &'a str {
+    let shard = shard_of(role).filter(|(group, shard)| groups.get(*group).is_some_and(|g| *shard < g.count));
+    shard.map_or(role, |(group, _)| group)
+}
+
+fn kind_of(asked: &BTreeMap<String, Terms>, name: &str) -> Kind {
+    asked.get(name).map(|terms| terms.kind).unwrap_or_default()
+}
+
 impl Wanted {
+    fn follow(
+        &mut self,
+        now: Timestamp,
+        (role, kind, terms): (&str, impl Fn() -> Kind, Option<&Terms>),
+        facts: Option<TurnFacts<'_>>,
+        events: &mut Vec<Event>,
+    ) {
+        let owned = facts.and_then(|facts| Some((facts.view.turn_of(&facts.me, role)?, facts.lease?.number)));
+        if let Some(turn) =
+            self.turn.as_mut().filter(|t| t.ended.is_none() && owned != Some((t.token, t.lease)))
+        {
+            turn.ended = Some(now);
+            events.push(Event::RoleLost { role: role.to_owned(), token: turn.token });
+        }
+        let Some((facts, (token, lease))) = facts.zip(owned) else { return };
+        if self.may_begin(token) {
+            // The proposer may have judged by an older report or schedule.
+            let schedule = facts.view.role_mark(role).and_then(|mark| mark.schedule);
+            let is_eligible = terms.is_none_or(|terms| terms.is_eligible(schedule.as_deref()));
+            if !is_eligible || facts.is_withdrawn(role, token) || !facts.is_marked(role, kind()) {
+                self.done = self.done.max(token);
+                return;
+            }
+            self.turn = Some(Turn { me: facts.me, token, lease, ended: None, is_asked: false });
+            events.push(Event::RoleAcquired { role: role.to_owned(), token });
+        }
+        let is_unfit = terms.is_some_and(|terms| terms.candidacies()[0].report.unfit.is_some());
+        //= docs/protocol.md#ro-8
+        if let Some(turn) = self.turn.as_mut().filter(|turn| turn.ended.is_none() && !turn.is_asked)
+            && (is_unfit || facts.is_wanted_elsewhere(role))
+        {
+            turn.is_asked = true;
+            events.push(Event::HandoverAsked { role: role.to_owned(), token });
+        }
+    }
+
     fn may_begin(&self, token: Token) -> bool {
         planted!(UsedTurnsBeginAgain => return self.is_wanted && self.turn.is_none());
         self.is_wanted && self.turn.is_none() && token > self.done
-    }
-
-    fn give_up(&mut self, role: &str, token: Token, events: &mut Vec<Event>) {
-        if let Some(turn) = self.turn.take_if(|turn| turn.token == token) {
-            self.done = self.done.max(token);
-            if turn.ended.is_none() {
-                events.push(Event::RoleLost { role: role.to_owned(), token });
-            }
-        }
     }
 }
 

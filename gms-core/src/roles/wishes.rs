@@ -4,10 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::{Member, NAME_BYTES_MAX};
 use crate::token::Token;
+use crate::wire::WireVersion;
 
+use super::limits::MEMBER_ROLES_MAX;
 use super::table::{ROLES_MAX, shard_of};
 
-/// Most roles that one member wants. All shards of a group count as one.
+/// Most roles that one member wants in wire version 1. All shards of a group count as one.
 pub const WISHES_MAX: usize = 64;
 
 /// A role that a member wants, or a group of shards.
@@ -38,8 +40,13 @@ impl RoleWish {
         Self { role: role.into(), done: Token::NONE, shards: None }
     }
 
+    /// What wishes are sorted by: single roles come before groups.
+    pub(super) fn key(&self) -> (bool, &str) {
+        (self.shards.is_some(), &self.role)
+    }
+
     /// Whether it is within bounds.
-    pub(crate) fn is_plausible(&self) -> bool {
+    fn is_plausible(&self) -> bool {
         let fits = |shards: &ShardsWish| {
             let count = usize::from(shards.count);
             (1..=ROLES_MAX).contains(&count) && shards.given_up.len() <= count && shards.busy.len() <= count
@@ -64,16 +71,45 @@ impl RoleWish {
     }
 }
 
-/// The wish that covers a role: one for the role itself, or for the whole group if the role is a shard.
-fn wish_for<'a>(record: &'a Member, role: &str) -> Option<(&'a RoleWish, Option<(u16, &'a ShardsWish)>)> {
-    let itself = record.roles.iter().find(|wish| wish.shards.is_none() && wish.role == role);
-    itself.map(|wish| (wish, None)).or_else(|| {
+/// Whether a record's wishes are within bounds.
+//= docs/protocol.md#wr-10
+pub(crate) fn has_plausible_wishes(record: &Member) -> bool {
+    let wishes = &record.roles;
+    let may_have_many = || {
+        record.wire.oldest >= WireVersion::V2
+            && wishes.len() <= MEMBER_ROLES_MAX
+            && wishes.is_sorted_by(|one, next| one.key() < next.key())
+    };
+    (wishes.len() <= WISHES_MAX || may_have_many()) && wishes.iter().all(RoleWish::is_plausible)
+}
+
+/// The place of the wish with this [key](RoleWish::key).
+pub(super) fn place_of(record: &Member, key: (bool, &str)) -> Option<usize> {
+    if record.roles.len() <= WISHES_MAX {
+        // Wire version 1 promises no order.
+        return record.roles.iter().position(|wish| wish.key() == key);
+    }
+    record.roles.binary_search_by(|wish| wish.key().cmp(&key)).ok()
+}
+
+/// What a member says about the shards of `group`.
+pub(super) fn group_wish<'a>(record: &'a Member, group: &str) -> Option<&'a ShardsWish> {
+    record.roles[place_of(record, (true, group))?].shards.as_ref()
+}
+
+/// The place of the wish that covers a role: one for the role itself, or for its group. With the latter comes the shard's number.
+pub(super) fn cover(record: &Member, role: &str) -> Option<(usize, Option<u16>)> {
+    place_of(record, (false, role)).map(|place| (place, None)).or_else(|| {
         let (group, shard) = shard_of(role)?;
-        record.roles.iter().find_map(|wish| {
-            let shards = wish.shards.as_ref().filter(|shards| wish.role == group && shard < shards.count)?;
-            Some((wish, Some((shard, shards))))
-        })
+        let place = place_of(record, (true, group))?;
+        (shard < record.roles[place].shards.as_ref()?.count).then_some((place, Some(shard)))
     })
+}
+
+fn wish_for<'a>(record: &'a Member, role: &str) -> Option<(&'a RoleWish, Option<(u16, &'a ShardsWish)>)> {
+    let (place, shard) = cover(record, role)?;
+    let wish = &record.roles[place];
+    Some((wish, shard.zip(wish.shards.as_ref())))
 }
 
 /// Whether a member has given up a turn: its record asks for none, or says that this one is done with.
@@ -101,6 +137,5 @@ pub(super) fn suits(record: &Member, role: &str, count: Option<u16>) -> bool {
 
 /// Whether a member's count of a group's shards is this one. It may have no wish for the group.
 pub(super) fn agrees(record: &Member, group: &str, count: Option<u16>) -> bool {
-    let mut wishes = record.roles.iter().filter(|wish| wish.role == group);
-    wishes.all(|wish| wish.shards.as_ref().is_none_or(|shards| Some(shards.count) == count))
+    group_wish(record, group).is_none_or(|shards| Some(shards.count) == count)
 }

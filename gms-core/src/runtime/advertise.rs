@@ -33,32 +33,92 @@ fn choose_with(
         let set = |addr: SocketAddr| canonical(SocketAddr::new(ip, port.unwrap_or_else(|| addr.port())));
         return Endpoint { addr: set(bound.addr), check_addr: set(bound.check_addr) };
     }
+    fill(bound, |unspecified| reachable_ip(unspecified, seeds, route))
+}
+
+fn fill(bound: Endpoint, ip: impl Fn(IpAddr) -> IpAddr) -> Endpoint {
     let fill = |addr: SocketAddr| {
-        if !addr.ip().is_unspecified() {
-            return canonical(addr);
-        }
-        canonical(SocketAddr::new(reachable_ip(addr.ip(), seeds, route), addr.port()))
+        canonical(if addr.ip().is_unspecified() { SocketAddr::new(ip(addr.ip()), addr.port()) } else { addr })
     };
     Endpoint { addr: fill(bound.addr), check_addr: fill(bound.check_addr) }
 }
 
-/// An address for a socket bound to `unspecified`, in a family that it speaks: `::` also speaks IPv4. A seed that leads to loopback
-/// says nothing as long as another does not: many systems resolve their own host name so.
+/// The endpoint to advertise in place of `current`, if the routes of this moment give a better one.
+pub(super) fn choose_again(bound: Endpoint, current: SocketAddr, seeds: &[SocketAddr]) -> Option<Endpoint> {
+    let usable = (!is_lost(current)).then(|| current.ip());
+    let ip = better_ip(bound.addr.ip(), usable, seeds, &route_to)?;
+    Some(fill(bound, |_| ip)).filter(|endpoint| endpoint.addr != current)
+}
+
+fn better_ip(
+    unspecified: IpAddr,
+    usable: Option<IpAddr>,
+    seeds: &[SocketAddr],
+    route: &dyn Fn(SocketAddr) -> Option<IpAddr>,
+) -> Option<IpAddr> {
+    let sources = sources(unspecified, seeds, route);
+    // The way to any seed will do. Otherwise the order of lookups would move a host with two networks.
+    if usable.is_some_and(|ip| sources.is_empty() || sources.contains(&ip)) {
+        return None;
+    }
+    Some(reachable_ip(unspecified, seeds, route)).filter(|ip| !ip.is_loopback())
+}
+
+/// An address for a socket bound to `unspecified`, in a family that it speaks. A seed that leads to loopback says nothing as long
+/// as another does not: many systems resolve their own host name so.
 fn reachable_ip(
     unspecified: IpAddr,
     seeds: &[SocketAddr],
     route: &dyn Fn(SocketAddr) -> Option<IpAddr>,
 ) -> IpAddr {
-    let both = unspecified.is_ipv6();
-    let usable = |target: &SocketAddr| both || target.is_ipv4();
-    let loopback = IpAddr::V4(Ipv4Addr::LOCALHOST);
-    if !seeds.is_empty() && seeds.iter().all(|seed| seed.ip() == loopback || seed.ip() == Ipv6Addr::LOCALHOST)
-    {
-        return seeds.iter().filter(|seed| usable(seed)).map(SocketAddr::ip).next().unwrap_or(loopback);
+    let loopbacks = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
+    let works = |ip: &IpAddr| speaks(unspecified, *ip) && route(SocketAddr::new(*ip, 9)).is_some();
+    let chosen = if !seeds.is_empty() && seeds.iter().all(|seed| loopbacks.contains(&seed.ip())) {
+        seeds.iter().map(SocketAddr::ip).find(works)
+    } else {
+        sources(unspecified, &[seeds, &[ANYWHERE_V4, ANYWHERE_V6]].concat(), route).first().copied()
+    };
+    chosen.or_else(|| loopbacks.into_iter().find(works)).unwrap_or(loopbacks[0])
+}
+
+/// This host's addresses towards those `targets` that are on a network.
+fn sources(
+    unspecified: IpAddr,
+    targets: &[SocketAddr],
+    route: &dyn Fn(SocketAddr) -> Option<IpAddr>,
+) -> Vec<IpAddr> {
+    let away = targets.iter().filter(|target| !target.ip().is_loopback() && speaks(unspecified, target.ip()));
+    // The system offers these while an IPv6 interface has its route, but no confirmed address yet.
+    let is_stopgap =
+        |ip: &IpAddr| ip.is_loopback() || matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+    away.copied().filter_map(route).filter(|ip| !is_stopgap(ip)).collect()
+}
+
+/// Whether a socket that is bound to `bound` can send to `target`: `::` also speaks IPv4.
+pub(super) fn speaks(bound: IpAddr, target: IpAddr) -> bool {
+    bound == Ipv6Addr::UNSPECIFIED || bound.to_canonical().is_ipv4() == target.is_ipv4()
+}
+
+/// Drops the IPv6 addresses of a name if this host has a route to one of its IPv4 addresses.
+pub(super) fn prefer_ipv4(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    let is_localhost = addresses.iter().all(|addr| addr.ip().is_loopback());
+    let counts = |addr: &SocketAddr| addr.is_ipv4() && addr.ip().is_loopback() == is_localhost;
+    if addresses.iter().any(|addr| counts(addr) && route_to(*addr).is_some()) {
+        addresses.retain(SocketAddr::is_ipv4);
     }
-    let away = seeds.iter().copied().filter(|seed| !seed.ip().is_loopback());
-    let targets = away.chain([ANYWHERE_V4, ANYWHERE_V6]).filter(usable);
-    targets.into_iter().find_map(route).unwrap_or(loopback)
+    addresses
+}
+
+/// Whether no other host can find this one at `addr`.
+pub(super) fn is_lost(addr: SocketAddr) -> bool {
+    addr.ip().is_loopback() || !is_local(addr)
+}
+
+/// Whether this host has the address. With `ip_nonlocal_bind` any address can be bound, but not connected from. Nothing is sent.
+pub(super) fn is_local(addr: SocketAddr) -> bool {
+    let mut any_port = addr;
+    any_port.set_port(0);
+    UdpSocket::bind(any_port).and_then(|socket| socket.connect(addr)).is_ok()
 }
 
 /// The source address that the system would use towards `target`. Connecting a datagram socket sends nothing.

@@ -3,61 +3,32 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::config::{Config, ConfigError, TimingOverrides};
-use crate::member::{Endpoint, RecordFault};
+use crate::config::{Config, TimingOverrides};
+use crate::member::Endpoint;
 use crate::runtime::advertise::{self, Advertise};
 use crate::runtime::driver::Driver;
+use crate::runtime::errors::StartError;
 use crate::runtime::events::{CAPACITY_DEFAULT, EventStream};
 use crate::runtime::handle::Gms;
 use crate::runtime::resolve::{self, Here, Resolver};
 use crate::runtime::setup::Setup;
+use crate::runtime::state_dir::{self, StateDir};
 use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{TraceSink, Tracer};
-use crate::seeds::{SeedError, SeedList, SeedName};
+use crate::seeds::{SeedList, SeedName};
 use crate::transport::Transport;
 
 /// How long a transport may take to close behind a loop that died.
 const CLOSING: Duration = Duration::from_secs(1);
 /// The member's address until the transport is there: nobody uses it.
 const NOWHERE: Endpoint = Endpoint::single(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1));
-
-/// An error returned by [`Builder::start`] and [`Builder::check`].
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum StartError {
-    /// A setting is out of bounds.
-    #[error(transparent)]
-    Config(#[from] ConfigError),
-    /// A seed is malformed.
-    #[error(transparent)]
-    Seed(#[from] SeedError),
-    /// The member's name, tags or address are invalid.
-    #[error("member {name:?}: {fault}")]
-    Member {
-        /// The member's name.
-        name: String,
-        /// What is wrong.
-        fault: RecordFault,
-    },
-    /// The token file can't be used.
-    #[error("the token file {path} can't be used: {error}")]
-    TokenFile {
-        /// The path of the file.
-        path: String,
-        /// The underlying error.
-        error: io::Error,
-    },
-    /// The operating system could not provide a thread or random numbers.
-    #[error("can't get a thread or random numbers from the system: {0}")]
-    System(#[from] io::Error),
-}
 
 /// Configures and starts a member.
 ///
@@ -73,12 +44,20 @@ pub struct Builder {
     pub(super) preset: Option<Duration>,
     token_file: Option<PathBuf>,
     advertise: Option<Advertise>,
+    prefers_ipv4: bool,
     event_capacity: usize,
     trace: Tracer,
 }
 
+impl Gms {
+    /// Creates a builder for a member of the named cluster.
+    pub fn builder(cluster: impl Into<String>) -> Builder {
+        Builder::new(cluster.into())
+    }
+}
+
 impl Builder {
-    pub(super) fn new(cluster: String) -> Self {
+    fn new(cluster: String) -> Self {
         Self {
             setup: Setup::new(Config::new(cluster), NOWHERE),
             seeds: Vec::new(),
@@ -87,6 +66,7 @@ impl Builder {
             preset: None,
             token_file: None,
             advertise: None,
+            prefers_ipv4: false,
             event_capacity: CAPACITY_DEFAULT,
             trace: Tracer::default(),
         }
@@ -149,6 +129,30 @@ impl Builder {
         self
     }
 
+    /// Stores the cluster's seed list in this directory, which is created if it is missing.
+    ///
+    /// A stored list wins over [`join`](Self::join), so [`Gms::step_seeds`] needs no restarts. Each
+    /// member needs its own directory, on a disk that outlasts a reboot.
+    pub fn state_dir(mut self, path: impl Into<PathBuf>) -> Self {
+        self.setup.state_dir = Some(path.into());
+        self
+    }
+
+    /// Reads the seed list in the [state directory](Self::state_dir), even while a member uses it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the list is unreadable or damaged, or belongs to another cluster.
+    pub fn stored_seeds(&self) -> Result<Option<SeedList>, StartError> {
+        self.in_state_dir(state_dir::read).map(Option::flatten)
+    }
+
+    fn in_state_dir<T>(&self, act: fn(&Path, &str) -> io::Result<T>) -> Result<Option<T>, StartError> {
+        let Some(dir) = &self.setup.state_dir else { return Ok(None) };
+        let result = act(dir, &self.setup.config.cluster_name);
+        result.map(Some).map_err(|error| StartError::StateDir { path: dir.display().to_string(), error })
+    }
+
     /// Sets how long the member tries to join before it stops. By default it never gives up.
     pub const fn join_timeout(mut self, timeout: Duration) -> Self {
         self.setup.config.join_timeout = Some(timeout);
@@ -172,9 +176,19 @@ impl Builder {
     /// Sets the address at which other members reach this one.
     ///
     /// Defaults to the transport's address. If that is a wildcard, the member uses the interface
-    /// towards the first seed. Failing that, it uses the default route, and then loopback.
+    /// towards the first seed. Failing that, it uses the default route, and then loopback. It
+    /// then follows an address that comes late or changes, by joining again under a new id.
     pub const fn advertise(mut self, advertise: Advertise) -> Self {
         self.advertise = Some(advertise);
+        self
+    }
+
+    /// Sets whether IPv4 wins for a seed whose name has both kinds of address. Defaults to `false`,
+    /// which leaves the choice to the system.
+    ///
+    /// Use it with a transport on `[::]` while other members listen on `0.0.0.0`.
+    pub const fn prefer_ipv4(mut self, prefer: bool) -> Self {
+        self.prefers_ipv4 = prefer;
         self
     }
 
@@ -205,7 +219,7 @@ impl Builder {
     ///
     /// # Errors
     ///
-    /// Fails if a setting is invalid, the token file is unusable, or the thread can't start. The
+    /// Fails if a setting is invalid, a file is unusable, or the thread can't start. The
     /// transport is then closed.
     pub async fn start(self, transport: impl Transport) -> Result<(Gms, EventStream), StartError> {
         let transport: Arc<dyn Transport> = Arc::new(transport);
@@ -256,12 +270,14 @@ impl Builder {
 
     fn prepare(self, transport: Arc<dyn Transport>) -> Result<(Driver, Gms, EventStream), StartError> {
         let mut setup = self.complete_setup()?;
-        let lookup = resolve::system_lookup();
-        setup.config.take_turns = !transport.watch_shows_crashes();
+        let state_dir = self.in_state_dir(StateDir::open)?;
+        setup.stored_seeds = state_dir.as_ref().and_then(|dir| dir.stored.clone());
+        let configured = setup.config.seeds.clone();
+        let lookup = if self.prefers_ipv4 { resolve::ipv4_first_lookup() } else { resolve::system_lookup() };
         let bound = transport.endpoint();
-        let seeds = setup.config.seeds.names();
-        let is_found_out = self.advertise.is_none() && bound.addr.ip().is_unspecified();
-        let found = if is_found_out { resolve::first_look(seeds, &lookup) } else { Vec::new() };
+        let seeds = setup.stored_seeds.as_ref().unwrap_or(&configured).names();
+        setup.follows_routes = self.advertise.is_none() && bound.addr.ip().is_unspecified();
+        let found = if setup.follows_routes { resolve::first_look(seeds, &lookup) } else { Vec::new() };
         setup.endpoint = advertise::choose(bound, self.advertise, &found);
         let open = |path: PathBuf| {
             let name = path.display().to_string();
@@ -271,7 +287,10 @@ impl Builder {
         let here =
             Here { bound: bound.addr, advertised: setup.endpoint.addr, seat: setup.config.seat.clone() };
         let resolver = Resolver::new(here, lookup);
-        Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)
+        let (mut driver, gms, events) =
+            Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)?;
+        driver.seed_store = state_dir.map(|dir| dir.start(&configured, gms.parts().1.clone())).transpose()?;
+        Ok((driver, gms, events))
     }
 
     /// The settings with what was kept as text, and checked. Only the address is missing.

@@ -6,22 +6,47 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
+use crate::clients::Clients;
 use crate::event::Event;
 use crate::input::RoleCommand;
-use crate::roles::{WISHES_MAX, shard_of};
-use crate::runtime::driver::Requests;
+use crate::roles::{RoleOptions, ScheduleConflict, names_max, overlaps, shard_of};
+use crate::runtime::errors::RoleError;
 use crate::runtime::lease::Lease;
-use crate::runtime::role::{RoleError, Turn};
-use crate::runtime::shared::Shared;
+use crate::runtime::listener::Course;
+use crate::runtime::request::{Request, Requests, Ticket};
+use crate::runtime::shared::{Published, Shared};
 use crate::token::Token;
 use crate::view::View;
 
-/// What becomes of a turn.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Course {
-    GoesOn,
-    HandoverAsked,
-    Over,
+/// What a turn keeps alive.
+#[derive(Debug)]
+pub(super) enum Origin {
+    Role(Arc<Claim>),
+    Lock { _ticket: Ticket },
+}
+
+/// The state of one turn. Dropping it gives the role up, even if it never reached the application.
+#[derive(Debug)]
+pub(super) struct Grant {
+    pub(super) origin: Origin,
+    pub(super) role: String,
+    pub(super) token: Token,
+    pub(super) lease: Lease,
+    pub(super) course: watch::Receiver<Course>,
+}
+
+impl Grant {
+    pub(super) fn is_over(&self) -> bool {
+        *self.course.borrow() == Course::Over
+    }
+}
+
+impl Drop for Grant {
+    fn drop(&mut self) {
+        if let Origin::Role(claim) = &self.origin {
+            claim.ask(&self.role, RoleCommand::GiveUp(self.token));
+        }
+    }
 }
 
 /// Who waits for the turns of a role, or of a group.
@@ -31,19 +56,36 @@ struct Waiting {
     /// For a group: how many shards it has, and what the view says instead, if its owner was told of that.
     shards: Option<(u16, Option<u16>)>,
     news: UnboundedSender<News>,
+    schedule: Option<String>,
+    /// The conflict that was logged last.
+    conflict: Option<ScheduleConflict>,
+}
+
+impl Waiting {
+    //= docs/protocol.md#sc-7
+    fn compare_schedule(&mut self, role: &str, view: &View) {
+        let conflict =
+            view.schedule_conflict(role, self.schedule.as_deref()).filter(|_| self.shards.is_none());
+        if let Some(new) = conflict.as_ref().filter(|_| conflict != self.conflict) {
+            tracing::warn!(target: "gms::warning", "this member waits for {role:?}: {new}");
+        }
+        self.conflict = conflict;
+    }
 }
 
 /// What those who wait get.
 #[derive(Debug)]
 pub(super) enum News {
-    Turn(Turn),
+    Turn(Grant),
     /// The group has another number of shards.
     ShardCount(u16),
 }
 
 /// The roles that this process has taken, and its turns.
 #[derive(Debug, Default)]
-struct Taken {
+pub(super) struct Taken {
+    /// Only the driver changes them. Handles look which names are in use.
+    pub(super) clients: Clients,
     waiting: BTreeMap<String, Waiting>,
     turns: BTreeMap<String, watch::Sender<Course>>,
 }
@@ -59,15 +101,21 @@ impl Taken {
     }
 
     /// Why the process can't take this role, or this group with its number of shards.
-    fn refuses(&self, name: &str, shards: Option<u16>) -> Option<RoleError> {
-        let is_one_of_these = |(group, shard)| group == name && shards.is_some_and(|count| shard < count);
-        let is_taken = self.waiting.contains_key(name)
-            || self.waiting_for(name).is_some()
-            || self.waiting.keys().filter_map(|taken| shard_of(taken)).any(is_one_of_these);
-        if is_taken {
+    //= docs/protocol.md#ro-10
+    fn refuses(&self, published: &Published, name: &str, shards: Option<u16>) -> Option<RoleError> {
+        if published.stopped.is_some() {
+            return Some(RoleError::Stopped);
+        }
+        if self.has_own((name, shards)) || self.clients.overlaps((name, shards)) {
             return Some(RoleError::Taken(name.to_owned()));
         }
-        (self.waiting.len() == WISHES_MAX).then(|| RoleError::TooMany(name.to_owned()))
+        let limit = names_max(published.view.as_deref(), &published.me.id);
+        (self.waiting.len() + self.clients.names() >= limit).then(|| RoleError::TooMany(name.to_owned()))
+    }
+
+    /// Whether a role or group has its name or a shard in common with one that the application has taken.
+    pub(super) fn has_own(&self, wish: (&str, Option<u16>)) -> bool {
+        overlaps(&self.waiting, |waiting| waiting.shards.map(|(count, _)| count), wish)
     }
 }
 
@@ -90,8 +138,15 @@ impl Roles {
                     turn.send_replace(Course::Over);
                 }
             }
-            Event::Joined { view } | Event::Rejoined { view } => self.compare_counts(view),
-            Event::ViewInstalled(change) => self.compare_counts(&change.view),
+            Event::Joined { view } | Event::Rejoined { view } => {
+                self.compare_wishes(view);
+                let (taken, limit) =
+                    (self.lock().waiting.len(), names_max(Some(view), &shared.published().me.id));
+                if taken > limit {
+                    tracing::warn!(target: "gms::warning", "this member has taken {taken} roles, but can ask for only {limit} in this cluster: the others wait");
+                }
+            }
+            Event::ViewInstalled(change) => self.compare_wishes(&change.view),
             _ => {}
         }
     }
@@ -107,18 +162,31 @@ impl Roles {
             };
             let (sender, course) = watch::channel(Course::GoesOn);
             taken.turns.insert(role.to_owned(), sender);
-            (news, Turn { claim, role: role.to_owned(), token, lease: Lease::current(shared), course })
+            (
+                news,
+                Grant {
+                    origin: Origin::Role(claim),
+                    role: role.to_owned(),
+                    token,
+                    lease: Lease::current(shared),
+                    course,
+                },
+            )
         };
         // If nobody waits any more, the turn is dropped here. That takes the lock again.
         let _ = news.send(News::Turn(turn));
     }
 
-    /// Tells those who want another number of shards than the view has.
+    /// Tells those who want another number of shards or another schedule than the view has.
     //= docs/protocol.md#ro-9
-    fn compare_counts(&self, view: &View) {
-        for (group, waiting) in &mut self.lock().waiting {
+    fn compare_wishes(&self, view: &View) {
+        let scheduled = view.scheduled_roles();
+        for (name, waiting) in &mut self.lock().waiting {
+            if waiting.schedule.is_some() || waiting.conflict.is_some() || scheduled.contains(name.as_str()) {
+                waiting.compare_schedule(name, view);
+            }
             if let Some((count, told)) = &mut waiting.shards {
-                let other = view.shard_count(group).filter(|there| there != count);
+                let other = view.shard_count(name).filter(|there| there != count);
                 if let Some(there) = other.filter(|_| other != *told) {
                     // An error says that nobody waits.
                     let _ = waiting.news.send(News::ShardCount(there));
@@ -136,58 +204,63 @@ impl Roles {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Taken> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Taken> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Keeps the role or the group for this process until the last handle and the last [`Turn`] are dropped.
+/// Keeps the role or the group for this process until the last handle and the last [`Grant`] are dropped.
 #[derive(Debug)]
 pub(super) struct Claim {
     pub(super) name: String,
-    shared: Arc<Shared>,
-    requests: Requests,
+    pub(super) shared: Arc<Shared>,
+    roles: Arc<Roles>,
+    pub(super) requests: Requests,
 }
 
 impl Claim {
     /// Takes a role for this process, or a share of a group with this number of shards.
     pub(super) fn new(
         shared: &Arc<Shared>,
+        roles: &Arc<Roles>,
         requests: &Requests,
         name: String,
         shards: Option<u16>,
+        options: RoleOptions,
     ) -> Result<(Arc<Self>, UnboundedReceiver<News>), RoleError> {
-        let mut taken = shared.roles.lock();
-        let refusal = if shared.published().stopped.is_some() {
-            Some(RoleError::Stopped)
-        } else {
-            taken.refuses(&name, shards)
-        };
-        if let Some(refusal) = refusal {
+        let mut taken = roles.lock();
+        if let Some(refusal) = taken.refuses(&shared.published(), &name, shards) {
             return Err(refusal);
         }
         let (sender, news) = unbounded_channel();
-        let claim =
-            Arc::new(Self { name: name.clone(), shared: Arc::clone(shared), requests: requests.clone() });
+        let claim = Arc::new(Self {
+            name: name.clone(),
+            shared: Arc::clone(shared),
+            roles: Arc::clone(roles),
+            requests: requests.clone(),
+        });
         let counts = shards.map(|count| (count, None));
-        let waiting = Waiting { claim: Arc::downgrade(&claim), shards: counts, news: sender };
+        let schedule = options.candidate.said.schedule.clone();
+        let mut waiting =
+            Waiting { claim: Arc::downgrade(&claim), shards: counts, news: sender, schedule, conflict: None };
+        if let Some(view) = &shared.published().view {
+            waiting.compare_schedule(&name, view);
+        }
         taken.waiting.insert(name, waiting);
         drop(taken);
-        claim.ask(&claim.name, shards.map_or(RoleCommand::Take, RoleCommand::TakeShards));
+        requests.tell(Request::TakeRole { role: claim.name.clone(), shards, options });
         Ok((claim, news))
     }
 
     /// Tells the member what the application wants of a role.
     pub(super) fn ask(&self, role: &str, wish: RoleCommand) {
-        // An error says that the member has stopped, and with it all turns.
-        let role = role.to_owned();
-        let _ = self.requests.tell(move |driver, now| driver.want_role(now, role, wish));
+        self.requests.tell(Request::Role { role: role.to_owned(), wish });
     }
 }
 
 impl Drop for Claim {
     fn drop(&mut self) {
         self.ask(&self.name, RoleCommand::Quit);
-        self.shared.roles.lock().waiting.remove(&self.name);
+        self.roles.lock().waiting.remove(&self.name);
     }
 }

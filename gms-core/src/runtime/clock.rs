@@ -16,9 +16,9 @@ pub fn now() -> Timestamp {
     Timestamp::from_nanos(seconds.saturating_mul(1_000_000_000).saturating_add(nanos))
 }
 
-/// The wall clock, for stamps of events and traces; it takes part in no decision.
+/// The wall clock, for stamps of events and traces. No timeout depends on it.
 #[expect(clippy::disallowed_methods, reason = "the one place that reads the wall clock")]
-pub(crate) fn wall() -> std::time::SystemTime {
+pub fn wall() -> std::time::SystemTime {
     std::time::SystemTime::now()
 }
 

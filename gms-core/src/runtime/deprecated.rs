@@ -5,7 +5,9 @@
 use std::time::Duration;
 
 use crate::config::Profile;
-use crate::{Builder, Gms, Timestamp};
+use crate::runtime::builder::Builder;
+use crate::runtime::handle::Gms;
+use crate::time::Timestamp;
 
 impl Gms {
     /// Returns the end of the lease, or [`Timestamp::ZERO`] without a lease.

@@ -3,6 +3,9 @@
 //! It waits for nobody. A turn is: wait for anything; read all that is queued; hand it over; let the node look at the
 //! clock; publish; carry out. The clock is believed, not the alarm: the node gets a fresh reading, never the deadline.
 
+mod addresses;
+mod clients;
+mod detours;
 mod life;
 mod outcome;
 mod publish;
@@ -14,36 +17,41 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
+use crate::clients::ClaimId;
 use crate::codec::{self, DecodeError};
 use crate::event::StopReason;
 use crate::evidence::Verdict;
 use crate::input::{Command, CommandToken, Input};
 use crate::member::Member;
-use crate::membership::past::Past;
 use crate::message::DatagramBody;
 use crate::node::Node;
 use crate::output::Output;
-use crate::runtime::builder::StartError;
+use crate::runtime::claims::Roles;
 use crate::runtime::clock;
 use crate::runtime::effects::{Effects, Report};
+use crate::runtime::errors::{CommandError, StartError};
 use crate::runtime::events::{EventSink, EventStream};
-use crate::runtime::handle::{CommandError, Gms};
+use crate::runtime::feeding::Watch;
+use crate::runtime::handle::Gms;
+use crate::runtime::listener::Listener;
+use crate::runtime::request::{Reply, Request, Requests};
 use crate::runtime::resolve::Resolver;
 use crate::runtime::setup::Setup;
 use crate::runtime::shared::Shared;
+use crate::runtime::state_dir::SeedStore;
 use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{StepKind, Tracer};
 use crate::runtime::warnings::Warnings;
-use crate::runtime::watchdog::Watch;
+use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::transport::{Incoming, Transport, TransportError};
 use crate::view::View;
+use addresses::Addresses;
 use life::Life;
-pub(super) use requests::{Request, Requests};
 
 /// Batches read in one turn before timers are looked at, so that a flood does not keep them from it.
 const RECEIVES_PER_TURN: usize = 32;
@@ -57,22 +65,30 @@ const STOOD_STILL: Duration = Duration::from_millis(100);
 /// One member's loop, over all its incarnations.
 pub(super) struct Driver {
     life: Life,
-    pub(super) node: Node,
+    node: Node,
     me: Arc<Member>,
     transport: Arc<dyn Transport>,
     effects: Effects,
     shared: Arc<Shared>,
+    roles: Arc<Roles>,
+    listeners: BTreeMap<ClaimId, Listener>,
+    /// The view of the node's last event about one.
+    installed: Option<Arc<View>>,
     views: watch::Sender<Option<Arc<View>>>,
     events: EventSink,
     trace: Tracer,
     resolver: Resolver,
+    addresses: Addresses,
     requests: mpsc::UnboundedReceiver<Request>,
     requests_open: bool,
-    pub(super) watch: Watch,
-    pub(super) warnings: Warnings,
+    watch: Watch,
+    warnings: Warnings,
+    pub(super) seed_store: Option<SeedStore>,
+    /// The seeds that the resolver follows.
+    resolved: Vec<SeedName>,
     token_file: Option<TokenFile>,
     /// Who waits for which result.
-    awaiting: BTreeMap<CommandToken, oneshot::Sender<Result<Verdict, CommandError>>>,
+    awaiting: BTreeMap<CommandToken, Reply<Result<Verdict, CommandError>>>,
     commands: u64,
     last_now: Timestamp,
     incoming: Vec<Incoming>,
@@ -82,7 +98,7 @@ pub(super) struct Driver {
     /// Whether a name among the seeds may lead elsewhere than the node was told.
     seeds_changed: bool,
     /// Set when the member has stopped for good.
-    pub(super) ended: Option<StopReason>,
+    ended: Option<StopReason>,
     finished: bool,
 }
 
@@ -97,9 +113,10 @@ impl Driver {
         trace: Tracer,
     ) -> Result<(Self, Gms, EventStream), StartError> {
         let now = clock::now();
-        let token = token_file.as_ref().map_or(Token::NONE, TokenFile::newest);
+        let past = setup.first_past(token_file.as_ref().map_or(Token::NONE, TokenFile::newest));
+        let cluster = setup.config.cluster_name.clone();
         let mut life = Life::new(setup)?;
-        let (me, node) = life.begin(now, Past { token, ..Past::default() })?;
+        let (me, node) = life.begin(now, past)?;
         transport.identify(me.id);
         let events = EventSink::new(&me.name, event_capacity);
         let stream = events.subscriptions().subscribe();
@@ -109,7 +126,8 @@ impl Driver {
         let shared = Arc::new(shared);
         shared.counters.incarnations.add_one();
         let (sender, requests) = mpsc::unbounded_channel();
-        let gms = Gms::new(Arc::clone(&shared), Requests(sender));
+        let roles = Arc::default();
+        let gms = Gms::new(cluster, Arc::clone(&shared), Arc::clone(&roles), Requests::new(sender));
         let driver = Self {
             life,
             node,
@@ -117,14 +135,20 @@ impl Driver {
             effects: Effects::new(Arc::clone(&transport)),
             transport,
             shared,
+            roles,
+            listeners: BTreeMap::new(),
+            installed: None,
             views,
             events,
             trace,
             resolver,
+            addresses: Addresses::new(now),
             requests,
             requests_open: true,
             watch: Watch::default(),
             warnings: Warnings::default(),
+            seed_store: None,
+            resolved: Vec::new(),
             token_file,
             awaiting: BTreeMap::new(),
             commands: 0,
@@ -163,17 +187,21 @@ impl Driver {
         self.note_delay(now.since(planned));
         // Before any input: each may found a cluster, whose tokens begin at the wall clock.
         self.node.set_unix_time(now, clock::unix_us());
+        self.node.set_take_turns(!self.transport.watch_shows_crashes());
         self.take_incoming(now);
         self.take_reports(now);
         self.take_requests(now);
         self.take_seeds(now);
+        self.follow_addresses(now);
         self.look_after(now);
         if self.life.is_running() {
             //= docs/protocol.md#fd-26
             self.node.handle_timeout(now);
             self.collect();
         }
+        self.advance_clients(now);
         self.publish();
+        self.tell_clients(now);
         self.carry_out(now).await
     }
 
@@ -183,7 +211,8 @@ impl Driver {
         }
         let node = if self.life.is_running() { self.node.poll_timeout() } else { None };
         let node = node.map_or(Timestamp::FAR_FUTURE, |(deadline, _)| deadline);
-        node.min(self.life.deadline()).min(self.watch.deadline())
+        let clients = self.roles.lock().clients.poll_timeout().unwrap_or(Timestamp::FAR_FUTURE);
+        node.min(clients).min(self.life.deadline()).min(self.watch.deadline()).min(self.addresses.deadline())
     }
 
     /// Waits until something arrives or `until` is there.
@@ -248,7 +277,8 @@ impl Driver {
         let mut incoming = std::mem::take(&mut self.incoming);
         for arrival in incoming.drain(..) {
             match self.understand(now, arrival) {
-                Ok(input) => self.hand_over(now, input),
+                Ok(Some(input)) => self.hand_over(now, input),
+                Ok(None) => {}
                 Err(error) => {
                     self.shared.counters.dropped.add_one(error.cause());
                     tracing::debug!(target: "gms::malformed", %error);
@@ -258,11 +288,16 @@ impl Driver {
         self.incoming = incoming;
     }
 
-    fn understand(&mut self, now: Timestamp, arrival: Incoming) -> Result<Input, DecodeError> {
+    fn understand(&mut self, now: Timestamp, arrival: Incoming) -> Result<Option<Input>, DecodeError> {
         let counters = &self.shared.counters;
-        Ok(match arrival {
+        Ok(Some(match arrival {
             Incoming::Datagram { from, received_at, bytes } => {
-                let datagram = codec::decode_datagram(&bytes)?;
+                let datagram = match codec::decode_datagram(&bytes) {
+                    Err(DecodeError::OtherChannel) => {
+                        return self.take_detour(now, from, &bytes).map(|()| None);
+                    }
+                    decoded => decoded?,
+                };
                 counters.datagrams_received.add_one(datagram.body.name());
                 if matches!(datagram.body, DatagramBody::Heartbeat { .. }) {
                     counters.measures.take_heartbeat(from, received_at);
@@ -290,7 +325,7 @@ impl Driver {
                 self.trace.record(now, &self.me, StepKind::CheckAsked { from, request: &request });
                 Input::CheckAsked { handle, request }
             }
-        })
+        }))
     }
 
     /// The driver's own deadlines.
@@ -301,10 +336,11 @@ impl Driver {
         if self.life.is_overdue(now) {
             self.ended = Some(StopReason::LeaveTimedOut);
         }
-        if !self.life.is_due(now) {
+        if !self.life.is_due(now) || self.waits_for_name(now) {
             return;
         }
-        match self.life.begin(now, self.node.past()) {
+        let past = self.next_past();
+        match self.life.begin(now, past) {
             Ok((me, node)) => self.begin_again(now, me, node),
             Err(error) => {
                 tracing::error!(target: "gms::no_new_incarnation", %error);

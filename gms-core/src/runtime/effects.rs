@@ -14,14 +14,16 @@ use crate::codec::{self, EncodeError};
 use crate::evidence::ProbeOutcome;
 use crate::input::{CheckHandle, SendFailure};
 use crate::member::MemberId;
-use crate::message::{CheckAnswer, CheckRequest, Datagram, Frame};
+use crate::message::{CheckAnswer, CheckRequest, DATAGRAM_BYTES_MAX, Datagram, Frame};
 use crate::output::{CheckTarget, Destination, FrameToken, ProbeId, WatchId};
 use crate::proof::{NoProof, WatchReport};
 use crate::transport::{Outgoing, ProbeReply, Transport, TransportError, Watch, WatchEnd};
 
 /// Most frames on their way at once: a proposal to each member of the largest view, twice.
 const FRAMES_IN_FLIGHT_MAX: usize = 2048;
-/// Most bytes of them: a whole view to each of a thousand members.
+/// So many frames to each destination go out beyond that bound. With busy locks, two lost hosts reach it within a second.
+const FRAMES_RESERVED: usize = 8;
+/// Most bytes of all frames: a whole view to each of a thousand members.
 const FRAME_BYTES_IN_FLIGHT_MAX: usize = 256 << 20;
 /// Most answers to checks on their way at once; a checker whose question is dropped asks again.
 const ANSWERS_IN_FLIGHT_MAX: usize = 1024;
@@ -43,7 +45,7 @@ pub(super) enum Report {
 
 /// How a task beside the loop ended.
 enum Done {
-    Frame { bytes: usize, failed: Option<Report> },
+    Frame { to: Destination, bytes: usize, failed: Option<Report> },
     Probe { probe: ProbeId, report: Report },
     Watch { watch: WatchId, report: Report },
     Answer,
@@ -57,6 +59,7 @@ pub(super) struct Effects {
     probes: BTreeMap<ProbeId, AbortHandle>,
     watches: BTreeMap<WatchId, AbortHandle>,
     frames: usize,
+    frames_to: BTreeMap<Destination, usize>,
     frame_bytes: usize,
     answers: usize,
     /// Frames that were never on their way; reported in the next turn.
@@ -75,6 +78,7 @@ impl Effects {
             probes: BTreeMap::new(),
             watches: BTreeMap::new(),
             frames: 0,
+            frames_to: BTreeMap::new(),
             frame_bytes: 0,
             answers: 0,
             refused: Vec::new(),
@@ -90,6 +94,17 @@ impl Effects {
         codec::encode_datagram(datagram, &mut self.datagrams)?;
         self.places.push((to, start..self.datagrams.len()));
         Ok(())
+    }
+
+    /// Puts a frame into this turn's batch, if it fits into a datagram.
+    pub(super) fn send_detour(&mut self, to: SocketAddr, frame: &Frame) {
+        let start = self.datagrams.len();
+        match codec::encode_frame(frame, &mut self.datagrams) {
+            Ok(()) if self.datagrams.len() - start <= DATAGRAM_BYTES_MAX => {
+                self.places.push((to, start..self.datagrams.len()));
+            }
+            _ => self.datagrams.truncate(start),
+        }
     }
 
     /// Hands this turn's batch to the transport.
@@ -115,7 +130,9 @@ impl Effects {
     ) {
         let name = frame.body.name();
         let failed = move |failure| Report::FrameFailed { token, to, name, failure };
-        if self.frames >= FRAMES_IN_FLIGHT_MAX || self.frame_bytes >= FRAME_BYTES_IN_FLIGHT_MAX {
+        let has_reserve = self.frames_to.get(&to).is_none_or(|frames| *frames < FRAMES_RESERVED);
+        let frames_max = FRAMES_IN_FLIGHT_MAX * if has_reserve { FRAMES_RESERVED } else { 1 };
+        if self.frames >= frames_max || self.frame_bytes >= FRAME_BYTES_IN_FLIGHT_MAX {
             self.refused.push(failed(SendFailure::NotQueued));
             return;
         }
@@ -127,13 +144,14 @@ impl Effects {
         }
         let bytes = encoded.len();
         self.frames += 1;
+        *self.frames_to.entry(to).or_default() += 1;
         self.frame_bytes += bytes;
         let transport = Arc::clone(&self.transport);
         self.tasks.spawn(async move {
             let sent = transport.send_frame(to, encoded.into(), deadline);
             let sent = timeout(deadline.saturating_add(SLACK), sent).await;
             let failure = sent.unwrap_or(Err(SendFailure::TimedOut)).err();
-            Done::Frame { bytes, failed: failure.map(failed) }
+            Done::Frame { to, bytes, failed: failure.map(failed) }
         });
     }
 
@@ -237,7 +255,9 @@ impl Effects {
             Err(_cancelled) => return None,
         };
         match done {
-            Done::Frame { bytes, failed } => {
+            Done::Frame { to, bytes, failed } => {
+                let others = self.frames_to.remove(&to).filter(|frames| *frames > 1);
+                self.frames_to.extend(others.map(|frames| (to, frames - 1)));
                 self.frames -= 1;
                 self.frame_bytes -= bytes;
                 failed

@@ -1,8 +1,13 @@
 //! The event stream: a bounded ring that slow readers fall out of and that never slows the loop.
 
+use std::future::poll_fn;
+use std::panic::AssertUnwindSafe;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
 use std::time::SystemTime;
 
+use futures_core::Stream;
 use tokio::sync::broadcast::{self, error::RecvError};
 
 use crate::event::Event;
@@ -30,15 +35,14 @@ pub struct StampedEvent {
     pub note: Option<String>,
 }
 
-/// A reader's end of a member's events.
+/// A member's events. Call [`next`](Self::next), or use it as a [`Stream`].
 ///
 /// It ends after [`Event::Stopped`]. A reader that is slower than the events come gets [`Event::Lagged`] with the
 /// number of those that it missed, and goes on with the oldest one that is left.
-#[derive(Debug)]
 pub struct EventStream {
     name: Arc<str>,
     next_sequence: u64,
-    receiver: Option<broadcast::Receiver<Arc<StampedEvent>>>,
+    receiving: Option<Receiving>,
 }
 
 impl EventStream {
@@ -49,7 +53,14 @@ impl EventStream {
 
     /// The next event with its stamp, or `None` after the last. May be cancelled without losing anything.
     pub async fn next_stamped(&mut self) -> Option<StampedEvent> {
-        match self.receiver.as_mut()?.recv().await {
+        poll_fn(|context| self.poll_stamped(context)).await
+    }
+
+    fn poll_stamped(&mut self, context: &mut Context<'_>) -> Poll<Option<StampedEvent>> {
+        let Some(receiving) = &mut self.receiving else { return Poll::Ready(None) };
+        let (received, receiver) = ready!(Pin::new(receiving).poll(context));
+        self.receiving = (received != Err(RecvError::Closed)).then(|| receive(receiver));
+        Poll::Ready(match received {
             Ok(stamped) => {
                 self.next_sequence = stamped.sequence + 1;
                 Some(Arc::unwrap_or_clone(stamped))
@@ -66,12 +77,37 @@ impl EventStream {
                     note: None,
                 })
             }
-            Err(RecvError::Closed) => {
-                self.receiver = None;
-                None
-            }
-        }
+            Err(RecvError::Closed) => None,
+        })
     }
+}
+
+impl Stream for EventStream {
+    // `next` may resolve to the inherent method or to that of `StreamExt`, so both must yield the same type.
+    type Item = Event;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Event>> {
+        self.poll_stamped(context).map(|next| next.map(|stamped| stamped.event))
+    }
+}
+
+impl std::fmt::Debug for EventStream {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("EventStream")
+            .field("name", &self.name)
+            .field("next_sequence", &self.next_sequence)
+            .finish_non_exhaustive()
+    }
+}
+
+type Receiver = broadcast::Receiver<Arc<StampedEvent>>;
+type Received = (Result<Arc<StampedEvent>, RecvError>, Receiver);
+/// The wrapper and the bounds keep the auto traits that released programs may rely on.
+type Receiving = AssertUnwindSafe<Pin<Box<dyn Future<Output = Received> + Send + Sync>>>;
+
+/// Waits for one event. A broadcast receiver can't be polled, so this future owns it and hands it back.
+fn receive(mut receiver: Receiver) -> Receiving {
+    AssertUnwindSafe(Box::pin(async move { (receiver.recv().await, receiver) }))
 }
 
 /// Where further streams begin; ends with the loop.
@@ -100,7 +136,7 @@ impl Subscriptions {
     pub(super) fn subscribe(&self) -> EventStream {
         let sender = self.sender.lock().unwrap_or_else(PoisonError::into_inner);
         let receiver = sender.as_ref().map(broadcast::Sender::subscribe);
-        EventStream { name: Arc::clone(&self.name), next_sequence: 1, receiver }
+        EventStream { name: Arc::clone(&self.name), next_sequence: 1, receiving: receiver.map(receive) }
     }
 }
 

@@ -3,73 +3,24 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
-use crate::event::{JoinFailure, State, Status, StopReason};
+use crate::event::{State, Status, StopReason, Warning};
 use crate::evidence::Verdict;
 use crate::input::Command;
-use crate::member::{Member, MemberId, RecordFault};
-use crate::runtime::builder::Builder;
-use crate::runtime::driver::Requests;
+use crate::member::{Member, MemberId};
+use crate::runtime::claims::Roles;
+use crate::runtime::errors::{CommandError, JoinError, SeedsError};
 use crate::runtime::events::EventStream;
 use crate::runtime::lease::Lease;
+use crate::runtime::request::{Request, Requests};
 use crate::runtime::shared::{Published, Shared};
 use crate::runtime::stats::Stats;
+use crate::runtime::warnings::similar_roles;
 use crate::runtime::watchdog::Watchdog;
-use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedName};
+use crate::seeds::{SeedChange, SeedName};
 use crate::view::View;
 use crate::wire::{WireVersion, WireVersions};
-
-/// An error returned by [`Gms::change_seeds`] and [`Gms::recover`].
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum SeedsError {
-    /// The change is not allowed now.
-    #[error(transparent)]
-    Change(#[from] SeedChangeRefusal),
-    /// The cluster can't recover without these seeds.
-    #[error(transparent)]
-    Recovery(#[from] RecoveryRefusal),
-    /// This member can't make the request in its current state.
-    #[error(transparent)]
-    Command(#[from] CommandError),
-}
-
-/// An error returned by [`Gms::joined`].
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum JoinError {
-    /// The cluster refused the member, or the join timeout passed.
-    #[error("{0}")]
-    Failed(JoinFailure),
-    /// The member stopped for another reason.
-    #[error("the member stopped before it joined: {0}")]
-    Stopped(StopReason),
-}
-
-/// An error returned when a member refuses a command. The command had no effect.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum CommandError {
-    /// No member of the view has that id.
-    #[error("no member of the view has that id")]
-    NoSuchMember,
-    /// The member is in no view, isolated or leaving.
-    #[error("not possible while the member is joining, isolated, excluded or leaving: try again later")]
-    NotNow,
-    /// The member to remove is a seed that the majority needs.
-    #[error(
-        "the cluster needs this member for a majority of its seeds: first bring back a seed that is down, or change the seeds"
-    )]
-    Needed,
-    /// The tags are too many or too long.
-    #[error(transparent)]
-    Record(RecordFault),
-    /// This member, or another one of the cluster, does not speak the wire version.
-    #[error("not every member speaks that wire version: all of them speak {0}")]
-    WireVersion(WireVersions),
-    /// The member has stopped.
-    #[error("the member has stopped")]
-    Stopped,
-}
 
 /// A handle to a running member, created with [`Gms::builder`].
 ///
@@ -86,25 +37,26 @@ pub struct Gms {
 
 #[derive(Debug)]
 struct Inner {
+    cluster: String,
     shared: Arc<Shared>,
+    roles: Arc<Roles>,
     requests: Requests,
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        // An error says that the member has stopped already.
-        let _ = self.requests.tell(|driver, now| driver.leave(now));
+        self.requests.tell(Request::Leave);
     }
 }
 
 impl Gms {
-    /// Creates a builder for a member of the named cluster.
-    pub fn builder(cluster: impl Into<String>) -> Builder {
-        Builder::new(cluster.into())
+    pub(super) fn new(cluster: String, shared: Arc<Shared>, roles: Arc<Roles>, requests: Requests) -> Self {
+        Self { inner: Arc::new(Inner { cluster, shared, roles, requests }) }
     }
 
-    pub(super) fn new(shared: Arc<Shared>, requests: Requests) -> Self {
-        Self { inner: Arc::new(Inner { shared, requests }) }
+    /// Returns the name of the cluster, even before the member has joined it.
+    pub fn cluster_name(&self) -> &str {
+        &self.inner.cluster
     }
 
     /// Returns this member's record. Its id changes each time the member rejoins.
@@ -153,6 +105,15 @@ impl Gms {
         published.view.clone().filter(|_| published.has_lease())
     }
 
+    /// Returns the member that owns the [shard of `key`](View::shard_of) in `group`. Never blocks.
+    ///
+    /// Returns `None` while the shard has no owner, or this member has no lease. Use it to route
+    /// requests. Only a valid [`Turn`](crate::Turn) permits work on the shard.
+    pub fn owner_of(&self, group: &str, key: impl AsRef<[u8]>) -> Option<Arc<Member>> {
+        let view = self.current_view()?;
+        view.record(&view.owner_of(group, key)?.id).cloned()
+    }
+
     /// Returns the member's current right to act for the cluster. Never blocks.
     ///
     /// If the member has no lease now, the result stays invalid. Many members hold leases at once,
@@ -181,7 +142,19 @@ impl Gms {
     ///
     /// Returns [`CommandError::Stopped`] if the member has stopped.
     pub async fn status(&self) -> Result<Status, CommandError> {
-        self.inner.requests.ask(|driver, now| driver.node.status(now)).await
+        self.inner.requests.ask(Request::Status).await
+    }
+
+    /// What needs an operator at this moment, as far as this member can see: at most 16 warnings of each kind.
+    ///
+    /// # Errors
+    ///
+    /// [`CommandError::Stopped`].
+    pub async fn warnings(&self) -> Result<Vec<Warning>, CommandError> {
+        let mut warnings = self.inner.requests.ask(Request::Warnings).await?;
+        // Here, so that the loop does not compare thousands of names.
+        warnings.extend(self.current_view().iter().flat_map(|view| similar_roles(view)));
+        Ok(warnings)
     }
 
     /// Asks the cluster to check a member, and to remove it if the check fails.
@@ -210,9 +183,7 @@ impl Gms {
     /// Fails like [`Gms::suspect`], and with [`CommandError::NotNow`] if this member is removed
     /// meanwhile.
     pub async fn check(&self, member: MemberId) -> Result<Verdict, CommandError> {
-        let (done, result) = oneshot::channel();
-        self.inner.requests.tell(move |driver, now| driver.check(now, member, done))?;
-        self.inner.requests.answer(result).await.unwrap_or_else(|| {
+        self.inner.requests.ask(|reply| Request::Check { member, reply }).await.unwrap_or_else(|_| {
             let is_stopped = self.inner.shared.published().stopped.is_some();
             Err(if is_stopped { CommandError::Stopped } else { CommandError::NotNow })
         })
@@ -290,7 +261,7 @@ impl Gms {
     ///
     /// Fails if the change is not safe yet. The error says what to do first.
     pub async fn change_seeds(&self, change: SeedChange, confirmed: Vec<SeedName>) -> Result<(), SeedsError> {
-        self.inner.requests.ask(|driver, now| driver.change_seeds(now, change, confirmed)).await?
+        self.inner.requests.ask(|reply| Request::ChangeSeeds { change, confirmed, reply }).await?
     }
 
     /// Starts a new cluster with the surviving seeds, after a majority was lost for good.
@@ -300,17 +271,18 @@ impl Gms {
     ///
     /// # Errors
     ///
-    /// Fails, and changes nothing, for the reasons in [`RecoveryRefusal`].
+    /// Fails, and changes nothing, for the reasons in
+    /// [`RecoveryRefusal`](crate::seeds::RecoveryRefusal).
     pub async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError> {
-        self.inner.requests.ask(|driver, now| driver.recover(now, lost)).await?
+        self.inner.requests.ask(|reply| Request::Recover { lost, reply }).await?
     }
 
     /// Leaves the cluster, and waits until the member has stopped.
     ///
-    /// This takes little more than the [leave timeout](Builder::leave_timeout) at worst. Drop your
+    /// This takes little more than the [leave timeout](crate::Builder::leave_timeout) at worst. Drop your
     /// turns first, or their roles wait for 1.25 member timeouts.
     pub async fn leave(&self) -> StopReason {
-        let _ = self.inner.requests.tell(|driver, now| driver.leave(now));
+        self.inner.requests.tell(Request::Leave);
         self.stopped().await
     }
 
@@ -321,7 +293,7 @@ impl Gms {
 
     /// Stops the member at once, without leaving. The others record a crash.
     pub fn abort(&self) {
-        let _ = self.inner.requests.tell(|driver, _| driver.ended = Some(StopReason::Aborted));
+        self.inner.requests.tell(Request::Abort);
     }
 
     /// Creates a watchdog that you must [feed](Watchdog::feed) at least once per `timeout`.
@@ -346,7 +318,11 @@ impl Gms {
         (&self.inner.shared, &self.inner.requests)
     }
 
+    pub(super) fn roles(&self) -> &Arc<Roles> {
+        &self.inner.roles
+    }
+
     async fn command(&self, member: MemberId, command: Command) -> Result<(), CommandError> {
-        self.inner.requests.ask(move |driver, now| driver.command(now, &member, command)).await?
+        self.inner.requests.ask(|reply| Request::Command { member, command, reply }).await?
     }
 }

@@ -8,16 +8,13 @@ use crate::runtime::shared::{Published, Shared};
 use crate::runtime::{alarm, clock};
 use crate::token::Token;
 
-/// A lease without an end, as a single member has, is looked at so often.
-const LOOK_AGAIN: Duration = Duration::from_secs(3600);
-
 /// A member's right to act for the cluster, returned by [`Gms::lease`](crate::Gms::lease).
 ///
 /// Check it right before each action that a removed member must not take. A lease that has ended
 /// never becomes valid again, so ask for a new one.
 #[derive(Clone, Debug)]
 pub struct Lease {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     name: Option<(MemberId, u64)>,
     token: Token,
 }
@@ -47,15 +44,22 @@ impl Lease {
 
     fn remaining_in(&self, published: &Published) -> Duration {
         let lease = published.lease.filter(|_| published.lease_name() == self.name);
-        lease.map_or(Duration::ZERO, |lease| lease.until.since(clock::now()))
+        let remaining = lease.map_or(Duration::ZERO, |lease| lease.until.since(clock::now()));
+        // The lease of a sole seed has no end, but gets one as soon as another member becomes a seed.
+        //= docs/protocol.md#st-15
+        let may_grow = published.view.as_ref().filter(|view| view.len() > 1 && published.me.stores_seeds());
+        may_grow.map_or(remaining, |view| remaining.min(view.timing().member_timeout))
     }
 
     /// Waits until the lease has ended, even if the member's own thread is stuck.
     pub async fn ended(&self) {
+        // A lease without an end may get one, when seeds are added.
+        let look_again =
+            self.shared.published().view.as_ref().map_or(Duration::ZERO, |view| view.timing().member_timeout);
         while self.is_valid() {
             tokio::select! {
                 () = self.shared.wait_for(|published| self.remaining_in(published).is_zero().then_some(())) => {}
-                () = alarm::sleep(self.remaining().min(LOOK_AGAIN)) => {}
+                () = alarm::sleep(self.remaining().min(look_again)) => {}
             }
         }
     }

@@ -34,6 +34,8 @@ struct Hub {
     inboxes: BTreeMap<SocketAddr, Arc<Inbox>>,
     /// Pairs of from and to between which nothing passes.
     cuts: BTreeSet<(SocketAddr, SocketAddr)>,
+    /// Groups that are cut off from every other address.
+    islands: Vec<Vec<SocketAddr>>,
     /// Where the sender of a frame is, so that answers find it.
     replies: BTreeMap<ReplyHandle, SocketAddr>,
     checks: BTreeMap<CheckHandle, oneshot::Sender<Bytes>>,
@@ -86,9 +88,16 @@ impl MemoryNetwork {
         self.hub().cuts.insert((from, to));
     }
 
-    /// Ends all cuts.
+    /// Partitions the network: nothing passes between `group` and any other address, in either direction.
+    pub fn isolate(&self, group: &[SocketAddr]) {
+        self.hub().islands.push(group.to_vec());
+    }
+
+    /// Ends all cuts and partitions.
     pub fn heal(&self) {
-        self.hub().cuts.clear();
+        let mut hub = self.hub();
+        hub.cuts.clear();
+        hub.islands.clear();
     }
 
     fn hub(&self) -> MutexGuard<'_, Hub> {
@@ -104,6 +113,7 @@ impl Hub {
 
     fn passes(&self, from: SocketAddr, to: SocketAddr) -> bool {
         !self.cuts.contains(&(from, to))
+            && self.islands.iter().all(|island| island.contains(&from) == island.contains(&to))
     }
 
     fn connects(&self, from: SocketAddr, to: SocketAddr) -> bool {

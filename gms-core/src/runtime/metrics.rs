@@ -9,12 +9,13 @@ use crate::event::{MemberStatus, State, Status};
 use crate::runtime::histogram::Histogram;
 use crate::runtime::stats::Stats;
 
+mod jobs;
 #[cfg(feature = "metrics")]
 mod publisher;
 #[cfg(feature = "metrics")]
 pub use publisher::Publisher;
 
-/// Largest view in which the last contact is told member by member: a time series each, at each member.
+/// Largest view in which each member has a time series for every other member, and for every job.
 const CONTACTS_VIEW_MAX: usize = 128;
 
 /// What a metric is, as Prometheus calls it.
@@ -63,6 +64,7 @@ impl Metrics {
         list.standing(status);
         list.traffic(stats);
         list.health(stats);
+        list.jobs(status);
         Self(list.0)
     }
 }

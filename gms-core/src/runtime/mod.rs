@@ -10,8 +10,9 @@
 //!
 //! The driver has a thread of its own, so a starved application can't delay it, and it waits for nobody: names are
 //! resolved on other threads, frames and probes are tasks beside the loop, slow readers of events lose events.
+//!
+//! Handles never import the driver. They send it a `Request`, and read what it publishes in `Shared`.
 
-mod claims;
 pub mod clock;
 pub mod metrics;
 pub mod trace;
@@ -19,36 +20,52 @@ pub mod trace;
 mod advertise;
 mod alarm;
 mod builder;
+mod claims;
+mod client;
 mod deprecated;
 mod driver;
+mod durable;
 mod effects;
+mod errors;
 mod events;
+mod feeding;
 mod handle;
 mod histogram;
 mod lease;
+mod listener;
+mod lock;
 mod measures;
 #[cfg(any(test, feature = "testing"))]
 pub mod memory;
+mod request;
 mod resolve;
 mod role;
+mod seeds;
 mod setup;
 mod shared;
+mod state_dir;
 mod stats;
 #[cfg(test)]
 mod tests;
 mod token_file;
+mod turn;
 mod warnings;
 mod watchdog;
 
 pub use advertise::Advertise;
-pub use builder::{Builder, StartError};
+pub use builder::Builder;
+pub use client::ClientClaim;
+pub use errors::{CommandError, ForgetError, JoinError, MoveError, RoleError, SeedsError, StartError};
 pub use events::{EventStream, StampedEvent};
-pub use handle::{CommandError, Gms, JoinError, SeedsError};
+pub use handle::Gms;
 pub use histogram::Histogram;
 pub use lease::Lease;
 pub use measures::Measured;
-pub use role::{MoveError, Role, RoleError, Shards, Turn};
+pub use role::job::{JobError, JobResult};
+pub use role::reports::Reporter;
+pub use role::{Role, Shards};
 pub use stats::Stats;
+pub use turn::Turn;
 pub use watchdog::Watchdog;
 
 // An earlier release exported these here.

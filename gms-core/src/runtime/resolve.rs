@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::event::SharedSeedName;
 use crate::member::canonical;
-use crate::runtime::clock;
+use crate::runtime::{advertise, clock};
 use crate::seeds::SeedName;
 pub(super) use here::Here;
 
@@ -21,6 +21,8 @@ pub(super) use here::Here;
 const AGAIN_MIN: Duration = Duration::from_millis(500);
 /// The same, at last.
 const AGAIN_MAX: Duration = Duration::from_secs(30);
+/// The same after a lookup that was asked for. Whoever is in a hurry asks again before that.
+const AGAIN_AFTER_ASKED: Duration = Duration::from_secs(2);
 /// How long a start waits for the seeds' addresses, to know on which interface they lie.
 const FIRST_WAIT: Duration = Duration::from_secs(3);
 
@@ -30,6 +32,12 @@ pub(super) type Lookup = Arc<dyn Fn(&str, u16) -> io::Result<Vec<SocketAddr>> + 
 /// The system's resolver.
 pub(super) fn system_lookup() -> Lookup {
     Arc::new(|name, port| Ok((name, port).to_socket_addrs()?.map(canonical).collect()))
+}
+
+/// The system's resolver, without the IPv6 addresses of names that IPv4 reaches.
+pub(super) fn ipv4_first_lookup() -> Lookup {
+    let lookup = system_lookup();
+    Arc::new(move |name, port| lookup(name, port).map(advertise::prefer_ipv4))
 }
 
 /// What the seeds resolve to at once, waiting for their names for a bounded time. Blocks.
@@ -59,6 +67,8 @@ pub(super) fn first_look(seeds: &[SeedName], lookup: &Lookup) -> Vec<SocketAddr>
 struct Resolving {
     /// Wakes its thread; dropped, that ends.
     wake: std_mpsc::SyncSender<()>,
+    /// All that it last resolved to.
+    all: Vec<SocketAddr>,
     /// Where it last led to one process.
     address: Option<SocketAddr>,
     /// Set while it leads to this member and elsewhere.
@@ -94,7 +104,7 @@ impl Resolver {
             }
             let (wake, woken) = std_mpsc::sync_channel(1);
             let (lookup, found, name) = (Arc::clone(&self.lookup), self.found.clone(), name.clone());
-            self.names.insert(name.clone(), Resolving { wake, address: None, shared: None });
+            self.names.insert(name.clone(), Resolving { wake, all: Vec::new(), address: None, shared: None });
             let tell = move |name: &SeedName, addresses| found.send((name.clone(), addresses)).is_ok();
             std::thread::Builder::new()
                 .name("gms-resolver".into())
@@ -124,9 +134,29 @@ impl Resolver {
         self.names.values().filter_map(|known| known.shared.clone()).collect()
     }
 
+    /// Every known address of a seed.
+    pub(super) fn all_of(&self, seed: &SeedName) -> Vec<SocketAddr> {
+        self.names.get(seed).map_or_else(|| seed.address().into_iter().collect(), |known| known.all.clone())
+    }
+
+    /// The member has another address, perhaps of another family.
+    pub(super) fn set_advertised(&mut self, advertised: SocketAddr) {
+        self.here.advertised = advertised;
+        let resolved = self.names.iter().filter(|(_, known)| !known.all.is_empty());
+        let resolved: Vec<_> = resolved.map(|(name, known)| (name.clone(), known.all.clone())).collect();
+        for (name, addresses) in resolved {
+            self.note(&name, addresses);
+        }
+    }
+
     /// Resolves all names again, soon.
     pub(super) fn again(&self) {
-        for known in self.names.values() {
+        self.names.keys().for_each(|name| self.look_up(name));
+    }
+
+    /// Resolves one name again, soon.
+    pub(super) fn look_up(&self, name: &SeedName) {
+        if let Some(known) = self.names.get(name) {
             // A full channel says that it is asked already.
             let _ = known.wake.try_send(());
         }
@@ -134,6 +164,7 @@ impl Resolver {
 
     fn note(&mut self, name: &SeedName, addresses: Vec<SocketAddr>) {
         if let Some(known) = self.names.get_mut(name) {
+            known.all.clone_from(&addresses);
             match self.here.choose(name, addresses) {
                 Ok(address) => (known.address, known.shared) = (Some(address), None),
                 Err(shared) => known.shared = Some(shared),
@@ -177,7 +208,7 @@ fn resolve_forever(
             }
         }
         match woken.recv_timeout(wait) {
-            Ok(()) => wait = AGAIN_MIN,
+            Ok(()) => wait = AGAIN_AFTER_ASKED,
             Err(RecvTimeoutError::Timeout) => wait = (wait * 2).min(AGAIN_MAX),
             Err(RecvTimeoutError::Disconnected) => return,
         }

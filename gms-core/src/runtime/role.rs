@@ -1,70 +1,25 @@
-//! The application's handles for roles, shards and turns.
+//! The application's handles for roles and shards.
+
+pub(super) mod job;
+pub(super) mod reports;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::sync::watch;
 
 use crate::input::RoleCommand;
-use crate::member::{MemberId, NAME_BYTES_MAX, is_name};
-use crate::roles::{MoveRefusal, ROLES_MAX, appearance, shard_of};
-use crate::runtime::claims::{Claim, Course, News};
-use crate::runtime::handle::{CommandError, Gms};
-use crate::runtime::lease::Lease;
-use crate::token::Token;
-
-/// Longest name of a group: its shards add a slash and up to four digits.
-const GROUP_BYTES_MAX: usize = NAME_BYTES_MAX - 5;
-
-/// An error returned by [`Gms::role`], [`Gms::shards`] and [`Shards::next`].
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum RoleError {
-    /// The name is empty, too long or contains control characters.
-    #[error("invalid role name {0:?}: use 1 to 64 bytes (59 for shards) without control characters")]
-    Name(String),
-    /// This member already has a [`Role`], [`Shards`] or [`Turn`] that covers the name.
-    #[error("this process has taken the role {0:?} already: drop the first `Role` before you take it again")]
-    Taken(String),
-    /// This member already asks for 64 roles or groups of shards.
-    #[error("a member takes at most 64 roles: {0:?} is one too many")]
-    TooMany(String),
-    /// The number of shards is not between 1 and 4096.
-    #[error("a group has 1 to 4096 shards, not {0}")]
-    NoShardCount(u16),
-    /// The cluster uses a different number of shards for this group.
-    #[error(
-        "{group:?} has {there} shards in this cluster, not {asked}: use the same number, or stop the other members first"
-    )]
-    ShardCount {
-        /// The name of the group.
-        group: String,
-        /// The number that this member asked for.
-        asked: u16,
-        /// The number that the cluster uses.
-        there: u16,
-    },
-    /// The member has stopped.
-    #[error("the member has stopped")]
-    Stopped,
-}
-
-/// An error returned by [`Gms::move_role`].
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum MoveError {
-    /// The role can't move to that member.
-    #[error(transparent)]
-    Refused(#[from] MoveRefusal),
-    /// This member can't make the request in its current state.
-    #[error(transparent)]
-    Command(#[from] CommandError),
-}
+use crate::member::MemberId;
+use crate::roles::{ROLES_MAX, RoleOptions, appearance, is_role_name, shard_of};
+use crate::runtime::claims::{Claim, News};
+use crate::runtime::errors::{MoveError, RoleError};
+use crate::runtime::handle::Gms;
+use crate::runtime::request::Request;
+use crate::runtime::turn::Turn;
 
 impl Gms {
     /// Makes this member a candidate for a role: a job that one member does at a time.
     ///
-    /// Call [`Role::next`] to wait until this member owns it.
+    /// Pass the job to [`Role::run`], or call [`Role::next`] to handle each turn yourself.
     ///
     /// # Examples
     ///
@@ -86,9 +41,19 @@ impl Gms {
     /// # Errors
     ///
     /// Fails if the name is invalid or already in use by this member, or if the member has stopped.
-    /// A name has 1 to 64 bytes. A member can ask for at most 64 roles and groups of shards.
+    /// A name has 1 to 64 bytes. A member can ask for at most 2048 roles, locks and groups of
+    /// shards, or 64 while the cluster uses wire version 1.
     pub fn role(&self, name: impl Into<String>) -> Result<Role, RoleError> {
-        let (claim, news) = self.claim(name.into(), None)?;
+        self.role_with(name, RoleOptions::new())
+    }
+
+    /// Like [`Gms::role`], with options.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Gms::role`], or if an option is invalid.
+    pub fn role_with(&self, name: impl Into<String>, options: RoleOptions) -> Result<Role, RoleError> {
+        let (claim, news) = self.take(name.into(), None, options)?;
         Ok(Role { claim, news })
     }
 
@@ -96,7 +61,8 @@ impl Gms {
     /// so on.
     ///
     /// The cluster spreads these shards evenly over the members that ask for them, and moves them
-    /// as members come and go.
+    /// as members come and go. Pass a job to [`Shards::run`], or call [`Shards::next`] to handle each
+    /// turn yourself.
     ///
     /// # Examples
     ///
@@ -122,6 +88,20 @@ impl Gms {
     /// Fails like [`Gms::role`], except that a group's name has at most 59 bytes. Also fails if
     /// `count` is not between 1 and 4096, or differs from the number that the cluster uses.
     pub fn shards(&self, group: impl Into<String>, count: u16) -> Result<Shards, RoleError> {
+        self.shards_with(group, count, RoleOptions::new())
+    }
+
+    /// Like [`Gms::shards`], with options.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Gms::shards`], or if an option is invalid.
+    pub fn shards_with(
+        &self,
+        group: impl Into<String>,
+        count: u16,
+        options: RoleOptions,
+    ) -> Result<Shards, RoleError> {
         let group = group.into();
         if count == 0 || usize::from(count) > ROLES_MAX {
             return Err(RoleError::NoShardCount(count));
@@ -130,7 +110,7 @@ impl Gms {
         if let Some(there) = there.filter(|there| *there != count) {
             return Err(RoleError::ShardCount { group, asked: count, there });
         }
-        let (claim, news) = self.claim(group, Some(count))?;
+        let (claim, news) = self.take(group, Some(count), options)?;
         Ok(Shards { claim, count, news })
     }
 
@@ -144,16 +124,22 @@ impl Gms {
     /// Fails if the role can't move to that member, or if this member can't make requests now.
     pub async fn move_role(&self, role: impl Into<String>, to: MemberId) -> Result<(), MoveError> {
         let (role, (_, requests)) = (role.into(), self.parts());
-        requests.ask(move |driver, now| driver.move_role(now, role, to)).await?
+        requests.ask(|reply| Request::MoveRole { role, to, reply }).await?
     }
 
-    fn claim(
+    fn take(
         &self,
         name: String,
         shards: Option<u16>,
+        options: RoleOptions,
     ) -> Result<(Arc<Claim>, UnboundedReceiver<News>), RoleError> {
-        let longest = if shards.is_some() { GROUP_BYTES_MAX } else { NAME_BYTES_MAX };
-        if !is_name(&name) || name.len() > longest {
+        if let Some(address) = options.bad_address() {
+            return Err(RoleError::Address(address));
+        }
+        if let Some(fault) = options.fault(shards.is_none()) {
+            return Err(RoleError::Options(fault));
+        }
+        if !is_role_name(&name, shards) {
             return Err(RoleError::Name(name));
         }
         let seen = appearance(&name);
@@ -161,7 +147,7 @@ impl Gms {
             tracing::warn!(target: "gms::warning", "the role {name:?} has a stray space or an invisible character, so it is not {seen:?}");
         }
         let (shared, requests) = self.parts();
-        Claim::new(shared, requests, name, shards)
+        Claim::new(shared, self.roles(), requests, name, shards, options)
     }
 }
 
@@ -191,7 +177,7 @@ impl Role {
     pub async fn next(&mut self) -> Option<Turn> {
         loop {
             match self.news.recv().await? {
-                News::Turn(turn) if !turn.is_over() => return Some(turn),
+                News::Turn(grant) if !grant.is_over() => return Some(Turn { grant }),
                 News::Turn(_) | News::ShardCount(_) => {}
             }
         }
@@ -231,10 +217,11 @@ impl Shards {
         loop {
             match self.news.recv().await {
                 None => return Ok(None),
-                Some(News::Turn(turn)) if turn.is_over() => {}
-                Some(News::Turn(turn)) => {
-                    let (_, shard) = shard_of(&turn.role).expect("only shards reach those who wait for them");
-                    return Ok(Some((shard, turn)));
+                Some(News::Turn(grant)) if grant.is_over() => {}
+                Some(News::Turn(grant)) => {
+                    let (_, shard) =
+                        shard_of(&grant.role).expect("only shards reach those who wait for them");
+                    return Ok(Some((shard, Turn { grant })));
                 }
                 Some(News::ShardCount(there)) => {
                     let group = self.claim.name.clone();
@@ -249,86 +236,5 @@ impl Drop for Shards {
     fn drop(&mut self) {
         // Turns keep the claim alive, and new ones would reach nobody.
         self.claim.ask(&self.claim.name, RoleCommand::CloseShards);
-    }
-}
-
-/// One period in which this member owns a role, returned by [`Role::next`] or [`Shards::next`].
-///
-/// Hold the turn while you work, like a lock guard. Dropping it tells the cluster that your work
-/// has stopped, and lets the next owner start.
-///
-/// Unlike a lock guard, a turn can end while you hold it, for example when the network fails. Stop
-/// when [`ended`](Self::ended) completes, and send the [`token`](Self::token) with every write.
-/// `docs/guarantees.md` in the repository lists what exclusive ownership assumes.
-#[derive(Debug)]
-pub struct Turn {
-    pub(super) claim: Arc<Claim>,
-    pub(super) role: String,
-    pub(super) token: Token,
-    pub(super) lease: Lease,
-    pub(super) course: watch::Receiver<Course>,
-}
-
-impl Turn {
-    /// Returns the name of the role. A shard's name ends with its number, as in `tenants/7`.
-    pub fn role(&self) -> &str {
-        &self.role
-    }
-
-    /// Returns the fencing token, which is larger than that of every earlier turn of this role.
-    ///
-    /// A store that refuses tokens below the largest it has seen is safe from late writes by old
-    /// owners.
-    pub const fn token(&self) -> Token {
-        self.token
-    }
-
-    /// Returns `true` if this member still owns the role.
-    ///
-    /// A turn that has ended never becomes valid again.
-    pub fn is_valid(&self) -> bool {
-        !self.remaining().is_zero()
-    }
-
-    /// Returns how long the turn lasts unless its lease is renewed, or zero if it has ended.
-    pub fn remaining(&self) -> Duration {
-        if self.is_over() { Duration::ZERO } else { self.lease.remaining() }
-    }
-
-    /// Waits until the turn has ended.
-    ///
-    /// Stop your work at once and drop the turn. The next owner may start a quarter of the member
-    /// timeout later, or sooner if clocks drift. This method is cancel safe.
-    pub async fn ended(&self) {
-        let mut course = self.course.clone();
-        tokio::select! {
-            // An error says that the member has stopped.
-            _ = course.wait_for(|course| *course == Course::Over) => {}
-            () = self.lease.ended() => {}
-        }
-    }
-
-    /// Waits until the cluster asks this member to hand the role over, or the turn has ended.
-    ///
-    /// A move, a drain or a rebalancing of shards causes such a request. The turn stays valid, so
-    /// you can finish your work before you drop it. Keep waiting for [`ended`](Self::ended)
-    /// meanwhile. This method is cancel safe.
-    pub async fn handover_asked(&self) {
-        let mut course = self.course.clone();
-        tokio::select! {
-            // An error says that the member has stopped.
-            _ = course.wait_for(|course| *course != Course::GoesOn) => {}
-            () = self.lease.ended() => {}
-        }
-    }
-
-    fn is_over(&self) -> bool {
-        *self.course.borrow() == Course::Over
-    }
-}
-
-impl Drop for Turn {
-    fn drop(&mut self) {
-        self.claim.ask(&self.role, RoleCommand::GiveUp(self.token));
     }
 }

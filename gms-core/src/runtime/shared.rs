@@ -7,10 +7,10 @@ use tokio::sync::watch;
 
 use crate::event::{Lease, State, StopReason};
 use crate::member::{Member, MemberId};
-use crate::runtime::claims::Roles;
-use crate::runtime::clock;
 use crate::runtime::events::Subscriptions;
 use crate::runtime::stats::Counters;
+use crate::runtime::{alarm, clock};
+use crate::token::Token;
 use crate::transport::Transport;
 use crate::view::View;
 
@@ -46,7 +46,6 @@ pub(super) struct Shared {
     /// The view once more, for those who wait for the next one. The loop has the sender, so waiting ends with the member.
     views: watch::Receiver<Option<Arc<View>>>,
     pub(super) counters: Counters,
-    pub(super) roles: Roles,
     pub(super) subscriptions: Arc<Subscriptions>,
     pub(super) transport: Arc<dyn Transport>,
 }
@@ -64,7 +63,6 @@ impl Shared {
             changes: watch::Sender::new(()),
             views,
             counters: Counters::default(),
-            roles: Roles::default(),
             subscriptions,
             transport,
         }
@@ -92,6 +90,23 @@ impl Shared {
         let mut views = self.views.clone();
         views.mark_unchanged();
         views
+    }
+
+    /// Waits until the view names none of these turns, at most T/4.
+    pub(super) async fn wait_until_released(&self, turns: &[(String, Token)]) {
+        let mut views = self.views.clone();
+        let Some(patience) = views.borrow().as_ref().map(|view| view.timing().member_timeout / 4) else {
+            return;
+        };
+        let names_one = |view: &View| {
+            turns
+                .iter()
+                .any(|(role, token)| view.role(role).is_some_and(|role| view.turn_token(role) == *token))
+        };
+        tokio::select! {
+            _ = views.wait_for(|view| !view.as_deref().is_some_and(names_one)) => {}
+            () = alarm::sleep(patience) => {}
+        }
     }
 
     /// Waits until `find` finds something in where the member stands.

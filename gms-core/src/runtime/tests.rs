@@ -1,5 +1,9 @@
 //! Whole members over the network in memory.
 
+mod candidates;
+mod clients;
 mod cluster;
+mod jobs;
+mod locks;
 mod roles;
 mod start;

@@ -1,16 +1,23 @@
 //! The largest token, kept on disk for machines whose clocks may all be set back while every process is down.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 
+use crate::runtime::durable;
 use crate::token::Token;
+
+/// After so many views, the file runs ahead of them. It is less than the gap that a founder leaves.
+const EXACT_VIEWS: u64 = 500;
+/// How far it runs ahead. The clock passes as many tokens in 0.1 s, which is less than any cluster's rest.
+const HEADROOM: u64 = 100_000;
 
 /// The file and the thread that writes it, so that the loop never waits for a disk.
 #[derive(Debug)]
 pub(super) struct TokenFile {
     newest: Token,
+    /// How many more views are stored exactly.
+    exact_views: u64,
     writer: mpsc::Sender<Token>,
 }
 
@@ -26,10 +33,10 @@ impl TokenFile {
         let (writer, tokens) = mpsc::channel();
         let thread = std::thread::Builder::new().name("gms-token-file".into());
         thread.spawn(move || keep(&path, &tokens))?;
-        Ok(Self { newest, writer })
+        Ok(Self { newest, exact_views: EXACT_VIEWS, writer })
     }
 
-    /// The largest token seen.
+    /// At least the largest token seen.
     pub(super) const fn newest(&self) -> Token {
         self.newest
     }
@@ -37,10 +44,13 @@ impl TokenFile {
     /// Notes a token; it is on disk soon. What the newest views add may be lost with the process: a founder leaves a gap for that.
     //= docs/protocol.md#st-10
     pub(super) fn store(&mut self, token: Token) {
-        if token > self.newest {
-            self.newest = token;
+        // Locks can make views faster than a disk writes, and would keep it busy.
+        self.exact_views = self.exact_views.saturating_sub(1);
+        let headroom = if self.exact_views == 0 { HEADROOM } else { 0 };
+        if token.0.saturating_add(headroom / 2) > self.newest.0 {
+            self.newest = Token(token.0.saturating_add(headroom));
             // The thread ends only when this value does.
-            let _ = self.writer.send(token);
+            let _ = self.writer.send(self.newest);
         }
     }
 }
@@ -55,7 +65,7 @@ fn keep(path: &Path, tokens: &mpsc::Receiver<Token>) {
 }
 
 fn read(path: &Path) -> io::Result<Token> {
-    let text = match fs::read_to_string(path) {
+    let text = match gms_text::read_plain(path, gms_text::limits::STATE) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Token::NONE),
         Err(error) => return Err(error),
@@ -64,25 +74,8 @@ fn read(path: &Path) -> io::Result<Token> {
     text.trim().parse().ok().map(Token).filter(|token| *token <= Token::MAX).ok_or_else(invalid)
 }
 
-/// Replaces the file as a whole: after a crash it holds the old token or the new one.
 fn write(path: &Path, token: Token) -> io::Result<()> {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".new");
-    let mut file = File::create(&beside)?;
-    writeln!(file, "{token}")?;
-    file.sync_all()?;
-    fs::rename(&beside, path)?;
-    sync_folder_of(path)
-}
-
-/// Until the folder is on disk, a power cut can undo a rename.
-fn sync_folder_of(file: &Path) -> io::Result<()> {
-    use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
-    match File::open(file.with_file_name(".")).and_then(|folder| folder.sync_all()) {
-        // Some file systems can't sync a folder, and a folder may be writable without being readable.
-        Err(error) if matches!(error.kind(), InvalidInput | Unsupported | PermissionDenied) => Ok(()),
-        result => result,
-    }
+    durable::replace(path, &format!("{token}\n"))
 }
 
 #[cfg(test)]

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::config::MEMBERS_MAX;
 use crate::event::{SharedSeedName, Status, Warning};
 use crate::message::DatagramBody;
 use crate::roles::{Role, appearance};
-use crate::runtime::handle::{CommandError, Gms};
 use crate::seeds::SeedList;
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -21,22 +21,6 @@ const ASKS_FOR: Duration = Duration::from_secs(1);
 const SILENT_FOR: Duration = Duration::from_secs(3);
 /// Member timeouts after which a handover is stuck: by default, longer than `gms lead` gives a program to stop.
 const HANDOVER_TIMEOUTS: u32 = 3;
-
-impl Gms {
-    /// What needs an operator at this moment, as far as this member can see: at most 16 warnings of each kind.
-    ///
-    /// # Errors
-    ///
-    /// [`CommandError::Stopped`].
-    pub async fn warnings(&self) -> Result<Vec<Warning>, CommandError> {
-        let (_, requests) = self.parts();
-        let mut warnings =
-            requests.ask(|driver, now| driver.warnings.list(now, &driver.node.status(now))).await?;
-        // Here, so that the loop does not compare thousands of names.
-        warnings.extend(self.current_view().iter().flat_map(|view| similar_roles(view).take(KIND_MAX)));
-        Ok(warnings)
-    }
-}
 
 /// A process that asks for this cluster with other seeds.
 #[derive(Debug)]
@@ -104,11 +88,12 @@ impl Warnings {
         }
     }
 
-    fn list(&self, now: Timestamp, status: &Status) -> Vec<Warning> {
+    pub(super) fn list(&self, now: Timestamp, status: &Status) -> Vec<Warning> {
         let strangers = self.strangers.values().filter(|stranger| now < stranger.until);
         let mut warnings = self.shared_names.clone();
         warnings.extend(strangers.filter_map(|stranger| stranger.warning.clone()));
         if let Some(view) = status.view.as_deref().filter(|_| !status.is_stale()) {
+            warnings.extend((view.len() >= MEMBERS_MAX).then_some(Warning::ClusterFull));
             warnings.extend(self.stuck_handovers(now, view).take(KIND_MAX));
         }
         warnings
@@ -134,14 +119,15 @@ fn fits(one: &SeedList, other: &SeedList) -> bool {
     one.is_near(other) || one.len() == 1 && other.len() == 1
 }
 
-fn similar_roles(view: &View) -> impl Iterator<Item = Warning> {
+pub(super) fn similar_roles(view: &View) -> impl Iterator<Item = Warning> {
     let mut seen = BTreeMap::new();
-    view.roles().iter().filter(|role| role.member().is_some()).filter_map(move |role| {
+    let similar = view.roles().iter().filter(|role| role.member().is_some()).filter_map(move |role| {
         let twin = seen.insert(appearance(&role.name), &role.name)?;
         Some(Warning::SimilarRoles(twin.clone(), role.name.clone()))
-    })
+    });
+    similar.take(KIND_MAX)
 }
 
-fn log(warning: &Warning) {
+pub(super) fn log(warning: &Warning) {
     tracing::warn!(target: "gms::warning", "{warning}: {}", warning.advice());
 }

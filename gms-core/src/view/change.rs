@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Digest, View, ViewId, ViewMember};
-use crate::evidence::{Evidence, Verdict};
+use crate::evidence::Evidence;
 use crate::member::{Member, MemberId};
 use crate::roles::{self, Owner, RoleChange};
 use crate::seeds::{SeedList, SeedName};
@@ -107,13 +107,6 @@ impl Change {
         self.crashed.iter().any(|c| c.member == *id)
     }
 
-    /// Whether it removes processes that are proved to be gone, gives their roles to others, and does nothing else.
-    pub(crate) fn only_buries(&self) -> bool {
-        let is_gone = |crashed: &Crashed| crashed.evidence.verdict == Verdict::Gone;
-        let rest = Self { crashed: Vec::new(), roles: Vec::new(), ..self.clone() };
-        !self.crashed.is_empty() && self.crashed.iter().all(is_gone) && rest.is_empty()
-    }
-
     /// Digest of the view that this makes: over the base's digest and number, and all that the change decides but the evidence.
     pub fn digest(&self) -> Digest {
         let mut hasher = blake3::Hasher::new();
@@ -176,18 +169,15 @@ impl View {
             return Err(ChangeError::OtherBase { change: change.base, view: self.id });
         }
         let (id, mut head) = (self.id.next(), self.clone_head());
-        let leavers = change.left.len() + change.crashed.len() + change.expelled.len();
-        let len = (self.members.len() + change.joined.len()).saturating_sub(leavers);
-        let mut members = Vec::with_capacity(len);
-        members.extend(self.members.iter().filter(|m| !change.removes(&m.member.id)).cloned());
-        if self.members.len() - members.len() != leavers {
-            return Err(ChangeError::Leavers);
-        }
+        let gone = self.places_of_leavers(change).ok_or(ChangeError::Leavers)?;
+        let mut members = Vec::with_capacity(self.len() + change.joined.len() - gone.len());
+        let kept = self.members.iter().enumerate().filter(|(place, _)| gone.binary_search(place).is_err());
+        members.extend(kept.map(|(_, m)| m.clone()));
         for record in &change.updated {
             let old = members.iter_mut().find(|m| m.member.id == record.id).ok_or(ChangeError::Updated)?;
             if old.member.name != record.name
                 || old.member.endpoint != record.endpoint
-                || old.member.version >= record.version
+                || !record.is_newer_than(old.member.version)
                 || record.fault().is_some()
             {
                 return Err(ChangeError::Updated);
@@ -213,7 +203,7 @@ impl View {
             next.retired_seed = self.seeds.names().iter().find(|name| seeds.seat(name).is_none()).cloned();
             next.seeds = seeds.decided_by(Token(self.epoch.saturating_add(id.0)));
         }
-        let mut next = next.indexed();
+        next.index = Arc::new(self.index.next(&gone, &next.members, &next.seeds, &next.coordinator));
         if next.wire_version() < WireVersion::V2 && self.wire_version() >= WireVersion::V2 {
             // An old build would take the marks for roles.
             next.roles = Arc::new(next.roles().to_vec());
@@ -229,6 +219,16 @@ impl View {
             return Err(ChangeError::NobodyDecides);
         }
         Ok(next)
+    }
+
+    /// The sorted places of those that `change` removes; `None` if one is no member, or is named twice.
+    fn places_of_leavers(&self, change: &Change) -> Option<Vec<usize>> {
+        let evicted =
+            change.crashed.iter().map(|c| &c.member).chain(change.expelled.iter().map(|e| &e.member));
+        let mut places: Vec<usize> =
+            evicted.chain(&change.left).map(|id| self.place(id)).collect::<Option<_>>()?;
+        places.sort_unstable();
+        places.is_sorted_by(|a, b| a < b).then_some(places)
     }
 
     /// Everything but the members.
@@ -252,6 +252,9 @@ impl View {
     /// The first of `joiners` that is malformed, or clashes with one of this view, of those `kept` or of the joiners
     /// before it.
     fn misfit<'a>(&self, kept: &[ViewMember], joiners: &'a [Arc<Member>]) -> Option<&'a Member> {
+        if joiners.is_empty() {
+            return None;
+        }
         let mut first = joiners.iter().position(|m| m.fault().is_some() || self.contains(&m.id));
         let mut note = |place: Option<usize>| first = first.into_iter().chain(place).min();
         note(first_clash(kept, joiners, |m| m.id.short()));

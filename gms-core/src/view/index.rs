@@ -24,9 +24,29 @@ pub(crate) struct Index {
 impl Index {
     /// The index of a view of `members`.
     pub(super) fn new(members: &[ViewMember], seeds: &SeedList, coordinator: &MemberId) -> Self {
+        Self::default().next(&[], members, seeds, coordinator)
+    }
+
+    /// The index of the next view: the members at the sorted places `gone` are out, and joiners stand at the end.
+    pub(super) fn next(
+        &self,
+        gone: &[usize],
+        members: &[ViewMember],
+        seeds: &SeedList,
+        coordinator: &MemberId,
+    ) -> Self {
         let places = || (0_u32..).zip(members);
-        let mut by_short: Box<[_]> = places().map(|(place, m)| (m.member.id.short(), place)).collect();
-        by_short.sort_unstable();
+        let mut by_short = Vec::with_capacity(members.len());
+        by_short.extend(self.by_short.iter().filter_map(|(short, place)| {
+            let gone_before = gone.binary_search(&(*place as usize)).err()?;
+            Some((*short, place - gone_before as u32))
+        }));
+        let kept = by_short.len();
+        if kept < members.len() {
+            by_short.extend(places().skip(kept).map(|(place, m)| (m.member.id.short(), place)));
+            // The stable sort makes use of the part that is sorted already.
+            by_short.sort();
+        }
         let mut holders = vec![None; seeds.len()].into_boxed_slice();
         let mut office = Vec::new();
         for (place, m) in places() {
@@ -38,11 +58,13 @@ impl Index {
             }
         }
         let wire = members.iter().map(|m| m.member.wire).reduce(WireVersions::and);
-        Self { by_short, holders, office: office.into(), wire }
+        Self { by_short: by_short.into(), holders, office: office.into(), wire }
     }
 
     /// Place of the member with this short id.
     pub(crate) fn place(&self, short: ShortId) -> Option<usize> {
+        #[cfg(test)]
+        crate::testing::LOOK_UPS.with(|count| count.update(|count| count + 1));
         let at = self.by_short.partition_point(|(other, _)| *other < short);
         self.by_short.get(at).filter(|(other, _)| *other == short).map(|(_, place)| *place as usize)
     }

@@ -338,3 +338,16 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_derived_index_equals_a_fresh_one() {
+    let mut view = crate::testing::large_view(9, 3, 1);
+    for (left, joined) in [(&[8, 1, 4][..], &[][..]), (&[], &[20, 4]), (&[3, 20], &[8])] {
+        let mut change = Change::empty(&view, id(0));
+        change.left = left.iter().map(|n| id(*n)).collect();
+        change.joined = joined.iter().map(|n| member(*n).into()).collect();
+        view = view.apply(&change).unwrap();
+        assert_eq!(view, view.clone().indexed());
+        assert!(view.records().enumerate().all(|(place, m)| view.place(&m.id) == Some(place)));
+    }
+}

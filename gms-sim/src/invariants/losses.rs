@@ -15,7 +15,7 @@ use crate::world::Look;
 use super::progress::by_slowest_clock;
 use super::seats::Seats;
 
-/// The "milliseconds" of p-1: the kernel's teardown, `refused_grace`, the wait for other deaths and the batch window.
+/// The "milliseconds" of p-1: the kernel's teardown, `refused_grace` and the wait for other deaths.
 const AT_ONCE: Duration = Duration::from_millis(100);
 /// The round trips of p-1. It takes about ten, but `refused_grace` multiplies a measured one that may have been slow.
 const AT_ONCE_TRIPS: u32 = 40;
@@ -133,11 +133,7 @@ impl Group {
             Limit::AtOnce => (self.at, AT_ONCE, AT_ONCE_TRIPS),
             Limit::Silence => {
                 let for_loss = look.truth.conditions.loss_allowance(self.history_from(look), t);
-                (
-                    self.counts_from,
-                    t * 5 / 4 + self.view.timing().batch_window() + t / 50 + for_loss,
-                    SILENCE_TRIPS,
-                )
+                (self.counts_from, t * 5 / 4 + t / 50 + for_loss, SILENCE_TRIPS)
             }
         };
         // The first test is cheap, and this runs after every step.

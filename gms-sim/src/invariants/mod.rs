@@ -8,7 +8,7 @@
 //! | p-4 | `one_view_per_number`, `views_go_on`, `majority_decides`, `coordinator_proposes`, `no_ghosts` |
 //! | p-5 | `fences_are_honest`, `fences_of_this_base`, `isolated_first`, `isolated_soon`, `voters_know` |
 //! | p-6 | `removals_explained` |
-//! | leases, tokens and roles | `one_cluster_acts`, `tokens_grow`, `leases_end`, `roles`, `shares` |
+//! | leases, tokens and roles | `one_cluster_acts`, `tokens_grow`, `leases_end`, `roles`, `clients`, `shares`, `priorities`, `schedules` |
 //! | rules of the health monitor | `contact_is_first_hand`, `accusers_can_judge`, `one_check_at_a_time`, `pauses_are_noticed`, `verdicts_follow` |
 //! | rules of the views | `leavers_leave_last` |
 //! | recovery | `progress`, `stays_well` |
@@ -16,6 +16,7 @@
 
 mod accusers_can_judge;
 mod bounded;
+mod clients;
 mod contact_is_first_hand;
 mod coordinator_proposes;
 mod crashed_leave_at_once;
@@ -37,9 +38,11 @@ mod one_check_at_a_time;
 mod one_cluster_acts;
 mod one_view_per_number;
 mod pauses_are_noticed;
+mod priorities;
 mod progress;
 mod removals_explained;
 mod roles;
+mod schedules;
 mod seats;
 mod shares;
 mod stays_well;
@@ -70,6 +73,8 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<roles::OneOwner>::default(),
         Box::<roles::RolesAreOwned>::default(),
         Box::<shares::SharesAreEven>::default(),
+        Box::<priorities::BestCandidateOwns>::default(),
+        Box::<schedules::SlotsAreCounted>::default(),
         Box::<leases_end::LeasesEnd>::default(),
         Box::<healthy_stay::HealthyStay>::default(),
         Box::<gone_is_gone::GoneIsGone>::default(),

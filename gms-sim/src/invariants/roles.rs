@@ -1,4 +1,4 @@
-//! No two members ever hold valid turns of one role, in whatever clusters, and tokens of turns grow (ro-4, ro-6). Where all is well,
+//! No two members or clients ever hold valid turns of one role, in whatever clusters, and tokens of turns grow (ro-4, ro-6). Where all is well,
 //! each role has an owner (ro-3).
 
 use std::collections::BTreeMap;
@@ -9,6 +9,7 @@ use crate::coverage::Tally;
 use crate::process::Process;
 use crate::world::{Look, Observer};
 
+use super::clients::{self, ClientWork};
 use super::progress::{are_together, quiet_since, time_limit};
 
 /// Longest time for which a role has no owner where all are together, in T: R twice, for a cluster that has just begun and for an
@@ -29,6 +30,7 @@ pub(crate) struct OneOwner {
     turns: BTreeMap<usize, Turn>,
     /// The roles that everybody wants.
     names: Vec<String>,
+    clients: ClientWork,
     tally: Tally,
 }
 
@@ -60,7 +62,7 @@ impl Observer for OneOwner {
             };
             return Err(look.truth.conditions.explain(text));
         }
-        Ok(())
+        self.clients.check(look, &mut self.tally)
     }
 }
 
@@ -88,7 +90,9 @@ impl Observer for RolesAreOwned {
     }
 
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
-        if look.scenario.roles + look.scenario.shards == 0 || look.now < self.next_look {
+        if look.scenario.roles + look.scenario.shards == 0 && look.truth.clients.is_empty()
+            || look.now < self.next_look
+        {
             return Ok(());
         }
         self.next_look = look.now + look.scenario.member_timeout / 8;
@@ -99,8 +103,14 @@ impl Observer for RolesAreOwned {
             self.free_since.clear();
             return Ok(());
         }
-        for name in look.scenario.role_names() {
-            if look.processes.iter().any(|process| turn(look, process, &name).is_some()) {
+        let mut wanted = clients::wanted(look, look.now - look.scenario.member_timeout / 4);
+        wanted.extend(look.scenario.role_names().into_iter().map(|name| {
+            let is_owned = look.processes.iter().any(|process| turn(look, process, &name).is_some());
+            (name, is_owned)
+        }));
+        self.free_since.retain(|free, _| wanted.iter().any(|(name, _)| name == free));
+        for (name, is_owned) in wanted {
+            if is_owned {
                 self.free_since.remove(&name);
                 continue;
             }

@@ -56,6 +56,8 @@ impl Observer for StaysWell {
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(event) = kind else { return Ok(()) };
         let is_bad = match event {
+            // Each wish of a client may take a view.
+            Event::ViewInstalled(change) if !look.truth.clients.is_empty() => !keeps_all(change),
             Event::ViewInstalled(change) => !only_lets_in(change),
             Event::Isolated(_)
             | Event::Excluded { .. }

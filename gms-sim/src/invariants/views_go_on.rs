@@ -6,7 +6,7 @@ use std::sync::Arc;
 use gms_core::event::{Subject, ViewChange};
 use gms_core::evidence::Evidence;
 use gms_core::protocol::message::{FrameBody, Installation};
-use gms_core::roles::{Role, RoleChange};
+use gms_core::roles::{Owner, Role, RoleChange};
 use gms_core::trace::StepKind;
 use gms_core::view::{Change, Crashed, Digest, Expelled, ViewMember};
 use gms_core::{Event, Member, MemberId, View};
@@ -72,7 +72,7 @@ fn digest_of(base: &View, change: &ViewChange, coordinator: MemberId) -> Digest 
             .map(|e| Expelled { member: e.member.id, reason: e.reason.clone(), by: e.by.clone() })
             .collect(),
         updated: updated(base, &change.view),
-        roles: roles(base, &change.view),
+        roles: [roles(base, &change.view), marks(base, &change.view)].concat(),
         seeds: Some(change.view.seeds()).filter(|seeds| *seeds != base.seeds()).cloned(),
         ..Change::empty(base, coordinator)
     };
@@ -92,7 +92,24 @@ fn roles(base: &View, view: &View) -> Vec<RoleChange> {
         let is_new = owner.is_some() || base.role(&role.name).is_none_or(|old| old.to != role.to);
         is_new.then(|| RoleChange { role: role.name.clone(), owner, to: role.to })
     };
-    view.roles().iter().filter_map(change).collect()
+    // A view leaves out a role that was freed and that nobody wants.
+    let dropped = base.roles().iter().filter(|role| view.role(&role.name).is_none());
+    let freed = dropped.filter(|role| role.owner != Owner::Free || base.is_lock(&role.name));
+    let mut changes: Vec<_> = freed.map(|role| RoleChange::owner(&role.name, Owner::Free)).collect();
+    changes.extend(view.roles().iter().filter_map(change));
+    changes.sort_by(|one, other| one.role.cmp(&other.role));
+    changes
+}
+
+/// The rows of the marks that this view dropped or added.
+fn marks(base: &View, view: &View) -> Vec<RoleChange> {
+    let mut changes = Vec::new();
+    for (with, without, owner) in [(base, view, Owner::Free), (view, base, Owner::Blocked)] {
+        let rows = with.mark_rows().iter().filter(|row| without.role(&row.name).is_none());
+        changes.extend(rows.map(|row| RoleChange::owner(&row.name, owner)));
+    }
+    changes.sort_by(|one, other| one.role.cmp(&other.role));
+    changes
 }
 
 impl Observer for ViewsGoOn {

@@ -4,6 +4,7 @@
 //! world, partitions, a lossy network, slow machines, and everything at once. T, the number of seeds, who gets heartbeats, what
 //! shows a death and who was started with a wrong seed list are drawn apart from the faults.
 
+mod clients;
 mod day;
 mod site;
 
@@ -88,6 +89,7 @@ pub fn scenario(seed: u64) -> Scenario {
     scenario.faults = day.faults();
     scenario.faults.extend(forgets(&scenario));
     site::add(&mut scenario);
+    scenario.faults.extend(clients::steps(&scenario));
     scenario.faults.sort_by_key(|step| step.at);
     scenario
 }
@@ -197,6 +199,6 @@ mod tests {
         let steps = (0..100).flat_map(|seed| scenario(seed).faults);
         let kinds: BTreeSet<String> = steps.map(|step| kind(&step.fault)).collect();
         // All but none: the list grows with the enum.
-        assert_eq!(kinds.len(), 32, "{kinds:?}");
+        assert_eq!(kinds.len(), 37, "{kinds:?}");
     }
 }

@@ -92,7 +92,7 @@ pub(super) const ONE_VIEW: Check = Check::new("one view change", |outcome| {
     }
 });
 
-/// All survivors see all losses within 1.25 T and a little for the network and the batch window.
+/// All survivors see all losses within 1.25 T and a little for the network.
 pub(super) const IN_TIME: Check =
     Check::new("every survivor is without every lost member within 1.25 T", |outcome| {
         let report = Report::new(outcome);

@@ -179,6 +179,7 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
         Fault::Recover { host, lost } if lost.is_empty() || lost.contains(host) => {
             Some(format!("lost is {lost:?}: name the lost seeds, without the survivor on host {host}"))
         }
+        Fault::DelayClients { by, .. } if *by > SPAN_MAX => Some(format!("by is {by:?}: at most 1000h")),
         Fault::Partition { groups } => fault_of_groups(groups),
         Fault::Link { link, .. } | Fault::Links { link } => link.fault(),
         _ => None,
@@ -215,6 +216,11 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::Proxy { host, .. }
         | Fault::KillProxy { host }
         | Fault::DropWatches { host, .. }
+        | Fault::Client { host, .. }
+        | Fault::KillClients { host, .. }
+        | Fault::FreezeClients { host, .. }
+        | Fault::CutClients { host, .. }
+        | Fault::DelayClients { host, .. }
         | Fault::Squat { host, .. }
         | Fault::Starve { host, .. }
         | Fault::Drift { host, .. }

@@ -4,13 +4,14 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
+use gms_text::{escape, excerpt};
 use serde::de::DeserializeOwned;
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 use toml::{Spanned, Table, Value};
 
 use super::check::fault_of;
-use super::values::Hosts;
+use super::values::{Hosts, ranges};
 use super::{Fault, Scenario, ScenarioError, Step, retired};
 use crate::network::Host;
 
@@ -35,6 +36,10 @@ const KEYS: [&str; 16] = [
 ];
 /// From so many neighbours on, a list of hosts is written as a range.
 const RANGE_MIN: usize = 4;
+/// Most hosts that all ranges of a file stand for. Without a limit, a few kilobytes could fill the memory.
+const RANGE_HOSTS_MAX: usize = 1_000_000;
+/// More than serde needs to list all kinds of faults.
+const POSSIBLE_BYTES_MAX: usize = 1_000;
 
 /// A mistake and its place in the file.
 struct Mistake {
@@ -50,11 +55,18 @@ impl Mistake {
     /// The mistake with the line in which it is.
     fn in_file(self, file: &str) -> ScenarioError {
         let text = self.text.trim_end().replace('\n', ", ");
+        // Both a quoted value and the list of what is possible may be long. Only the value is cut.
+        let text = match text.rsplit_once(", expected ") {
+            Some((found, possible)) if possible.len() < POSSIBLE_BYTES_MAX => {
+                format!("{}, expected {}", excerpt(found), escape(possible))
+            }
+            _ => excerpt(&text),
+        };
         let Some(before) = self.span.and_then(|span| file.get(..span.start)) else {
             return ScenarioError::File(text);
         };
         let number = before.matches('\n').count();
-        let line = file.lines().nth(number).unwrap_or_default().trim();
+        let line = excerpt(file.lines().nth(number).unwrap_or_default().trim());
         ScenarioError::File(format!("line {}, {line:?}: {text}", number + 1))
     }
 }
@@ -114,6 +126,10 @@ fn scenario(text: &str, warnings: &mut Vec<String>) -> Result<(Scenario, Vec<Ran
         let message = format!("unknown key `{}`, possible are {}", key.get_ref(), KEYS.join(", "));
         return Err(Mistake::at(&key.span(), message));
     }
+    if table.values().map(hosts_in_ranges).sum::<usize>() > RANGE_HOSTS_MAX {
+        let text = format!("its ranges add up to more than {RANGE_HOSTS_MAX} hosts: split the scenario");
+        return Err(Mistake { span: None, text });
+    }
     let faults = table.remove("fault").map(tables).transpose()?.unwrap_or_default();
     let mut scenario: Scenario = read(Spanned::new(span, DeValue::Table(table)))?;
     retired::limit_seeds(&mut scenario, warnings);
@@ -130,6 +146,17 @@ fn scenario(text: &str, warnings: &mut Vec<String>) -> Result<(Scenario, Vec<Ran
         }
     }
     Ok((scenario, spans))
+}
+
+fn hosts_in_ranges(value: &Spanned<DeValue<'_>>) -> usize {
+    match value.get_ref() {
+        DeValue::String(text) => {
+            ranges::<toml::de::Error>(text).into_iter().flatten().map(Iterator::count).sum()
+        }
+        DeValue::Array(items) => items.iter().map(hosts_in_ranges).sum(),
+        DeValue::Table(table) => table.values().map(hosts_in_ranges).sum(),
+        _ => 0,
+    }
 }
 
 /// The tables of an array of tables.

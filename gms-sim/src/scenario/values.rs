@@ -1,6 +1,7 @@
 //! Values in scenario files that people may write in several ways: shares, hosts, seeds.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 
@@ -97,23 +98,7 @@ impl<'de> Visitor<'de> for HostsVisitor {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Hosts, E> {
-        let mut hosts = Vec::new();
-        for part in text.split(',').map(str::trim) {
-            let (first, last) = part.split_once('-').unwrap_or((part, part));
-            let parse = |end: &str| {
-                let host = end.trim().parse::<Host>();
-                host.map_err(|_| E::custom(format!("{text:?} names no hosts: write them like \"3-5, 8\"")))
-            };
-            let (first, last) = (parse(first)?, parse(last)?);
-            if last >= HOSTS_MAX {
-                return Err(out_of_range(&last));
-            }
-            if first > last {
-                return Err(E::custom(format!("{part:?} begins after its end: write the lower host first")));
-            }
-            hosts.extend(first..=last);
-        }
-        Ok(Hosts(hosts))
+        Ok(Hosts(ranges::<E>(text)?.into_iter().flatten().collect()))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Hosts, A::Error> {
@@ -123,6 +108,28 @@ impl<'de> Visitor<'de> for HostsVisitor {
         }
         Ok(Hosts(hosts))
     }
+}
+
+/// Parses `3-5, 8`.
+pub(super) fn ranges<E: Error>(text: &str) -> Result<Vec<RangeInclusive<Host>>, E> {
+    let wrong = || E::custom(format!("{text:?} names no hosts: write them like \"3-5, 8\""));
+    // Spaces around a dash don't separate.
+    let tight = text.split('-').map(str::trim).collect::<Vec<_>>().join("-");
+    let mut ranges = Vec::new();
+    for part in gms_text::list(&tight) {
+        let (first, last) = part.split_once('-').unwrap_or((part, part));
+        let (Ok(first), Ok(last)) = (first.parse::<Host>(), last.parse::<Host>()) else {
+            return Err(wrong());
+        };
+        if last >= HOSTS_MAX {
+            return Err(out_of_range(&last));
+        }
+        if first > last {
+            return Err(E::custom(format!("{part:?} begins after its end: write the lower host first")));
+        }
+        ranges.push(first..=last);
+    }
+    if ranges.is_empty() { Err(wrong()) } else { Ok(ranges) }
 }
 
 fn out_of_range<E: Error>(value: &dyn fmt::Display) -> E {

@@ -54,6 +54,7 @@ impl World {
             }
             Item::Fault(fault) => self.apply(*fault),
             Item::Order { order, until } => self.insist(*order, until),
+            Item::Client { client, item } => self.happen_to_client(client, *item),
             Item::Move { role } => self.move_role(role),
             Item::WorkEnds { process, role, token } => self.end_work(process, role, token),
             Item::Awake { host } => self.wake_machine(host),
@@ -131,7 +132,9 @@ impl World {
         let received_at = self.processes[index].clock.local(self.now);
         let input = match arrival {
             Arrival::Datagram { from, at, bytes } => {
-                let datagram = codec::decode_datagram(&bytes).expect("what was encoded can be decoded");
+                let Ok(datagram) = codec::decode_datagram(&bytes) else {
+                    return self.read_detour(index, &bytes);
+                };
                 self.recycle(bytes);
                 if let Some(since) = self.processes[index].deceived_since() {
                     let ran = |p: &Process| p.is_running() && p.runs_since <= since;
@@ -166,6 +169,14 @@ impl World {
             }
         };
         self.handle(index, input);
+    }
+
+    /// Observers don't see it arrive, because they would count it as contact.
+    fn read_detour(&mut self, index: usize, bytes: &[u8]) {
+        let frame = codec::decode_frame(bytes).expect("what was encoded can be decoded");
+        let process = &mut self.processes[index];
+        process.node.handle_detour(process.clock.local(self.now), frame);
+        self.drain(index);
     }
 
     fn wake(&mut self, index: usize, plan: u64) {

@@ -93,6 +93,17 @@ impl World {
                 }
             }
             Fault::AddSeed { .. } | Fault::RemoveSeed { .. } | Fault::Recover { .. } => self.operate(fault),
+            fault => self.apply_to_clients(fault),
+        }
+    }
+
+    fn apply_to_clients(&mut self, fault: Fault) {
+        match fault {
+            Fault::Client { host, takes, hold } => self.start_client(host, takes, hold),
+            Fault::KillClients { host, .. }
+            | Fault::FreezeClients { host, .. }
+            | Fault::CutClients { host, .. }
+            | Fault::DelayClients { host, .. } => self.trouble_clients(host, &fault),
             fault => self.apply_to_network(fault),
         }
     }
@@ -244,6 +255,7 @@ impl World {
 
     fn heal(&mut self) {
         self.net.heal(self.scenario.network.clone());
+        self.truth.clients.iter_mut().for_each(|client| client.delay = Duration::ZERO);
         for index in 0..self.processes.len() {
             let process = &self.processes[index];
             if process.is_up() && process.running != Running::Yes {

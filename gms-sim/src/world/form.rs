@@ -56,6 +56,7 @@ impl World {
             operator: super::operator::Operator::default(),
             queue: Queue::new(),
             plans: 0,
+            claimants: Vec::new(),
             truth,
             metrics: Metrics::new(GENESIS),
             observers,

@@ -1,6 +1,7 @@
 //! The world: processes, network and time, and the loop that moves them from one event to the next.
 
 mod arrive;
+mod clients;
 mod faults;
 mod form;
 mod observe;
@@ -100,6 +101,10 @@ enum Item {
         after: usize,
     },
     Fault(Box<Fault>),
+    Client {
+        client: usize,
+        item: Box<clients::ClientItem>,
+    },
     /// A watch connection reaches the other end's kernel.
     WatchOpens {
         process: usize,
@@ -151,6 +156,8 @@ pub struct World {
     operator: Operator,
     queue: Queue<Item>,
     plans: u64,
+    /// For each claim, by its id: the client that made it.
+    claimants: Vec<usize>,
     truth: Truth,
     metrics: Metrics,
     observers: Vec<Box<dyn Observer>>,
@@ -286,6 +293,7 @@ impl World {
     }
 
     fn drain(&mut self, index: usize) {
+        self.advance_clients(index);
         let mut outputs = 0;
         while let Some(output) = self.processes[index].node.poll_output() {
             outputs += 1;
@@ -302,6 +310,7 @@ impl World {
             process.wake = None;
             return;
         };
+        let local = process.clients.poll_timeout().map_or(local, |clients| clients.min(local));
         let at = process.clock.world(local).max(self.now);
         if process.wake.is_some_and(|(planned, _)| planned == at) {
             return;

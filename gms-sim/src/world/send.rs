@@ -7,7 +7,7 @@ use gms_core::evidence::ProbeOutcome;
 use gms_core::protocol::Output;
 use gms_core::protocol::codec;
 use gms_core::protocol::input::{Input, SendFailure};
-use gms_core::protocol::message::{CheckAnswer, Datagram, Frame};
+use gms_core::protocol::message::{CheckAnswer, DATAGRAM_BYTES_MAX, Datagram, Frame};
 use gms_core::protocol::output::{CheckTarget, Destination, FrameToken, ProbeId};
 use gms_core::{Event, Timestamp, View};
 
@@ -24,7 +24,10 @@ impl World {
         match output {
             Output::Send { to, datagram } => self.send_datagram(from, to, &datagram),
             Output::SendStream { to, frame, deadline, token } => {
-                self.send_frame(from, to, &frame, deadline, token);
+                match self.processes[from].node.detour(token, &frame) {
+                    Some(address) => self.send_detour(from, address, &frame),
+                    None => self.send_frame(from, to, &frame, deadline, token),
+                }
             }
             Output::StartProbe { probe, target, deadline } => self.start_probe(from, probe, target, deadline),
             Output::AnswerCheck { handle, answer } => {
@@ -53,11 +56,23 @@ impl World {
     }
 
     fn send_datagram(&mut self, from: usize, to: std::net::SocketAddr, datagram: &Datagram) {
-        let process = &self.processes[from];
-        let (host, source) = (process.host, address(process.host, process.slot));
         let mut bytes = self.spare.pop().unwrap_or_default();
         bytes.clear();
         codec::encode_datagram(datagram, &mut bytes).expect("what a node sends can be encoded");
+        self.send_packet(from, to, bytes);
+    }
+
+    fn send_detour(&mut self, from: usize, to: std::net::SocketAddr, frame: &Frame) {
+        let mut bytes = Vec::new();
+        codec::encode_frame(frame, &mut bytes).expect("what a node sends can be encoded");
+        if bytes.len() <= DATAGRAM_BYTES_MAX {
+            self.send_packet(from, to, bytes);
+        }
+    }
+
+    fn send_packet(&mut self, from: usize, to: std::net::SocketAddr, bytes: Vec<u8>) {
+        let process = &self.processes[from];
+        let (host, source) = (process.host, address(process.host, process.slot));
         self.metrics.count_datagram(bytes.len());
         let Some((to_host, port)) = host_of(to) else {
             self.spare.push(bytes);
@@ -181,6 +196,11 @@ impl World {
             Event::Joined { .. } => {
                 self.processes[index].backoff.joined(self.now);
             }
+            // The client works on those, not the member's application.
+            Event::RoleAcquired { role, .. }
+            | Event::RoleLost { role, .. }
+            | Event::HandoverAsked { role, .. }
+                if role.starts_with(crate::client::PREFIX) => {}
             Event::RoleAcquired { role, token } => self.begin_work(index, role, *token),
             Event::RoleLost { role, token } | Event::HandoverAsked { role, token } => {
                 self.stop_work(index, role, *token)

@@ -59,6 +59,7 @@ impl World {
     pub(super) fn reincarnate(&mut self, before: usize) {
         let birth = self.processes[before].rebirth(self.now);
         let index = self.begin(birth);
+        self.processes[index].clients = std::mem::take(&mut self.processes[before].clients);
         self.watches.hand_over(before, index);
         let Process { running, is_sick, .. } = self.processes[before];
         if is_sick {

@@ -70,6 +70,13 @@ impl Cut {
         ways.map(|(from, to, bits)| Self { from, to, udp: bits & 1 != 0, tcp: bits & 2 != 0 })
     }
 
+    /// TCP between `host` and all others.
+    pub(crate) fn streams_of(host: Host, members: usize) -> impl Iterator<Item = Self> {
+        (0..members)
+            .filter(move |other| *other != host)
+            .flat_map(move |other| Self::between(host, other, 0b1010))
+    }
+
     fn fault(self) -> Fault {
         let Self { from, to, udp, tcp } = self;
         if udp && tcp {
@@ -103,21 +110,40 @@ impl Case {
 
     /// Whether `host` and a majority of the seeds stay alive and can all talk to each other.
     fn is_with_majority(&self, host: Host) -> bool {
+        self.is_with_majority_despite(host, |_| false)
+    }
+
+    fn is_with_majority_despite(&self, host: Host, is_harmless: impl Fn(&Cut) -> bool) -> bool {
         let Cluster { seeds, owner, .. } = self.cluster;
         (0..1_u32 << seeds).filter(|set| set.count_ones() as usize > seeds / 2).any(|set| {
             let has = |other: Host| other == host || set >> other & 1 == 1;
-            let is_cut = self.cuts.iter().any(|cut| has(cut.from) && has(cut.to));
+            let is_cut = self.cuts.iter().any(|cut| has(cut.from) && has(cut.to) && !is_harmless(cut));
             !is_cut && (self.kill_after.is_none() || !has(owner))
         })
     }
 
-    /// Makes the cuts after `wait`. Returns the longest time without an owner, or what went wrong.
-    pub(crate) fn run(&self, wait: Duration) -> Result<Duration, String> {
+    /// Starts the cluster, and makes the cuts after `wait`.
+    pub(crate) fn begin(&self, wait: Duration) -> World {
         let mut world = self.cluster.start();
         world.run_for(wait);
         self.cuts.iter().for_each(|cut| world.inflict(cut.fault()));
+        world
+    }
+
+    /// Returns the longest time without an owner, or what went wrong.
+    pub(crate) fn run(&self, wait: Duration) -> Result<Duration, String> {
+        let mut world = self.begin(wait);
         let kill = self.kill_after.map(|after| (after, self.cluster.owner));
-        follow(&mut world, |host| self.is_with_majority(host), kill)
+        let gap = follow(&mut world, |host| self.is_with_majority(host), kill)?;
+        if kill.is_none() {
+            // The next view must not disturb an owner that lacks nothing but its own streams.
+            let has_datagrams = |host| {
+                self.is_with_majority_despite(host, |cut| !cut.udp && [cut.from, cut.to].contains(&host))
+            };
+            world.inflict(Fault::Start { host: self.cluster.members });
+            follow(&mut world, has_datagrams, None).map_err(|why| format!("at a later view, {why}"))?;
+        }
+        Ok(gap)
     }
 }
 

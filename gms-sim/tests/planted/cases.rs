@@ -3,7 +3,7 @@
 use gms_core::protocol::planted::Planted::{self, *};
 use gms_sim::{Scenario, World, mixed};
 
-use crate::{restarts, scripts};
+use crate::{clients, restarts, scripts};
 
 /// What should come about, and whether it did not.
 type Aim = (&'static str, fn(&World) -> bool);
@@ -43,6 +43,7 @@ const fn case(
 pub(crate) static MIXED: Workload = plain("mixed", mixed::scenario);
 pub(crate) static SINGLE: Workload =
     plain("mixed without shards", |seed| Scenario { shards: 0, ..mixed::scenario(seed) });
+static JOB: Workload = plain("a scheduled job moves", clients::job_moves);
 static SPLIT: Workload = plain("even split", scripts::even_split);
 static LEAVERS: Workload = plain("leavers kept it connected", scripts::leavers_kept_it_connected);
 static JOINER: Workload = plain("a joiner missed its time", scripts::a_joiner_missed_its_time);
@@ -148,6 +149,27 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ShardsMoveUnasked], &MIXED, 200, ONE_OWNER),
     case(&[SharesStayUneven], &MIXED, 200, "shards are spread evenly where all is well"),
     case(&[JoinersLive], &LARGE, 8, "who never got its view is out after R"),
+    case(
+        &[TimeOutlastsLease],
+        &plain("a client's member is cut off", clients::member_is_cut_off),
+        16,
+        ONE_OWNER,
+    ),
+    case(
+        &[TimeCountsFromAnswer],
+        &plain("a client's answers are late", clients::answers_are_late),
+        60,
+        ONE_OWNER,
+    ),
+    case(&[ClientsStopAtOnce], &plain("a client's member leaves", clients::member_leaves), 8, ONE_OWNER),
+    case(&[HangUpIsDeath], &plain("a client's connection breaks", clients::connection_breaks), 8, ONE_OWNER),
+    case(&[ClientsDieWithMember], &plain("a client's member crashes", clients::member_crashes), 8, ONE_OWNER),
+    case(&[ReleaseIgnoresToken], &plain("clients' turns are short", clients::turns_are_short), 8, ONE_OWNER),
+    case(&[PrioritiesIgnored], &JOB, 8, "a role goes to its best fit candidate"),
+    case(&[OwnersClockDecides], &JOB, 16, "a slot starts before it is due"),
+    case(&[MissedSlotsUncounted], &JOB, 16, "the counts don't add up"),
+    case(&[RetryKeepsAttempt], &JOB, 16, "began after"),
+    case(&[TurnsForgetProgress], &JOB, 8, "the counts don't add up"),
 ];
 
 /// Faults that another rule makes harmless, as far as anything that a cluster does can tell; `docs/testing.md` says

@@ -3,6 +3,7 @@
 //! `docs/testing.md` says how to print a table of what notices each.
 
 mod cases;
+mod clients;
 mod restarts;
 mod scripts;
 #[path = "../support/sweep.rs"]

@@ -4,7 +4,7 @@ use gms_sim::coverage::{Exemption, Tally};
 use gms_sim::invariants::{self, PROGRESS};
 use gms_sim::network::Link;
 use gms_sim::run::Outcome;
-use gms_sim::{Fault, Scenario};
+use gms_sim::{Fault, Scenario, Takes};
 
 use crate::files::load;
 use crate::{T, at, run, scenario, seconds};
@@ -34,6 +34,7 @@ fn every_invariant_counts_its_cases() {
         at(25, Fault::Expel { host: 2, by: 1 }),
         at(35, Fault::Cut { from: 2, to: 1 }),
         at(45, Fault::Heal),
+        at(45, Fault::Client { host: 0, takes: Takes::Job, hold: None }),
     ];
     let outcome = run(Scenario { shards: 2, ..scenario(7, 100, faults) });
     assert_checked(&outcome, &invariants::all().iter().map(|invariant| invariant.name()).collect::<Vec<_>>());

@@ -1,6 +1,7 @@
 //! Situations that must end well, in the simulated world with all invariants: see docs/testing.md.
 
 mod agreement;
+mod clients;
 mod coverage;
 mod files;
 mod machines;

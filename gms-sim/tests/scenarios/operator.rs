@@ -1,7 +1,9 @@
 //! An operator changes the seed list or recovers the cluster, while a role has an owner.
 
+use std::time::Duration;
+
 use gms_sim::run::Outcome;
-use gms_sim::{Fault, Scenario, Step};
+use gms_sim::{Fault, Scenario, Step, World, invariants};
 
 use crate::{at, run, scenario};
 
@@ -32,6 +34,21 @@ fn a_seed_is_replaced_in_two_steps() {
 #[test]
 fn the_coordinator_gives_up_its_seat() {
     assert_seeds(&run_with_role(vec![at(1, Fault::RemoveSeed { host: 0, by: 1 })]), 5, &[1, 2]);
+}
+
+#[test]
+//= docs/protocol.md#vw-14
+fn a_leaver_waits_for_a_new_seed_to_take_its_seat() {
+    let mut world = World::new(scenario(5, 60, Vec::new()), invariants::all()).unwrap();
+    let cluster = world.processes()[0].view().unwrap().cluster();
+    world.inflict(Fault::AddSeed { host: 3, by: 1 });
+    let patience = Duration::from_secs(20);
+    world.run_until(world.now() + patience, |world| world.processes()[2].node().seeds().len() == 4);
+    world.inflict(Fault::Leave { host: 2 });
+    world.run_for(patience);
+    let views: Vec<_> =
+        world.up().filter_map(|p| p.view()).map(|v| (v.cluster(), v.len(), v.seats())).collect();
+    assert_eq!((views, world.violation()), (vec![(cluster, 4, 4); 4], None));
 }
 
 #[test]

@@ -155,7 +155,7 @@ impl Exchange {
     }
 
     /// What the echo in `head` proves; it is remembered under the state that the head shows.
-    pub(super) fn handle_echo(&mut self, head: &Head, at: Timestamp) -> Option<Proof> {
+    pub(super) fn handle_echo(&mut self, head: &Head, installed: ViewId, at: Timestamp) -> Option<Proof> {
         let echo = head.echo?;
         let known = echo.number > self.before_first
             && echo.number <= self.last_number
@@ -171,8 +171,8 @@ impl Exchange {
         }
         self.judge_way_out(echo.number, at);
         let shown = Shown { view: head.view, accepted: head.accepted };
-        planted!(EchoCountsFromArrival => self.remember_echo(Echoed { shown, sent: at }));
-        self.remember_echo(Echoed { shown, sent });
+        planted!(EchoCountsFromArrival => self.remember_echo(Echoed { shown, sent: at }, installed));
+        self.remember_echo(Echoed { shown, sent }, installed);
         Some(Proof { sent, uncounted: held.mul_f32(SLOWEST_CLOCK).saturating_sub(at.since(sent)) })
     }
 
@@ -187,7 +187,7 @@ impl Exchange {
         }
     }
 
-    fn remember_echo(&mut self, echoed: Echoed) {
+    fn remember_echo(&mut self, echoed: Echoed, installed: ViewId) {
         if let Some(newest) = self.echoes.iter_mut().find(|e| e.shown == echoed.shown) {
             if echoed.sent >= newest.sent {
                 *newest = echoed;
@@ -195,7 +195,14 @@ impl Exchange {
             return;
         }
         if self.echoes.len() == ECHO_MEMORY {
-            self.echoes.remove(0);
+            // A member that lags behind quick views lives on the newest echo that counts, and needs the next ones soon.
+            let counts =
+                |e: &Echoed| e.shown.view < installed || e.shown == Shown { view: installed, accepted: None };
+            let counting = || (0..ECHO_MEMORY).filter(|place| counts(&self.echoes[*place]));
+            let spare =
+                counting().min_by_key(|place| self.echoes[*place].sent).filter(|_| counting().count() > 1);
+            let furthest = (0..ECHO_MEMORY).rfind(|place| !counts(&self.echoes[*place]));
+            self.echoes.remove(spare.or(furthest).expect("each echo counts or does not"));
         }
         // Most members show one state or two.
         self.echoes.reserve_exact(1);

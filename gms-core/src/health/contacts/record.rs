@@ -69,13 +69,6 @@ impl Record {
         record
     }
 
-    /// Takes the record out and leaves one of which nothing is known.
-    pub(super) const fn take(&mut self) -> Self {
-        let mut rest = Self::new(self.id, self.since, self.numbered);
-        rest.expected = self.expected;
-        std::mem::replace(self, rest)
-    }
-
     fn exchange(&self) -> &Exchange {
         self.exchange.as_deref().unwrap_or(&NOTHING)
     }
@@ -212,26 +205,34 @@ impl Record {
     pub(crate) fn handle_datagram(
         &mut self,
         head: &Head,
+        installed: ViewId,
         answers: Answers,
         received_at: Timestamp,
     ) -> Contact {
         let fresh = self.exchange_mut().take_number(head.number, received_at);
-        planted!(StaleIsContact => return self.handle_head(head, answers, true, received_at));
-        self.handle_head(head, answers, fresh, received_at)
+        planted!(StaleIsContact => return self.handle_head(head, installed, answers, true, received_at));
+        self.handle_head(head, installed, answers, fresh, received_at)
     }
 
     /// Takes a frame from it into account. Streams have numbers of their own.
-    pub(crate) fn handle_frame(&mut self, head: &Head, received_at: Timestamp) -> Contact {
+    pub(crate) fn handle_frame(&mut self, head: &Head, installed: ViewId, received_at: Timestamp) -> Contact {
         let fresh = self.exchange_mut().take_frame_number(head.number);
-        self.handle_head(head, Answers::Nothing, fresh, received_at)
+        self.handle_head(head, installed, Answers::Nothing, fresh, received_at)
     }
 
-    fn handle_head(&mut self, head: &Head, answers: Answers, fresh: bool, at: Timestamp) -> Contact {
+    fn handle_head(
+        &mut self,
+        head: &Head,
+        installed: ViewId,
+        answers: Answers,
+        fresh: bool,
+        at: Timestamp,
+    ) -> Contact {
         let counts = fresh && !head.flags.isolated && !head.flags.sick;
         let exchange = self.exchange_mut();
         let mut proof = None;
         if fresh {
-            proof = exchange.handle_echo(head, at);
+            proof = exchange.handle_echo(head, installed, at);
             exchange.flags = Some(head.flags);
             exchange.newest_view = exchange.newest_view.max(head.view);
         }

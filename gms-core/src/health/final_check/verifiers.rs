@@ -143,7 +143,7 @@ fn is_refused(suspect: &MemberId, report: &VerifierReport) -> bool {
 }
 
 /// Puts a report in, in place of an earlier one of the same member.
-pub(super) fn note_report(reports: &mut Vec<VerifierReport>, report: VerifierReport) {
+pub(in crate::health) fn note_report(reports: &mut Vec<VerifierReport>, report: VerifierReport) {
     match reports.iter_mut().find(|r| r.by == report.by) {
         Some(known) => *known = report,
         None => reports.push(report),

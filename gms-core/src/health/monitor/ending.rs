@@ -6,15 +6,15 @@ use std::time::Duration;
 use crate::event::Event;
 use crate::evidence::{Finding, Reason, Verdict, VerifierReport};
 use crate::facts::Facts;
-use crate::health::final_check::{self, Ended};
+use crate::health::final_checks;
 use crate::health::link_watch::link_report;
 use crate::health::suspicion;
+use crate::health::verdict::Ended;
 use crate::member::MemberId;
-use crate::message::DatagramBody;
 use crate::outbox::Outbox;
 use crate::output::CommandResult;
 
-use super::Health;
+use super::{Health, large};
 
 impl Health {
     /// Whether this member may raise a suspicion of `id`: one that is cut off or sick accuses nobody.
@@ -38,7 +38,7 @@ impl Health {
             let Some(accusation) = suspicion::as_accusation(facts, &self.peers, id) else { continue };
             self.announce(facts, *id, facts.me.id, reason, accusation.silent_for, out);
             if is_acting {
-                final_check::accuse(facts, &mut self.peers, id, &accusation);
+                final_checks::accuse(facts, &mut self.peers, id, &accusation);
             }
         }
         self.peers.reconsider();
@@ -112,6 +112,9 @@ impl Health {
             //= docs/protocol.md#fd-25
             self.peers.of_mut(ended.suspect).verdict = ended.standing.take();
         }
+        if ended.is_surely_dead {
+            final_checks::handle_watcher_died(facts, &mut self.peers, &ended.suspect);
+        }
         let member = facts.subject(&ended.suspect);
         out.event(Event::FinalCheckFailed { member, verdict, evidence: ended.evidence });
     }
@@ -121,9 +124,7 @@ impl Health {
         let id = ended.suspect;
         let evidence = Arc::clone(&ended.evidence);
         if ended.is_official || !ended.evidence.accusations.is_empty() {
-            for other in facts.others() {
-                out.datagram(other.id, DatagramBody::FinalCheckPassed { member: id });
-            }
+            large::tell_passed(facts, id, &evidence, out);
         }
         out.event(Event::FinalCheckPassed { member: facts.subject(&id), evidence });
         let is_heard = facts.is_heard_lately(&id);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::evidence::Reason;
 use crate::facts::Facts;
-use crate::health::final_check;
+use crate::health::final_checks;
 use crate::health::suspicion;
 use crate::health::watch;
 use crate::member::MemberId;
@@ -49,10 +49,10 @@ impl Health {
         is_official: bool,
         out: &mut Outbox,
     ) {
-        final_check::begin(facts, &mut self.peers, found, is_official, &mut self.rng, out);
+        final_checks::begin(facts, &mut self.peers, found, is_official, &mut self.rng, out);
         self.peers.timers.sweep = facts.now;
-        if found.iter().any(|(_, reason)| reason.is_refusal()) {
-            self.sound_out(facts, out);
+        for (dead, _) in found.iter().filter(|(_, reason)| reason.is_refusal()) {
+            self.sound_out_after(facts, dead, out);
         }
     }
 
@@ -138,8 +138,8 @@ impl Health {
         for id in facts.others().map(|m| m.id).filter(|id| self.is_open(id)) {
             if let Some(reason) = self.accused_reason(facts, &id) {
                 found.push((id, reason));
-            } else if self.is_check_due(facts, &id)
-                && (!facts.isolated || facts.hears_majority && before_me.contains(&id))
+            } else if (!facts.isolated || facts.hears_majority && before_me.contains(&id))
+                && self.is_check_due(facts, &id)
             {
                 let in_office = before_me.contains(&id);
                 found.push((id, if in_office { Reason::InOffice } else { Reason::Silent }));
@@ -149,7 +149,7 @@ impl Health {
             }
         }
         //= docs/protocol.md#fd-23
-        if !found.is_empty() || final_check::is_any_official(&self.peers) {
+        if !found.is_empty() || final_checks::is_any_official(&self.peers) {
             found.append(&mut beside);
         }
         found
@@ -169,18 +169,15 @@ impl Health {
     fn is_check_due(&self, facts: &Facts, id: &MemberId) -> bool {
         let Some(record) = facts.contacts.get(id).filter(|r| r.is_expected()) else { return false };
         let due = self.peers.final_check_due(record, facts.timing());
-        let patience = if watch::would_hear(facts, &self.peers, id) {
-            Duration::ZERO
-        } else {
-            facts.timing().check_timeout
-        };
-        facts.now >= due + patience
+        // `would_hear` comes last: for a healthy member it looks at all others, and a sweep asks about each member.
+        facts.now >= due + facts.timing().check_timeout
+            || facts.now >= due && watch::would_hear(facts, &self.peers, id)
     }
 
     /// The next moment at which somebody is silent for long enough. Where somebody is and nothing can be done about it
     /// at present, it looks again after a heartbeat: offices change without a message of their own.
     fn next_sweep(&self, facts: &Facts, is_acting: bool) -> Timestamp {
-        let look_beside = is_acting && !facts.isolated && final_check::is_any_official(&self.peers);
+        let look_beside = is_acting && !facts.isolated && final_checks::is_any_official(&self.peers);
         let soon = facts.now + facts.timing().heartbeat_interval;
         let short = facts.timing().short_silence();
         let mut peers = self.peers.iter();

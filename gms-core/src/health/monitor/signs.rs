@@ -1,21 +1,27 @@
 //! What follows from signs of death: the part of [`Health`] that makes deaths cost milliseconds.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
-use crate::config::CrashDetection;
+use crate::config::{AUTO_RECIPIENTS_VIEW_MAX, CrashDetection};
 use crate::evidence::{Finding, ProbeOutcome, Reason};
 use crate::facts::Facts;
-use crate::health::final_check;
+use crate::health::final_checks;
 use crate::health::signs;
+use crate::health::verdict::PROOF_MAX;
 use crate::health::watch;
 use crate::member::MemberId;
-use crate::message::{Answers, DatagramBody};
+use crate::message::{Answers, DatagramBody, RequestId};
 use crate::outbox::Outbox;
 use crate::output::{ProbeId, WatchId};
 use crate::proof::{NoProof, WatchReport};
+use crate::time::Timestamp;
 use crate::wire::WireVersion;
 
 use super::Health;
+
+/// How long a removal waits for members that are sounded out, beside four round trips.
+const ANSWER_MAX: Duration = Duration::from_millis(10);
 
 impl Health {
     /// A watch connection ended, or could not be opened.
@@ -65,7 +71,7 @@ impl Health {
     pub(crate) fn handle_unreachable(&mut self, facts: &Facts, to: SocketAddr, out: &mut Outbox) {
         let at_address = facts.others().find(|m| m.endpoint.addr == to).map(|m| m.id);
         let Some(member) = at_address.filter(|_| is_fast(facts)) else { return };
-        if let Some(ended) = final_check::handle_unreachable(facts, &mut self.peers, &member, out) {
+        if let Some(ended) = final_checks::handle_unreachable(facts, &mut self.peers, &member, out) {
             return self.conclude(facts, ended, facts.me.id, out);
         }
         if self.is_worth_a_look(facts, member) {
@@ -115,13 +121,43 @@ impl Health {
     /// Whoever died together with a member that is gone tells so at once: a datagram to each finds nobody there.
     //= docs/protocol.md#fd-33
     pub(super) fn sound_out(&mut self, facts: &Facts, out: &mut Outbox) {
-        if !is_fast(facts) || facts.now < self.sound_out_from {
+        let is_recent = |at| facts.now.since(at) < facts.timing().heartbeat_interval;
+        if !is_fast(facts) || self.sounded_out_at.is_some_and(is_recent) {
             return;
         }
-        self.sound_out_from = facts.now + facts.timing().heartbeat_interval;
-        for id in facts.others().map(|m| m.id).filter(|id| !self.is_suspect(id)) {
-            out.datagram(id, DatagramBody::Heartbeat { answers: Answers::Nothing });
+        self.sounded_out_at = Some(facts.now);
+        let request = RequestId(self.rng.u64(..));
+        for target in facts.others().map(|m| m.id).filter(|id| !self.is_suspect(id)) {
+            // In a large view, reading all answers would take longer than the wait that they end.
+            let wants_answer =
+                facts.view.len() <= AUTO_RECIPIENTS_VIEW_MAX && self.peers.of(&target).final_check.is_none();
+            let body = if wants_answer {
+                DatagramBody::HeartbeatRequest { target, request, reason: Reason::Requested }
+            } else {
+                DatagramBody::Heartbeat { answers: Answers::Nothing }
+            };
+            out.datagram(target, body);
         }
+    }
+
+    /// Until when a removal waits for the members that were sounded out and have not answered.
+    //= docs/protocol.md#vw-1
+    pub(super) fn answers_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
+        let asked = self.sounded_out_at.filter(|at| facts.now.since(*at) < facts.timing().check_timeout)?;
+        let until = |id: MemberId| {
+            let record = facts.contacts.get(&id).filter(|record| record.echoed(|_| true) < Some(asked))?;
+            let wait = if self.signs.is_looking_at(&id) { PROOF_MAX } else { ANSWER_MAX };
+            Some(
+                asked
+                    + (record.link().rtt().unwrap_or_default() * 4 + wait).min(facts.timing().check_timeout),
+            )
+        };
+        facts
+            .others()
+            .map(|m| m.id)
+            .filter(|id| !self.is_suspect(id))
+            .filter_map(until)
+            .find(|at| *at > facts.now)
     }
 
     /// Repeats the looks that are due.

@@ -141,7 +141,8 @@ fn an_unclear_look_begins_a_check() {
         desk.lines();
         desk.probe_brings(outcome);
         desk.settle();
-        assert_eq!(desk.lines(), ["100 ask m3"], "{outcome:?}");
+        let again = (outcome == ProbeOutcome::Reset).then_some("100 connect m3");
+        assert_eq!(desk.lines(), Vec::from_iter(["100 ask m3"].into_iter().chain(again)), "{outcome:?}");
         desk.hears(3);
         desk.pass(300, &[0, 1, 3, 4]);
         assert!(!desk.health.is_suspect(&id(3)), "{outcome:?}: any contact ends it");
@@ -151,18 +152,20 @@ fn an_unclear_look_begins_a_check() {
 /// A kernel closes the connections of a killed process before its listener.
 #[test]
 //= docs/protocol.md#fd-29
-fn a_reset_look_is_repeated_six_times() {
+fn a_reset_look_is_repeated_seven_times() {
     let mut desk = resting(5, 2);
     desk.watch_ends(WatchEnd::Broken);
     let mut looked = Vec::new();
     for _ in 0..200 {
         looked.extend(desk.lines_with("connect"));
-        if desk.is_connecting() {
+        while desk.is_connecting() {
             desk.probe_brings(ProbeOutcome::Reset);
+            desk.settle();
+            looked.extend(desk.lines_with("connect"));
         }
         desk.pass(1, &[0, 1, 4]);
     }
-    assert_eq!(looked, [100, 101, 103, 107, 115, 131, 163].map(|ms| format!("{ms} connect m3")));
+    assert_eq!(looked, [100, 100, 101, 103, 107, 115, 131, 163].map(|ms| format!("{ms} connect m3")));
 
     let mut refused = resting(5, 2);
     refused.watch_ends(WatchEnd::Broken);
@@ -278,15 +281,12 @@ fn tells_of_a_refusal(desk: &mut Desk) {
 //= docs/protocol.md#fd-33
 fn a_checker_told_of_a_refusal_asks_everybody() {
     let mut desk = told_of_a_refusal();
-    let heartbeats: Vec<String> = [1, 2, 3, 4, 5].map(|n| format!("100 heartbeat to m{n}")).to_vec();
-    let lines = desk.lines();
-    let sent: Vec<_> = lines.iter().filter(|line| line.contains("heartbeat to")).cloned().collect();
-    assert_eq!(sent, heartbeats, "{lines:?}");
+    assert_eq!(desk.lines_with("ask m"), [3, 1, 2, 4, 5].map(|n| format!("100 ask m{n}")));
     let requests = [request(4, Reason::Refused, None)];
     desk.with(|h, s, out| {
         h.handle_suspect_members(s, id(2), Flags::default(), AccusationId(2), &requests, out);
     });
-    assert!(desk.lines_with("heartbeat to").is_empty(), "they were sounded out a moment ago");
+    assert_eq!(desk.lines_with("ask m"), ["100 ask m4"], "the others were sounded out a moment ago");
 }
 
 #[test]

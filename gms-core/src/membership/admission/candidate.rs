@@ -60,6 +60,8 @@ pub(super) struct Candidate {
     /// Whether it is at its address for all that is known: it spoke from that host, or it has answered. Else somebody may only claim
     /// the address of a host that has nothing to do with it.
     pub(super) is_reached: bool,
+    /// Whether a member that stays has its name, address or short id. Worked out once for each view.
+    pub(super) is_blocked: bool,
     /// Since when it has been asked to show itself.
     asked_since: Timestamp,
     request: RequestId,
@@ -80,6 +82,7 @@ impl Candidate {
             reply: join.reply,
             arrived: now,
             is_reached: join.is_from_its_host(),
+            is_blocked: false,
             asked_since: now,
             request: RequestId::default(),
             heard_at: None,
@@ -133,12 +136,6 @@ impl Candidate {
         connected.target == old && contact.is_none_or(|at| at < connected.started)
     }
 
-    /// Whether a member that stays has its name, address or short id.
-    pub(super) fn is_blocked(&self, facts: &Facts) -> bool {
-        let staying = facts.view.records().filter(|m| self.old != Some(m.id));
-        refusal::clashes(staying, &self.member)
-    }
-
     /// The member whose restart it is, with the proof that its process is gone.
     //= docs/protocol.md#vw-12
     pub(super) fn replaced(&self, facts: &Facts) -> Option<Crashed> {
@@ -190,6 +187,8 @@ impl Candidate {
                 self.start_over(facts, rng, out);
             }
         }
+        let staying = facts.view.records().filter(|m| self.old != Some(m.id));
+        self.is_blocked = refusal::clashes(staying, &self.member);
     }
 
     /// Forgets what it answered and asks again.

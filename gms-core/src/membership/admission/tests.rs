@@ -4,8 +4,9 @@ use crate::member::{Endpoint, RecordFault};
 use crate::message::{Answers, CheckRequest, DatagramBody, Head};
 use crate::outbox::Action;
 use crate::output::{CheckTarget, Destination, FrameToken, Output};
-use crate::testing::{addr, id, member, seated, seeds_of, stranger, view_of};
+use crate::testing::{addr, id, member, seated, seeds_of, stranger, timing, view_of, view_with};
 use crate::view::{Change, View};
+use crate::wire::{WireVersion, WireVersions};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -369,7 +370,7 @@ fn a_living_member_keeps_its_name() {
     assert_eq!(refusal_in(&world.timeout(1_063)), None, "that was sent before");
     world.answer(1_070, 1, 1_000);
     assert_eq!(refusal_in(&world.timeout(1_126)), Some(JoinRefusal::NameInUse("m1".into())));
-    assert!(world.admission.is_empty());
+    assert!(world.admission.queue.is_empty());
     assert_eq!(refusal_in(&world.join(1_200, &namesake_of_m1())), None, "it is looked at again");
 }
 
@@ -489,14 +490,14 @@ fn a_restart_that_restarts_again_is_forgotten() {
 
 //= docs/protocol.md#st-11
 #[test]
-fn any_number_of_joiners_comes_in_at_once() {
+fn many_joiners_come_in_at_once() {
     let mut world = World::new(view_of(1));
     let joiners: Vec<u8> = (5..50).collect();
     for n in &joiners {
         world.proved(u64::from(*n), &member(*n), ProbeOutcome::Ok);
     }
     assert_eq!(
-        world.joiners(60),
+        world.joiners(149),
         joiners.iter().map(|n| id(*n)).collect::<Vec<_>>(),
         "in the order of arrival"
     );
@@ -561,11 +562,75 @@ fn joiners_are_sent_to_the_new_coordinator() {
 fn a_full_queue_says_busy() {
     let mut world = World::new(view_of(3));
     for n in 0..u32::try_from(QUEUE_MAX).unwrap() {
-        let mut bytes = [9; 16];
-        bytes[..4].copy_from_slice(&n.to_be_bytes());
-        let [a, b] = u16::try_from(n).unwrap().to_be_bytes();
-        let endpoint = Endpoint::single(SocketAddr::from(([10, 9, a, b], 7790)));
-        world.join(0, &Member::new(MemberId::from_bytes(bytes), format!("j{n}"), endpoint));
+        world.join(0, &one_of_many(n));
     }
+    assert_eq!(refusal_in(&world.join(0, &restart(2, 8))), None, "a seed passes the crowd");
     assert_eq!(refusal_in(&world.join(0, &member(9))), Some(JoinRefusal::Busy));
+}
+
+//= docs/protocol.md#lv-6
+#[test]
+fn a_full_cluster_takes_only_seeds() {
+    let mut world = World::new(view_of(3));
+    world.admission.members_max = 4;
+    assert_eq!(refusal_in(&world.join(0, &member(7))), None);
+    assert_eq!(refusal_in(&world.join(0, &member(8))), Some(JoinRefusal::Busy), "the last place is taken");
+    world.install(1, &[member(7)], &[]);
+    assert_eq!(refusal_in(&world.join(1, &member(8))), Some(JoinRefusal::Busy));
+    world.install(2, &[], &[7]);
+    assert_eq!(refusal_in(&world.join(2, &member(8))), None);
+    assert_eq!(refusal_in(&world.join(2, &restart(2, 9))), None);
+}
+
+//= docs/protocol.md#st-11
+#[test]
+fn joiners_gather_longer_in_a_large_cluster() {
+    for (others, gathering) in [(0, 50), (300, 100), (2000, 200)] {
+        let mut world = World::new(view_with(4, 3, timing()));
+        world.proved(0, &member(7), ProbeOutcome::Ok);
+        world.install(0, &(0..others).map(one_of_many).chain([member(7)]).collect::<Vec<_>>(), &[]);
+        world.proved(0, &member(8), ProbeOutcome::Ok);
+        assert!(world.with(gathering - 1, |admission, facts, _| admission.is_idle(facts)));
+        assert_eq!(world.joiners(gathering), [id(8)]);
+    }
+}
+
+//= docs/protocol.md#st-11
+#[test]
+fn a_crowd_gathers_while_it_grows() {
+    for (others, last_at, admitted_at) in [(15, 0, 100), (15, 300, 400), (40, 450, 500)] {
+        let mut world = World::new(view_of(3));
+        world.proved(0, &member(7), ProbeOutcome::Ok);
+        for n in 0..others {
+            world.join(last_at, &one_of_many(n));
+        }
+        assert_eq!(world.joiners(admitted_at - 1), []);
+        assert_eq!(world.joiners(admitted_at), [id(7)]);
+    }
+}
+
+#[test]
+fn a_roster_finds_every_kind_of_clash() {
+    let misfits = [
+        Member { id: id(1), ..member(9) },
+        Member { name: "m1".into(), ..member(9) },
+        Member { seat: seated(1).seat, ..member(9) },
+        Member { endpoint: Endpoint { addr: addr(1), check_addr: addr(9) }, ..member(9) },
+        Member { endpoint: Endpoint { addr: addr(9), check_addr: addr(1) }, ..member(9) },
+        Member { wire: WireVersions { oldest: WireVersion(7), newest: WireVersion(7) }, ..member(9) },
+    ];
+    let (view, fitting) = (view_of(3), member(9));
+    let mut roster = Roster::of(view.records());
+    for joiner in &misfits {
+        assert!(clashes(view.records(), joiner) && !roster.add(joiner), "{joiner:?}");
+    }
+    assert_eq!([roster.add(&fitting), roster.add(&fitting)], [true, false]);
+}
+
+fn one_of_many(n: u32) -> Member {
+    let mut bytes = [9; 16];
+    bytes[..4].copy_from_slice(&n.to_be_bytes());
+    let [a, b] = u16::try_from(n).unwrap().to_be_bytes();
+    let endpoint = Endpoint::single(SocketAddr::from(([10, 9, a, b], 7790)));
+    Member::new(MemberId::from_bytes(bytes), format!("j{n}"), endpoint)
 }

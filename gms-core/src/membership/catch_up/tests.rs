@@ -15,6 +15,16 @@ fn request(facts: &Facts) -> FrameBody {
 }
 
 #[test]
+//= docs/protocol.md#lv-8
+fn a_large_view_gets_time_to_arrive() {
+    for (me, asks_at) in [(1, 20), (5, 100)] {
+        let mut catch_up = CatchUp::default();
+        catch_up.note(&Facts::of(large_view(129, 3, 3), me), ViewId(3), Some(id(2)));
+        assert_eq!(catch_up.poll_timeout(), Some(at(asks_at)));
+    }
+}
+
+#[test]
 //= docs/protocol.md#vw-4
 fn a_higher_number_makes_a_member_ask() {
     let (mut facts, mut catch_up, mut out) = desk();

@@ -24,7 +24,7 @@ fn changes_share_records_with_the_view() {
     let first = Arc::new(view_of(2));
     let joining = |view: &View, n: u8| {
         let joined = vec![crate::testing::member(n).into()];
-        let change = crate::view::Change { joined, ..crate::view::Change::empty(view, id(0)) };
+        let change = Change { joined, ..Change::empty(view, id(0)) };
         let next = Arc::new(view.apply(&change).unwrap());
         let digest = next.digest();
         (next, Decided { change, digest })
@@ -40,4 +40,15 @@ fn changes_share_records_with_the_view() {
     let joined = history.changes.iter().flat_map(|d| &d.change.joined);
     let shared = [&other.members()[2].member, &other.members()[3].member];
     assert!(joined.zip(shared).all(|(record, shared)| Arc::ptr_eq(record, shared)));
+}
+
+#[test]
+fn large_records_shorten_the_history() {
+    let view = view_of(2);
+    let mut record = crate::testing::member(1);
+    record.roles = vec![crate::roles::RoleWish::new("job"); 2_048];
+    let change = Change { updated: vec![record.into()], ..Change::empty(&view, id(0)) };
+    let mut history = History::default();
+    (0..16).for_each(|_| history.push(Some(Decided { change: change.clone(), digest: view.digest() })));
+    assert_eq!(history.changes.len(), 10);
 }

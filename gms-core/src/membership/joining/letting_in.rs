@@ -81,7 +81,7 @@ impl Joining {
         let again = match self.refusal {
             // Until somebody is started with other settings the answer stays the same.
             Some(JoinRefusal::Seeds { .. } | JoinRefusal::SeatTaken(_)) => self.joiner.timing.member_timeout,
-            _ => self.joiner.timing.retry_interval().max(AGAIN_MIN),
+            _ => self.joiner.timing.retry_interval().max(AGAIN_MIN).max(self.back_off),
         };
         let due = match self.request {
             None if self.joiner.seeds.all_answered() => now,

@@ -555,3 +555,14 @@ fn a_free_process_installs_first_views_only() {
     assert_eq!(desk.joins(), [addr(0)]);
     assert!(desk.joining.accepts(&view), "it asked to be let in");
 }
+
+#[test]
+//= docs/protocol.md#lv-9
+fn slow_answers_make_a_joiner_back_off() {
+    for (took, joins) in [(249, 3), (300, 1)] {
+        let mut desk = Desk::new(9);
+        desk.hears(START + took, &answer(in_cluster(0, CLUSTER, 6, 7), 0, START));
+        (1_400..3_700).step_by(100).for_each(|now| desk.passes(now));
+        assert_eq!(desk.joins().iter().filter(|to| **to == addr(6)).count(), joins, "after {took} ms");
+    }
+}

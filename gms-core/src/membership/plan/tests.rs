@@ -83,7 +83,7 @@ impl Desk {
         let agenda = Agenda {
             requests: &self.requests,
             verdicts: &self.verdicts.iter().map(|(member, verdict)| (member, verdict)).collect::<Vec<_>>(),
-            admissible: &self.admissible,
+            admissible: &|| self.admissible.clone(),
             roles: &self.roles,
             proof_expected_until: self.proof_expected_until,
             check_ends_before: &check_ends_before,

@@ -10,7 +10,6 @@ use super::{Proposer, Stage};
 impl Hash for Proposer {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.highest.hash(state);
-        self.collect_until.is_some().hash(state);
         match &self.stage {
             Stage::Idle => 0_u8.hash(state),
             Stage::Promising { ballot, promised } => {

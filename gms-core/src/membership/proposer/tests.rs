@@ -67,24 +67,21 @@ impl Desk {
 
 #[test]
 //= docs/protocol.md#vw-1
-fn one_batch_window_makes_one_change() {
+fn an_idle_coordinator_proposes_at_once() {
     let mut desk = Desk::coordinator();
-    assert_eq!(desk.sends(100), []);
-    assert_eq!(desk.proposer.poll_timeout(at(100)), Some(at(105)));
-    desk.plan = Plan::Ready(leave(&desk.facts.view, &[1, 2]));
-    assert_eq!(desk.sends(104), []);
-    let change = leave(&desk.facts.view, &[1, 2]);
+    let change = leave(&desk.facts.view, &[2]);
     let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change };
-    assert_eq!(desk.sends(105), to_each(&[0, 1, 2], &prepare));
+    assert_eq!(desk.sends(100), to_each(&[0, 1, 2], &prepare));
 }
 
 #[test]
-fn a_plan_may_vanish_within_the_window() {
+fn a_waiting_plan_may_vanish() {
     let mut desk = Desk::coordinator();
+    desk.plan = Plan::Wait(Some(at(300)));
     desk.sends(100);
     desk.plan = Plan::Nothing;
     assert_eq!(desk.sends(105), []);
-    assert!(desk.proposer.is_idle());
+    assert_eq!(desk.proposer.poll_timeout(at(105)), None);
 }
 
 #[test]
@@ -100,7 +97,6 @@ fn a_waiting_plan_is_looked_at_again() {
 //= docs/protocol.md#vw-1
 fn one_ballot_carries_one_value() {
     let mut desk = Desk::coordinator();
-    desk.sends(100);
     let sent = desk.sends(105);
     desk.plan = Plan::Ready(leave(&desk.facts.view, &[1]));
     desk.proposer.handle_accepted(id(2), ROUND_ZERO);
@@ -114,7 +110,6 @@ fn one_ballot_carries_one_value() {
 //= docs/protocol.md#vw-3
 fn a_majority_of_seats_decides() {
     let mut desk = Desk::coordinator();
-    desk.sends(100);
     desk.sends(105);
     desk.proposer.handle_accepted(id(2), ROUND_ZERO);
     desk.proposer.handle_accepted(id(2), ROUND_ZERO);
@@ -168,16 +163,14 @@ fn a_successor_collects_while_promises_come() {
     let ballot = Ballot { round: 1, place: 1 };
     desk.sends(100);
     [1, 2].iter().for_each(|n| desk.proposer.handle_promised(id(*n), ballot, None));
-    assert_eq!(desk.sends(101), []);
-    assert_eq!(desk.proposer.poll_timeout(at(101)), Some(at(105)));
     desk.plan = Plan::Ready(leave(&desk.facts.view, &[1, 2]));
     let change = leave(&desk.facts.view, &[1, 2]);
-    assert_eq!(desk.sends(105), to_each(&[0, 1, 2], &FrameBody::Prepare { ballot, change }));
+    assert_eq!(desk.sends(101), to_each(&[0, 1, 2], &FrameBody::Prepare { ballot, change }));
 }
 
 #[test]
 //= docs/protocol.md#vw-1
-fn proofs_of_deaths_wait_for_no_window() {
+fn a_ready_plan_ends_the_wait() {
     for (mut desk, ballot) in
         [(Desk::coordinator(), ROUND_ZERO), (Desk::successor(), Ballot { round: 1, place: 1 })]
     {
@@ -249,9 +242,9 @@ fn a_ballot_is_never_used_twice() {
     let asked = |round| promise(&view, Ballot { round, place: 1 });
     assert_eq!(desk.sends(150), to_each(&[0, 1, 2], &asked(2)));
     let may_propose = std::mem::replace(&mut desk.may_propose, MayPropose::No);
-    assert_eq!(desk.sends(160), []);
+    assert_eq!(desk.sends(350), []);
     desk.may_propose = may_propose;
-    assert_eq!(desk.sends(170), to_each(&[0, 1, 2], &asked(3)), "after it stood down");
+    assert_eq!(desk.sends(360), to_each(&[0, 1, 2], &asked(3)), "after it stood down");
 }
 
 #[test]
@@ -277,4 +270,17 @@ fn a_member_stops_proposing_without_office() {
     assert_eq!(desk.sends(400), []);
     assert!(desk.proposer.is_idle());
     assert_eq!(desk.proposer.busy_since(), None);
+}
+
+#[test]
+//= docs/protocol.md#vw-8
+fn a_ballot_in_flight_outlasts_the_office() {
+    let mut desk = Desk::successor();
+    let ballot = Ballot { round: 1, place: 1 };
+    desk.sends(100);
+    desk.may_propose = MayPropose::No;
+    assert_eq!(desk.sends(101), []);
+    [1, 2].iter().for_each(|n| desk.proposer.handle_promised(id(*n), ballot, None));
+    let change = leave(&desk.facts.view, &[2]);
+    assert_eq!(desk.sends(102), to_each(&[0, 1, 2], &FrameBody::Prepare { ballot, change }));
 }

@@ -230,3 +230,31 @@ fn long_reasons_are_cut_before_sending() {
     let body = FrameBody::Request(remove(3, &"x".repeat(512)));
     assert_eq!(asked(&mut requests, &facts(), 0), to_each(&[0], &body));
 }
+
+/// `facts` of m1 in the view with this record.
+fn with_record(facts: &Facts, record: Member) -> Facts {
+    let change = Change { updated: vec![record.into()], ..Change::empty(&facts.view, id(0)) };
+    Facts::of(facts.view.apply(&change).unwrap(), 1)
+}
+
+#[test]
+//= docs/protocol.md#ro-2
+fn versions_of_records_wrap_around() {
+    let (mut facts, mut requests) = (facts(), OwnRequests::default());
+    for thirds in 1..=3 {
+        facts = with_record(&facts, Member { version: u32::MAX / 3 * thirds, ..facts.me.clone() });
+    }
+    requests.amend(&facts, |me| me.drains = true);
+    assert!(with_record(&facts, requests.record(&facts).clone()).me.drains);
+}
+
+#[test]
+fn an_overtaken_wire_limit_is_withdrawn() {
+    let (facts, mut requests) = (facts(), OwnRequests::default());
+    requests.amend(&facts, |me| me.wire.newest = me.wire.oldest);
+    let mut large = Member { version: 1, ..facts.view.member(&id(2)).unwrap().clone() };
+    large.wire.oldest = large.wire.newest;
+    let next = with_record(&facts, large);
+    requests.handle_view_installed(&next);
+    assert_eq!(requests.record(&next).wire, facts.me.wire);
+}

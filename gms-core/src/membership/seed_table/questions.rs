@@ -96,8 +96,11 @@ impl SeedTable {
         if !facts.isolated {
             self.questions.rounds = 0;
         } else if facts.now >= self.questions.next_at {
+            let timing = facts.timing();
+            // Overloaded seeds cost everybody the contact, and a flood of questions would keep them overloaded.
+            let wait = if facts.is_one_of_many() { timing.member_timeout / 2 } else { timing.ask_interval() };
             // What becomes of the frames does not matter: their answers do.
-            self.ask(facts.now, facts.now + facts.timing().ask_interval(), out);
+            self.ask(facts.now, facts.now + wait, out);
         }
     }
 
@@ -124,6 +127,12 @@ impl SeedTable {
         self.seeds.iter_mut().for_each(|seed| seed.is_rival = false);
         if !facts.view.is_holder(&facts.me.id) {
             return;
+        }
+        // Its own name leads elsewhere. Whoever answers there needs the seat, and would wait for it for ever.
+        //= docs/protocol.md#st-6
+        let held = facts.me.seat.as_ref().and_then(|name| self.list.seat(name));
+        if let Some(seat) = held.filter(|seat| self.own_seat() != Some(*seat)) {
+            self.ask_seat(facts.now, seat, out);
         }
         for (seat, _) in facts.view.holders().enumerate().filter(|(_, holder)| holder.is_none()) {
             self.ask_seat(facts.now, seat, out);
@@ -191,6 +200,6 @@ pub(super) const fn seat_of(asked: Asked) -> usize {
 }
 
 /// When it was asked.
-pub(super) const fn time_of(asked: Asked) -> Timestamp {
+pub(crate) const fn time_of(asked: Asked) -> Timestamp {
     Timestamp::from_nanos(asked.0 & !SEAT_BITS)
 }

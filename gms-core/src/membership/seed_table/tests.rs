@@ -1,13 +1,15 @@
 use super::questions::{ANSWER_EXTRA, PADDING_MAX};
 use super::*;
 use crate::codec::encode_datagram;
+use crate::facts::Facts;
 use crate::member::{Endpoint, NAME_BYTES_MAX, ShortId};
 use crate::message::{Datagram, DatagramBody, FrameBody, Head, Zeros};
 use crate::outbox::{Action, Outbox};
 use crate::output::FrameToken;
 use crate::seeds::{SEED_BYTES_MAX, SEEDS_MAX};
 use crate::testing::{
-    CLUSTER, addr, answer, id, in_cluster, isolated, member, seed, seeds_of, stranger, timing, view_of,
+    CLUSTER, addr, answer, id, in_cluster, isolated, large_view, member, seed, seeds_of, stranger, timing,
+    view_of,
 };
 use crate::view::ViewId;
 
@@ -378,4 +380,24 @@ fn a_hint_is_told_and_decides_nothing() {
     let told = |now| table.answers(at(now))[1].1.clone();
     assert_eq!((told(6_000), told(6_001)), (SeedAnswer::Misfit(Misfit::Key), SeedAnswer::NoAnswer));
     assert!(!table.is_up(at(1_000), &seed(1)), "anybody can forge it");
+}
+
+//= docs/protocol.md#lv-8
+#[test]
+fn an_isolated_crowd_asks_the_seeds_rarely() {
+    for (size, me, again_at) in [(128, 5, 50), (129, 1, 50), (129, 5, 500)] {
+        let facts = Facts { isolated: true, ..Facts::of(large_view(size, 3, 3), me) };
+        let mut table = table(me);
+        table.look_around(&facts, &mut Outbox::default());
+        assert_eq!(table.poll_timeout(&facts), Some(at(again_at)));
+    }
+}
+
+#[test]
+fn a_stored_token_hides_no_newer_view() {
+    let mut table = table(9);
+    let ahead = ClusterInfo { token: Token::MAX, ..in_cluster(0, CLUSTER, 5, 7) };
+    table.hear(at(1_000), &answer(ahead, 0, 1_000));
+    table.hear(at(1_000), &answer(in_cluster(1, CLUSTER, 6, 8), 1, 1_000));
+    assert_eq!(best(&table, 1_000), Some(id(6)));
 }

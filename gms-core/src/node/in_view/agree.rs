@@ -22,7 +22,7 @@ impl InView {
         let agenda = Agenda {
             requests: &self.requests,
             verdicts: &health.verdicts().collect::<Vec<_>>(),
-            admissible: &self.admission.admissible(&self.facts),
+            admissible: &|| self.admission.admissible(&self.facts),
             roles: &self.roles,
             proof_expected_until: health.proof_expected_until(&self.facts),
             check_ends_before: &|limit| health.latest_check_end_before(&self.facts, limit),
@@ -39,7 +39,7 @@ impl InView {
         self.agreement.is_idle()
             && self.requests.is_empty()
             && self.health.verdicts().next().is_none()
-            && self.admission.is_empty()
+            && self.admission.is_idle(&self.facts)
             && !self.roles.is_due()
     }
 
@@ -59,6 +59,8 @@ impl InView {
         let removed =
             change.crashed.iter().map(|c| &c.member).chain(change.expelled.iter().map(|e| &e.member));
         let removed: Vec<Member> = removed.filter_map(record).collect();
+        // A majority has voted in the old view, so it holds that view even if its receipts are still on their way.
+        self.leaving.release_others(out);
         let departures = Departures::new(Arc::clone(&next), decided.clone(), leavers);
         if next.contains(&me) {
             self.install(Arc::clone(&next), Some(decided.clone()), out);

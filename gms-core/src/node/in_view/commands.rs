@@ -36,7 +36,10 @@ impl InView {
             Command::SetTags(tags) => self.own_requests.amend(&self.facts, |me| me.tags = tags),
             Command::LimitWire(limit) => {
                 let spoken = WireVersions::of_this_build().newest;
-                self.own_requests.amend(&self.facts, |me| me.wire.newest = limit.unwrap_or(spoken));
+                let needed =
+                    self.own_requests.record(&self.facts).wire.and(self.facts.view.wire_versions()).oldest;
+                self.own_requests
+                    .amend(&self.facts, |me| me.wire.newest = limit.unwrap_or(spoken).max(needed));
             }
             Command::Drain(drains) => self.own_requests.amend(&self.facts, |me| me.drains = drains),
             Command::MoveRole { role, to } => {
@@ -67,15 +70,28 @@ impl InView {
             view: &self.facts.view,
             lease: self.lease(),
             accepted: self.agreement.acceptor.accepted().map(|accepted| &*accepted.change),
+            pending: self.own_requests.pending().map(|(_, record)| record),
         }
+    }
+
+    /// Whether a record is on its way and not overdue. Wishes gather meanwhile, so a thousand of them make few views.
+    //= docs/protocol.md#ro-2
+    pub(in crate::node) fn awaits_record(&self) -> bool {
+        let patience = self.facts.timing().retry_interval();
+        self.own_requests.pending().is_some_and(|(since, _)| self.facts.now.since(since) < patience)
     }
 
     /// Has the record say which roles the application wants.
     pub(in crate::node) fn want_roles(&mut self, turns: &Turns) {
-        let told = &self.own_requests.record(&self.facts).roles;
+        let told = self.own_requests.record(&self.facts);
         if let Some(wishes) = turns.news(self.facts.now, &self.turn_facts(), told) {
-            self.own_requests.amend(&self.facts, |me| me.roles = wishes);
+            self.own_requests.amend(&self.facts, |me| wishes.write(me));
         }
+    }
+
+    /// Asks for a view with the same record under a new version.
+    pub(in crate::node) fn repeat_record(&mut self) {
+        self.own_requests.update(&self.facts, self.own_requests.record(&self.facts).clone());
     }
 
     /// The list to go on with, without seeds that are off for good.

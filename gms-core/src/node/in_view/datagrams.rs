@@ -40,6 +40,9 @@ impl InView {
         };
         let contact = self.facts.contacts.handle_datagram(place, head, answers, received_at);
         self.handle_contact(&contact, head, out);
+        if contact.fresh {
+            self.help_late_owner(contact.from, head.view, out);
+        }
         if contact.fresh || is_heard_late(body) {
             self.handle_body(&contact, head, body, out);
         } else {

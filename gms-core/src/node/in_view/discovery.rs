@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use crate::input::ReplyHandle;
-use crate::member::MemberId;
+use crate::input::{Input, ReplyHandle};
+use crate::member::{MemberId, canonical};
 use crate::membership::admission::{AfterJoin, Join};
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody, Head, Membership};
 use crate::outbox::Outbox;
@@ -12,6 +12,27 @@ use crate::view::ViewId;
 use super::InView;
 
 impl InView {
+    /// Whether `input` is a joiner's request for which this member has no time.
+    pub(super) fn sheds(&mut self, input: &Input) -> bool {
+        let (asker, received_at) = match input {
+            Input::Datagram { from, received_at, datagram } => match &datagram.body {
+                DatagramBody::FindCoordinator { asker, .. }
+                    if self.seeds.seat_at(canonical(*from)).is_none() =>
+                {
+                    (asker, received_at)
+                }
+                _ => return false,
+            },
+            Input::Frame { received_at, frame, .. } => match &frame.body {
+                FrameBody::FindCoordinator { asker, .. } => (asker, received_at),
+                FrameBody::Join { member, .. } if member.seat.is_none() => (&member.id, received_at),
+                _ => return false,
+            },
+            _ => return false,
+        };
+        !self.facts.view.contains(asker) && self.shedding.sheds(self.facts.now, *received_at)
+    }
+
     /// Datagrams that concern discovery, from anybody. Returns whether this was one.
     pub(super) fn handle_discovery_datagram(
         &mut self,
@@ -29,6 +50,7 @@ impl InView {
                     let info = Box::new(self.cluster_info(*asked));
                     out.datagram_to(from, asker.short(), DatagramBody::Coordinator(info));
                 }
+                self.handle_asked_as_seed(cluster_name, seeds);
                 self.found_again(*asker, out);
                 self.seeds.ask_back(&self.facts, from, *asker, out);
                 self.meet(from, *asker, out);

@@ -83,6 +83,9 @@ impl InView {
                 }
                 self.requests.add(&self.facts, request);
             }
+            FrameBody::Request(ChangeRequest::Update(offer)) if self.facts.is_me(&offer.id) => {
+                self.handle_seat_offer(offer.seat.as_ref());
+            }
             FrameBody::Install(installation) => self.handle_installation(Some(from), installation, out),
             FrameBody::Installed { view } => self.handle_installed(from, view, out),
             FrameBody::ViewRequest { held } => {

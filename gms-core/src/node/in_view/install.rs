@@ -8,7 +8,7 @@ use crate::member::MemberId;
 use crate::message::{Asked, Decided, FrameBody, Head, Installation};
 use crate::outbox::Outbox;
 use crate::roles;
-use crate::view::View;
+use crate::view::{View, ViewId};
 
 use super::{End, InView};
 
@@ -91,6 +91,9 @@ impl InView {
         assert!(next.contains(&self.facts.me.id), "a member installs only views that contain it");
         assert!(next.id() > self.facts.view.id(), "views never go back");
         let changes_nobody = decided.as_ref().is_some_and(|d| d.change.is_empty());
+        if decided.as_ref().is_some_and(|d| !d.change.updated.is_empty()) {
+            self.agreement.fence_votes.linger(&self.facts);
+        }
         self.agreement.end_view(&self.facts, changes_nobody);
         let old = std::mem::replace(&mut self.facts.view, next);
         self.views.history.push(decided.clone());
@@ -115,6 +118,10 @@ impl InView {
         let redirect = (!self.facts.is_coordinator()).then(|| self.cluster_info(Asked::default()));
         self.admission.handle_view_installed(&self.facts, redirect.as_ref(), out);
         self.own_requests.handle_view_installed(&self.facts);
+        self.withdraw_from_seat();
+        if self.facts.view.members().last().is_some_and(|youngest| youngest.joined_in > old.id()) {
+            self.last_join = self.facts.now;
+        }
         self.requests.handle_view_installed(&self.facts);
         self.roles.handle_view_installed(&self.facts, Some(&old));
         self.standing.handle_view_installed(&self.facts);
@@ -137,6 +144,9 @@ impl InView {
             // A seed that is given as an address is never resolved, so nothing else would ask.
             self.ask_for_seat();
         }
+        if self.facts.view.seeds().len() > old.seeds().len() {
+            self.leaving.handle_seed_added(&self.facts);
+        }
         if is_new_seat || is_new_list {
             self.agreement.delay_fence_votes(&self.facts);
         }
@@ -153,6 +163,11 @@ impl InView {
         let held = match body {
             FrameBody::Install(installation) if self.catch_up.is_asked_of(head.sender) => {
                 return self.handle_installation(None, installation, out);
+            }
+            // A process that was never in a view only wants to look, as `gms doctor` does. It could join and see the same.
+            FrameBody::ViewRequest { held } if held == ViewId::NONE && head.view == held => {
+                let whole = self.views.changes_since(&self.facts, held);
+                return out.reply(reply, head.sender, FrameBody::Install(whole));
             }
             FrameBody::ViewRequest { held } => held,
             _ => head.view,

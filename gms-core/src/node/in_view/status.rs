@@ -55,7 +55,7 @@ impl InView {
                 name,
                 answer,
             });
-        let has_list = |m: &Member| m.started_with == self.facts.view.seeds().tag();
+        let has_list = |m: &Member| m.stores_seeds() || m.started_with == self.facts.view.seeds().tag();
         let outdated = members.iter().map(|m| &*m.member).filter(|m| !has_list(m));
         Status {
             me: self.facts.me.clone(),

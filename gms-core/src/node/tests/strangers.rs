@@ -81,3 +81,20 @@ fn no_stranger_gets_more_than_it_sent() {
     }
     assert!(answers > 10, "only {answers} of them were answered");
 }
+
+#[test]
+//= docs/protocol.md#lv-9
+fn a_member_that_is_behind_ignores_joiners() {
+    let (mut node, _) = member_of_three(1);
+    let [of_member, _] = questions();
+    let mut of_joiner = of_member.clone();
+    let DatagramBody::FindCoordinator { asker, .. } = &mut of_joiner.body else { panic!("{of_member:?}") };
+    *asker = id(9);
+    // All of them were read at 1 s.
+    for (now, question, answers) in
+        [(1_099, &of_joiner, 50), (1_100, &of_joiner, 32), (1_100, &of_member, 50), (1_101, &of_joiner, 32)]
+    {
+        node.handle_timeout(at(now));
+        assert_eq!((0..50).filter(|_| answered(&mut node, question) > 0).count(), answers, "at {now}");
+    }
+}

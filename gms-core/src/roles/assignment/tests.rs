@@ -66,7 +66,7 @@ fn the_first_owner_is_named_r_after_the_first_view() {
 fn untrusted_proof_blocks_the_role() {
     let setups: [fn(&Desk) -> Change; 3] = [
         |desk| desk.amended(&id(3), |old_build| old_build.wire.newest = WireVersion(1)),
-        |desk| desk.amended(&id(2), |owner| owner.extensions = vec![(WISH_MARKS, vec![0])]),
+        |desk| desk.amended(&id(2), |owner| owner.extensions = vec![(WISH_MARKS, vec![1])]),
         // The accuser may have been the last old build.
         |desk| Change { left: vec![id(1)], ..desk.empty() },
     ];
@@ -187,4 +187,20 @@ fn a_role_that_nobody_wants_is_forgotten() {
     desk.hear(50_000, None);
     desk.decide(desk.empty());
     assert!(desk.facts.view.turn_of(&id(1), "job").is_some_and(|turn| turn > used));
+}
+
+#[test]
+//= docs/protocol.md#cl-5
+fn own_turns_pass_on_beside_a_clients() {
+    let (mut desk, owner) = owned(10_000);
+    desk.decide(desk.amended(&id(owner), |record| {
+        record.roles.push(RoleWish::new("lent"));
+        record.extensions = vec![(WISH_MARKS, vec![0, 1])];
+    }));
+    desk.decide(Change {
+        crashed: vec![crashed(owner, Verdict::Gone, Reason::Disconnected)],
+        ..desk.empty()
+    });
+    assert_ne!(desk.owner("job"), id(owner));
+    assert_eq!(desk.facts.view.role("lent").unwrap().owner, Owner::Blocked);
 }

@@ -4,7 +4,7 @@ use super::*;
 use crate::member::Member;
 use crate::roles::testing::tenants;
 use crate::roles::wishes::has_given_up;
-use crate::roles::{Role, RoleChange};
+use crate::roles::{Role, RoleChange, RoleWish};
 use crate::testing::{id, view_of};
 
 fn at(millis: u64) -> Timestamp {
@@ -33,7 +33,7 @@ impl Desk {
     }
 
     fn facts(&self) -> TurnFacts<'_> {
-        TurnFacts { me: id(1), view: &self.view, lease: self.lease, accepted: None }
+        TurnFacts { me: id(1), view: &self.view, lease: self.lease, accepted: None, pending: None }
     }
 
     fn follow(&mut self, now: u64) -> Vec<Event> {
@@ -51,8 +51,16 @@ impl Desk {
 
     fn wishes(&self, now: u64) -> Vec<Token> {
         let impossible = RoleWish::new("nobody ever said this");
-        let wishes = self.turns.news(at(now), &self.facts(), &[impossible]).expect("it is news");
+        let wishes = self.turns.new_wishes(at(now), &self.facts(), &[impossible]).expect("it is news");
         wishes.iter().map(|wish| wish.done).collect()
+    }
+}
+
+impl Turns {
+    /// The wishes that are news after a record with those `told`.
+    fn new_wishes(&self, now: Timestamp, facts: &TurnFacts<'_>, told: &[RoleWish]) -> Option<Vec<RoleWish>> {
+        let told = Member { roles: told.to_vec(), ..crate::testing::member(1) };
+        self.news(now, facts, &told).map(|wishes| wishes.list)
     }
 }
 
@@ -120,11 +128,11 @@ fn work_of_an_earlier_incarnation_keeps_the_next_from_being_a_candidate() {
     desk.turns.follow(at(1_100), None, &mut events);
     assert_eq!(events, [lost(token)]);
     let next = TurnFacts { me: id(2), ..desk.facts() };
-    assert_eq!(desk.turns.news(at(1_200), &next, &[]), None);
+    assert_eq!(desk.turns.new_wishes(at(1_200), &next, &[]), None);
     let mut turns = desk.turns.clone();
     turns.give_up("job", token, &mut events);
     let wish = RoleWish { done: token, ..RoleWish::new("job") };
-    assert_eq!(turns.news(at(1_200), &next, &[]), Some(vec![wish]));
+    assert_eq!(turns.new_wishes(at(1_200), &next, &[]), Some(vec![wish]));
 }
 
 #[test]
@@ -169,7 +177,7 @@ fn a_record_names_only_the_shards_that_were_given_up() {
     let token = desk.view.token();
     assert_eq!(desk.follow(1_000).len(), 2, "the group has no shard 100");
     let mut told = vec![tenants(100)];
-    let news = |desk: &Desk, told: &[RoleWish]| desk.turns.news(at(1_100), &desk.facts(), told);
+    let news = |desk: &Desk, told: &[RoleWish]| desk.turns.new_wishes(at(1_100), &desk.facts(), told);
     assert_eq!(news(&desk, &told), None);
     desk.turns.give_up("tenants/44", token, &mut Vec::new());
     let wishes = news(&desk, &told).expect("a shard was given up");
@@ -205,8 +213,43 @@ fn who_takes_no_more_shards_keeps_only_those_it_works_on() {
     desk.turns.give_up("tenants/2", token, &mut Vec::new());
     desk.view = give(&desk.view, vec![mine(3)]);
     assert_eq!(desk.follow(1_100), [], "a new shard reaches nobody, and the old one goes on");
-    let wishes = desk.turns.news(at(1_100), &desk.facts(), &[tenants(4)]).expect("it wants no more");
+    let wishes = desk.turns.new_wishes(at(1_100), &desk.facts(), &[tenants(4)]).expect("it wants no more");
     assert_eq!(wishes[0].shards.as_ref().unwrap().busy, [0, 2, 3]);
     desk.turns.take_shards("tenants", 4);
     assert_eq!(desk.follow(1_200).len(), 1, "it wants them again");
+}
+
+#[test]
+//= docs/protocol.md#ro-4
+fn no_turn_begins_behind_a_withdrawal() {
+    // The application quit the role and took it again. The record without the wish is still on its way.
+    let (desk, withdrawal) = (Desk::new(), crate::testing::member(1));
+    let facts = TurnFacts { pending: Some(&withdrawal), ..desk.facts() };
+    let mut turns = desk.turns.clone();
+    assert_eq!(turns.news(at(1_000), &facts, &withdrawal), None, "a newer record would hide the withdrawal");
+    turns.follow(at(1_000), Some(facts), &mut Vec::new());
+    assert_eq!(turns.current("job"), None);
+}
+
+#[test]
+//= docs/protocol.md#cl-5
+fn a_client_gets_no_unmarked_turn() {
+    let mut desk = Desk::new();
+    desk.turns.set_terms("job", Terms { kind: Kind { is_client: true, is_lock: false }, ..Terms::default() });
+    assert_eq!(desk.follow(1_000), []);
+    assert_eq!(desk.wishes(1_000), [desk.view.token()]);
+}
+
+#[test]
+//= docs/protocol.md#ro-10
+fn new_wishes_never_push_an_old_one_out() {
+    let mut desk = Desk::new();
+    let mut record =
+        Member { version: 1, roles: vec![RoleWish::new("job")], ..desk.view.member(&id(1)).unwrap().clone() };
+    record.wire.newest = WireVersion(1);
+    let change = Change { updated: vec![record.into()], ..Change::empty(&desk.view, id(0)) };
+    desk.view = Arc::new(desk.view.apply(&change).unwrap());
+    (0..100).for_each(|n| desk.turns.take(&format!("a{n}")));
+    let wishes = desk.turns.new_wishes(at(1_000), &desk.facts(), &[]).unwrap();
+    assert_eq!((wishes.len(), wishes[63].role.as_str()), (64, "job"));
 }

@@ -53,3 +53,25 @@ fn a_loopback_host_name_hides_no_interface() {
     assert_eq!(chosen(&[own_name]), endpoint("192.168.1.9:1"), "the others do not resolve yet");
     assert_eq!(chosen(&["127.0.0.1:7790".parse().unwrap()]), endpoint("127.0.0.1:1"), "all are here");
 }
+
+#[test]
+//= docs/protocol.md#wr-11
+fn only_a_better_address_replaces_one() {
+    let better = |usable: Option<&str>, seeds: &[&str]| {
+        let seeds: Vec<SocketAddr> = seeds.iter().map(|seed| seed.parse().unwrap()).collect();
+        better_ip(Ipv6Addr::UNSPECIFIED.into(), usable.map(|ip| ip.parse().unwrap()), &seeds, &by_table)
+    };
+    let towards_seed = "10.0.0.9".parse().ok();
+    assert_eq!(better(None, &["10.0.0.1:7790"]), towards_seed);
+    assert_eq!(better(Some("192.168.1.9"), &["10.0.0.1:7790"]), towards_seed, "a second network came up");
+    assert_eq!(better(Some("fd00::9"), &["10.0.0.1:7790", "[fd00::1]:7790"]), None, "it leads to one seed");
+    assert_eq!(better(Some("10.0.0.9"), &["10.9.9.9:1"]), None, "the default route is only a guess");
+    assert_eq!(better(None, &["127.0.0.1:7790"]), None, "the cluster is on this host");
+}
+
+#[test]
+fn a_link_local_address_is_never_advertised() {
+    let seeds = ["[fd00::1]:7790".parse().unwrap()];
+    let route = |target: SocketAddr| target.is_ipv6().then(|| "fe80::9".parse().unwrap());
+    assert_eq!(choose_with(endpoint("[::]:1"), None, &seeds, &route), endpoint("[::1]:1"));
+}

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use crate::config::MEMBERS_MAX;
 use crate::config::Timing;
 use crate::event::{State, StopReason};
 use crate::input::Command;
-use crate::member::Member;
+use crate::member::{Endpoint, Member};
 use crate::membership::past::Past;
 use crate::node::Node;
 use crate::rejoin::RejoinBackoff;
-use crate::runtime::builder::StartError;
 use crate::runtime::clock;
+use crate::runtime::errors::StartError;
 use crate::runtime::setup::{Setup, random};
 use crate::time::Timestamp;
 use crate::view::View;
@@ -129,6 +130,21 @@ impl Life {
         None
     }
 
+    /// What the next incarnation is made of.
+    pub(super) const fn setup(&self) -> &Setup {
+        &self.setup
+    }
+
+    /// Gives the next incarnations another address.
+    pub(super) const fn set_endpoint(&mut self, endpoint: Endpoint) {
+        self.setup.endpoint = endpoint;
+    }
+
+    /// Puts off an incarnation that is due.
+    pub(super) const fn postpone(&mut self, until: Timestamp) {
+        self.phase = Phase::Waiting(until);
+    }
+
     /// Whether it is time for a new incarnation.
     pub(super) fn is_due(&self, now: Timestamp) -> bool {
         matches!(self.phase, Phase::Waiting(until) if now >= until)
@@ -143,6 +159,7 @@ impl Life {
         self.phase = Phase::Running;
         let me = self.setup.incarnation()?;
         let mut node = Node::new(self.setup.config.clone(), me.clone(), past, self.random.u64(..), now)?;
+        node.members_max = MEMBERS_MAX;
         node.set_unix_time(now, clock::unix_us());
         Ok((me, node))
     }

@@ -52,7 +52,10 @@ impl Driver {
             Output::SendStream { to, frame, deadline, token } => {
                 counters.frames_sent.add_one(frame.body.name());
                 self.trace.record(now, &self.me, StepKind::SentFrame { to, frame: &frame });
-                self.effects.send_frame(token, to, &frame, deadline);
+                match self.node.detour(token, &frame) {
+                    Some(address) => self.effects.send_detour(address, &frame),
+                    None => self.effects.send_frame(token, to, &frame, deadline),
+                }
             }
             Output::StartProbe { probe, target, deadline } => {
                 counters.probes_started.add_one();
@@ -73,6 +76,7 @@ impl Driver {
                     counters.dropped.add_one("too_many_checks");
                 }
             }
+            Output::Event(event) if self.is_lock_traffic(&event) => {}
             Output::Event(event) => self.tell(now, event),
             Output::CommandDone { token, result } => self.answer_command(token, result),
         }
@@ -94,7 +98,7 @@ impl Driver {
         self.trace.record(now, &self.me, StepKind::Event(&event));
         self.shared.counters.events.add_one();
         self.shared.counters.measures.handle_event(now, &event);
-        self.shared.roles.handle_event(&self.shared, &event);
+        self.roles.handle_event(&self.shared, &event);
         self.events.publish(event);
     }
 
@@ -103,6 +107,7 @@ impl Driver {
         if !self.life.is_running() || self.ended.is_some() {
             return;
         }
+        let reason = self.excuse(now, reason);
         let failure = match &reason {
             StopReason::JoinFailed(failure) => Some(failure.to_string().replace("\n ", ";")),
             _ => None,
@@ -110,7 +115,7 @@ impl Driver {
         self.ended = self.life.ended(now, reason, self.node.me().seat.is_some());
         if self.ended.is_none() {
             if let Some(why) = failure {
-                tracing::warn!(target: "gms::join_tried_again", name = %self.me.name, %why);
+                tracing::warn!(target: "gms::join_tried_again", name = %self.me.name, why = %gms_text::escape(&why));
             }
             self.effects.reset();
             self.awaiting.clear();
@@ -136,7 +141,8 @@ impl Driver {
         self.publish_out(final_state(&reason), None);
         self.announce(self.last_now, Event::Stopped { reason: reason.clone() });
         self.publish_out(final_state(&reason), Some(reason));
-        self.shared.roles.close();
+        self.roles.close();
+        self.end_claims();
     }
 }
 

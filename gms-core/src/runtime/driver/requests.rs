@@ -1,6 +1,6 @@
 //! What handles have the loop do.
 
-use tokio::sync::{mpsc, oneshot};
+use std::time::Duration;
 
 use super::Driver;
 use crate::event::{State, StopReason};
@@ -8,73 +8,67 @@ use crate::evidence::Verdict;
 use crate::input::{Command, CommandToken, Input, RoleCommand};
 use crate::member::MemberId;
 use crate::output::CommandResult;
-use crate::runtime::handle::{CommandError, SeedsError};
-use crate::runtime::role::MoveError;
+use crate::roles::Terms;
+use crate::runtime::errors::{CommandError, ForgetError, MoveError, SeedsError};
+use crate::runtime::request::{Reply, Request};
+use crate::runtime::state_dir::SeedStore;
 use crate::seeds::{SeedChange, SeedName};
 use crate::time::Timestamp;
-
-/// Something that the loop does for a handle, in its next turn.
-pub(in crate::runtime) type Request = Box<dyn FnOnce(&mut Driver, Timestamp) + Send>;
-
-/// The way from handles, watchdogs and roles to the loop.
-#[derive(Clone, Debug)]
-pub(in crate::runtime) struct Requests(pub(in crate::runtime) mpsc::UnboundedSender<Request>);
-
-impl Requests {
-    /// Has the loop do this.
-    ///
-    /// # Errors
-    ///
-    /// The member has stopped.
-    pub(in crate::runtime) fn tell(
-        &self,
-        act: impl FnOnce(&mut Driver, Timestamp) + Send + 'static,
-    ) -> Result<(), CommandError> {
-        self.0.send(Box::new(act)).map_err(|_| CommandError::Stopped)
-    }
-
-    /// Has the loop do this, and waits for the result.
-    ///
-    /// # Errors
-    ///
-    /// The member has stopped.
-    pub(in crate::runtime) async fn ask<T: Send + 'static>(
-        &self,
-        act: impl FnOnce(&mut Driver, Timestamp) -> T + Send + 'static,
-    ) -> Result<T, CommandError> {
-        let (done, result) = oneshot::channel();
-        self.tell(move |driver, now| {
-            // An error says that the caller does not wait any more.
-            let _ = done.send(act(driver, now));
-        })?;
-        self.answer(result).await.ok_or(CommandError::Stopped)
-    }
-
-    /// What the loop answers, or nothing if it does not. A request that is sent while the loop ends may stay in the queue for as long
-    /// as somebody could send, so it is not enough to wait for `result`.
-    pub(in crate::runtime) async fn answer<T>(&self, mut result: oneshot::Receiver<T>) -> Option<T> {
-        tokio::select! {
-            biased;
-            answer = &mut result => answer.ok(),
-            () = self.0.closed() => result.try_recv().ok(),
-        }
-    }
-}
 
 impl Driver {
     pub(super) fn take_requests(&mut self, now: Timestamp) {
         for request in std::mem::take(&mut self.asked) {
-            request(self, now);
+            self.handle_request(now, request);
+        }
+    }
+
+    fn handle_request(&mut self, now: Timestamp, request: Request) {
+        match request {
+            Request::Status(reply) => reply.send(self.node.status(now)),
+            Request::Warnings(reply) => {
+                let mut warnings = self.warnings.list(now, &self.node.status(now));
+                warnings.extend(self.seed_store.as_ref().and_then(SeedStore::warning));
+                reply.send(warnings);
+            }
+            Request::Command { member, command, reply } => reply.send(self.command(now, &member, command)),
+            Request::Check { member, reply } => self.check(now, member, reply),
+            Request::ChangeSeeds { change, confirmed, reply } => {
+                reply.send(self.change_seeds(now, change, confirmed));
+            }
+            Request::StepSeeds { target, reply } => reply.send(self.step_seeds(now, target)),
+            Request::SeedsStored(outcome) => self.handle_seeds_stored(outcome),
+            Request::Recover { lost, reply } => reply.send(self.recover(now, lost)),
+            Request::MoveRole { role, to, reply } => reply.send(self.move_role(now, role, to)),
+            // The application has dropped this role again, and a lock or a client got the name before the driver heard of either.
+            Request::TakeRole { role, shards, .. } if self.is_claimed(&role, shards) => {}
+            Request::Role { role, .. } | Request::Report { role, .. } if self.is_claimed(&role, None) => {}
+            // Also between two incarnations: the next one has to know. The node takes all wishes of a turn in one step.
+            Request::Role { role, wish } => self.node.handle_role_command(&role, wish),
+            Request::TakeRole { role, shards, options } => {
+                self.node
+                    .handle_role_command(&role, shards.map_or(RoleCommand::Take, RoleCommand::TakeShards));
+                self.node.turns_mut().set_terms(&role, Terms { options, ..Terms::default() });
+            }
+            Request::Report { role, report } => self.node.turns_mut().report(&role, report),
+            Request::Propose { role, entry } => self.node.turns_mut().propose(&role, entry),
+            Request::ForgetRole { role, reply } => reply.send(self.forget_role(role)),
+            Request::Client(call, _permit) => self.handle_client_call(now, call),
+            Request::Abandon(id) => self.roles.lock().clients.abandon(&mut self.node, id),
+            Request::AddWatchdog(feeding) => self.watch.add(feeding),
+            // Every turn looks at the watchdogs.
+            Request::Wake => {}
+            Request::Leave => self.leave(now),
+            Request::Abort => self.ended = Some(StopReason::Aborted),
+            #[cfg(test)]
+            Request::Stall(held, request) => {
+                held.recv().unwrap_or_default();
+                self.handle_request(crate::runtime::clock::now(), *request);
+            }
         }
     }
 
     /// Passes on a command about a member.
-    pub(in crate::runtime) fn command(
-        &mut self,
-        now: Timestamp,
-        member: &MemberId,
-        command: Command,
-    ) -> Result<(), CommandError> {
+    fn command(&mut self, now: Timestamp, member: &MemberId, command: Command) -> Result<(), CommandError> {
         self.can_command(member)?;
         //= docs/protocol.md#st-2
         // A removal that would take the majority away is not tried: its caller is told.
@@ -87,7 +81,7 @@ impl Driver {
         Ok(())
     }
 
-    fn can_command(&self, member: &MemberId) -> Result<(), CommandError> {
+    pub(super) fn can_command(&self, member: &MemberId) -> Result<(), CommandError> {
         let view = self.node.view().filter(|_| self.life.is_running()).ok_or(CommandError::NotNow)?;
         if !view.contains(member) {
             return Err(CommandError::NoSuchMember);
@@ -97,12 +91,7 @@ impl Driver {
     }
 
     /// Has a member checked; the verdict goes to `done`.
-    pub(in crate::runtime) fn check(
-        &mut self,
-        now: Timestamp,
-        member: MemberId,
-        done: oneshot::Sender<Result<Verdict, CommandError>>,
-    ) {
+    fn check(&mut self, now: Timestamp, member: MemberId, done: Reply<Result<Verdict, CommandError>>) {
         self.commands += 1;
         let token = CommandToken(self.commands);
         self.awaiting.insert(token, done);
@@ -113,7 +102,7 @@ impl Driver {
         }
     }
 
-    pub(in crate::runtime) fn change_seeds(
+    fn change_seeds(
         &mut self,
         now: Timestamp,
         change: SeedChange,
@@ -128,11 +117,7 @@ impl Driver {
         Ok(())
     }
 
-    pub(in crate::runtime) fn recover(
-        &mut self,
-        now: Timestamp,
-        lost: Vec<SeedName>,
-    ) -> Result<(), SeedsError> {
+    fn recover(&mut self, now: Timestamp, lost: Vec<SeedName>) -> Result<(), SeedsError> {
         if !self.life.is_running() {
             return Err(CommandError::NotNow.into());
         }
@@ -144,12 +129,7 @@ impl Driver {
     }
 
     /// Has a role go to another member.
-    pub(in crate::runtime) fn move_role(
-        &mut self,
-        now: Timestamp,
-        role: String,
-        to: MemberId,
-    ) -> Result<(), MoveError> {
+    fn move_role(&mut self, now: Timestamp, role: String, to: MemberId) -> Result<(), MoveError> {
         let me = self.me.id;
         self.can_command(&me)?;
         if let Some(refusal) = self.node.refuses_move(&role, &to) {
@@ -159,13 +139,18 @@ impl Driver {
         Ok(())
     }
 
-    /// Passes on what the application wants of a role, also between two incarnations: the next one has to know it.
-    pub(in crate::runtime) fn want_role(&mut self, now: Timestamp, role: String, wish: RoleCommand) {
-        self.node.handle_input(now, Input::Command(Command::Role { role, wish }));
-        self.collect();
+    fn forget_role(&mut self, role: String) -> Result<Duration, ForgetError> {
+        self.can_command(&self.me.id)?;
+        let view = self.node.view().ok_or(CommandError::NotNow)?;
+        if !view.can_forget(&role) {
+            let is_unknown = view.candidacies(&role).is_empty();
+            return Err(if is_unknown { ForgetError::Unknown(role) } else { ForgetError::Wanted(role) });
+        }
+        self.node.turns_mut().forget(&role);
+        Ok(self.node.member_timeout())
     }
 
-    pub(in crate::runtime) fn leave(&mut self, now: Timestamp) {
+    fn leave(&mut self, now: Timestamp) {
         if self.life.leave(now) {
             self.hand_over(now, Input::Command(Command::Leave));
         } else if !self.life.is_running() {
@@ -180,26 +165,7 @@ impl Driver {
             CommandResult::NotNow => Err(CommandError::NotNow),
         };
         if let Some(done) = self.awaiting.remove(&token) {
-            // An error says that the caller does not wait any more.
-            let _ = done.send(answer);
+            done.send(answer);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn nobody_waits_for_a_loop_that_ended() {
-        let (sender, receiver) = mpsc::unbounded_channel();
-        let requests = Requests(sender);
-        // As if the request had been sent in the moment of the end, and were still in the queue.
-        let (_kept, result) = oneshot::channel::<()>();
-        drop(receiver);
-        assert_eq!(requests.answer(result).await, None);
-        let (done, result) = oneshot::channel();
-        done.send(1).expect("the result is awaited");
-        assert_eq!(requests.answer(result).await, Some(1));
     }
 }

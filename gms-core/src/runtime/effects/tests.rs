@@ -107,6 +107,8 @@ async fn frames_beyond_the_bound_fail_at_once() {
     let last = FrameToken(FRAMES_IN_FLIGHT_MAX as u64);
     let expected = |r: &Report| matches!(r, Report::FrameFailed { token, failure: SendFailure::NotQueued, .. } if *token == last);
     assert!(reports.len() == 1 && reports.iter().all(expected), "{reports:?}");
+    effects.send_frame(FrameToken(0), Destination::Address(addr(2)), &frame(0), LONG);
+    assert!(!effects.has_reports(), "a lost host holds up frames to others");
 }
 
 #[tokio::test]

@@ -1,21 +1,31 @@
 //! Passes metrics on to the recorder that the application has installed for the crate `metrics`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Kind, Metric, Metrics, Value};
 
 /// Publishes a member's metrics through the crate `metrics`. Call [`publish`](Self::publish) every few seconds.
 ///
 /// Durations are published with the upper bound of their bucket, those without a bound with the largest bound.
+/// A recorder can't drop a gauge, so that of a job or member that is gone becomes NaN.
 #[derive(Debug, Default)]
 pub struct Publisher {
     /// What each bucket held the last time, by metric and label.
     published: BTreeMap<(&'static str, String), Vec<u64>>,
+    /// The gauges with a label that it published the last time: metric, label and its value.
+    gauges: BTreeSet<(&'static str, &'static str, String)>,
 }
 
 impl Publisher {
     /// Publishes what is new since the last call.
     pub fn publish(&mut self, current: &Metrics) {
+        let gauges = current.0.iter().filter(|it| it.kind == Kind::Gauge && !it.label.is_empty());
+        let gauges =
+            gauges.flat_map(|it| it.samples.iter().map(|(value, _)| (it.name, it.label, value.clone())));
+        let before = std::mem::replace(&mut self.gauges, gauges.collect());
+        for (name, label, value) in before.difference(&self.gauges).cloned() {
+            ::metrics::gauge!(name, vec![::metrics::Label::new(label, value)]).set(f64::NAN);
+        }
         for metric in &current.0 {
             let Metric { name, help, kind, .. } = *metric;
             match kind {

@@ -57,14 +57,15 @@ fn a_message_sent_both_ways_is_one_sample() {
 
 #[cfg(feature = "metrics")]
 #[test]
-fn a_recorder_gets_each_duration_once() {
+fn a_recorder_gets_nothing_twice_or_outdated() {
     use ::metrics::{
         Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit,
     };
+    use std::sync::atomic::{AtomicU64, Ordering};
     use std::sync::{Arc, Mutex};
 
     #[derive(Default)]
-    struct Seen(Mutex<Vec<f64>>);
+    struct Seen(Mutex<Vec<f64>>, Arc<AtomicU64>);
     impl HistogramFn for Seen {
         fn record(&self, value: f64) {
             self.0.lock().unwrap().push(value);
@@ -79,7 +80,7 @@ fn a_recorder_gets_each_duration_once() {
             Counter::noop()
         }
         fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
-            Gauge::noop()
+            Gauge::from_arc(Arc::clone(&self.0.1))
         }
         fn register_histogram(&self, _: &Key, _: &Metadata<'_>) -> Histogram {
             Histogram::from_arc(Arc::clone(&self.0))
@@ -99,4 +100,10 @@ fn a_recorder_gets_each_duration_once() {
     durations.record(Duration::from_secs(1000));
     publish();
     assert_eq!(*seen.0.lock().unwrap(), [0.005, 300.0]);
+
+    for (samples, expected) in [(vec![("job".into(), Value::Number(1.0))], 1.0), (Vec::new(), f64::NAN)] {
+        let metric = Metric { name: "gms_y", help: "", kind: Kind::Gauge, label: "role", samples };
+        ::metrics::with_local_recorder(&One(Arc::clone(&seen)), || publisher.publish(&Metrics(vec![metric])));
+        assert_eq!(seen.1.load(Ordering::Relaxed), expected.to_bits());
+    }
 }

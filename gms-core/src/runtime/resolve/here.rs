@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
 
 use crate::event::SharedSeedName;
+use crate::runtime::advertise::is_local;
 use crate::seeds::SeedName;
 
 /// Where this member is.
@@ -62,11 +63,4 @@ impl Here {
     const fn listens_everywhere(&self, port: u16) -> bool {
         self.bound.ip().is_unspecified() && self.bound.port() == port
     }
-}
-
-/// Whether this host has the address. With `ip_nonlocal_bind` any address can be bound, but not connected from. Nothing is sent.
-fn is_local(addr: SocketAddr) -> bool {
-    let mut any_port = addr;
-    any_port.set_port(0);
-    UdpSocket::bind(any_port).and_then(|socket| socket.connect(addr)).is_ok()
 }

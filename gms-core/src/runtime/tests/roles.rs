@@ -10,6 +10,7 @@ use crate::Token;
 use crate::event::{State, StopReason};
 use crate::roles::MoveRefusal;
 use crate::runtime::memory::MemoryNetwork;
+use crate::runtime::request::Request;
 use crate::runtime::{MoveError, Role, RoleError, Shards, Turn};
 use crate::view::View;
 
@@ -48,7 +49,7 @@ async fn first_of<F: Future + Unpin>(mut waiting: Vec<F>) -> usize {
     .await
 }
 
-async fn soon<F: Future>(what: F) -> F::Output {
+pub(super) async fn soon<F: Future>(what: F) -> F::Output {
     tokio::time::timeout(LONG, what).await.expect("it comes")
 }
 
@@ -117,6 +118,11 @@ async fn a_role_moves_to_the_chosen_member() {
     let mut roles = take(&mut members).await;
     let (owner, turn) = next_turn(&mut roles).await;
     let (to, asker) = ((owner + 1) % 3, (owner + 2) % 3);
+    let knows_all = |view: &View| {
+        view.role("job").is_some_and(|role| role.member().is_some())
+            && view.records().all(|m| !m.roles.is_empty())
+    };
+    members[asker].until_view(|change| knows_all(&change.view)).await;
     let unknown = members[asker].gms.move_role("jb", members[to].id()).await;
     assert!(matches!(unknown, Err(MoveError::Refused(MoveRefusal::NoSuchRole { .. }))), "{unknown:?}");
     members[asker].gms.move_role("job", members[to].id()).await.expect("it asks for the role");
@@ -134,15 +140,17 @@ async fn shards_are_shared_and_their_count_is_agreed_on() {
     for member in &mut members {
         member.until_lease().await;
     }
-    let mut shares: Vec<Shards> = members[..2]
-        .iter()
-        .map(|member| member.gms.shards("tenants", 6).expect("nobody has taken it"))
-        .collect();
+    let mut first: Shards = members[0].gms.shards("tenants", 6).expect("nobody has taken it");
     let mut turns = Vec::new();
-    for shards in &mut shares {
-        for _ in 0..3 {
-            turns.push(soon(shards.next()).await.expect("both agree").expect("the member runs"));
-        }
+    for _ in 0..6 {
+        turns.push(soon(first.next()).await.expect("it is alone").expect("the member runs"));
+    }
+    let mut second = members[1].gms.shards("tenants", 6).expect("it agrees");
+    for _ in 0..3 {
+        let asked = turns.iter().map(|(_, turn)| Box::pin(turn.handover_asked()));
+        let place = soon(first_of(asked.collect())).await;
+        turns.remove(place);
+        turns.push(soon(second.next()).await.expect("both agree").expect("the member runs"));
     }
     let mut numbers: Vec<u16> = turns.iter().map(|(shard, _)| *shard).collect();
     numbers.sort_unstable();
@@ -204,7 +212,7 @@ async fn a_stuck_loop_still_asks_for_handover() {
     let mut roles = take(&mut members).await;
     let (owner, turn) = next_turn(&mut roles).await;
     let (_release, held) = std::sync::mpsc::channel::<()>();
-    members[owner].gms.parts().1.tell(move |_, _| held.recv().unwrap_or_default()).expect("it runs");
+    members[owner].gms.parts().1.tell(Request::Stall(held, Box::new(Request::Wake)));
     let is_valid = tokio::task::spawn_blocking(move || {
         let without_timers = tokio::runtime::Builder::new_current_thread().build().unwrap();
         without_timers.block_on(turn.handover_asked());
@@ -221,10 +229,7 @@ async fn a_stuck_member_claims_nothing() {
     let gms = &members[0].gms;
     assert!(gms.current_view().is_some());
     let (release, held) = std::sync::mpsc::channel::<()>();
-    let asked_late = gms.parts().1.ask(move |driver, _| {
-        held.recv().unwrap_or_default();
-        driver.node.status(crate::clock::now())
-    });
+    let asked_late = gms.parts().1.ask(|reply| Request::Stall(held, Box::new(Request::Status(reply))));
     let (status, ()) = tokio::join!(asked_late, async {
         soon(gms.lease().ended()).await;
         assert_eq!((gms.state(), gms.current_view()), (State::Isolated, None));

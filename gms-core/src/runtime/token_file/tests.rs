@@ -1,3 +1,5 @@
+use std::fs;
+
 use super::*;
 
 #[test]
@@ -16,4 +18,12 @@ fn the_largest_token_outlives_the_process() {
     fs::write(&path, "seventy").unwrap();
     assert_eq!(TokenFile::open(path).unwrap_err().kind(), io::ErrorKind::InvalidData);
     fs::remove_dir_all(folder).unwrap();
+}
+
+#[test]
+fn many_views_cause_few_writes() {
+    let (writer, written) = mpsc::channel();
+    let mut file = TokenFile { newest: Token::NONE, exact_views: EXACT_VIEWS, writer };
+    (1..=60_000).for_each(|token| file.store(Token(token)));
+    assert_eq!(written.try_iter().skip(498).collect::<Vec<_>>(), [499, 100_500, 150_501].map(Token));
 }

@@ -1,13 +1,15 @@
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::*;
-use crate::runtime::driver::Request;
+use crate::runtime::clock;
+use crate::runtime::feeding::Watch;
+use crate::time::Timestamp;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn watched() -> (Watchdog, Watch, UnboundedReceiver<Request>) {
     let (requests, mut receiver) = unbounded_channel();
-    let dog = Watchdog::new(TIMEOUT, &Requests(requests));
+    let dog = Watchdog::new(TIMEOUT, &Requests::new(requests));
     assert!(receiver.try_recv().is_ok(), "the loop learns of it");
     let mut watch = Watch::default();
     watch.add(Arc::clone(&dog.feeding));

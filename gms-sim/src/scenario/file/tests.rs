@@ -89,6 +89,11 @@ fn everything() -> Vec<Fault> {
         Fault::AddSeed { host: 8, by: 0 },
         Fault::RemoveSeed { host: 1, by: 0 },
         Fault::Recover { host: 0, lost: vec![1, 2] },
+        Fault::Client { host: 1, takes: crate::Takes::TryLock, hold: Some(Duration::from_secs(1)) },
+        Fault::KillClients { host: 1, proof: true },
+        Fault::FreezeClients { host: 1, span: Duration::from_secs(1) },
+        Fault::CutClients { host: 1, span: Duration::from_secs(1) },
+        Fault::DelayClients { host: 1, by: Duration::from_secs(1) },
     ]
 }
 

@@ -1,6 +1,6 @@
 use crate::health::testing::Desk;
 use crate::message::{Answers, Flags};
-use crate::testing::{id, timing, view_with};
+use crate::testing::{LOOK_UPS, id, timing, view_with};
 use crate::view::Change;
 
 fn is_acting(desk: &mut Desk) -> bool {
@@ -63,4 +63,17 @@ fn what_is_over_is_forgotten() {
     desk.hears(3);
     desk.with(|health, facts, out| health.watch_links(facts, out));
     assert_eq!(desk.health.peers.iter().count(), 0);
+}
+
+/// Each accusation causes a sweep, and heartbeats wait for it.
+#[test]
+fn a_sweep_grows_linearly_with_the_view() {
+    let look_ups = |size| {
+        let mut desk = Desk::in_view(view_with(size, 3, timing()), 0);
+        LOOK_UPS.set(0);
+        desk.with(|health, facts, out| health.sweep(facts, out));
+        LOOK_UPS.get()
+    };
+    let (small, large) = (look_ups(20), look_ups(200));
+    assert!(large < 20 * small, "{small} and {large}");
 }

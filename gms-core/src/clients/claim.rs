@@ -1,0 +1,165 @@
+//! One client's claim, and the time that the member has given it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::node::Node;
+use crate::roles::{Cause, Progress, shard_of};
+use crate::time::Timestamp;
+use crate::token::Token;
+
+use super::error::ClaimError;
+use super::refusals::{holdup, obstacle};
+use super::request::{ClaimRequest, ClaimState, ClientTurn};
+
+#[derive(Debug)]
+pub(super) struct Claim {
+    pub(super) request: ClaimRequest,
+    pub(super) version: u64,
+    /// Until when the client gets offers without another renewal. `None` if it seems gone.
+    pub(super) waits_until: Option<Timestamp>,
+    /// Why the claim is over. It is kept while its client may be at work.
+    pub(super) end: Option<ClaimError>,
+    pub(super) loans: BTreeMap<String, Loan>,
+    /// When the client was last heard.
+    pub(super) renewed_at: Timestamp,
+    /// Whether it died or fell silent.
+    pub(super) is_lost: bool,
+    /// What held it up and the version of its schedule's progress, when it was last told.
+    pub(super) outlook: (Option<ClaimError>, Option<Token>),
+    /// Its entry among the timers.
+    pub(super) timer: Timestamp,
+}
+
+/// A turn of the member that is reserved for one client.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Loan {
+    pub(super) token: Token,
+    /// The end of all time given. `None` while the turn is only offered.
+    pub(super) until: Option<Timestamp>,
+    /// When the member gives the turn up without a word from the client.
+    pub(super) free_at: Timestamp,
+    /// Whether another client of this member should have it.
+    pub(super) is_recalled: bool,
+}
+
+impl Claim {
+    pub(super) fn new(now: Timestamp, node: &Node, request: ClaimRequest) -> Self {
+        let mut claim = Self {
+            request,
+            version: 1,
+            waits_until: None,
+            end: None,
+            loans: BTreeMap::new(),
+            renewed_at: now,
+            is_lost: false,
+            outlook: (None, None),
+            timer: Timestamp::FAR_FUTURE,
+        };
+        claim.keep_alive(now, node);
+        claim
+    }
+
+    //= docs/protocol.md#cl-7
+    pub(super) fn keep_alive(&mut self, now: Timestamp, node: &Node) {
+        let lapses = now + node.member_timeout() * 5 / 4;
+        self.waits_until = Some(if self.request.kind.is_client { lapses } else { Timestamp::FAR_FUTURE });
+        (self.renewed_at, self.is_lost) = (now, false);
+    }
+
+    /// Whether the client would take a turn.
+    pub(super) const fn is_waiting(&self) -> bool {
+        self.waits_until.is_some()
+    }
+
+    //= docs/protocol.md#cl-3
+    pub(super) fn offer(&mut self, now: Timestamp, node: &Node, role: String, token: Token) {
+        let free_at = now + node.member_timeout() / 2;
+        self.loans.insert(role, Loan { token, until: None, free_at, is_recalled: false });
+    }
+
+    /// Whether the client can take a turn under this schedule.
+    pub(super) fn is_eligible(&self, schedule: Option<&str>) -> bool {
+        !self.request.is_job() || self.request.options.candidate.said.is_eligible(schedule)
+    }
+
+    /// What to blame if its turn is given up now.
+    pub(super) fn cause(&self) -> Option<Cause> {
+        let reported = self.request.options.candidate.said.report.cause();
+        if self.is_lost && self.request.is_job() { Some(Cause::ClientLost) } else { reported }
+    }
+
+    /// Returns whether the outlook has changed.
+    pub(super) fn update_outlook(&mut self, node: &Node) -> bool {
+        let new = (holdup(node, &self.request), self.progress(node).map(|progress| progress.version));
+        std::mem::replace(&mut self.outlook, new) != self.outlook
+    }
+
+    fn progress(&self, node: &Node) -> Option<Progress> {
+        let (role, loan) = self.request.schedule().and_then(|_| self.loans.first_key_value())?;
+        node.view()?.progress(role, loan.token)
+    }
+
+    /// When time alone changes something.
+    pub(super) fn deadline(&self) -> Timestamp {
+        let deadlines = self.loans.values().map(|loan| loan.free_at).chain(self.waits_until);
+        deadlines.min().unwrap_or(Timestamp::FAR_FUTURE)
+    }
+
+    /// What the client is told. It gives no time.
+    pub(super) fn state(&self, now: Timestamp, node: &Node) -> Result<ClaimState, ClaimError> {
+        if let Some(end) = &self.end {
+            return Err(end.clone());
+        }
+        let running = self.loans.iter().filter(|(role, loan)| loan.runs(now, node, role));
+        let turns = running.map(|(role, loan)| ClientTurn {
+            role: role.clone(),
+            shard: self.request.shards.and_then(|_| shard_of(role)).map(|(_, shard)| shard),
+            token: loan.token,
+            valid_for: None,
+            handover_asked: loan.is_recalled || is_wanted_elsewhere(node, role),
+            progress: self.progress(node),
+        });
+        Ok(ClaimState {
+            version: self.version,
+            turns: turns.collect(),
+            renew_within: node.member_timeout() / 4,
+            obstacle: obstacle(node).or_else(|| holdup(node, &self.request)),
+        })
+    }
+}
+
+impl Loan {
+    /// Whether the turn goes on, both for the member and for the client.
+    //= docs/protocol.md#cl-2
+    pub(super) fn runs(&self, now: Timestamp, node: &Node, role: &str) -> bool {
+        valid_turn(now, node, role) == Some(self.token) && now < self.until.unwrap_or(self.free_at)
+    }
+
+    /// Gives the client more time in a turn that runs.
+    //= docs/protocol.md#cl-3
+    pub(super) fn extend(&mut self, now: Timestamp, node: &Node) -> Duration {
+        let time = time_to_give(now, node);
+        // A lease can get shorter, but time that was given can't be taken back.
+        let until = (now + time).max(self.until.unwrap_or(now));
+        (self.until, self.free_at) = (Some(until), until + node.member_timeout() / 4);
+        time
+    }
+}
+
+/// Others wait only for the member's lease, or for R if a single seed had a lease without an end.
+//= docs/protocol.md#cl-1
+fn time_to_give(now: Timestamp, node: &Node) -> Duration {
+    planted!(TimeOutlastsLease => return node.member_timeout());
+    node.lease().map_or(Duration::ZERO, |lease| lease.until.since(now)).min(node.member_timeout())
+}
+
+/// The member's turn in `role`. The node may not have seen `now` yet.
+pub(super) fn valid_turn(now: Timestamp, node: &Node, role: &str) -> Option<Token> {
+    node.turn(role).filter(|_| node.lease().is_some_and(|lease| now < lease.until))
+}
+
+/// Whether the cluster has asked this member for the role.
+pub(super) fn is_wanted_elsewhere(node: &Node, role: &str) -> bool {
+    node.turns().held(role).is_some_and(|(_, is_asked)| is_asked)
+}

@@ -1,0 +1,105 @@
+//! Why a claim is refused or has ended.
+
+use crate::roles::{OptionError, ScheduleConflict};
+
+/// Why a lock or a client's claim was refused, has to wait, or has ended.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, strum::IntoStaticStr)]
+#[non_exhaustive]
+#[strum(serialize_all = "snake_case")]
+pub enum ClaimError {
+    /// The name is empty, too long or contains control characters.
+    #[error("invalid name {0:?}: use 1 to 64 bytes (59 for shards) without control characters")]
+    Name(String),
+    /// The address is empty, too long or contains control characters.
+    #[error("invalid address {0:?}: use 1 to 128 bytes without control characters")]
+    Address(String),
+    /// The number of shards is not between 1 and 4096.
+    #[error("a group has 1 to 4096 shards, not {0}")]
+    NoShardCount(u16),
+    /// Others use a different number of shards for this group.
+    #[error(
+        "{group:?} has {there} shards in this cluster, not {asked}: use the same number, or stop the others first"
+    )]
+    #[non_exhaustive]
+    ShardCount {
+        /// The name of the group.
+        group: String,
+        /// The number that the client asked for.
+        asked: u16,
+        /// The number that the others use.
+        there: u16,
+    },
+    /// The member asks for that name itself, or a role and a group would overlap.
+    #[error(
+        "{0:?} clashes with a role or group of shards that this member asks for: use another name or member"
+    )]
+    Taken(String),
+    /// The member serves [`CLAIMS_MAX`](super::CLAIMS_MAX) claims.
+    #[error("a member serves at most 8192 claims: use another member")]
+    TooManyClaims,
+    /// The member asks for as many names as it may.
+    #[error("this member can ask for at most {limit} roles, locks and groups: release some, or use shards")]
+    #[non_exhaustive]
+    TooManyRoles {
+        /// How many that are in this cluster.
+        limit: usize,
+    },
+    /// The cluster has no room for the new roles.
+    #[error("a cluster has at most 4096 roles, shards and held locks: release some")]
+    TableFull,
+    /// The cluster uses wire version 1.
+    #[error("clients need wire version 2, but {member} speaks only version 1: upgrade it, or lift its limit")]
+    #[non_exhaustive]
+    OldMember {
+        /// The name of a member that holds the version down.
+        member: String,
+    },
+    /// Somebody else has the lock or role.
+    #[error("{}", held(by.as_deref()))]
+    #[non_exhaustive]
+    Held {
+        /// The holder's member. `None` if the holder is lost and may still be at work.
+        by: Option<String>,
+    },
+    /// The member has just started, or the cluster is so new that an earlier one may still be at work.
+    #[error("the cluster is still starting: try again in a moment")]
+    Starting,
+    /// The member can't reach a majority of the seeds, so it can't tell who has the lock.
+    #[error("this member can't reach a majority of the seeds: try again later, or use another member")]
+    NoMajority,
+    /// The member drains or leaves.
+    #[error("this member drains or leaves, and takes no roles or locks: use another member")]
+    Draining,
+    /// The client did not renew, or did not take a turn, in time.
+    #[error("the claim was not renewed in time: stop its work and make a new one")]
+    Expired,
+    /// The client closed the claim or released its only turn.
+    #[error("the claim is closed: make a new one")]
+    Closed,
+    /// The member has stopped.
+    #[error("the member has stopped")]
+    Stopped,
+    /// Nobody is known to hold the lock, but no view has granted it yet.
+    #[error("nobody is known to hold it, but the coordinator has not granted it yet: try again in a moment")]
+    Undecided,
+    /// An option is invalid.
+    #[error(transparent)]
+    Options(#[from] OptionError),
+    /// The client's schedule, or its lack of one, keeps it waiting.
+    #[error(transparent)]
+    ScheduleConflict(#[from] ScheduleConflict),
+}
+
+impl ClaimError {
+    /// Returns the name of the variant in snake case, for programs to read.
+    pub fn code(&self) -> &'static str {
+        self.into()
+    }
+}
+
+fn held(by: Option<&str>) -> String {
+    by.map_or_else(
+        || "its last holder may still be at work".to_owned(),
+        |member| format!("it is held on {member}"),
+    )
+}

@@ -1,0 +1,211 @@
+//! The clients that ask one member for the same name, and which of them gets each turn.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::input::RoleCommand;
+use crate::node::Node;
+use crate::roles::{MOVES_MAX, Terms};
+use crate::time::Timestamp;
+
+use super::claim::{Claim, is_wanted_elsewhere};
+use super::refusals::obstacle;
+use super::request::ClaimId;
+
+/// Most clients for one role that a record describes.
+const LISTED_MAX: usize = 8;
+
+type Claims = BTreeMap<ClaimId, Claim>;
+
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    /// For a group: its number of shards.
+    pub(super) shards: Option<u16>,
+    /// The claim that has waited longest comes first.
+    pub(super) claims: Vec<ClaimId>,
+    /// Who has each turn.
+    pub(super) holders: BTreeMap<String, ClaimId>,
+    /// Roles with a turn that is offered to nobody yet.
+    pub(super) fresh: Vec<String>,
+    /// Whether a client has had options or a report, so that arrival alone does not decide.
+    pub(super) is_ranked: bool,
+    /// How the node was last told to ask.
+    terms: Option<Terms>,
+}
+
+impl Queue {
+    pub(super) fn new(shards: Option<u16>) -> Self {
+        Self { shards, ..Self::default() }
+    }
+
+    fn waiting<'a>(&'a self, claims: &'a Claims) -> impl Iterator<Item = (ClaimId, &'a Claim)> {
+        self.claims.iter().map(|id| (*id, &claims[id])).filter(|(_, claim)| claim.is_waiting())
+    }
+
+    /// The holder, and then the waiting clients in the order in which they would get the role.
+    //= docs/protocol.md#ro-14
+    fn ranked<'a>(&self, claims: &'a Claims, schedule: Option<&str>) -> Vec<(ClaimId, &'a Claim)> {
+        let all = self.claims.iter().map(|id| (*id, &claims[id]));
+        let mut line: Vec<_> =
+            all.filter(|(_, claim)| claim.is_waiting() || !claim.loans.is_empty()).collect();
+        line.sort_by_key(|(_, claim)| {
+            let said = &claim.request.options.candidate.said;
+            (
+                claim.loans.is_empty(),
+                said.report.unfit.is_some(),
+                !claim.is_eligible(schedule),
+                Reverse(said.priority),
+            )
+        });
+        line
+    }
+
+    /// The clients that would take a fresh turn, in order.
+    fn takers<'a>(&'a self, node: &Node, claims: &'a Claims) -> Vec<(ClaimId, &'a Claim)> {
+        let Some(role) = self.fresh.first().filter(|_| self.is_ranked) else {
+            return self.waiting(claims).collect();
+        };
+        let schedule = node.view().and_then(|view| view.role_mark(role)?.schedule);
+        let mut line = self.ranked(claims, schedule.as_deref());
+        line.retain(|(_, claim)| claim.is_waiting() && claim.is_eligible(schedule.as_deref()));
+        // A wish for a lock hides this member's schedules from `ask`, which may then rank otherwise.
+        // Refusing the turn that it asked for would only bring the same one again.
+        line.retain(|(_, claim)| self.terms.as_ref().is_some_and(|terms| terms.kind == claim.request.kind));
+        line
+    }
+
+    /// Times the clients that will preempt. Each of their renewals leads here.
+    pub(super) fn count_standby(&self, now: Timestamp, node: &Node, claims: &mut Claims) {
+        if !self.is_ranked {
+            return;
+        }
+        let is_able = obstacle(node).is_none();
+        for id in &self.claims {
+            let claim = claims.get_mut(id).expect("it is in the queue");
+            claim.request.options.candidate.count_standby(now, is_able && claim.loans.is_empty());
+        }
+    }
+
+    /// Offers each fresh turn to the first client with the fewest, and returns those clients.
+    //= docs/protocol.md#cl-6
+    pub(super) fn offer(
+        &mut self,
+        now: Timestamp,
+        node: &mut Node,
+        claims: &mut Claims,
+    ) -> BTreeSet<ClaimId> {
+        let mut served = BTreeSet::new();
+        if self.fresh.is_empty() {
+            return served;
+        }
+        // A turn that began for a task of this process has no mark, so no client may have it.
+        //= docs/protocol.md#cl-5
+        let kind = self.terms.as_ref().map(|terms| terms.kind);
+        let takers =
+            self.takers(node, claims).into_iter().take_while(|(_, claim)| Some(claim.request.kind) == kind);
+        let mut takers: BTreeSet<_> =
+            takers.enumerate().map(|(place, (id, claim))| (kept(node, claim).count(), place, id)).collect();
+        for role in std::mem::take(&mut self.fresh) {
+            let Some((token, _)) = node.turns().held(&role) else { continue };
+            let Some((load, place, id)) = node.turn(&role).and_then(|_| takers.pop_first()) else {
+                node.handle_role_command(&role, RoleCommand::GiveUp(token));
+                continue;
+            };
+            takers.insert((load + 1, place, id));
+            self.holders.insert(role.clone(), id);
+            claims.get_mut(&id).expect("it is in the queue").offer(now, node, role, token);
+            served.insert(id);
+        }
+        served
+    }
+
+    /// Recalls shards from clients that have two more than another, and returns those clients.
+    //= docs/protocol.md#cl-8
+    pub(super) fn even_out(&self, node: &Node, claims: &mut Claims) -> Vec<ClaimId> {
+        if self.shards.is_none() {
+            return Vec::new();
+        }
+        let mut loads: BTreeSet<_> =
+            self.waiting(claims).map(|(id, claim)| (kept(node, claim).count(), id)).collect();
+        let give_one = |loads: &mut BTreeSet<(usize, ClaimId)>| {
+            let poorest = loads.pop_first();
+            loads.extend(poorest.map(|(load, id)| (load + 1, id)));
+        };
+        // Shards that were released a moment ago will probably come back too.
+        let recalled =
+            self.claims.iter().flat_map(|id| claims[id].loans.values()).filter(|loan| loan.is_recalled);
+        (0..recalled.count() + self.returning(node, claims)).for_each(|_| give_one(&mut loads));
+        let mut asked = Vec::new();
+        while let Some((load, id)) = loads.pop_last()
+            && loads.first().is_some_and(|(fewest, _)| load > fewest + 1)
+        {
+            let claim = claims.get_mut(&id).expect("it is in the queue");
+            let has_room = claim.loans.values().filter(|loan| loan.is_recalled).count() < MOVES_MAX;
+            let role = kept(node, claim).next().filter(|_| has_room).cloned();
+            if let Some(loan) = role.and_then(|role| claim.loans.get_mut(&role)) {
+                loan.is_recalled = true;
+                give_one(&mut loads);
+                loads.insert((load - 1, id));
+                asked.push(id);
+            }
+        }
+        asked
+    }
+
+    /// How many shards the view gives to this member that no client has yet.
+    fn returning(&self, node: &Node, claims: &Claims) -> usize {
+        let Some((view, first)) = node.view().zip(self.claims.first()) else { return 0 };
+        let shards = view.shards(&claims[first].request.name);
+        let mine = shards.filter(|(_, role)| role.to.or_else(|| role.member()) == Some(node.me().id));
+        mine.filter(|(_, role)| !self.holders.contains_key(&role.name)).count()
+    }
+
+    /// Updates the candidates at once. A record that gives a turn up must not win the next for a client that is gone.
+    pub(super) fn rerank(&mut self, node: &mut Node, claims: &Claims, name: &str) {
+        if self.is_ranked {
+            self.ask(node, claims, name);
+        }
+    }
+
+    /// Has the node ask for `name` on behalf of the holder, or else of the next client.
+    //= docs/protocol.md#cl-7
+    pub(super) fn ask(&mut self, node: &mut Node, claims: &Claims, name: &str) {
+        let Some(first) = self.holders.values().chain(&self.claims).next() else { return };
+        let weight =
+            self.shards.map_or(0, |_| self.waiting(claims).count()).try_into().expect("claims are limited");
+        let mut terms = Terms { kind: claims[first].request.kind, weight, ..Terms::default() };
+        if self.is_ranked {
+            let schedule = node.view().and_then(|view| view.schedule_in_force(name));
+            let line = self.ranked(claims, schedule.as_deref());
+            terms.kind = line.first().map_or(terms.kind, |(_, claim)| claim.request.kind);
+            let jobs = line.iter().filter(|(_, claim)| !terms.kind.is_lock && claim.request.is_job());
+            terms.clients = jobs
+                .take(LISTED_MAX)
+                .map(|(_, claim)| claim.request.options.candidate.said.clone())
+                .collect();
+        }
+        if self.terms.as_ref() == Some(&terms) {
+            return;
+        }
+        let command = match self.shards {
+            None => RoleCommand::Take,
+            Some(_) if weight == 0 => RoleCommand::CloseShards,
+            Some(count) => RoleCommand::TakeShards(count),
+        };
+        node.handle_role_command(name, command);
+        if let Some(token) =
+            node.view().map(|view| view.token()).filter(|_| self.terms.is_none() && terms.kind.is_lock)
+        {
+            node.turns_mut().queue_after(name, token);
+        }
+        node.turns_mut().set_terms(name, terms.clone());
+        self.terms = Some(terms);
+    }
+}
+
+/// The roles that a client has and is not asked for.
+fn kept<'a>(node: &'a Node, claim: &'a Claim) -> impl Iterator<Item = &'a String> {
+    let kept =
+        claim.loans.iter().filter(|(role, loan)| !loan.is_recalled && !is_wanted_elsewhere(node, role));
+    kept.map(|(role, _)| role)
+}

@@ -1,0 +1,128 @@
+//! Why a member can't serve a request: at all, in this cluster, or at this moment.
+
+use crate::event::State;
+use crate::node::Node;
+use crate::roles::{Owner, ROLES_MAX, is_role_name, names_max};
+use crate::time::Timestamp;
+use crate::view::View;
+use crate::wire::WireVersion;
+
+use super::error::ClaimError;
+use super::request::ClaimRequest;
+
+/// What is wrong with the request itself.
+pub(super) fn malformed(request: &ClaimRequest) -> Option<ClaimError> {
+    if !is_role_name(&request.name, request.shards) {
+        return Some(ClaimError::Name(request.name.clone()));
+    }
+    if let Some(fault) = request.options.fault(request.is_job()) {
+        return Some(fault.into());
+    }
+    let count = request.shards.filter(|count| !(1..=ROLES_MAX).contains(&usize::from(*count)));
+    count.map(ClaimError::NoShardCount).or_else(|| request.options.bad_address().map(ClaimError::Address))
+}
+
+/// Why the request does not fit this view. That also ends a claim that is open.
+//= docs/protocol.md#cl-5
+pub(super) fn conflict(view: &View, request: &ClaimRequest) -> Option<ClaimError> {
+    if request.kind.is_client && view.wire_version() < WireVersion::V2 {
+        let old = view.records().find(|m| m.wire.newest < WireVersion::V2)?;
+        return Some(ClaimError::OldMember { member: old.name.clone() });
+    }
+    mismatch(request, Some(request.shards.and_then(|_| view.shard_count(&request.name))?))
+}
+
+/// Why the request does not fit others for that name, which ask for this number of shards.
+pub(super) fn mismatch(request: &ClaimRequest, shards: Option<u16>) -> Option<ClaimError> {
+    (request.shards != shards).then(|| match request.shards.zip(shards) {
+        Some((asked, there)) => ClaimError::ShardCount { group: request.name.clone(), asked, there },
+        None => ClaimError::Taken(request.name.clone()),
+    })
+}
+
+/// Why the member can't ask for one more name.
+//= docs/protocol.md#ro-10
+pub(super) fn no_room(node: &Node, request: &ClaimRequest) -> Option<ClaimError> {
+    if node.turns().overlaps((&request.name, request.shards)) {
+        return Some(ClaimError::Taken(request.name.clone()));
+    }
+    let view = node.view().map(|view| &**view);
+    let limit = names_max(view, &node.me().id);
+    if node.turns().names() >= limit {
+        return Some(ClaimError::TooManyRoles { limit });
+    }
+    table_full(view?, request)
+}
+
+fn table_full(view: &View, request: &ClaimRequest) -> Option<ClaimError> {
+    let new = match request.shards {
+        Some(count) => usize::from(count).saturating_sub(view.shards(&request.name).count()),
+        None => usize::from(view.role(&request.name).is_none()),
+    };
+    (view.roles().len() + new > ROLES_MAX).then_some(ClaimError::TableFull)
+}
+
+/// Why the member gets no new turns at this moment.
+pub(super) fn obstacle(node: &Node) -> Option<ClaimError> {
+    match node.state() {
+        State::Leaving => Some(ClaimError::Draining),
+        _ if node.me().drains => Some(ClaimError::Draining),
+        _ if node.lease().is_some() => None,
+        State::Member | State::Resting => Some(ClaimError::Starting),
+        State::Joining if node.is_starting() => Some(ClaimError::Starting),
+        _ => Some(ClaimError::NoMajority),
+    }
+}
+
+/// Why one request waits, if not for its member or for a holder.
+pub(super) fn holdup(node: &Node, request: &ClaimRequest) -> Option<ClaimError> {
+    let (view, name) = (node.view()?, &request.name);
+    if request.is_job() {
+        return view.schedule_conflict(name, request.schedule()).map(ClaimError::from);
+    }
+    let is_free = match view.role(name).map(|role| role.owner) {
+        None | Some(Owner::Free) => true,
+        // Only a handover that is stuck counts, or each would wake the whole queue twice.
+        Some(Owner::Member(id)) => id == node.me().id && node.is_record_overdue(),
+        Some(Owner::Blocked) => false,
+    };
+    (request.kind.is_lock && is_free && node.turns().held(name).is_none()).then_some(ClaimError::Undecided)
+}
+
+/// A request that does not wait for the role, only for an answer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Attempt {
+    /// The version of the member's record when the client asked.
+    pub(super) version: u32,
+    pub(super) deadline: Timestamp,
+}
+
+impl Attempt {
+    /// Why it has failed, once that is known.
+    //= docs/protocol.md#ro-11
+    pub(super) fn failure(self, now: Timestamp, node: &Node, request: &ClaimRequest) -> Option<ClaimError> {
+        if let Some(obstacle) = obstacle(node) {
+            return Some(obstacle);
+        }
+        if node.turns().held(&request.name).is_some() {
+            return Some(ClaimError::Held { by: Some(node.me().name.clone()) });
+        }
+        let is_late = now >= self.deadline;
+        // Echoes renew the lease, so one that has run down this far shows that the seeds don't answer.
+        let is_heard = node.lease().is_some_and(|lease| lease.until.since(now) > node.member_timeout() / 2);
+        let unanswered =
+            is_late.then_some(if is_heard { ClaimError::Undecided } else { ClaimError::NoMajority });
+        // An older view may name a holder that had released the lock before the client asked.
+        let Some(view) = node.view().filter(|_| node.me().is_newer_than(self.version)) else {
+            return unanswered;
+        };
+        match view.role(&request.name).map(|role| role.owner) {
+            Some(Owner::Member(id)) if id != node.me().id => {
+                Some(ClaimError::Held { by: Some(view.name_of(&id)) })
+            }
+            Some(Owner::Blocked) => Some(ClaimError::Held { by: None }),
+            Some(Owner::Member(_) | Owner::Free) => unanswered,
+            None => table_full(view, request).or_else(|| is_late.then_some(ClaimError::Starting)),
+        }
+    }
+}

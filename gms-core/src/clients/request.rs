@@ -1,0 +1,103 @@
+//! What a client asks for, and what it is told.
+
+use std::time::Duration;
+
+use crate::roles::{Kind, Progress, RoleOptions};
+use crate::token::Token;
+
+use super::error::ClaimError;
+
+/// Names a claim. The caller of [`Clients::open`](super::Clients::open) picks it, and uses it once.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct ClaimId(pub u64);
+
+/// What one client asks for: a role, a lock or a share of a group of shards.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ClaimRequest {
+    pub(crate) name: String,
+    pub(crate) shards: Option<u16>,
+    pub(crate) kind: Kind,
+    pub(crate) waits: bool,
+    pub(crate) options: RoleOptions,
+}
+
+impl ClaimRequest {
+    /// Asks for a role. After each turn, the client waits for another.
+    pub fn role(name: impl Into<String>) -> Self {
+        let kind = Kind { is_client: true, is_lock: false };
+        Self { name: name.into(), shards: None, kind, waits: true, options: RoleOptions::new() }
+    }
+
+    /// Asks for one turn, after the members that have waited longer.
+    pub fn lock(name: impl Into<String>) -> Self {
+        Self { kind: Kind { is_client: true, is_lock: true }, ..Self::role(name) }
+    }
+
+    /// Asks for a share of the `count` roles `group/0`, `group/1` and so on.
+    pub fn shards(group: impl Into<String>, count: u16) -> Self {
+        Self { shards: Some(count), ..Self::role(group) }
+    }
+
+    /// Asks for one turn, and only if the role or lock is free. A request for shards always waits.
+    #[must_use]
+    pub const fn without_waiting(mut self) -> Self {
+        self.waits = self.shards.is_some();
+        self
+    }
+
+    /// Sets further options.
+    #[must_use]
+    pub fn options(self, options: RoleOptions) -> Self {
+        Self { options, ..self }
+    }
+
+    /// Whether it is for a role, and not for a lock or shards.
+    pub(super) const fn is_job(&self) -> bool {
+        !self.kind.is_lock && self.shards.is_none()
+    }
+
+    pub(super) fn schedule(&self) -> Option<&str> {
+        self.options.candidate.said.schedule.as_deref()
+    }
+
+    /// A lock for a task of the member's own process, which needs no renewals and dies with it.
+    #[cfg(any(test, feature = "runtime"))]
+    pub(crate) fn own_lock(name: impl Into<String>) -> Self {
+        Self { kind: Kind { is_client: false, is_lock: true }, ..Self::role(name) }
+    }
+}
+
+/// Where a claim stands.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct ClaimState {
+    /// Grows whenever there is news for the client.
+    pub version: u64,
+    /// The turns that are offered or running, by name. If one of the client's turns is missing, it
+    /// has ended: the client stops its work and then releases it.
+    pub turns: Vec<ClientTurn>,
+    /// How soon the client should renew, also while it waits.
+    pub renew_within: Duration,
+    /// Why the client gets no new turn now, if not because others have it. Another member may do
+    /// better, except with [`ClaimError::Undecided`] and [`ClaimError::ScheduleConflict`].
+    pub obstacle: Option<ClaimError>,
+}
+
+/// A turn that a member offers to a client, or that the client has taken.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct ClientTurn {
+    /// The name of the role. A shard's name ends with its number.
+    pub role: String,
+    /// The number of the shard, if the claim is for shards.
+    pub shard: Option<u16>,
+    /// The fencing token.
+    pub token: Token,
+    /// How long the client may work, counted from before it sent the renewal. Only the answer to a
+    /// renewal that named this turn has it.
+    pub valid_for: Option<Duration>,
+    /// Whether the client should finish its work and release the turn.
+    pub handover_asked: bool,
+    /// How far the schedule has come, if the claim has one.
+    pub progress: Option<Progress>,
+}

@@ -1,0 +1,294 @@
+use std::time::Duration;
+
+use super::*;
+use crate::config::Config;
+use crate::protocol::Past;
+use crate::roles::{Cause, MEMBER_ROLES_MAX, Report, RoleMark, RoleOptions, Unfit};
+use crate::testing::member;
+
+const T: Duration = Duration::from_secs(5);
+const MOMENT: Duration = Duration::from_millis(20);
+
+/// A cluster of one member, whose lease has no end.
+struct Server {
+    node: Node,
+    clients: Clients,
+    now: Timestamp,
+    news: BTreeMap<ClaimId, Result<ClaimState, ClaimError>>,
+    claims: u64,
+}
+
+impl Server {
+    fn new() -> Self {
+        let now = Timestamp::from_millis(100_000);
+        let mut node = Node::new(Config::new("test"), member(0), Past::default(), 1, now).unwrap();
+        node.set_unix_time(now, 1 << 40);
+        let mut server = Self { node, clients: Clients::default(), now, news: BTreeMap::new(), claims: 0 };
+        server.run(T * 2);
+        server
+    }
+
+    fn run(&mut self, span: Duration) {
+        let end = self.now + span;
+        loop {
+            self.node.handle_timeout(self.now);
+            self.clients.advance(self.now, &mut self.node);
+            self.news.extend(std::iter::from_fn(|| self.clients.poll_news(self.now, &self.node)));
+            while self.node.poll_output().is_some() {}
+            if self.now == end {
+                return;
+            }
+            let next = self.node.poll_timeout().unwrap().0.min(self.clients.poll_timeout().unwrap_or(end));
+            self.now = next.clamp(self.now, end);
+        }
+    }
+
+    fn open(&mut self, request: ClaimRequest) -> Result<ClaimId, ClaimError> {
+        self.claims += 1;
+        let id = ClaimId(self.claims);
+        self.clients.open(self.now, &mut self.node, id, request).map(|()| id)
+    }
+
+    fn apply(&mut self, options: RoleOptions) -> ClaimId {
+        let id = self.open(ClaimRequest::role("job").options(options)).unwrap();
+        self.run(MOMENT);
+        id
+    }
+
+    fn report(&mut self, id: ClaimId, unfit: Option<Unfit>) {
+        self.clients.report(self.now, &self.node, id, Report { unfit, ..Report::default() }).unwrap();
+        self.run(MOMENT);
+    }
+
+    fn state(&self, id: ClaimId) -> &ClaimState {
+        self.news[&id].as_ref().unwrap()
+    }
+
+    fn mark(&self, role: &str) -> Option<RoleMark> {
+        self.node.view().unwrap().role_mark(role)
+    }
+
+    /// Two clients for one role.
+    fn rivals() -> (Self, [ClaimId; 2]) {
+        let mut server = Self::new();
+        let ids = [(); 2].map(|()| server.open(ClaimRequest::role("job")).unwrap());
+        server.run(MOMENT);
+        (server, ids)
+    }
+
+    fn turns(&self, id: ClaimId) -> Vec<(String, Token)> {
+        self.news[&id].as_ref().unwrap().turns.iter().map(|turn| (turn.role.clone(), turn.token)).collect()
+    }
+
+    fn renew(&mut self, id: ClaimId, turns: &[(String, Token)]) -> Vec<Option<Duration>> {
+        let state = self.clients.renew(self.now, &mut self.node, id, turns).unwrap();
+        state.turns.iter().map(|turn| turn.valid_for).collect()
+    }
+
+    fn release(&mut self, id: ClaimId, turns: &[(String, Token)]) {
+        self.clients.release(&mut self.node, id, turns);
+        self.run(MOMENT);
+    }
+}
+
+#[test]
+//= docs/protocol.md#cl-1
+//= docs/protocol.md#cl-6
+fn only_the_named_turn_gets_time_or_ends() {
+    let (mut server, [one, two]) = Server::rivals();
+    let first = server.turns(one);
+    assert_eq!(server.renew(one, &[]), [None]);
+    assert_eq!(server.renew(two, &first), []);
+    assert_eq!(server.renew(one, &first), [Some(T)]);
+    server.release(one, &first);
+    let second = server.turns(two);
+    server.release(two, &second);
+    let third = server.turns(one);
+    assert!(first < second && second < third);
+    server.release(one, &first);
+    assert_eq!((server.renew(one, &first), server.turns(one)), (vec![None], third));
+}
+
+#[test]
+//= docs/protocol.md#cl-2
+fn an_expired_turn_stays_expired() {
+    let (mut server, [one, _]) = Server::rivals();
+    let (turn, sent, mut deadline) = (server.turns(one), server.now, TurnDeadline::default());
+    deadline.extend(sent, sent + MOMENT, server.renew(one, &turn)[0].unwrap());
+    assert_eq!(deadline.remaining(sent + MOMENT), T - MOMENT);
+    deadline.extend(sent + T / 2, sent + T, T);
+    assert_eq!(deadline.remaining(sent + T), Duration::ZERO);
+    server.run(T);
+    assert_eq!(server.renew(one, &turn), []);
+    assert_eq!(server.clients.active_turn(server.now, &server.node, "job"), None);
+}
+
+#[test]
+//= docs/protocol.md#cl-3
+//= docs/protocol.md#cl-4
+fn a_lost_client_has_its_time_and_more() {
+    let (mut server, [one, two]) = Server::rivals();
+    server.renew(one, &server.turns(one));
+    server.clients.abandon(&mut server.node, one);
+    server.run(T);
+    server.renew(two, &[]);
+    server.run(T / 4 - MOMENT);
+    assert_eq!(server.turns(two), []);
+    server.run(MOMENT * 2);
+    assert_eq!(server.turns(two).len(), 1);
+}
+
+#[test]
+//= docs/protocol.md#cl-7
+//= docs/protocol.md#ro-11
+fn silent_clients_leave_nothing_behind() {
+    let (mut server, [one, two]) = Server::rivals();
+    let others = [ClaimRequest::lock("l"), ClaimRequest::shards("s", 4)].map(|r| server.open(r).unwrap());
+    server.run(T / 2);
+    assert_eq!((&server.news[&one], server.turns(two).len()), (&Err(ClaimError::Expired), 1));
+    server.run(T);
+    assert!(others.iter().all(|id| server.news[id] == Err(ClaimError::Expired)));
+    let Clients { claims, queues, timers, .. } = &server.clients;
+    assert!(claims.is_empty() && queues.is_empty() && timers.is_empty());
+    assert_eq!(*server.node.turns(), crate::roles::Turns::default());
+    assert_eq!(server.node.view().unwrap().roles(), []);
+}
+
+#[test]
+//= docs/protocol.md#cl-5
+fn the_mark_follows_the_holder() {
+    let mut server = Server::new();
+    let requests = [ClaimRequest::own_lock("l"), ClaimRequest::lock("l"), ClaimRequest::own_lock("l")];
+    for (id, is_client) in requests.map(|r| server.open(r).unwrap()).into_iter().zip([false, true, false]) {
+        server.run(MOMENT);
+        assert_eq!((server.turns(id).len(), server.node.view().unwrap().is_client_turn("l")), (1, is_client));
+        server.release(id, &server.turns(id));
+    }
+}
+
+#[test]
+//= docs/protocol.md#ro-10
+fn every_limit_has_its_refusal() {
+    let mut server = Server::new();
+    server.open(ClaimRequest::shards("s", 4)).unwrap();
+    server.run(MOMENT);
+    for (request, code) in [
+        (ClaimRequest::role(""), "name"),
+        (ClaimRequest::shards("x".repeat(60), 1), "name"),
+        (ClaimRequest::shards("t", 0), "no_shard_count"),
+        (ClaimRequest::shards("s", 5), "shard_count"),
+        (ClaimRequest::shards("t", 4_093), "table_full"),
+        (ClaimRequest::lock("s"), "taken"),
+        (ClaimRequest::lock("l").options(RoleOptions::new().priority(1)), "options"),
+        (ClaimRequest::role("r").options(RoleOptions::new().schedule("x".repeat(129))), "options"),
+        (ClaimRequest::role("r").options(RoleOptions::new().label("")), "options"),
+        (ClaimRequest::lock("s/3"), "taken"),
+        (ClaimRequest::role("r").options(RoleOptions::new().address("x".repeat(129))), "address"),
+    ] {
+        assert_eq!(server.open(request).unwrap_err().code(), code);
+    }
+    let ids: Vec<_> =
+        (1..MEMBER_ROLES_MAX).map(|n| server.open(ClaimRequest::role(format!("r{n}"))).unwrap()).collect();
+    assert_eq!(server.open(ClaimRequest::role("r0")), Err(ClaimError::TooManyRoles { limit: 2_048 }));
+    server.run(MOMENT);
+    assert!(ids.iter().all(|id| server.turns(*id).len() == 1));
+    assert!((MEMBER_ROLES_MAX..CLAIMS_MAX).all(|_| server.open(ClaimRequest::role("r1")).is_ok()));
+    assert_eq!(server.open(ClaimRequest::role("r1")), Err(ClaimError::TooManyClaims));
+}
+
+#[test]
+//= docs/protocol.md#ro-14
+fn a_client_preempts_after_unbroken_fitness() {
+    let (mut server, [holder, _]) = Server::rivals();
+    let (turn, better) =
+        (server.turns(holder), server.apply(RoleOptions::new().priority(1).preempt_after(T / 2)));
+    let asked = [false, true, false].map(|relapses| {
+        if relapses {
+            server.report(better, Some(Unfit::Pausing));
+            server.report(better, None);
+        }
+        server.renew(holder, &turn);
+        server.run(T / 3);
+        server.renew(better, &[]);
+        server.run(MOMENT);
+        server.state(holder).turns[0].handover_asked
+    });
+    assert_eq!(asked, [false, false, true]);
+    server.release(holder, &turn);
+    assert_eq!((server.turns(better).len(), server.mark("job").unwrap().cause), (1, Some(Cause::Preempted)));
+}
+
+#[test]
+//= docs/protocol.md#sc-5
+//= docs/protocol.md#sc-7
+fn a_schedule_holds_until_its_candidates_go() {
+    let mut server = Server::new();
+    let [daily, hourly] = ["daily", "hourly"].map(|text| server.apply(RoleOptions::new().schedule(text)));
+    let bare = server.apply(RoleOptions::new());
+    server.report(daily, Some(Unfit::Pausing));
+    server.release(daily, &server.turns(daily));
+    assert_eq!(server.mark("job").unwrap().cause, Some(Cause::Failed));
+    for (id, own) in [(hourly, "hourly"), (bare, "no schedule")] {
+        let said = server.state(id).obstacle.as_ref().unwrap().to_string();
+        assert!(said.contains("daily") && said.contains(own) && server.turns(id).is_empty(), "{said}");
+    }
+    server.clients.close(&mut server.node, daily);
+    server.run(MOMENT);
+    let from_ms = server.state(hourly).turns[0].progress.unwrap().from_ms;
+    assert_eq!(from_ms, server.mark("job").unwrap().since_ms + 6_250);
+}
+
+#[test]
+//= docs/protocol.md#sc-7
+fn locks_on_a_schedules_name_take_their_turns() {
+    let mut server = Server::new();
+    let job = server.apply(RoleOptions::new().schedule("daily").priority(1));
+    let before = server.state(job).turns[0].progress;
+    let locks = [(); 2].map(|()| server.open(ClaimRequest::lock("job")).unwrap());
+    server.report(job, Some(Unfit::Pausing));
+    server.release(job, &server.turns(job));
+    server.report(job, None);
+    for lock in locks {
+        assert_eq!((server.turns(lock).len(), server.turns(job).len()), (1, 0));
+        server.release(lock, &server.turns(lock));
+    }
+    assert_eq!(server.state(job).turns[0].progress, before);
+}
+
+#[test]
+//= docs/protocol.md#ro-15
+fn lost_clients_jobs_stay_within_bounds() {
+    let mut server = Server::new();
+    let [dead, closed] = ["dead", "closed"].map(|name| server.open(ClaimRequest::role(name)).unwrap());
+    server.run(MOMENT);
+    server.clients.close_dead(&mut server.node, dead);
+    server.clients.close(&mut server.node, closed);
+    server.run(MOMENT);
+    assert_eq!((server.mark("dead").unwrap().cause, server.mark("closed")), (Some(Cause::ClientLost), None));
+    assert!((0..300).all(|n| server.open(ClaimRequest::role(format!("r{n}"))).is_ok()));
+    server.run(T);
+    assert_eq!((server.node.view().unwrap().role_marks().count(), server.mark("dead")), (256, None));
+}
+
+#[test]
+fn a_schedule_over_the_limit_waits() {
+    let mut server = Server::new();
+    let request =
+        |n| ClaimRequest::role(format!("{n:064}")).options(RoleOptions::new().schedule("ü".repeat(64)));
+    let ids: Vec<_> = (0..=1_024).map(|n| server.open(request(n)).unwrap()).collect();
+    server.run(MOMENT);
+    let waiting = ids.iter().map(|id| server.state(*id)).filter(|state| state.turns.is_empty());
+    let full = ClaimError::from(crate::roles::ScheduleConflict::TooMany);
+    assert_eq!(waiting.map(|state| state.obstacle.clone()).collect::<Vec<_>>(), [Some(full)]);
+}
+
+#[test]
+fn a_joiner_is_starting_only_at_first() {
+    let (mut server, mut config) = (Server::new(), Config::new("test"));
+    config.seeds = server.node.seeds().clone();
+    server.node = Node::new(config, member(1), Past::default(), 1, server.now).unwrap();
+    for (wait, obstacle) in [(MOMENT, ClaimError::Starting), (T * 2, ClaimError::NoMajority)] {
+        server.run(wait);
+        assert_eq!(server.open(ClaimRequest::lock("l").without_waiting()), Err(obstacle));
+    }
+}

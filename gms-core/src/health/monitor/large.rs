@@ -1,0 +1,102 @@
+//! What a checker tells everybody in a small view, and only a few members in a large one.
+
+use std::time::Duration;
+
+use crate::config::{AUTO_PREDECESSORS, CrashDetection};
+use crate::evidence::Evidence;
+use crate::facts::Facts;
+use crate::member::MemberId;
+use crate::message::{Answers, DatagramBody};
+use crate::outbox::Outbox;
+use crate::time::Timestamp;
+use crate::{reach, ring};
+
+use super::Health;
+
+/// How long a removal waits for other watchers to report, beside four round trips.
+const REPORTS_MAX: Duration = Duration::from_millis(2);
+
+impl Health {
+    /// Until when a removal waits for further deaths in a large view, where no answers rule them out.
+    //= docs/protocol.md#fd-33
+    pub(super) fn reports_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
+        let died_at = self.last_death_at.filter(|_| reach::is_large(&facts.view))?;
+        let rtts = facts.view.office().filter_map(|seed| facts.contacts.get(&seed.id)?.link().rtt());
+        Some(died_at + (rtts.max().unwrap_or_default() * 4 + REPORTS_MAX).min(facts.timing().check_timeout))
+    }
+
+    /// Looks for members that died together with `dead`.
+    //= docs/protocol.md#fd-33
+    pub(super) fn sound_out_after(&mut self, facts: &Facts, dead: &MemberId, out: &mut Outbox) {
+        let timing = facts.timing();
+        let is_lone = self
+            .last_death_at
+            .replace(facts.now)
+            .is_none_or(|at| facts.now.since(at) >= timing.heartbeat_interval);
+        let spares_others =
+            is_lone && reach::is_large(&facts.view) && timing.crash_detection == CrashDetection::Fast;
+        let Some(place) = facts.view.place(dead).filter(|_| spares_others) else {
+            return self.sound_out(facts, out);
+        };
+        // Waking everybody would double the cost of one death. Members elsewhere in the ring still have their watchers.
+        let next = ring::after(facts.view.len(), place).take(AUTO_PREDECESSORS.into());
+        for id in next.map(|place| facts.contacts.at(place).id()).filter(|id| !facts.is_me(id)) {
+            out.datagram(id, DatagramBody::Heartbeat { answers: Answers::Nothing });
+        }
+    }
+}
+
+/// Tells those that may doubt `member` that it has passed its final check.
+//= docs/protocol.md#fd-20
+pub(super) fn tell_passed(facts: &Facts, member: MemberId, evidence: &Evidence, out: &mut Outbox) {
+    // An overloaded cluster checks many members. Telling everybody of each would add to the load.
+    let place = facts.view.place(&member).filter(|_| reach::is_large(&facts.view));
+    let listeners = place.and_then(|place| reach::recipients(&facts.view, place));
+    for (place, other) in facts.view.records().enumerate().filter(|(_, other)| !facts.is_me(&other.id)) {
+        let listens = listeners.as_ref().is_none_or(|places| places.contains(&place));
+        if listens || evidence.accusations.iter().any(|accusation| accusation.by == other.id) {
+            out.datagram(other.id, DatagramBody::FinalCheckPassed { member });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::evidence::ProbeOutcome;
+    use crate::health::testing::Desk;
+    use crate::message::Flags;
+    use crate::testing::large_view;
+
+    //= docs/protocol.md#fd-33
+    #[test]
+    fn only_a_second_death_wakes_everybody() {
+        let mut desk = Desk::in_view(large_view(130, 3, 3), 0);
+        desk.finds_nobody_at(3);
+        desk.probe_brings(ProbeOutcome::Refused);
+        assert_eq!(desk.lines_with("heartbeat to"), [4, 5, 6].map(|n| format!("0 heartbeat to m{n}")));
+        desk.finds_nobody_at(4);
+        desk.probe_brings(ProbeOutcome::Refused);
+        assert_eq!(desk.lines_with("heartbeat to").len(), 127);
+    }
+
+    #[test]
+    fn a_first_death_waits_for_other_reports() {
+        let mut desk = Desk::in_view(large_view(130, 3, 3), 0);
+        desk.finds_nobody_at(3);
+        desk.probe_brings(ProbeOutcome::Refused);
+        desk.probe_brings(ProbeOutcome::Elsewhere);
+        assert_eq!(desk.health.proof_expected_until(&desk), Some(desk.now + super::REPORTS_MAX));
+    }
+
+    //= docs/protocol.md#fd-20
+    #[test]
+    fn seeds_neighbours_and_accusers_learn_who_passed() {
+        let mut desk = Desk::in_view(large_view(130, 3, 3), 0);
+        desk.hears_accusation(60, 1, &[50], Flags::default());
+        desk.probe_brings(ProbeOutcome::Ok);
+        assert_eq!(
+            desk.lines_with("passed m50"),
+            [1, 2, 47, 48, 49, 60].map(|n| format!("0 passed m50 to m{n}"))
+        );
+    }
+}

@@ -1,0 +1,54 @@
+//! Whether many joiners fit beside many members, without comparing each with each.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use crate::member::{Member, ShortId, canonical};
+use crate::wire::WireVersions;
+
+/// What no two members of a view may share.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Key<'a> {
+    Id(ShortId),
+    Name(&'a str),
+    Seat(&'a str),
+    Addr(SocketAddr),
+    CheckAddr(SocketAddr),
+}
+
+/// Members that can be in one view. It turns away the same joiners as [`clashes`](super::clashes).
+#[derive(Debug, Default)]
+pub(crate) struct Roster<'a> {
+    taken: BTreeSet<Key<'a>>,
+    /// The versions that all speak; `None` without members.
+    wire: Option<WireVersions>,
+}
+
+impl<'a> Roster<'a> {
+    /// The roster of members that are in one view already.
+    pub(crate) fn of(members: impl Iterator<Item = &'a Member> + Clone) -> Self {
+        let wire = members.clone().map(|member| member.wire).reduce(WireVersions::and);
+        Self { taken: members.flat_map(keys).collect(), wire }
+    }
+
+    /// Adds `joiner` if it fits, and returns whether it does.
+    pub(crate) fn add(&mut self, joiner: &'a Member) -> bool {
+        let wire = self.wire.unwrap_or(joiner.wire).and(joiner.wire);
+        let fits = !wire.is_empty() && keys(joiner).all(|key| !self.taken.contains(&key));
+        if fits {
+            self.taken.extend(keys(joiner));
+            self.wire = Some(wire);
+        }
+        fits
+    }
+}
+
+fn keys(member: &Member) -> impl Iterator<Item = Key<'_>> {
+    let keys = [
+        Key::Id(member.id.short()),
+        Key::Name(&member.name),
+        Key::Addr(canonical(member.endpoint.addr)),
+        Key::CheckAddr(canonical(member.endpoint.check_addr)),
+    ];
+    keys.into_iter().chain(member.seat.as_ref().map(|seat| Key::Seat(seat.as_str())))
+}

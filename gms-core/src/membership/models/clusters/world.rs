@@ -1,0 +1,316 @@
+//! All processes, and what they do.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use fastrand::Rng;
+
+use super::process::{Process, Service};
+use super::setting::{Flaw, Setting, at};
+use crate::config::TimingOverrides;
+use crate::member::{ClusterId, Member, MemberId};
+use crate::membership::founding::Founding;
+use crate::membership::joiner::Joiner;
+use crate::membership::letting_go;
+use crate::membership::seed_table::{SeedTable, asked};
+use crate::outbox::Outbox;
+use crate::time::{Timestamp, WallClock};
+use crate::token::Token;
+use crate::view::View;
+
+/// A view on its way to a free process.
+#[derive(Clone, Debug)]
+pub(super) struct Invitation {
+    pub(super) host: usize,
+    pub(super) id: MemberId,
+    pub(super) view: Arc<View>,
+    pub(super) rest_ends: Timestamp,
+}
+
+/// All processes, one at each seat.
+#[derive(Clone)]
+pub(super) struct World {
+    pub(super) tick: u64,
+    /// The tick in which the run began.
+    pub(super) began: u64,
+    pub(super) processes: Vec<Arc<Process>>,
+    pub(super) invitations: Vec<Arc<Invitation>>,
+    pub(super) restarts: u8,
+    /// Clusters in which somebody may act.
+    pub(super) acting: Vec<ClusterId>,
+    /// The largest token with which somebody could act so far, and its cluster.
+    pub(super) newest: Option<(Token, ClusterId)>,
+    pub(super) went_back: bool,
+    /// Whether an incarnation that came later could act.
+    pub(super) has_later_acted: bool,
+    ids: u32,
+    pub(super) code: u64,
+}
+
+impl Hash for World {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.code.hash(state);
+    }
+}
+
+impl PartialEq for World {
+    fn eq(&self, other: &Self) -> bool {
+        self.code == other.code
+    }
+}
+
+impl fmt::Debug for World {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let served: Vec<_> =
+            self.processes.iter().map(|p| p.service.as_ref().map(|s| s.view.token())).collect();
+        write!(f, "tick {}, serving {served:?}, acting {:?}", self.tick, self.acting)
+    }
+}
+
+impl World {
+    /// Free processes at all seats.
+    pub(super) fn new(setting: &Setting) -> Self {
+        let mut world = Self {
+            tick: setting.first_tick(),
+            began: setting.first_tick(),
+            processes: Vec::new(),
+            invitations: Vec::new(),
+            restarts: 0,
+            acting: Vec::new(),
+            newest: None,
+            went_back: false,
+            has_later_acted: false,
+            ids: 0,
+            code: 0,
+        };
+        for host in 0..setting.seeds.len() {
+            let id = world.draw_id(host);
+            world.processes.push(Arc::new(Process::new(host, id)));
+        }
+        world.settle(setting);
+        world
+    }
+
+    /// All processes in one cluster that has rested. Each has just heard the others.
+    pub(super) fn in_one_cluster(setting: &Setting) -> Self {
+        let mut world = Self::new(setting);
+        let spans = setting.first.unwrap_or(setting.spans);
+        let everybody_else = (1 << setting.seeds.len()) - 2;
+        assert!(world.found(&Setting { spans, ..setting.clone() }, 0, everybody_else), "they are free");
+        while !world.invitations.is_empty() {
+            world.install(0);
+        }
+        world.tick += spans.1;
+        world.began = world.tick;
+        let all = 0..world.processes.len();
+        for (who, by) in all.clone().flat_map(|who| all.clone().map(move |by| (who, by))) {
+            if world.may_echo(who, by) {
+                world.echo(who, by);
+            }
+        }
+        world.settle(setting);
+        world
+    }
+
+    fn draw_id(&mut self, host: usize) -> MemberId {
+        self.ids += 1;
+        let mut bytes = [0xff; 16];
+        bytes[0] = u8::try_from(host).expect("few hosts");
+        bytes[1..5].copy_from_slice(&self.ids.to_be_bytes());
+        MemberId::from_bytes(bytes)
+    }
+
+    pub(super) fn is_free(&self, who: usize) -> bool {
+        self.processes[who].service.is_none()
+    }
+
+    pub(super) fn service_mut(&mut self, who: usize) -> &mut Service {
+        Arc::make_mut(&mut self.processes[who]).service.as_mut().expect("a member")
+    }
+
+    pub(super) const fn wait(&mut self) -> bool {
+        self.tick += 1;
+        true
+    }
+
+    /// The process at `host` dies, and a new one starts there. It remembers nothing.
+    pub(super) fn restart(&mut self, host: usize) -> bool {
+        let id = self.draw_id(host);
+        self.processes[host] = Arc::new(Process::new(host, id));
+        self.restarts = self.restarts.saturating_add(1);
+        true
+    }
+
+    /// Whether both serve one cluster and have each other in their views.
+    pub(super) fn may_echo(&self, who: usize, by: usize) -> bool {
+        let (asking, answering) = (&self.processes[who], &self.processes[by]);
+        let Some(service) = asking.service.as_ref().filter(|_| who != by) else { return false };
+        answering.services().any(|(id, other)| {
+            let is_same = other.view.cluster() == service.view.cluster();
+            is_same && service.view.contains(id) && other.view.contains(&asking.me.id)
+        })
+    }
+
+    /// `by` echoes what `who` sends now.
+    pub(super) fn echo(&mut self, who: usize, by: usize) -> bool {
+        let now = at(self.tick);
+        let mut answering = Process::clone(&self.processes[by]);
+        let asking = Arc::make_mut(&mut self.processes[who]);
+        let service = asking.service.as_mut().expect("a member");
+        let is_same = |other: &Service| other.view.cluster() == service.view.cluster();
+        match (&mut answering.service, &mut answering.old_service) {
+            (Some(other), _) if is_same(other) => {
+                service.exchange(now, &asking.me.id, &answering.me.id, other)
+            }
+            (_, Some((id, other))) => service.exchange(now, &asking.me.id, id, other),
+            _ => unreachable!("one of them serves the same cluster"),
+        }
+        self.processes[by] = Arc::new(answering);
+        true
+    }
+
+    /// What `who` knows after it asked the seeds at `tick` and those in the set `of` answered.
+    fn answers(&self, setting: &Setting, who: usize, of: u8, tick: u64) -> SeedTable {
+        let mut seeds = SeedTable::new(&self.processes[who].me, "test", &setting.seeds, None);
+        for (host, process) in self.processes.iter().enumerate().filter(|(host, _)| of & 1 << host != 0) {
+            let asked = asked(at(tick), host);
+            seeds.hear(at(tick), &process.describe(setting, host, tick, asked));
+        }
+        seeds
+    }
+
+    /// A member asks the seeds, and gives its view up if there is a reason.
+    pub(super) fn ask(&mut self, setting: &Setting, who: usize, of: u8) -> bool {
+        let now = at(self.tick);
+        let process = &self.processes[who];
+        let Some(service) = process.service.as_ref().filter(|_| setting.flaw != Flaw::NeverLetsGo) else {
+            return false;
+        };
+        let seeds = self.answers(setting, who, of, self.tick);
+        let alone_for = service.isolation(now, &process.me.id).lasted(now);
+        letting_go::reason(&process.facts(now, service), &seeds, true, alone_for).is_some()
+            && self.let_go(setting, who)
+    }
+
+    pub(super) fn let_go(&mut self, setting: &Setting, who: usize) -> bool {
+        let id = self.draw_id(who);
+        Arc::make_mut(&mut self.processes[who]).let_go(at(self.tick), id, setting.flaw);
+        true
+    }
+
+    /// A free process founds a cluster with the free processes in the set `with`, if these are enough.
+    pub(super) fn found(&mut self, setting: &Setting, who: usize, with: u8) -> bool {
+        let process = Arc::clone(&self.processes[who]);
+        let mut founding = Founding::default();
+        // It has already waited for others to found, for the longest possible time. Now they ask it.
+        let earlier = self.tick - 2 * setting.spans.0 - 1;
+        let mut first = None;
+        for tick in [earlier, self.tick] {
+            let joiner = Joiner {
+                me: Member::clone(&process.me),
+                cluster_name: "test".to_owned(),
+                seeds: self.answers(setting, who, with, tick),
+                timing: setting.timing(),
+                overrides: TimingOverrides::default(),
+                past: process.past.clone(),
+                clock: WallClock::new(setting.unix_us(who, tick), at(tick)),
+            };
+            assert_eq!(first, None, "nobody had asked it yet");
+            first = founding.advance(at(tick), &joiner, &mut Rng::with_seed(1), &mut Outbox::default());
+            for (_, other) in self.processes.iter().enumerate().filter(|(host, _)| with & 1 << host != 0) {
+                founding.handle_join(&other.me, &joiner.overrides);
+            }
+        }
+        let Some(first) = first else { return false };
+        let (view, rest_ends) = (Arc::new(first.view), at(self.tick) + first.rest);
+        let ids: Vec<MemberId> = view.records().map(|m| m.id).filter(|id| *id != process.me.id).collect();
+        ids.into_iter().for_each(|id| self.invite(id, &view, rest_ends));
+        let service = Service::new(at(self.tick), view, rest_ends);
+        Arc::make_mut(&mut self.processes[who]).service = Some(service);
+        true
+    }
+
+    /// Sends a process its first view. Two are on their way to it at most; the oldest is lost.
+    pub(super) fn invite(&mut self, id: MemberId, view: &Arc<View>, rest_ends: Timestamp) {
+        let host = crate::membership::models::number_of(&id);
+        let mut earlier = (0..self.invitations.len()).filter(|place| self.invitations[*place].host == host);
+        if let (Some(oldest), Some(_)) = (earlier.next(), earlier.next()) {
+            self.invitations.remove(oldest);
+        }
+        self.invitations.push(Arc::new(Invitation { host, id, view: Arc::clone(view), rest_ends }));
+    }
+
+    /// A first view arrives.
+    pub(super) fn install(&mut self, place: usize) -> bool {
+        let Invitation { host, view, rest_ends, .. } = Invitation::clone(&self.invitations.remove(place));
+        let service = Service::new(at(self.tick), view, rest_ends);
+        Arc::make_mut(&mut self.processes[host]).service = Some(service);
+        self.drop_useless_invitations();
+        true
+    }
+
+    /// An incarnation serves one cluster, and a cluster without a majority never gets one again.
+    fn drop_useless_invitations(&mut self) {
+        let processes = &self.processes;
+        self.invitations.retain(|i| processes[i.host].me.id == i.id && processes[i.host].service.is_none());
+        let before = self.invitations.clone();
+        self.invitations.retain(|i| is_alive(&i.view, processes, &before));
+    }
+
+    /// Whether a majority of `view` serves its cluster, or may yet begin to.
+    pub(super) fn is_alive(&self, view: &View) -> bool {
+        is_alive(view, &self.processes, &self.invitations)
+    }
+
+    /// Works out who may act, and what makes this state different from others.
+    pub(super) fn settle(&mut self, setting: &Setting) {
+        self.drop_useless_invitations();
+        self.acting.clear();
+        let services = self.processes.iter().flat_map(|process| process.services());
+        for (id, service) in services.filter(|(id, service)| service.may_act(at(self.tick), id, setting.flaw))
+        {
+            let (token, cluster) = (service.view.token(), service.view.cluster());
+            if !self.acting.contains(&cluster) {
+                self.acting.push(cluster);
+            }
+            let (largest, by) = self.newest.unwrap_or((token, cluster));
+            self.has_later_acted |= number_of_incarnation(id) > setting.seeds.len();
+            self.went_back |= by != cluster && token <= largest;
+            if token >= largest {
+                self.newest = Some((token, cluster));
+            }
+        }
+        self.encode(setting);
+    }
+
+    /// Whether two members have different views with one number.
+    pub(super) fn has_two_views(&self) -> bool {
+        let views = || self.processes.iter().filter_map(|p| p.service.as_ref()).map(|service| &service.view);
+        let differ =
+            |a: &View, b: &View| a.cluster() == b.cluster() && a.id() == b.id() && a.digest() != b.digest();
+        views().any(|a| views().any(|b| differ(a, b)))
+    }
+
+    /// The number of processes that may act.
+    pub(super) fn acting_processes(&self, setting: &Setting) -> usize {
+        let may_act =
+            |p: &&Arc<Process>| p.services().any(|(id, s)| s.may_act(at(self.tick), id, setting.flaw));
+        self.processes.iter().filter(may_act).count()
+    }
+}
+
+/// Incarnations are numbered in the order in which they begin.
+fn number_of_incarnation(id: &MemberId) -> usize {
+    let [_, a, b, c, d, ..] = *id.as_bytes();
+    usize::try_from(u32::from_be_bytes([a, b, c, d])).expect("32 bits")
+}
+
+fn is_alive(view: &View, processes: &[Arc<Process>], invitations: &[Arc<Invitation>]) -> bool {
+    let is_invited =
+        |id: &MemberId| invitations.iter().any(|i| i.id == *id && i.view.cluster() == view.cluster());
+    view.is_majority(|id| {
+        let process = processes.iter().find(|p| p.me.id == *id);
+        process.is_some_and(|p| p.cluster() == Some(view.cluster()) || is_invited(id))
+    })
+}

@@ -1,0 +1,97 @@
+//! One member: how it votes, proposes and takes decided views.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use crate::member::MemberId;
+use crate::membership::acceptor::Acceptor;
+use crate::membership::history::Decided;
+use crate::membership::leaving::Departures;
+use crate::membership::proposer::Proposer;
+use crate::message::FrameBody;
+use crate::outbox::Outbox;
+use crate::testing::id;
+use crate::view::{View, ViewId};
+
+/// One member: its votes, and its attempts to decide.
+#[derive(Clone)]
+pub(in crate::membership::models) struct Voter {
+    pub(in crate::membership::models) view: Arc<View>,
+    pub(in crate::membership::models) acceptor: Acceptor,
+    pub(in crate::membership::models) proposer: Proposer,
+    pub(in crate::membership::models) departures: Option<Departures>,
+    /// Members that reported to have the view for which leavers wait.
+    pub(in crate::membership::models) holders: Vec<usize>,
+    /// It has left and does nothing any more.
+    pub(in crate::membership::models) gone: bool,
+}
+
+impl Voter {
+    pub(in crate::membership::models) fn new(view: &Arc<View>) -> Self {
+        Self {
+            view: Arc::clone(view),
+            acceptor: Acceptor::default(),
+            proposer: Proposer::new(),
+            departures: None,
+            holders: Vec::new(),
+            gone: false,
+        }
+    }
+}
+
+impl Hash for Voter {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let accepted = self.acceptor.accepted().map(|a| (a.ballot, a.digest));
+        (self.view.digest(), self.acceptor.promised(), accepted, &self.proposer).hash(state);
+        (self.departures.is_some(), &self.holders, self.gone).hash(state);
+    }
+}
+
+impl fmt::Debug for Voter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let accepted = self.acceptor.accepted().map(|a| (a.ballot, a.digest));
+        write!(f, "{:?} {:?} {accepted:?} {:?}", self.view.id(), self.acceptor.promised(), self.proposer)
+    }
+}
+
+impl Voter {
+    /// Whether it has left, or has decided the view without itself and only waits for others to have it.
+    pub(super) fn has_decided_to_leave(&self, who: usize) -> bool {
+        let me = id(u8::try_from(who).expect("few members"));
+        self.gone || self.departures.as_ref().is_some_and(|d| !d.view().contains(&me))
+    }
+
+    pub(super) fn take_decided(&mut self, who: usize, from: MemberId, decided: &Decided, out: &mut Outbox) {
+        let Ok(next) = self.view.apply(&decided.change) else { return };
+        if next.digest() != decided.digest {
+            return;
+        }
+        if !next.contains(&id(u8::try_from(who).expect("few members"))) {
+            self.gone = true;
+            return;
+        }
+        if !decided.change.left.is_empty() {
+            out.frame(from, FrameBody::Installed { view: next.id() });
+        }
+        self.begin(&Arc::new(next));
+    }
+
+    pub(super) fn installed(&mut self, from: usize, view: ViewId, out: &mut Outbox) {
+        let Some(departures) = self.departures.as_mut().filter(|d| d.view().id() == view) else { return };
+        if !self.holders.contains(&from) {
+            self.holders.push(from);
+            self.holders.sort_unstable();
+        }
+        let all_go = departures.handle_installed(id(u8::try_from(from).expect("few members")), out);
+        if all_go {
+            self.departures = None;
+            // A member that decided the view without itself waited only for this.
+            self.gone |= self.view.id() < view;
+        }
+    }
+
+    pub(super) fn begin(&mut self, next: &Arc<View>) {
+        *self = Self { departures: self.departures.take(), ..Self::new(next) };
+    }
+}

@@ -1,0 +1,126 @@
+//! What does not change during a run: members, views, spans of time, and the flaw.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{TICK, numbered};
+use crate::config::Timing;
+use crate::member::Member;
+use crate::planted::Planted;
+use crate::testing::{self, id, seed, view_with};
+use crate::view::{Change, View};
+
+/// What the model does wrong on purpose. The machines are as they are.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::membership::models) enum Flaw {
+    None,
+    /// Echoes are given without a note of them, so that a fence looks at the silence alone.
+    EchoUnnoted,
+    /// A member that granted a fence goes on echoing.
+    EchoAfterGrant,
+    /// One grant counts as everybody's.
+    OneGrant,
+    /// A member grants fences as soon as it holds a seat.
+    NewHolderGrants,
+    /// A victim that has accepted its own expulsion goes on counting echoes in its view.
+    ExpelledCounts,
+    /// The victim does not see that others have another view, or accepted another change.
+    BlindTally,
+}
+
+/// What does not change during a run.
+#[derive(Clone, Debug)]
+pub(in crate::membership::models) struct Setting {
+    /// The views, each made by the change before it.
+    pub(in crate::membership::models) views: Vec<Arc<View>>,
+    /// The same with T as the victim's clock measures it.
+    pub(in crate::membership::models) views_of_victim: Vec<Arc<View>>,
+    pub(in crate::membership::models) changes: Vec<Arc<Change>>,
+    pub(in crate::membership::models) members: usize,
+    pub(in crate::membership::models) victim: usize,
+    pub(in crate::membership::models) proposer: usize,
+    /// A member that is dead before anybody accepts the first change.
+    pub(in crate::membership::models) dies: Option<usize>,
+    /// T of the victim, in ticks of the others.
+    pub(in crate::membership::models) lapse: u64,
+    /// R, in ticks.
+    pub(in crate::membership::models) silence: u64,
+    /// Whether fences are asked for.
+    pub(in crate::membership::models) asks: bool,
+    /// Whether a run is bounded. If so, the time and the number of datagrams belong to a state.
+    pub(in crate::membership::models) is_bounded: bool,
+    pub(in crate::membership::models) flaw: Flaw,
+    /// Faults in the machines.
+    pub(in crate::membership::models) planted: &'static [Planted],
+}
+
+impl Setting {
+    /// Three members with a seat, and `others` without one. T and R are in ticks; `lapse` is T on the victim's clock.
+    pub(in crate::membership::models) fn new(others: u8, victim: usize, lapse: u64, silence: u64) -> Self {
+        let timing = |ticks: u64| Timing {
+            member_timeout: TICK * u32::try_from(ticks).expect("few ticks"),
+            check_timeout: TICK,
+            heartbeat_interval: TICK / 10,
+            ..testing::timing()
+        };
+        let view = |ticks| Arc::new(view_with(3 + others, 3, timing(ticks)));
+        Self {
+            views: vec![view(silence - 1)],
+            views_of_victim: vec![view(lapse)],
+            changes: Vec::new(),
+            members: usize::from(3 + others),
+            victim,
+            proposer: usize::from(victim == 0),
+            dies: None,
+            lapse,
+            silence,
+            asks: true,
+            is_bounded: false,
+            flaw: Flaw::None,
+            planted: &[],
+        }
+    }
+
+    /// One more view, made by what `fill` puts into a change.
+    #[must_use]
+    pub(in crate::membership::models) fn then(mut self, fill: impl FnOnce(&mut Change)) -> Self {
+        let last = self.views.last().expect("there is a first view");
+        let mut change = Change::empty(last, id(numbered(self.proposer)));
+        fill(&mut change);
+        for views in [&mut self.views, &mut self.views_of_victim] {
+            let next = views.last().expect("there is a first view").apply(&change);
+            views.push(Arc::new(next.expect("a change of that view")));
+        }
+        self.changes.push(Arc::new(change));
+        self
+    }
+
+    /// One more view, in which the dead member `old` has left its seat to `new`.
+    #[must_use]
+    pub(in crate::membership::models) fn then_seat_passes(self, old: u8, new: u8) -> Self {
+        let holder = Member { seat: Some(seed(old)), version: 1, ..testing::member(new) };
+        let mut setting = self.then(|change| {
+            change.left.push(id(old));
+            change.updated.push(holder.into());
+        });
+        setting.dies = Some(usize::from(old));
+        setting
+    }
+
+    pub(super) fn view(&self, who: usize, number: usize) -> &Arc<View> {
+        if who == self.victim { &self.views_of_victim[number] } else { &self.views[number] }
+    }
+
+    /// Whether `who` holds a seat in view `number`.
+    pub(super) fn is_holder(&self, who: usize, number: usize) -> bool {
+        self.views[number].is_holder(&id(numbered(who)))
+    }
+
+    pub(in crate::membership::models) fn others(&self) -> impl Iterator<Item = usize> {
+        (0..self.members).filter(|who| *who != self.victim)
+    }
+
+    pub(super) fn ticks_of_silence(&self) -> Duration {
+        self.views[0].timing().removal_silence()
+    }
+}

@@ -1,0 +1,158 @@
+//! The next step from the view's seed list to one that an operator wants.
+//!
+//! The step follows from the view alone. So nothing has to be resumed or cleaned up after an interruption, and
+//! [`next_list`] keeps each step safe, whoever else changes the list.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use crate::facts::Facts;
+use crate::member::{Member, MemberId};
+use crate::seeds::{SEEDS_MAX, SeedChange, SeedList, SeedName};
+use crate::token::Token;
+
+use super::seed_change::{SeedChangeRefusal, next_list};
+use super::stored_seeds;
+
+/// How far [`Gms::step_seeds`](crate::Gms::step_seeds) has come. It prints as a sentence.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum SeedProgress {
+    /// The cluster has the list, and its members have stored it.
+    Done,
+    /// This member was asked to take this seat, before the seat is added.
+    Offering(MemberId, SeedName),
+    /// The cluster was asked for this change.
+    Changing(SeedChange),
+    /// A member has just joined, and may not have exchanged heartbeats with all others.
+    Settling,
+    /// The next step is refused for a reason that may pass by itself.
+    Waiting(SeedChangeRefusal),
+}
+
+impl fmt::Display for SeedProgress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Done => f.write_str("the cluster has these seeds"),
+            Self::Offering(_, seat) => write!(f, "the member at {seat} has not taken its seat yet"),
+            Self::Changing(SeedChange::Add(seed)) => write!(f, "the cluster has not added {seed} yet"),
+            Self::Changing(SeedChange::Remove(seed)) => write!(f, "the cluster has not removed {seed} yet"),
+            Self::Settling => f.write_str("members are still joining"),
+            Self::Waiting(refusal) => refusal.fmt(f),
+        }
+    }
+}
+
+/// What an operator wants.
+#[derive(Debug)]
+pub(crate) struct Target {
+    pub(crate) seeds: SeedList,
+    /// Where the names of the new seeds lead.
+    pub(crate) addresses: Vec<(SeedName, SocketAddr)>,
+    pub(crate) confirmed: Vec<SeedName>,
+}
+
+/// What to do now.
+//= docs/protocol.md#st-15
+pub(crate) fn next_step(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusal> {
+    use SeedChangeRefusal::{Absent, NoMajority, Unstored};
+    match plan(facts, target) {
+        Err(refusal @ (Absent(_) | NoMajority { .. } | Unstored(_))) => Ok(SeedProgress::Waiting(refusal)),
+        result => result,
+    }
+}
+
+fn plan(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusal> {
+    let view = &facts.view;
+    if target.seeds.is_empty() {
+        return Err(SeedChangeRefusal::Length);
+    }
+    if view.seeds().has_names_of(&target.seeds) {
+        let behind = stored_seeds::behind(view);
+        // A member that has always been alone stores nothing.
+        let is_alone = view.len() == 1 && facts.me.stored_stamp() == Some(Token::NONE);
+        return if behind.is_empty() || is_alone {
+            Ok(SeedProgress::Done)
+        } else {
+            Err(SeedChangeRefusal::Unstored(behind))
+        };
+    }
+    let diskless: Vec<String> =
+        view.records().filter(|m| !m.stores_seeds()).map(|m| m.name.clone()).collect();
+    if !diskless.is_empty() {
+        return Err(SeedChangeRefusal::NoStateDir(diskless));
+    }
+    let new = new_seeds(facts, target)?;
+    let is_up =
+        |holder: Option<&Member>| holder.is_some_and(|m| facts.is_me(&m.id) || facts.is_heard_lately(&m.id));
+    let is_renamed =
+        |holder: Option<&Member>| holder.is_some_and(|m| new.iter().any(|(_, new)| new.id == m.id));
+    let seats = view.seeds().names().iter().zip(view.holders());
+    let surplus = seats.filter(|(name, _)| target.seeds.seat(name).is_none());
+    let leaving = surplus.min_by_key(|(_, holder)| (is_up(*holder), holder.is_some(), !is_renamed(*holder)));
+    // Adding comes first, because more seeds survive more. But a dead seed only raises the majority.
+    let may_add =
+        view.seats() < SEEDS_MAX && (view.seats() == 1 || leaving.is_none_or(|(_, holder)| is_up(holder)));
+    let coming = new.iter().find(|(_, member)| may_add && !view.is_holder(&member.id));
+    let change = match (coming, leaving) {
+        (Some((name, member)), _) if member.seat.as_ref() != Some(name) => {
+            return Ok(SeedProgress::Offering(member.id, name.clone()));
+        }
+        (Some((name, _)), _) => SeedChange::Add(name.clone()),
+        (None, Some((name, _))) if view.seats() > 1 => SeedChange::Remove(name.clone()),
+        // All that is left is another name for the only seed.
+        (None, _) => {
+            return Err(SeedChangeRefusal::SameMember(
+                view.seeds().names()[0].clone(),
+                target.seeds.names()[0].clone(),
+            ));
+        }
+    };
+    next_list(facts, &change, &target.confirmed)?;
+    Ok(SeedProgress::Changing(change))
+}
+
+/// The seeds to add, each with its member. All must be there before the first step, so that a typo changes nothing.
+fn new_seeds<'a>(
+    facts: &'a Facts,
+    target: &Target,
+) -> Result<Vec<(SeedName, &'a Member)>, SeedChangeRefusal> {
+    let is_new = |name: &SeedName| facts.view.seeds().seat(name).is_none();
+    let mut found: Vec<(SeedName, &Member)> = Vec::new();
+    let mut absent = Vec::new();
+    for name in target.seeds.names() {
+        let Some(member) = member_at(facts, target, name) else {
+            absent.extend(is_new(name).then(|| name.clone()));
+            continue;
+        };
+        if let Some((other, _)) = found.iter().find(|(_, other)| other.id == member.id) {
+            return Err(SeedChangeRefusal::SameMember(other.clone(), name.clone()));
+        }
+        found.push((name.clone(), member));
+    }
+    found.retain(|(name, _)| is_new(name));
+    if absent.is_empty() { Ok(found) } else { Err(SeedChangeRefusal::Absent(absent)) }
+}
+
+fn member_at<'a>(facts: &'a Facts, target: &Target, name: &SeedName) -> Option<&'a Member> {
+    let addresses = || target.addresses.iter().filter(|(of, _)| of == name).map(|(_, addr)| *addr);
+    let own = facts.me.endpoint.addr;
+    // Many systems resolve their own host name to loopback.
+    let is_own_host = |addr: SocketAddr| {
+        name.address().is_none()
+            && addr.ip().is_loopback()
+            && !own.ip().is_loopback()
+            && addr.port() == own.port()
+    };
+    let seated = facts.view.records().find(|m| m.seat.as_ref() == Some(name));
+    seated.or_else(|| {
+        let mut members = facts.view.records().filter(|m| {
+            addresses().any(|addr| addr == m.endpoint.addr || facts.is_me(&m.id) && is_own_host(addr))
+        });
+        // A name that leads to several members is the address of none.
+        members.next().filter(|_| members.next().is_none())
+    })
+}
+
+#[cfg(test)]
+mod tests;

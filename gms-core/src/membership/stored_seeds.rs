@@ -1,0 +1,114 @@
+//! Members that store the seed list: how their records say so, and which lists they take from others.
+
+use crate::facts::Facts;
+use crate::member::Member;
+use crate::message::ClusterInfo;
+use crate::seeds::SeedList;
+use crate::token::Token;
+use crate::view::View;
+
+/// The extension of a record that holds the stamp of the stored list.
+const STORED_STAMP: u8 = 2;
+
+impl Member {
+    /// The stamp of the list that this incarnation knows to be on disk; `None` without a state directory.
+    pub(crate) fn stored_stamp(&self) -> Option<Token> {
+        let (_, bytes) = self.extensions.iter().find(|(number, _)| *number == STORED_STAMP)?;
+        Some(Token(u64::from_be_bytes(*bytes.first_chunk()?)))
+    }
+
+    /// Whether the member has a state directory.
+    pub(crate) fn stores_seeds(&self) -> bool {
+        self.stored_stamp().is_some()
+    }
+
+    #[cfg(any(test, feature = "runtime"))]
+    pub(crate) fn set_stored_stamp(&mut self, stamp: Token) {
+        self.extensions.retain(|(number, _)| *number != STORED_STAMP);
+        // Marks are rewritten at the end. Another order would look like a new record.
+        self.extensions.insert(0, (STORED_STAMP, stamp.0.to_be_bytes().to_vec()));
+    }
+}
+
+/// The members that have a state directory, and have not stored the view's list yet.
+//= docs/protocol.md#st-14
+pub(crate) fn behind(view: &View) -> Vec<String> {
+    // Equal names are not enough: a list that came between could still replace the older copy.
+    let is_behind = |m: &&Member| m.stored_stamp().is_some_and(|stamp| stamp != view.seeds().stamp());
+    view.records().filter(is_behind).map(|m| m.name.clone()).collect()
+}
+
+/// Whether a free process with the list `own` may take over `newer` from another free process.
+//= docs/protocol.md#st-16
+pub(crate) fn may_adopt(me: &Member, own: &SeedList, newer: &SeedList) -> bool {
+    // Its directory may have been lost, and any old list has a larger stamp than `--join`.
+    !me.stores_seeds() || own.is_decided() || newer.is_recovered()
+}
+
+/// Whether a free process with the list `own` takes the distant list of the member that answered.
+//= docs/protocol.md#st-16
+pub(crate) fn follows(me: &Member, own: &SeedList, answer: &ClusterInfo) -> bool {
+    let list = &answer.seeds;
+    // Any host can found a cluster of one by mistake. That must not swallow the members of the real one.
+    let is_doubtful = own.is_decided() && list.len() == 1;
+    me.stores_seeds()
+        && answer.membership.as_ref().is_some_and(|membership| !membership.isolated)
+        && is_distant(own, list)
+        && !is_doubtful
+}
+
+/// Whether a sole seed that began with `own` gives its new cluster up, because it is asked as a seed of `asked_with`.
+//= docs/protocol.md#st-16
+pub(crate) fn yields(facts: &Facts, own: &SeedList, asked_with: &SeedList) -> bool {
+    facts.me.stores_seeds()
+        && !own.is_decided()
+        && facts.now < facts.rest_ends
+        && facts.view.seats() == 1
+        && facts.view.is_holder(&facts.me.id)
+        && asked_with.len() > 1
+        && is_distant(own, asked_with)
+}
+
+/// Whether a list from outside is newer than `own`, and more than one step away.
+fn is_distant(own: &SeedList, other: &SeedList) -> bool {
+    other.stamp() > own.stamp() && other.stamp() <= Token::MAX && other.is_plausible() && !other.is_near(own)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::testing::{CLUSTER, in_cluster, isolated, member, seeds_of, stranger, view_of};
+
+    fn list(seeds: u8, stamp: u64) -> SeedList {
+        seeds_of(seeds).decided_by(Token(stamp))
+    }
+
+    #[test]
+    //= docs/protocol.md#st-16
+    fn only_a_newer_working_cluster_is_followed() {
+        let mut me = member(1);
+        let working = |seeds| ClusterInfo { seeds, ..in_cluster(0, CLUSTER, 0, 1) };
+        assert!(!follows(&me, &list(3, 0), &working(list(1, 9))), "it has no directory");
+        me.set_stored_stamp(Token::NONE);
+        assert!(follows(&me, &list(3, 0), &working(list(1, 9))));
+        assert!(follows(&me, &list(3, 5), &working(list(5, 9))));
+        let free = ClusterInfo { seeds: list(5, 9), ..stranger(0) };
+        for answer in [working(list(1, 9)), working(list(5, 4)), isolated(working(list(5, 9))), free] {
+            assert!(!follows(&me, &list(3, 5), &answer), "{answer:?}");
+        }
+    }
+
+    #[test]
+    //= docs/protocol.md#st-16
+    fn a_sole_seed_yields_only_before_it_acts() {
+        let mut facts = Facts::of(view_of(1), 0);
+        facts.me.set_stored_stamp(Token::NONE);
+        facts.rest_for(Duration::from_secs(1));
+        assert!(yields(&facts, &list(1, 0), &list(3, 9)));
+        assert!(!yields(&facts, &list(1, 0), &list(3, 0)), "no cluster ever had that list");
+        assert!(!yields(&facts, &list(1, 5), &list(3, 9)), "it has its own directory");
+        assert!(!yields(facts.at(1_000), &list(1, 0), &list(3, 9)));
+    }
+}

@@ -1,0 +1,120 @@
+//! What a candidate for a role tells the cluster about itself.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::time::Timestamp;
+
+use super::ledger::Cause;
+
+/// Longest [`Report::detail`], in bytes.
+const DETAIL_BYTES_MAX: usize = 100;
+
+/// One candidate for a role, as every member sees it: a member's application, or one of its clients.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Candidacy {
+    /// A name that tells it from other clients of its member.
+    pub label: Option<String>,
+    /// A free role goes to the highest.
+    pub priority: i32,
+    /// Whether it has been fit for long enough to take the role from a lower priority.
+    pub preempts: bool,
+    /// The schedule by which it would run the job.
+    pub schedule: Option<String>,
+    /// Its newest report.
+    pub report: Report,
+}
+
+/// How a candidate and its program are doing. Only `unfit` affects who gets the role.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// Why it should not have the role now. An owner that says so is asked to hand over.
+    pub unfit: Option<Unfit>,
+    /// A few words for operators. The member keeps the first 100 bytes.
+    pub detail: Option<String>,
+    /// How often it has restarted the program.
+    pub restarts: u32,
+    /// The program's last exit code.
+    pub last_exit: Option<i32>,
+    /// Whether the program keeps failing.
+    pub failing: bool,
+    /// Whether a signal such as SIGSTOP has suspended the program.
+    pub stopped: bool,
+}
+
+/// Why a candidate should not have its role now.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::IntoStaticStr)]
+#[non_exhaustive]
+#[strum(serialize_all = "snake_case")]
+pub enum Unfit {
+    /// Its health check fails.
+    Unhealthy,
+    /// It waits before it restarts a program that failed.
+    Pausing,
+}
+
+impl Unfit {
+    /// Returns the name of the variant in snake case, for programs to read.
+    pub fn code(self) -> &'static str {
+        self.into()
+    }
+}
+
+impl Candidacy {
+    /// Whether it can take a turn while `schedule` is in force.
+    //= docs/protocol.md#ro-13
+    pub(crate) fn is_eligible(&self, schedule: Option<&str>) -> bool {
+        self.report.unfit.is_none() && self.schedule.as_deref() == schedule
+    }
+}
+
+impl Report {
+    /// What to blame if the candidate gives a turn up now.
+    pub(crate) fn cause(&self) -> Option<Cause> {
+        match self.unfit {
+            Some(Unfit::Unhealthy) => Some(Cause::Unhealthy),
+            Some(Unfit::Pausing) => Some(Cause::Failed),
+            None => self.failing.then_some(Cause::Failed),
+        }
+    }
+}
+
+/// A candidate as its own member keeps it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Candidate {
+    pub(crate) said: Candidacy,
+    pub(crate) preempt_after: Option<Duration>,
+    preempts_at: Option<Timestamp>,
+}
+
+impl Candidate {
+    /// Whether a bare wish says all about it.
+    pub(crate) fn is_plain(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(crate) fn set_report(&mut self, mut report: Report) {
+        report.detail = report.detail.map(|detail| {
+            detail[..detail.floor_char_boundary(DETAIL_BYTES_MAX)].replace(char::is_control, " ")
+        });
+        if report.unfit.is_some() {
+            (self.preempts_at, self.said.preempts) = (None, false);
+        }
+        self.said.report = report;
+    }
+
+    /// Counts the time for which it has been fit and has stood by: without a turn, at a member that could give it one.
+    //= docs/protocol.md#ro-14
+    pub(crate) fn count_standby(&mut self, now: Timestamp, stands_by: bool) {
+        let after = self.preempt_after.filter(|_| stands_by && self.said.report.unfit.is_none());
+        self.preempts_at = after.map(|after| self.preempts_at.unwrap_or_else(|| now + after));
+        self.said.preempts = self.preempts_at.is_some_and(|at| at <= now);
+    }
+
+    pub(super) const fn preempts_at(&self) -> Option<Timestamp> {
+        self.preempts_at
+    }
+}

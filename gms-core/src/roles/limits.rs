@@ -1,0 +1,63 @@
+//! Which names a member may ask for, and how many. A whole view has to fit one frame.
+
+use std::collections::BTreeMap;
+
+use crate::member::{EXTENSION_BYTES_MAX, Member, MemberId, NAME_BYTES_MAX, is_name};
+use crate::view::View;
+use crate::wire::WireVersion;
+
+use super::table::{shard_names, shard_of};
+use super::wishes::WISHES_MAX;
+
+/// Most roles, locks and groups of shards that one member asks for, from wire version 2.
+pub const MEMBER_ROLES_MAX: usize = 2_048;
+/// Most wishes of all members together, though each may have [`WISHES_MAX`]. With the longest
+/// names, they fill a third of a frame.
+const CLUSTER_WISHES_MAX: usize = 16_384;
+/// Longest name of a group: its shards add a slash and up to four digits.
+const GROUP_BYTES_MAX: usize = NAME_BYTES_MAX - 5;
+
+/// Whether `name` can name a role, or a group with this number of shards.
+pub(crate) fn is_role_name(name: &str, shards: Option<u16>) -> bool {
+    is_name(name) && (shards.is_none() || name.len() <= GROUP_BYTES_MAX)
+}
+
+/// Whether a role or group has its name or a shard in common with one in `taken`.
+pub(crate) fn overlaps<T>(
+    taken: &BTreeMap<String, T>,
+    count_of: impl Fn(&T) -> Option<u16>,
+    (name, shards): (&str, Option<u16>),
+) -> bool {
+    let is_in_taken_group = |(group, shard)| Some(shard) < taken.get(group).and_then(&count_of);
+    let is_own_shard = |(group, shard)| group == name && Some(shard) < shards;
+    taken.contains_key(name)
+        || shard_of(name).is_some_and(is_in_taken_group)
+        || taken.range(shard_names(name)).filter_map(|(role, _)| shard_of(role)).any(is_own_shard)
+}
+
+/// How many names the member `me` may ask for. Before it has a view, it hopes for the best.
+//= docs/protocol.md#ro-10
+pub(crate) fn names_max(view: Option<&View>, me: &MemberId) -> usize {
+    view.map_or(MEMBER_ROLES_MAX, |view| with_share_of_room(view, me, 1))
+}
+
+/// How many wishes the next record of `me` may have. All members may add some at the same moment,
+/// so each takes only its share of the room.
+pub(super) fn next_wishes_max(view: &View, me: &MemberId) -> usize {
+    with_share_of_room(view, me, view.len())
+}
+
+fn with_share_of_room(view: &View, me: &MemberId, sharers: usize) -> usize {
+    if view.wire_version() < WireVersion::V2 {
+        return WISHES_MAX;
+    }
+    let room = CLUSTER_WISHES_MAX.saturating_sub(view.records().map(|m| m.roles.len()).sum());
+    let own = view.member(me).map_or(0, |m| m.roles.len());
+    (own + room.div_ceil(sharers)).clamp(WISHES_MAX, MEMBER_ROLES_MAX)
+}
+
+/// Whether a build of wire version 1 would refuse the record for its size.
+pub(super) fn is_large(record: &Member) -> bool {
+    record.roles.len() > WISHES_MAX
+        || record.extensions.iter().any(|(_, bytes)| bytes.len() > EXTENSION_BYTES_MAX)
+}

@@ -1,0 +1,119 @@
+//! What a candidate can say about a role besides its name.
+
+use std::time::Duration;
+
+use crate::member::is_name;
+
+use super::candidacy::{Candidate, Report};
+
+/// Longest text of a schedule, in bytes.
+pub const SCHEDULE_BYTES_MAX: usize = 128;
+/// Longest address that an owner can publish, in bytes.
+pub const ADDRESS_BYTES_MAX: usize = 128;
+
+/// Optional settings of one candidate for a role, a lock or a group of shards.
+///
+/// Locks and shards take only an address. All settings need wire version 2. Below it, priorities have
+/// no effect, and a candidate with a schedule waits.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RoleOptions {
+    pub(crate) address: Option<String>,
+    pub(crate) candidate: Candidate,
+}
+
+/// What is wrong with a candidate's options.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum OptionError {
+    /// The schedule is empty, too long or contains control characters.
+    #[error("invalid schedule {0:?}: use 1 to 128 bytes without control characters")]
+    Schedule(String),
+    /// The label is empty, too long or contains control characters.
+    #[error("invalid label {0:?}: use 1 to 64 bytes without control characters")]
+    Label(String),
+    /// A lock or a group of shards has an option that only roles have.
+    #[error("locks and shards have no priority, preemption, schedule, label or report: use a role")]
+    OnlyForRoles,
+    /// A client without a schedule sent an entry.
+    #[error("the claim has no schedule: open one with a schedule to send entries")]
+    NoSchedule,
+}
+
+impl RoleOptions {
+    /// Returns the default settings.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Publishes `address` with each turn, for [`View::role_address`](crate::View::role_address).
+    ///
+    /// It is any text of 1 to 128 bytes without control characters, such as `HOST:PORT` or a URL.
+    /// Nothing is published while the cluster uses wire version 1.
+    #[must_use]
+    pub fn address(mut self, address: impl Into<String>) -> Self {
+        self.address = Some(address.into());
+        self
+    }
+
+    /// Sets the priority, which is 0 by default. A free role goes to the fit candidate with the highest.
+    #[must_use]
+    pub const fn priority(mut self, priority: i32) -> Self {
+        self.candidate.said.priority = priority;
+        self
+    }
+
+    /// Asks an owner with a lower priority to hand over, once this candidate has been fit for so long.
+    ///
+    /// The time starts again after each of its turns, and when its member drains or loses its lease.
+    #[must_use]
+    pub const fn preempt_after(mut self, time: Duration) -> Self {
+        self.candidate.preempt_after = Some(time);
+        self
+    }
+
+    /// Has the cluster keep the [`Progress`](super::Progress) of a schedule, for a [`Planner`](super::Planner).
+    ///
+    /// The cluster only compares the text, of 1 to 128 bytes. A candidate waits while the role has another.
+    #[must_use]
+    pub fn schedule(mut self, schedule: impl Into<String>) -> Self {
+        self.candidate.said.schedule = Some(schedule.into());
+        self
+    }
+
+    /// Names this candidate for operators, with 1 to 64 bytes. It tells the clients of one member apart.
+    #[must_use]
+    pub fn label(mut self, label: impl Into<String>) -> Self {
+        self.candidate.said.label = Some(label.into());
+        self
+    }
+
+    /// Sets the first report, so that a candidate can start as unfit.
+    #[must_use]
+    pub fn report(mut self, report: Report) -> Self {
+        self.candidate.set_report(report);
+        self
+    }
+
+    /// What is wrong with them, apart from the address.
+    pub(crate) fn fault(&self, is_job: bool) -> Option<OptionError> {
+        if !is_job {
+            return (!self.candidate.is_plain()).then_some(OptionError::OnlyForRoles);
+        }
+        let said = &self.candidate.said;
+        let schedule = said.schedule.clone().filter(|text| !is_schedule(text)).map(OptionError::Schedule);
+        schedule.or_else(|| said.label.clone().filter(|label| !is_name(label)).map(OptionError::Label))
+    }
+
+    /// The address, if it is out of bounds.
+    pub(crate) fn bad_address(&self) -> Option<String> {
+        self.address.clone().filter(|address| !is_address(address))
+    }
+}
+
+pub(super) fn is_address(text: &str) -> bool {
+    (1..=ADDRESS_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control)
+}
+
+pub(super) fn is_schedule(text: &str) -> bool {
+    (1..=SCHEDULE_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control)
+}

@@ -1,0 +1,154 @@
+//! A server's handle for the claim of one client.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use crate::clients::{ClaimError, ClaimRequest, ClaimState};
+use crate::roles::{Entry, Report};
+use crate::runtime::handle::Gms;
+use crate::runtime::listener::{ClaimNews, Listener};
+use crate::runtime::request::{ClientCall, Reply, Ticket};
+use crate::runtime::shared::Shared;
+use crate::token::Token;
+
+impl Gms {
+    /// Asks for a role, a lock or shards on behalf of another program.
+    ///
+    /// This is for servers such as `gms run`. For work in this process, use [`Gms::role`] or
+    /// [`Gms::lock`]. It returns once the client is queued, or has an offer if the request is
+    /// [without waiting](ClaimRequest::without_waiting). This method is cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the request is invalid or over a limit, or if the cluster uses wire version 1. A
+    /// request without waiting also fails like [`Gms::try_lock`].
+    pub async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError> {
+        let ((shared, requests), waits) = (self.parts(), request.waits);
+        let (sender, mut news) = watch::channel(Err(ClaimError::Stopped));
+        let ticket = requests.open_claim(request, Listener::Client(sender)).await;
+        loop {
+            requests.unless_stopped(news.changed()).await?;
+            if !news.borrow_and_update().as_ref().map_err(Clone::clone)?.turns.is_empty() || waits {
+                return Ok(ClientClaim { ticket, news, shared: Arc::clone(shared) });
+            }
+        }
+    }
+
+    /// Returns the token of the turn in which work on `role` may run here now.
+    ///
+    /// That is a valid turn of this process, or one in which a client of this member has time left.
+    pub async fn active_turn(&self, role: &str) -> Option<Token> {
+        self.parts().1.call(0, |reply| ClientCall::Active { role: role.to_owned(), reply }).await?
+    }
+}
+
+/// One client's claim on a role, a lock or a share of shards, created by [`Gms::claim`].
+///
+/// A turn is named by its role and token. All methods are cancel safe. Calls wait in their own
+/// tasks while the member is busy, so no number of them delays its heartbeats.
+///
+/// Dropping the claim says nothing about the client's work. The client gets no more turns, and
+/// those that it has pass on when their time has run out.
+#[derive(Debug)]
+pub struct ClientClaim {
+    ticket: Ticket,
+    news: watch::Receiver<ClaimNews>,
+    shared: Arc<Shared>,
+}
+
+impl ClientClaim {
+    /// Keeps the claim alive, and gives the client time in these turns.
+    ///
+    /// A claim expires 1.25 member timeouts after its last renewal. It also expires if no renewal
+    /// names an offered turn within half a member timeout.
+    ///
+    /// # Errors
+    ///
+    /// The claim has ended, so the client must stop its work.
+    pub async fn renew(&self, turns: Vec<(String, Token)>) -> Result<ClaimState, ClaimError> {
+        self.call(turns.len(), |reply| ClientCall::Renew { id: self.ticket.id, turns, reply }).await
+    }
+
+    /// Replaces the client's report. It renews nothing.
+    ///
+    /// # Errors
+    ///
+    /// The claim has ended, or is for a lock or shards.
+    pub async fn report(&self, report: Report) -> Result<ClaimState, ClaimError> {
+        self.call(0, |reply| ClientCall::Report { id: self.ticket.id, report, reply }).await
+    }
+
+    /// Passes an entry for the client's turn on to the cluster. A later state has the new progress.
+    ///
+    /// # Errors
+    ///
+    /// The claim has ended, or has no schedule.
+    pub async fn propose(&self, entry: Entry) -> Result<ClaimState, ClaimError> {
+        self.call(0, |reply| ClientCall::Propose { id: self.ticket.id, entry, reply }).await
+    }
+
+    /// Returns the newest state. It gives no time.
+    ///
+    /// # Errors
+    ///
+    /// The claim has ended.
+    pub fn state(&self) -> Result<ClaimState, ClaimError> {
+        self.news.borrow().clone()
+    }
+
+    /// Waits for a state that is newer than the version `seen`. It gives no time and renews nothing.
+    ///
+    /// # Errors
+    ///
+    /// The claim has ended.
+    pub async fn changed(&self, seen: u64) -> Result<ClaimState, ClaimError> {
+        let mut news = self.news.clone();
+        let newer = news.wait_for(|news| !news.as_ref().is_ok_and(|state| state.version <= seen)).await;
+        newer.map_or(Err(ClaimError::Stopped), |news| news.clone())
+    }
+
+    /// Waits until the claim has ended, and returns why.
+    pub async fn ended(&self) -> ClaimError {
+        self.changed(u64::MAX).await.err().unwrap_or(ClaimError::Stopped)
+    }
+
+    /// Says that the client has stopped working in these turns. Others than its own are ignored.
+    ///
+    /// A claim for one turn ends, and any other waits for its next. This returns when the cluster
+    /// knows, or after a quarter of the member timeout.
+    pub async fn release(&self, turns: Vec<(String, Token)>) {
+        let Ticket { id, requests } = &self.ticket;
+        let size = turns.len() + self.size().unwrap_or(0);
+        let released = requests.call(size, |reply| ClientCall::Release { id: *id, turns, reply }).await;
+        self.shared.wait_until_released(&released.unwrap_or_default()).await;
+    }
+
+    /// Ends the claim and [releases](Self::release) all its turns.
+    ///
+    /// Call it only if the client says that its work has stopped.
+    pub async fn close(&self) {
+        let Ticket { id, requests } = &self.ticket;
+        let released = requests.call(0, |reply| ClientCall::Close { id: *id, reply }).await;
+        self.shared.wait_until_released(&released.unwrap_or_default()).await;
+    }
+
+    /// Ends the claim of a client that is provably dead. A closed connection alone is no proof.
+    ///
+    /// Unlike after [`close`](Self::close), the cluster remembers a role that has no other candidate.
+    pub async fn close_dead(&self) {
+        self.ticket.requests.call(0, |reply| ClientCall::CloseDead { id: self.ticket.id, reply }).await;
+    }
+
+    async fn call(&self, turns: usize, call: impl FnOnce(Reply<ClaimNews>) -> ClientCall) -> ClaimNews {
+        match self.ticket.requests.call(turns + self.size()?, call).await {
+            Some(answer @ (Ok(_) | Err(ClaimError::Options(_)))) => answer,
+            // The member forgets a claim at once, so only the news has the true reason.
+            Some(Err(_)) | None => Err(self.ended().await),
+        }
+    }
+
+    fn size(&self) -> Result<usize, ClaimError> {
+        self.news.borrow().as_ref().map(|state| state.turns.len()).map_err(Clone::clone)
+    }
+}

@@ -1,0 +1,237 @@
+//! Follows addresses that come late or change: this host's own, and those behind the seeds' names.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::Driver;
+use crate::event::{Event, State, StopReason};
+use crate::member::Endpoint;
+use crate::membership::past::Past;
+use crate::runtime::advertise;
+use crate::runtime::state_dir::SeedStore;
+use crate::seeds::SeedName;
+use crate::time::Timestamp;
+
+/// Time between two looks at routes and names. DNS counts in whole seconds, too.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Up to this size, all members look up the name of a vacant seat that often. More would flood the name server.
+const SMALL_VIEW: usize = 32;
+/// In a larger view, only members whose address is this new do: the name is most likely about to lead to one of them.
+const NEW_FOR: Duration = Duration::from_secs(600);
+
+/// What the loop remembers between two looks.
+#[derive(Debug)]
+pub(super) struct Addresses {
+    next_look: Timestamp,
+    /// Whether the loop wakes for that look. A healthy member leaves it to its next heartbeat.
+    is_urgent: bool,
+    /// Since when the member has had its address.
+    since: Timestamp,
+    /// Since when the host has lacked it.
+    lost_since: Option<Timestamp>,
+    /// The last seat that this process held.
+    seat: Option<SeedName>,
+    /// Whether a former member has changed its address, and no incarnation has begun there yet.
+    has_moved: bool,
+    /// The last warning, so that the log has it once.
+    warning: String,
+}
+
+impl Addresses {
+    pub(super) fn new(now: Timestamp) -> Self {
+        Self {
+            next_look: now + LOOK_EVERY,
+            is_urgent: true,
+            since: now,
+            lost_since: None,
+            seat: None,
+            has_moved: false,
+            warning: String::new(),
+        }
+    }
+
+    pub(super) const fn deadline(&self) -> Timestamp {
+        if self.is_urgent { self.next_look } else { Timestamp::FAR_FUTURE }
+    }
+
+    fn warn(&mut self, warning: String) {
+        if self.warning != warning {
+            tracing::warn!(target: "gms::address", "{warning}");
+            self.warning = warning;
+        }
+    }
+}
+
+impl Driver {
+    /// Looks at routes and names, if it is time.
+    //= docs/protocol.md#wr-11
+    pub(super) fn follow_addresses(&mut self, now: Timestamp) {
+        self.note_seat(now);
+        if now < self.addresses.next_look {
+            return;
+        }
+        self.addresses.next_look = now + LOOK_EVERY;
+        if let Some(endpoint) = self.better_endpoint(now) {
+            self.move_to(now, endpoint);
+        }
+        let doubtful = self.doubtful_names(now);
+        doubtful.iter().for_each(|name| self.resolver.look_up(name));
+        self.addresses.is_urgent = !doubtful.is_empty();
+        if !self.is_in_contact() {
+            self.warn_of_other_family();
+        }
+    }
+
+    /// Puts the next incarnation off while another seed's name leads to its new address. Returns whether it did.
+    ///
+    /// That seed may run on at another address, which only this host's DNS does not know yet.
+    //= docs/protocol.md#wr-11
+    pub(super) fn waits_for_name(&mut self, now: Timestamp) -> bool {
+        let addr = self.life.setup().endpoint.addr;
+        let leads_here = |name: &&SeedName| {
+            self.addresses.seat.as_ref() != Some(*name) && self.resolver.all_of(name).contains(&addr)
+        };
+        let Some(name) =
+            self.node.seeds().names().iter().find(leads_here).filter(|_| self.addresses.has_moved)
+        else {
+            self.addresses.has_moved = false;
+            return false;
+        };
+        self.addresses.warn(format!(
+            "this member's new address {addr} is that of seed {name}, so it stays out until that changes: if it is to \
+             replace that seed, stop the seed and restart this member"
+        ));
+        self.life.postpone(now + LOOK_EVERY);
+        true
+    }
+
+    /// Turns a refusal into a new try if the address was outdated. Hosts that start before their network all advertise loopback,
+    /// and may meet before the next look.
+    pub(super) fn excuse(&mut self, now: Timestamp, reason: StopReason) -> StopReason {
+        let is_refused = matches!(&reason, StopReason::JoinFailed(failure) if failure.refusal.is_some());
+        // The look of this turn comes before the refusal is told, and may have moved the member already.
+        if is_refused && self.is_outdated() {
+            return StopReason::LetGo;
+        }
+        if is_refused && let Some(endpoint) = self.better_endpoint(now) {
+            self.move_to(now, endpoint);
+            return StopReason::LetGo;
+        }
+        reason
+    }
+
+    /// Remembers a new seat, unless the node has only found it at an address that changed since the last look.
+    fn note_seat(&mut self, now: Timestamp) {
+        let seat = &self.node.me().seat;
+        if seat.is_none() || *seat == self.addresses.seat || self.node.view().is_none() {
+            return;
+        }
+        let is_lost = self.life.setup().follows_routes && advertise::is_lost(self.me.endpoint.addr);
+        if is_lost && let Some(endpoint) = self.endpoint_by_routes() {
+            self.move_to(now, endpoint);
+        } else {
+            self.addresses.seat.clone_from(seat);
+        }
+    }
+
+    /// What the next incarnation inherits. A list that was made from the old address would leave it without a seat.
+    pub(super) fn next_past(&self) -> Past {
+        let mut past = self.node.past();
+        if self.makes_own_list() && self.is_outdated() {
+            past.seeds = None;
+        }
+        past
+    }
+
+    /// Whether the member makes its seed list from its address, because none is configured or stored.
+    fn makes_own_list(&self) -> bool {
+        self.life.setup().config.seeds.is_empty() && self.seed_store.as_ref().is_none_or(SeedStore::is_empty)
+    }
+
+    /// Whether the address has changed since the last incarnation began.
+    fn is_outdated(&self) -> bool {
+        self.me.endpoint.addr != self.life.setup().endpoint.addr
+    }
+
+    fn is_in_contact(&self) -> bool {
+        matches!(self.node.state(), State::Member | State::Resting)
+    }
+
+    fn better_endpoint(&mut self, now: Timestamp) -> Option<Endpoint> {
+        let lost_since = self.addresses.lost_since.take();
+        let setup = self.life.setup();
+        // Contact shows that the address works, unless the member is a majority by itself.
+        let is_alone = self.node.view().is_some_and(|view| view.is_majority(|id| *id == self.me.id));
+        if !setup.follows_routes || self.life.is_leaving() || self.is_in_contact() && !is_alone {
+            return None;
+        }
+        let current = setup.endpoint.addr;
+        if let Some(view) = self.node.view() {
+            self.addresses.lost_since = advertise::is_lost(current).then(|| lost_since.unwrap_or(now));
+            let lost_for = now.since(self.addresses.lost_since?);
+            // A brief outage must disturb nothing.
+            if is_alone && lost_for < view.timing().member_timeout * 3 / 5 {
+                return None;
+            }
+        }
+        self.endpoint_by_routes()
+    }
+
+    fn endpoint_by_routes(&self) -> Option<Endpoint> {
+        let current = self.life.setup().endpoint.addr;
+        advertise::choose_again(self.transport.endpoint(), current, &self.seed_addresses()?)
+    }
+
+    /// The addresses to which the member needs a route, or `None` if it must keep the one that it has.
+    fn seed_addresses(&self) -> Option<Vec<SocketAddr>> {
+        let names = self.node.seeds().names();
+        if self.makes_own_list() {
+            // After the cluster has grown, a new list would found a second one.
+            let is_only_seed = names.iter().all(|name| name.address() == Some(self.me.endpoint.addr));
+            return is_only_seed.then(Vec::new);
+        }
+        let known: Vec<SocketAddr> = names.iter().flat_map(|name| self.resolver.all_of(name)).collect();
+        (!known.is_empty()).then_some(known)
+    }
+
+    /// Ends the incarnation, because a record's address never changes. To the others, its host is lost.
+    fn move_to(&mut self, now: Timestamp, endpoint: Endpoint) {
+        let (from, to) = (self.life.setup().endpoint.addr, endpoint.addr);
+        self.announce(now, Event::AddressChanged { from, to });
+        self.node.let_go(now);
+        self.collect();
+        self.life.set_endpoint(endpoint);
+        self.resolver.set_advertised(to);
+        self.transport.reconnect();
+        let seat = self.addresses.seat.take();
+        self.addresses = Addresses { seat, has_moved: self.life.has_joined(), ..Addresses::new(now) };
+    }
+
+    /// The seeds whose names may be about to lead elsewhere.
+    fn doubtful_names(&self, now: Timestamp) -> Vec<SeedName> {
+        let names = self.node.seeds().names();
+        let is_lost = self.addresses.lost_since.is_some() && !self.me.endpoint.addr.ip().is_loopback();
+        let Some(view) = self.node.view().filter(|_| self.is_in_contact() && !is_lost) else {
+            return names.to_vec();
+        };
+        let cares = view.len() <= SMALL_VIEW || now.since(self.addresses.since) < NEW_FOR;
+        let vacant = names.iter().zip(view.holders()).filter(|(_, holder)| cares && holder.is_none());
+        vacant.map(|(name, _)| name.clone()).collect()
+    }
+
+    fn warn_of_other_family(&mut self) {
+        let bound = self.transport.endpoint().addr;
+        let is_out_of_reach = |name: &&SeedName| {
+            let all = self.resolver.all_of(name);
+            let fits =
+                |addr: &SocketAddr| addr.ip().is_loopback() || advertise::speaks(bound.ip(), addr.ip());
+            !all.is_empty() && !all.iter().any(fits)
+        };
+        if let Some(name) = self.node.seeds().names().iter().find(is_out_of_reach) {
+            let (family, port) = (if bound.is_ipv4() { "IPv6" } else { "IPv4" }, bound.port());
+            self.addresses.warn(format!(
+                "seed {name} has only {family}, and this member listens on {bound}: bind it to [::]:{port}"
+            ));
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! The errors that the builder and the handles return.
+
+use std::io;
+
+use crate::config::ConfigError;
+use crate::event::{JoinFailure, StopReason};
+use crate::member::RecordFault;
+use crate::roles::{MoveRefusal, OptionError};
+use crate::seeds::{RecoveryRefusal, SeedChangeRefusal, SeedError};
+use crate::wire::WireVersions;
+
+/// An error returned by [`Builder::start`](crate::Builder::start) and
+/// [`Builder::check`](crate::Builder::check).
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// A setting is out of bounds.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// A seed is malformed.
+    #[error(transparent)]
+    Seed(#[from] SeedError),
+    /// The member's name, tags or address are invalid.
+    #[error("member {name:?}: {fault}")]
+    Member {
+        /// The member's name.
+        name: String,
+        /// What is wrong.
+        fault: RecordFault,
+    },
+    /// The token file can't be used.
+    #[error("the token file {path} can't be used: {error}")]
+    TokenFile {
+        /// The path of the file.
+        path: String,
+        /// The underlying error.
+        error: io::Error,
+    },
+    /// The operating system could not provide a thread or random numbers.
+    #[error("can't get a thread or random numbers from the system: {0}")]
+    System(#[from] io::Error),
+    /// The state directory can't be used.
+    #[error("the state directory {path} can't be used: {error}")]
+    #[non_exhaustive]
+    StateDir {
+        /// The path of the directory.
+        path: String,
+        /// The underlying error.
+        error: io::Error,
+    },
+}
+
+/// An error returned by [`Gms::change_seeds`](crate::Gms::change_seeds) and
+/// [`Gms::recover`](crate::Gms::recover).
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum SeedsError {
+    /// The change is not allowed now.
+    #[error(transparent)]
+    Change(#[from] SeedChangeRefusal),
+    /// The cluster can't recover without these seeds.
+    #[error(transparent)]
+    Recovery(#[from] RecoveryRefusal),
+    /// This member can't make the request in its current state.
+    #[error(transparent)]
+    Command(#[from] CommandError),
+}
+
+/// An error returned by [`Gms::joined`](crate::Gms::joined).
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum JoinError {
+    /// The cluster refused the member, or the join timeout passed.
+    #[error("{0}")]
+    Failed(JoinFailure),
+    /// The member stopped for another reason.
+    #[error("the member stopped before it joined: {0}")]
+    Stopped(StopReason),
+}
+
+/// An error returned when a member refuses a command. The command had no effect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum CommandError {
+    /// No member of the view has that id.
+    #[error("no member of the view has that id")]
+    NoSuchMember,
+    /// The member is in no view, isolated or leaving.
+    #[error("not possible while the member is joining, isolated, excluded or leaving: try again later")]
+    NotNow,
+    /// The member to remove is a seed that the majority needs.
+    #[error(
+        "the cluster needs this member for a majority of its seeds: first bring back a seed that is down, or change the seeds"
+    )]
+    Needed,
+    /// The tags are too many or too long.
+    #[error(transparent)]
+    Record(RecordFault),
+    /// This member, or another one of the cluster, does not speak the wire version.
+    #[error("not every member speaks that wire version: all of them speak {0}")]
+    WireVersion(WireVersions),
+    /// The member has stopped.
+    #[error("the member has stopped")]
+    Stopped,
+}
+
+/// An error returned by [`Gms::role`](crate::Gms::role), [`Gms::shards`](crate::Gms::shards) and
+/// [`Shards::next`](crate::Shards::next).
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RoleError {
+    /// The name is empty, too long or contains control characters.
+    #[error("invalid role name {0:?}: use 1 to 64 bytes (59 for shards) without control characters")]
+    Name(String),
+    /// This member already has a [`Role`](crate::Role), [`Shards`](crate::Shards) or
+    /// [`Turn`](crate::Turn) that covers the name.
+    #[error("this process has taken the role {0:?} already: drop the first `Role` before you take it again")]
+    Taken(String),
+    /// This member already asks for as many roles, locks and groups of shards as it may.
+    #[error(
+        "{0:?} is one role too many: a member takes at most 2048 (64 beside an older build), and all members together 16384"
+    )]
+    TooMany(String),
+    /// The number of shards is not between 1 and 4096.
+    #[error("a group has 1 to 4096 shards, not {0}")]
+    NoShardCount(u16),
+    /// The cluster uses a different number of shards for this group.
+    #[error(
+        "{group:?} has {there} shards in this cluster, not {asked}: use the same number, or stop the other members first"
+    )]
+    ShardCount {
+        /// The name of the group.
+        group: String,
+        /// The number that this member asked for.
+        asked: u16,
+        /// The number that the cluster uses.
+        there: u16,
+    },
+    /// The member has stopped.
+    #[error("the member has stopped")]
+    Stopped,
+    /// The address is empty, too long or contains control characters.
+    #[error("invalid address {0:?}: use 1 to 128 bytes without control characters")]
+    Address(String),
+    /// Another option is invalid.
+    #[error(transparent)]
+    Options(OptionError),
+}
+
+/// An error returned by [`Gms::forget_role`](crate::Gms::forget_role).
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ForgetError {
+    /// The cluster remembers no role of that name.
+    #[error("the cluster remembers no role {0:?}")]
+    Unknown(String),
+    /// Somebody still asks for the role.
+    #[error("{0:?} still has candidates: stop them first")]
+    Wanted(String),
+    /// This member can't make the request in its current state.
+    #[error(transparent)]
+    Command(#[from] CommandError),
+}
+
+/// An error returned by [`Gms::move_role`](crate::Gms::move_role).
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum MoveError {
+    /// The role can't move to that member.
+    #[error(transparent)]
+    Refused(#[from] MoveRefusal),
+    /// This member can't make the request in its current state.
+    #[error(transparent)]
+    Command(#[from] CommandError),
+}

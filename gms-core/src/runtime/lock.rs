@@ -1,0 +1,65 @@
+//! Locks for the tasks of the member's own process.
+
+use tokio::sync::{oneshot, watch};
+
+use crate::clients::{ClaimError, ClaimRequest};
+use crate::runtime::claims::{Grant, Origin};
+use crate::runtime::handle::Gms;
+use crate::runtime::listener::{Course, Listener};
+use crate::runtime::turn::Turn;
+
+impl Gms {
+    /// Waits until this task holds the cluster-wide lock `name`. Drop the [`Turn`] to unlock.
+    ///
+    /// Tasks of one member get the lock in the order of their calls, and members take turns. The
+    /// lock is not reentrant. The wait goes on while the member drains or has no majority.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn migrate(_: gms_core::Token) {}
+    /// # async fn run(gms: gms_core::Gms) -> Result<(), gms_core::ClaimError> {
+    /// let turn = gms.lock("migrate").await?;
+    /// tokio::select! {
+    ///     () = migrate(turn.token()) => {}   // send the token with every write
+    ///     () = turn.ended() => {}            // the lock is lost: stop now
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails if the name is invalid or that of one of this member's [roles](Gms::role), if a limit
+    /// is reached, or if the member has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future gives up its place in the queue, and never leaves the lock held.
+    pub async fn lock(&self, name: impl Into<String>) -> Result<Turn, ClaimError> {
+        self.take_lock(ClaimRequest::own_lock(name)).await
+    }
+
+    /// Takes the lock `name` if it is free.
+    ///
+    /// It asks the cluster, which takes a few round trips and at most half a member timeout. This
+    /// method is cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ClaimError::Held`] if somebody has the lock. [`Starting`](ClaimError::Starting),
+    /// [`NoMajority`](ClaimError::NoMajority), [`Undecided`](ClaimError::Undecided) and
+    /// [`Draining`](ClaimError::Draining) say that this member can't take it now, though it may be free. Also fails like [`Gms::lock`].
+    pub async fn try_lock(&self, name: impl Into<String>) -> Result<Turn, ClaimError> {
+        self.take_lock(ClaimRequest::own_lock(name).without_waiting()).await
+    }
+
+    async fn take_lock(&self, request: ClaimRequest) -> Result<Turn, ClaimError> {
+        let (requests, role) = (self.parts().1, request.name.clone());
+        let ((answer, answered), (sender, course)) = (oneshot::channel(), watch::channel(Course::Over));
+        let ticket =
+            requests.open_claim(request, Listener::Task { answer: Some(answer), course: sender }).await;
+        let (token, lease) = requests.unless_stopped(answered).await??;
+        Ok(Turn { grant: Grant { origin: Origin::Lock { _ticket: ticket }, role, token, lease, course } })
+    }
+}

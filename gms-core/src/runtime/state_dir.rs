@@ -1,0 +1,162 @@
+//! The state directory: the cluster's seed list on disk, so that a restart can't bring an old one back.
+
+mod format;
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use crate::event::Warning;
+use crate::runtime::request::{Request, Requests};
+use crate::runtime::{clock, durable, warnings};
+use crate::seeds::{SeedList, SeedName};
+use crate::view::View;
+
+const SEEDS_FILE: &str = "seeds";
+/// How long a start waits for the lock. The member before may still be ending.
+const LOCK_WAIT: Duration = Duration::from_secs(2);
+const LOCK_AGAIN: Duration = Duration::from_millis(10);
+/// Wait after a write has failed.
+const WRITE_AGAIN: Duration = Duration::from_secs(1);
+
+/// A directory that this member has locked.
+#[derive(Debug)]
+pub(super) struct StateDir {
+    file: PathBuf,
+    cluster: String,
+    pub(super) stored: Option<SeedList>,
+    _lock: File,
+}
+
+impl StateDir {
+    /// Creates the directory if it is missing, locks it and reads it.
+    pub(super) fn open(dir: &Path, cluster: &str) -> io::Result<Self> {
+        // The application may change its working directory.
+        let dir = std::path::absolute(dir)?;
+        let missing: Vec<&Path> = dir.ancestors().take_while(|folder| !folder.exists()).collect();
+        if missing.is_empty() && !dir.is_dir() {
+            return Err(ErrorKind::NotADirectory.into());
+        }
+        fs::create_dir_all(&dir)?;
+        missing.into_iter().try_for_each(durable::sync_folder_of)?;
+        let lock = lock(&dir)?;
+        Ok(Self {
+            file: dir.join(SEEDS_FILE),
+            cluster: cluster.into(),
+            stored: read(&dir, cluster)?,
+            _lock: lock,
+        })
+    }
+
+    /// Starts the thread that writes. It reports each result to the driver.
+    pub(super) fn start(self, configured: &SeedList, driver: Requests) -> io::Result<SeedStore> {
+        if let Some(seeds) = self.stored.as_ref().filter(|stored| !stored.has_names_of(configured)) {
+            tracing::warn!(target: "gms::stored_seeds", %seeds, file = %self.file.display(), "the stored seeds win: set --join to them, in case the file is lost");
+        }
+        let (writer, lists) = mpsc::channel();
+        let is_empty = self.stored.is_none();
+        std::thread::Builder::new().name("gms-state-dir".into()).spawn(move || self.keep(&lists, &driver))?;
+        // The list that was read counts only once it is written again: the last process may have died before its sync.
+        Ok(SeedStore { writer, is_empty, wanted: None, outcome: None, unused: configured.names().to_vec() })
+    }
+
+    fn keep(self, lists: &mpsc::Receiver<SeedList>, driver: &Requests) {
+        let mut next = lists.recv().ok();
+        while let Some(list) = next {
+            let written = durable::replace(&self.file, &format::write(&self.cluster, &list));
+            next = if let Err(error) = written {
+                driver.tell(Request::SeedsStored(Err(format!("{}: {error}", self.file.display()))));
+                match lists.recv_timeout(WRITE_AGAIN) {
+                    Err(RecvTimeoutError::Timeout) => Some(list),
+                    newer => newer.ok(),
+                }
+            } else {
+                driver.tell(Request::SeedsStored(Ok(list)));
+                lists.recv().ok()
+            };
+        }
+    }
+}
+
+fn lock(dir: &Path) -> io::Result<File> {
+    let file = File::options().read(true).append(true).create(true).open(dir.join("lock"))?;
+    let until = clock::now() + LOCK_WAIT;
+    loop {
+        match file.try_lock() {
+            Ok(()) => return Ok(file),
+            Err(TryLockError::Error(error)) => return Err(error),
+            Err(TryLockError::WouldBlock) if clock::now() < until => std::thread::sleep(LOCK_AGAIN),
+            Err(TryLockError::WouldBlock) => {
+                return Err(io::Error::other("another member uses it: give each member its own"));
+            }
+        }
+    }
+}
+
+/// The list in `dir`, if there is one.
+pub(super) fn read(dir: &Path, cluster: &str) -> io::Result<Option<SeedList>> {
+    let why = match gms_text::read_plain(&dir.join(SEEDS_FILE), gms_text::limits::STATE) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) => format!("can't be read ({error})"),
+        Ok(text) => match format::parse(&text, cluster) {
+            Ok(list) => return Ok(Some(list)),
+            Err(fault) => fault.to_string(),
+        },
+    };
+    let remedy = "to start without it, set --join to the cluster's current seeds and then delete it";
+    Err(io::Error::new(ErrorKind::InvalidData, format!("its file `{SEEDS_FILE}` {why}; {remedy}")))
+}
+
+/// The driver's end of the thread that writes.
+#[derive(Debug)]
+pub(super) struct SeedStore {
+    writer: mpsc::Sender<SeedList>,
+    is_empty: bool,
+    wanted: Option<SeedList>,
+    /// How the last write ended.
+    outcome: Option<Result<SeedList, String>>,
+    /// The configured seeds that no stored list has had since the start.
+    unused: Vec<SeedName>,
+}
+
+impl SeedStore {
+    /// Has the view's list written, if it is new.
+    //= docs/protocol.md#st-14
+    pub(super) fn store(&mut self, view: &View, has_lease: bool) {
+        // Until then, a mistake in `--join` can be corrected there, and a host alone can change its address.
+        self.is_empty &= (!has_lease || view.len() == 1) && !view.seeds().is_recovered();
+        if !self.is_empty && self.wanted.as_ref() != Some(view.seeds()) {
+            self.wanted = Some(view.seeds().clone());
+            self.unused.retain(|name| view.seeds().seat(name).is_none());
+            // The thread ends only when this value does.
+            let _ = self.writer.send(view.seeds().clone());
+        }
+    }
+
+    pub(super) fn handle_outcome(&mut self, outcome: Result<SeedList, String>) {
+        let known = self.warning();
+        self.outcome = Some(outcome);
+        if let Some(warning) = self.warning().filter(|warning| Some(warning) != known.as_ref()) {
+            warnings::log(&warning);
+        }
+    }
+
+    /// Whether no list is on disk, or on its way there.
+    pub(super) const fn is_empty(&self) -> bool {
+        self.is_empty
+    }
+
+    /// The list that is on disk.
+    pub(super) fn stored(&self) -> Option<&SeedList> {
+        self.outcome.as_ref()?.as_ref().ok()
+    }
+
+    pub(super) fn warning(&self) -> Option<Warning> {
+        match self.outcome.as_ref()? {
+            Err(why) => Some(Warning::SeedsNotStored(why.clone())),
+            Ok(_) => (!self.unused.is_empty()).then(|| Warning::UnusedSeeds(self.unused.clone())),
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Candidates with reports, priorities and schedules.
+
+use std::time::Duration;
+
+use super::clients::{ready, until};
+use super::roles::soon;
+use crate::clients::ClaimRequest;
+use crate::roles::{Cause, Outcome, Planner, Report, Step, Unfit};
+use crate::runtime::memory::MemoryNetwork;
+use crate::wire::WireVersion;
+use crate::{ClaimError, ForgetError, Gms, RoleOptions, View, clock};
+
+fn cause(gms: &Gms) -> Option<Cause> {
+    gms.view()?.role_mark("job")?.cause
+}
+
+#[tokio::test]
+//= docs/protocol.md#ro-13
+//= docs/protocol.md#ro-14
+async fn the_role_follows_health_and_priority() {
+    let [m0, m1, m2] = ready(&MemoryNetwork::new()).await;
+    let mut best = m0.role_with("job", RoleOptions::new().priority(9).preempt_after(Duration::ZERO)).unwrap();
+    let turn = soon(best.next()).await.unwrap();
+    // By load alone, m2 would be next.
+    let mut other = m1.role("other").unwrap();
+    let _busy = soon(other.next()).await;
+    let (mut second, _worst) =
+        (m1.role("job").unwrap(), m2.role_with("job", RoleOptions::new().priority(-1)));
+    until(&m0, |view| view.candidates("job").count() == 3).await;
+    let report = Report { unfit: Some(Unfit::Unhealthy), detail: Some("503".into()), ..Report::default() };
+    best.reporter().report(report.clone());
+    soon(turn.handover_asked()).await;
+    drop(turn);
+    let (turn, view) = (soon(second.next()).await.unwrap(), m1.view().unwrap());
+    assert_eq!((cause(&m1), view.candidates("job").count()), (Some(Cause::Unhealthy), 2));
+    assert!(view.candidacies("job").iter().any(|(m, said)| m.name == "m0" && said.report == report));
+    best.reporter().report(Report::default());
+    soon(turn.handover_asked()).await;
+    drop(turn);
+    let _turn = soon(best.next()).await.unwrap();
+    assert_eq!(cause(&m0), Some(Cause::Preempted));
+}
+
+#[tokio::test]
+//= docs/protocol.md#sc-2
+//= docs/protocol.md#ro-15
+async fn a_result_outlives_its_owner_until_forgotten() {
+    let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;
+    let mut role = m1.role_with("job", RoleOptions::new().schedule("often")).unwrap();
+    let turn = soon(role.next()).await.unwrap();
+    let mut planner = Planner::new(turn.token(), 3);
+    let run = loop {
+        let progress = turn.progress().unwrap();
+        // This clock is ahead, so the proposer's has to hold the run back.
+        match planner.step(&progress, progress.from_ms + 1, |time| Some(time + 1)) {
+            Step::Propose(entry) => turn.propose(entry),
+            Step::Run(run) => break run,
+            other => panic!("{other:?}"),
+        }
+        soon(turn.progress_changed(progress.version)).await;
+    };
+    assert!(run.slot_ms <= clock::unix_us() / 1_000);
+    assert_eq!(m1.forget_role("job").await, Err(ForgetError::Wanted("job".into())));
+    turn.propose(planner.finish(Outcome::Exited(7)).unwrap());
+    drop((role, turn));
+    until(&m0, |view| view.role("job").is_none() && view.role_mark("job").is_some()).await;
+    let progress = m0.view().unwrap().role_mark("job").unwrap().progress.unwrap();
+    assert_eq!(progress.last, Some((run, Outcome::Exited(7))));
+    m0.forget_role("job").await.unwrap();
+    assert_eq!(m0.forget_role("job").await, Err(ForgetError::Unknown("job".into())));
+}
+
+#[tokio::test]
+//= docs/protocol.md#sc-5
+async fn a_schedule_waits_out_version_one() {
+    let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;
+    let mut role = m1.role_with("job", RoleOptions::new().schedule("daily")).unwrap();
+    let turn = soon(role.next()).await.unwrap();
+    let before = turn.progress().unwrap();
+    m0.limit_wire_version(Some(WireVersion(1))).await.unwrap();
+    soon(turn.ended()).await;
+    drop(turn);
+    let is_old = |view: &View| view.schedule_conflict("job", Some("daily")).is_some();
+    until(&m0, |view| is_old(view) && view.candidacies("job").is_empty()).await;
+    m0.limit_wire_version(None).await.unwrap();
+    assert!(soon(role.next()).await.unwrap().progress().unwrap().version > before.version);
+}
+
+#[tokio::test]
+//= docs/protocol.md#ro-15
+async fn only_a_crashed_members_job_stays_visible() {
+    let [m0, _m1, m2] = ready(&MemoryNetwork::new()).await;
+    let (_job, ended, _lock) = (m2.role("job"), m2.role("ended"), soon(m2.lock("lock")).await);
+    until(&m0, |view| view.role_marks().count() == 2).await;
+    drop(ended);
+    until(&m0, |view| view.role("ended").is_none()).await;
+    m2.abort();
+    until(&m0, |view| view.roles().is_empty()).await;
+    assert_eq!((m0.view().unwrap().role_marks().count(), cause(&m0)), (1, Some(Cause::Crashed)));
+}
+
+#[tokio::test]
+async fn a_free_lock_without_coordinator_is_undecided() {
+    let network = MemoryNetwork::new();
+    let members = ready(&network).await;
+    let coordinator = members[0].view().unwrap().coordinator().clone();
+    let gms = members.iter().find(|gms| gms.me().id != coordinator.id).unwrap();
+    network.isolate(&[coordinator.endpoint.addr]);
+    let claim = gms.claim(ClaimRequest::lock("l")).await.unwrap();
+    assert_eq!(claim.state().unwrap().obstacle, Some(ClaimError::Undecided));
+    // A successor may be quick enough to grant it.
+    assert!(matches!(gms.try_lock("other").await, Ok(_) | Err(ClaimError::Undecided)));
+}

@@ -1,0 +1,233 @@
+//! Jobs under `Role::run` and `Shards::run`.
+
+use std::future::pending;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::cluster::{LONG, three};
+use crate::event::StopReason;
+use crate::runtime::memory::MemoryNetwork;
+use crate::testing::addr;
+use crate::{Gms, JobError, JobResult, RoleError, Turn, clock};
+
+/// How long a test watches for something that must not happen.
+const A_WHILE: Duration = Duration::from_millis(100);
+
+#[tokio::test]
+async fn a_handover_waits_for_the_job() {
+    let gms = alone().await;
+    let mut jobs = Jobs::of_role(&gms, Duration::MAX);
+    let mut first = jobs.next().await;
+    let token = first.turn().token();
+    assert!(!first.turn().should_stop());
+    gms.drain().await.unwrap();
+    soon(first.turn().handover_asked()).await;
+    assert!(timeout(A_WHILE, first.result.closed()).await.is_err());
+    assert!(first.turn().should_stop() && first.turn().is_valid());
+    first.result.send(Ok(())).unwrap();
+    until_unowned(&gms).await;
+    gms.undrain().await.unwrap();
+    assert!(jobs.next().await.turn().token() > token);
+}
+
+#[tokio::test]
+async fn a_job_is_cancelled_after_its_grace() {
+    let gms = alone().await;
+    let mut jobs = Jobs::of_role(&gms, A_WHILE);
+    let mut job = jobs.next().await;
+    let asked = clock::now();
+    gms.drain().await.unwrap();
+    soon(job.result.closed()).await;
+    assert!(clock::now().since(asked) >= A_WHILE);
+    until_unowned(&gms).await;
+}
+
+#[tokio::test]
+async fn a_lost_turn_gets_no_grace() {
+    let network = MemoryNetwork::new();
+    let members = three(&network).await;
+    let gms = &members[0].gms;
+    let mut jobs = Jobs::of_shards(gms, 1);
+    let mut job = jobs.next().await;
+    assert_eq!(gms.owner_of("tenants", "acme").map(|owner| owner.id), Some(gms.me().id));
+    network.isolate(&[addr(0)]);
+    soon(job.result.closed()).await;
+    assert_eq!(gms.owner_of("tenants", "acme"), None);
+    network.heal();
+    assert!(jobs.next().await.turn().is_valid());
+}
+
+#[tokio::test]
+async fn a_finished_job_keeps_its_turn() {
+    let gms = alone().await;
+    let mut jobs = Jobs::of_role(&gms, Duration::MAX);
+    let job = jobs.next().await;
+    job.result.send(Ok(())).unwrap();
+    assert!(timeout(A_WHILE, jobs.next()).await.is_err());
+    assert!(job.turn.upgrade().unwrap().is_valid());
+    gms.leave().await;
+    soon(jobs.run).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn a_failed_job_gives_up_its_role() {
+    let gms = alone().await;
+    let mut jobs = Jobs::of_role(&gms, Duration::MAX);
+    jobs.next().await.result.send(Err("disk full".into())).unwrap();
+    assert_eq!(jobs.error().await.to_string(), "the job of \"job\" failed: disk full");
+    until_unowned(&gms).await;
+}
+
+#[tokio::test]
+async fn a_failed_shard_cancels_the_others() {
+    let gms = alone().await;
+    let mut jobs = Jobs::of_shards(&gms, 2);
+    let (failing, other) = (jobs.next().await, jobs.next().await);
+    let name = failing.turn().role().to_owned();
+    failing.result.send(Err("disk full".into())).unwrap();
+    assert!(matches!(jobs.error().await, JobError::Failed { role, .. } if role == name));
+    assert!(other.result.is_closed());
+    until_unowned(&gms).await;
+}
+
+#[tokio::test]
+async fn a_shards_panic_reaches_the_caller() {
+    let gms = alone().await;
+    let run = gms.shards("tenants", 1).unwrap().run(Duration::MAX, |_, _| async { panic!("a bug") });
+    let panic = soon(tokio::spawn(run)).await.unwrap_err().into_panic();
+    assert_eq!(panic.downcast_ref(), Some(&"a bug"));
+    until_unowned(&gms).await;
+}
+
+#[tokio::test]
+async fn a_stopped_member_says_why() {
+    let gms = alone().await;
+    let both = [Jobs::of_role(&gms, Duration::MAX), Jobs::of_shards(&gms, 2)];
+    gms.abort();
+    for jobs in both {
+        assert!(matches!(jobs.error().await, JobError::Stopped(StopReason::Aborted)));
+    }
+}
+
+#[tokio::test]
+async fn another_shard_count_is_an_error() {
+    let network = MemoryNetwork::new();
+    let first = start(&network, 0).await;
+    let mut owned = Jobs::of_shards(&first, 1);
+    let _job = owned.next().await;
+    // The second member must ask before it can know the count.
+    network.isolate(&[addr(1)]);
+    let second = start(&network, 1).await;
+    let jobs = Jobs::of_shards(&second, 2);
+    network.heal();
+    assert!(matches!(jobs.error().await, JobError::Role(RoleError::ShardCount { asked: 2, there: 1, .. })));
+}
+
+#[tokio::test]
+async fn a_cancelled_job_is_dropped_before_its_turn() {
+    struct Witness(Weak<Turn>, mpsc::UnboundedSender<bool>);
+    impl Drop for Witness {
+        fn drop(&mut self) {
+            self.1.send(self.0.upgrade().is_some()).unwrap();
+        }
+    }
+    let gms = alone().await;
+    let (sender, mut has_turn) = mpsc::unbounded_channel();
+    let run = tokio::spawn(gms.role("job").unwrap().run(Duration::MAX, move |turn| {
+        let witness = Witness(Arc::downgrade(&turn), sender.clone());
+        async move {
+            witness.1.send(true)?;
+            let _kept = witness;
+            pending().await
+        }
+    }));
+    soon(has_turn.recv()).await;
+    run.abort();
+    assert_eq!(soon(has_turn.recv()).await, Some(true));
+    until_unowned(&gms).await;
+}
+
+#[tokio::test]
+async fn keys_lead_to_the_member_that_serves_them() {
+    let members = three(&MemoryNetwork::new()).await;
+    let mut all = members.each_ref().map(|member| Jobs::of_shards(&member.gms, 3));
+    for (member, jobs) in members.iter().zip(&mut all) {
+        let turn = jobs.next().await.turn();
+        for key in 0..16_u8 {
+            let is_served = turn.role() == format!("tenants/{}", crate::roles::key_hash([key]) % 3);
+            assert_eq!(member.gms.owner_of("tenants", [key]).unwrap().id == member.id(), is_served);
+        }
+    }
+}
+
+/// A call of `run`, whose jobs the test controls.
+struct Jobs {
+    run: JoinHandle<Result<(), JobError>>,
+    started: mpsc::UnboundedReceiver<Started>,
+}
+
+/// A job that waits for its result. Cancelling the job closes that channel.
+struct Started {
+    turn: Weak<Turn>,
+    result: oneshot::Sender<JobResult>,
+}
+
+impl Jobs {
+    fn of_role(gms: &Gms, grace: Duration) -> Self {
+        let (sender, started) = mpsc::unbounded_channel();
+        let run = gms.role("job").unwrap().run(grace, move |turn| job(turn, sender.clone()));
+        Self { run: tokio::spawn(run), started }
+    }
+
+    fn of_shards(gms: &Gms, count: u16) -> Self {
+        let (sender, started) = mpsc::unbounded_channel();
+        let run = gms.shards("tenants", count).unwrap().run(Duration::MAX, move |shard, turn| {
+            assert_eq!(turn.role(), format!("tenants/{shard}"));
+            job(turn, sender.clone())
+        });
+        Self { run: tokio::spawn(run), started }
+    }
+
+    async fn next(&mut self) -> Started {
+        soon(self.started.recv()).await.unwrap()
+    }
+
+    async fn error(self) -> JobError {
+        soon(self.run).await.unwrap().unwrap_err()
+    }
+}
+
+impl Started {
+    fn turn(&self) -> Arc<Turn> {
+        self.turn.upgrade().unwrap()
+    }
+}
+
+async fn job(turn: Arc<Turn>, started: mpsc::UnboundedSender<Started>) -> JobResult {
+    let (result, told) = oneshot::channel();
+    started.send(Started { turn: Arc::downgrade(&turn), result }).unwrap();
+    told.await.unwrap_or(Ok(()))
+}
+
+async fn start(network: &MemoryNetwork, n: u8) -> Gms {
+    let builder = Gms::builder("test").member_timeout(Duration::from_secs(1)).join([addr(0).to_string()]);
+    builder.start(network.bind(addr(n))).await.unwrap().0
+}
+
+async fn alone() -> Gms {
+    start(&MemoryNetwork::new(), 0).await
+}
+
+async fn until_unowned(gms: &Gms) {
+    let mut views = gms.watch_view();
+    let unowned = views.wait_for(|view| view.iter().flat_map(|v| v.roles()).all(|r| r.member().is_none()));
+    soon(unowned).await.unwrap();
+}
+
+async fn soon<F: Future>(what: F) -> F::Output {
+    timeout(LONG, what).await.expect("it comes")
+}

@@ -1,0 +1,123 @@
+//! The guard that an application holds while it owns a role.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::roles::{Entry, Progress};
+use crate::runtime::claims::{Grant, Origin};
+use crate::runtime::listener::Course;
+use crate::runtime::request::Request;
+use crate::token::Token;
+use crate::view::View;
+
+/// One period in which this member owns a role, returned by [`Role::next`](crate::Role::next),
+/// [`Shards::next`](crate::Shards::next) or [`Gms::lock`](crate::Gms::lock).
+///
+/// Hold the turn while you work, like a lock guard. Dropping it tells the cluster that your work
+/// has stopped, and lets the next owner start.
+///
+/// Unlike a lock guard, a turn can end while you hold it, for example when the network fails. Stop
+/// when [`ended`](Self::ended) completes, and send the [`token`](Self::token) with every write.
+/// `docs/guarantees.md` in the repository lists what exclusive ownership assumes.
+#[derive(Debug)]
+pub struct Turn {
+    pub(super) grant: Grant,
+}
+
+impl Turn {
+    /// Returns the name of the role. A shard's name ends with its number, as in `tenants/7`.
+    pub fn role(&self) -> &str {
+        &self.grant.role
+    }
+
+    /// Returns the fencing token, which is larger than that of every earlier turn of this role.
+    ///
+    /// A store that refuses tokens below the largest it has seen is safe from late writes by old
+    /// owners.
+    pub const fn token(&self) -> Token {
+        self.grant.token
+    }
+
+    /// Returns `true` if this member still owns the role.
+    ///
+    /// A turn that has ended never becomes valid again.
+    pub fn is_valid(&self) -> bool {
+        !self.remaining().is_zero()
+    }
+
+    /// Returns `true` if the cluster has [asked for a handover](Self::handover_asked), or the turn
+    /// has ended. Check it between two pieces of work.
+    pub fn should_stop(&self) -> bool {
+        !self.is_valid() || *self.grant.course.borrow() != Course::GoesOn
+    }
+
+    /// Returns how long the turn lasts unless its lease is renewed, or zero if it has ended.
+    pub fn remaining(&self) -> Duration {
+        if self.grant.is_over() { Duration::ZERO } else { self.grant.lease.remaining() }
+    }
+
+    /// Returns how far the role's [schedule](crate::RoleOptions::schedule) has come, for a
+    /// [`Planner`](crate::roles::Planner). Returns `None` without a schedule, or once the turn has ended.
+    pub fn progress(&self) -> Option<Progress> {
+        let published = self.grant.lease.shared.published();
+        published.view.as_ref()?.progress(self.role(), self.token()).filter(|_| self.is_valid())
+    }
+
+    /// Waits until the progress is newer than the version `seen`, or the turn has ended. This method
+    /// is cancel safe.
+    pub async fn progress_changed(&self, seen: Token) {
+        let mut views = self.grant.lease.shared.watch_view();
+        let is_newer =
+            |view: &View| view.progress(self.role(), self.token()).is_some_and(|it| it.version > seen);
+        tokio::select! {
+            // An error says that the member has stopped.
+            _ = views.wait_for(|view| view.as_deref().is_some_and(is_newer)) => {}
+            () = self.ended() => {}
+        }
+    }
+
+    /// Asks the cluster to take an entry. A run's result counts even if you drop the turn right after.
+    pub fn propose(&self, entry: Entry) {
+        if let Origin::Role(claim) = &self.grant.origin {
+            claim.requests.tell(Request::Propose { role: self.grant.role.clone(), entry });
+        }
+    }
+
+    /// Drops the turn, and waits until the cluster knows, at most a quarter of the member timeout.
+    ///
+    /// After a plain drop, [`try_lock`](crate::Gms::try_lock) on another member may still find the
+    /// lock held for a few round trips.
+    pub async fn release(self) {
+        let (shared, turn) = (Arc::clone(&self.grant.lease.shared), (self.grant.role.clone(), self.token()));
+        drop(self);
+        shared.wait_until_released(&[turn]).await;
+    }
+
+    /// Waits until the turn has ended.
+    ///
+    /// Stop your work at once and drop the turn. The next owner may start a quarter of the member
+    /// timeout later, or sooner if clocks drift. This method is cancel safe.
+    pub async fn ended(&self) {
+        let mut course = self.grant.course.clone();
+        tokio::select! {
+            // An error says that the member has stopped.
+            _ = course.wait_for(|course| *course == Course::Over) => {}
+            () = self.grant.lease.ended() => {}
+        }
+    }
+
+    /// Waits until the cluster asks this member to hand the role over, or the turn has ended.
+    ///
+    /// A move, a drain, a preemption, an unfit report or a rebalancing of shards causes such a request.
+    /// The turn stays valid, so
+    /// you can finish your work before you drop it. Keep waiting for [`ended`](Self::ended)
+    /// meanwhile. This method is cancel safe.
+    pub async fn handover_asked(&self) {
+        let mut course = self.grant.course.clone();
+        tokio::select! {
+            // An error says that the member has stopped.
+            _ = course.wait_for(|course| *course != Course::GoesOn) => {}
+            () = self.grant.lease.ended() => {}
+        }
+    }
+}

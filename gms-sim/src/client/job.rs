@@ -1,0 +1,85 @@
+//! A client's scheduled job. It uses the same planner as `gms lead`, with a wall clock that is wrong and steps.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use gms_core::clients::ClaimState;
+use gms_core::roles::{Outcome, Planner, Progress, Report, Step, Unfit};
+use gms_core::{RoleOptions, Timestamp, Token};
+
+use crate::clock::Clock;
+
+/// The scheduled role.
+pub(crate) const JOB: &str = "client-job";
+/// How often a slot is tried.
+pub(crate) const ATTEMPTS: u32 = 3;
+/// Of so many health checks, one fails, and one sees the wall clock step.
+const TROUBLE_EACH: u32 = 24;
+
+/// The time between two slots: long enough for a retry after a takeover.
+pub(crate) fn period_ms(t: Duration) -> u64 {
+    t.as_millis() as u64 * 3 / 2
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Job {
+    pub(crate) report: Report,
+    heals_at: Timestamp,
+    wall_shift_ms: i64,
+    turn: Option<Turn>,
+}
+
+#[derive(Debug)]
+struct Turn {
+    token: Token,
+    planner: Planner,
+    progress: Progress,
+    run_ends: Option<Timestamp>,
+}
+
+impl Job {
+    /// Clients have the priorities 0, 1 and 2 in turn, and every other one preempts.
+    pub(super) fn options(&self, client: usize, t: Duration) -> RoleOptions {
+        let options =
+            RoleOptions::new().schedule("often").priority(client as i32 % 3).report(self.report.clone());
+        if client.is_multiple_of(2) { options.preempt_after(t) } else { options }
+    }
+
+    pub(crate) fn check_health(&mut self, now: Timestamp, t: Duration, rng: &mut Rng) {
+        let skew = t.as_millis() as i64;
+        match rng.u32(0..TROUBLE_EACH) {
+            0 => self.heals_at = now + t.mul_f64(2.0 * rng.f64()),
+            1 => self.wall_shift_ms = rng.i64(-skew..=skew),
+            _ => {}
+        }
+        self.report.unfit = (now < self.heals_at).then_some(Unfit::Unhealthy);
+    }
+
+    pub(super) fn hear(&mut self, state: &ClaimState) {
+        let Some((told, progress)) = state.turns.first().and_then(|it| Some((it, it.progress?))) else {
+            return;
+        };
+        let token = told.token;
+        self.turn.take_if(|turn| turn.token != token);
+        let new = Turn { token, planner: Planner::new(token, ATTEMPTS), progress, run_ends: None };
+        let turn = self.turn.get_or_insert(new);
+        turn.progress = progress;
+        if told.handover_asked {
+            turn.planner.wind_down();
+        }
+    }
+
+    /// What to do in the turn `token`, unless a run goes on. Most runs are short, and some outlast two slots.
+    pub(super) fn step(&mut self, now: Timestamp, token: Token, t: Duration, rng: &mut Rng) -> Option<Step> {
+        let turn = self.turn.as_mut().filter(|turn| turn.token == token && turn.run_ends <= Some(now))?;
+        if turn.run_ends.take().is_some() {
+            turn.planner.finish(Outcome::Exited(rng.i32(0..2)));
+        }
+        let (wall_ms, period) = (Clock::new(now, self.wall_shift_ms).unix_us(now) / 1_000, period_ms(t));
+        let step = turn.planner.step(&turn.progress, wall_ms, |time| Some((time / period + 1) * period));
+        if matches!(step, Step::Run(_)) {
+            turn.run_ends = Some(now + t.mul_f64(3.5 * rng.f64().powi(3)));
+        }
+        Some(step)
+    }
+}

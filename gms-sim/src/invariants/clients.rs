@@ -1,0 +1,61 @@
+//! The part of the invariants about roles that concerns clients (cl-1 to cl-7).
+
+use std::collections::BTreeMap;
+
+use gms_core::Timestamp;
+
+use crate::client::{Client, Takes};
+use crate::coverage::Tally;
+use crate::world::Look;
+
+/// Follows the record of all work that clients did.
+#[derive(Debug, Default)]
+pub(super) struct ClientWork {
+    /// For each role: the place of its newest work in the record.
+    newest: BTreeMap<String, usize>,
+    seen: usize,
+}
+
+impl ClientWork {
+    /// Checks that new work began after the last had ended, and with a larger token.
+    pub(super) fn check(&mut self, look: Look<'_>, tally: &mut Tally) -> Result<(), String> {
+        let all = look.truth.client_work();
+        for (place, new) in all.iter().enumerate().skip(std::mem::replace(&mut self.seen, all.len())) {
+            tally.check();
+            let Some(last) = self.newest.insert(new.role.clone(), place).map(|last| &all[last]) else {
+                continue;
+            };
+            if new.began < last.ends || new.token <= last.token {
+                let left = last.ends.since(new.began);
+                return Err(look.truth.conditions.explain(format!(
+                    "client {} began {} with {}, and client {} had {left:?} left with {}",
+                    new.client, new.role, new.token, last.client, last.token
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The names that healthy clients wait for, and whether any client has worked on each `since` then.
+pub(super) fn wanted(look: Look<'_>, since: Timestamp) -> Vec<(String, bool)> {
+    let is_served = |name| {
+        look.truth.client_work().iter().rev().any(|work| work.ends >= since && work.role.starts_with(name))
+    };
+    look.truth
+        .clients
+        .iter()
+        .filter(|client| is_waiting(look, client))
+        .map(|client| (client.name().to_owned(), is_served(client.name())))
+        .collect()
+}
+
+/// Whether a client is healthy, and waits at a member that could serve it.
+pub(super) fn is_waiting(look: Look<'_>, client: &Client) -> bool {
+    client.is_alive
+        && client.takes != Takes::TryLock
+        && client.job.as_ref().is_none_or(|job| job.report.unfit.is_none())
+        && client.delay.is_zero()
+        && look.now >= client.frozen_until.max(client.cut_until)
+        && look.processes.iter().any(|process| process.host == client.host && process.may_act(look.now))
+}

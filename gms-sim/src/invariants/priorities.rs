@@ -1,0 +1,71 @@
+//! A role goes only to a fit candidate (ro-13). Where all is well, that is the one with the highest priority, and a candidate that
+//! preempts has the owner asked (ro-14).
+
+use gms_core::roles::Role;
+use gms_core::{Timestamp, Token};
+
+use crate::client::job::JOB;
+use crate::coverage::{Exemption, Tally};
+use crate::world::{Look, Observer};
+
+use super::progress::quiet_since;
+
+/// Looks at each view when its first member installs it.
+#[derive(Debug, Default)]
+pub(crate) struct BestCandidateOwns {
+    seen: Token,
+    /// The role as the view before had it.
+    before: Option<Role>,
+    /// When a member last joined. The proposer passes over those that have not shown their view yet.
+    joined_at: Timestamp,
+    tally: Tally,
+}
+
+impl Observer for BestCandidateOwns {
+    fn name(&self) -> &'static str {
+        "a role goes to its best fit candidate"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
+    fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
+        let Some(view) = look.processes[by].view().filter(|view| view.token() > self.seen) else {
+            return Ok(());
+        };
+        self.seen = view.token();
+        if view.members().last().is_some_and(|m| m.joined_in == view.id()) {
+            self.joined_at = look.now;
+        }
+        let before = std::mem::replace(&mut self.before, view.role(JOB).cloned());
+        let Some((role, owner)) = view.role(JOB).and_then(|role| Some((role, role.member()?))) else {
+            return Ok(());
+        };
+        let (all, name, is_new) = (view.candidacies(JOB), view.name_of(&owner), role.since == view.id());
+        let mut fit = all.iter().filter(|(m, said)| !m.drains && said.report.unfit.is_none());
+        let own = fit.clone().filter(|(m, _)| m.id == owner).map(|(_, said)| said.priority).max();
+        let Some(own) = own else {
+            return if is_new { Err(format!("{name} got the job without a fit candidate")) } else { Ok(()) };
+        };
+        // A handover that has begun keeps its target.
+        if role.to.or_else(|| before?.to).is_some() || self.tally.admit(self.is_calm(look)).is_none() {
+            return Ok(());
+        }
+        let better = fit.find(|(_, said)| said.priority > own && (is_new || said.preempts));
+        better.map_or(Ok(()), |(m, said)| {
+            Err(format!(
+                "{name} has the job with priority {own}, and {} waits with {}",
+                m.name, said.priority
+            ))
+        })
+    }
+}
+
+impl BestCandidateOwns {
+    fn is_calm(&self, look: Look<'_>) -> Result<(), Exemption> {
+        let since = quiet_since(look)?.max(self.joined_at);
+        Exemption::PacketLoss.when(look.truth.conditions.were_lossy_since(since))?;
+        Exemption::Settling.when(look.now < since + look.scenario.member_timeout * 3)
+    }
+}

@@ -1,0 +1,281 @@
+//! Everything that a scenario can do to the world.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::values;
+use crate::client::Takes;
+use crate::network::{Host, Link, Squatter, StreamMode};
+
+/// One thing that happens to the world.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum Fault {
+    /// A process starts on a host on which none runs.
+    Start {
+        /// Where.
+        host: Host,
+    },
+    /// SIGKILL: the process is gone, its host refuses.
+    Crash {
+        /// Where.
+        host: Host,
+    },
+    /// SIGKILL and a start at once, on the same port or on another one.
+    Restart {
+        /// Where.
+        host: Host,
+        /// On another port.
+        #[serde(default)]
+        elsewhere: bool,
+    },
+    /// SIGSTOP.
+    Stop {
+        /// Where.
+        host: Host,
+    },
+    /// SIGCONT: everything that queued up is read first.
+    Continue {
+        /// Where.
+        host: Host,
+    },
+    /// The process's loop runs only for a share of each period; 1 ends it.
+    Starve {
+        /// Where.
+        host: Host,
+        /// The share, above 0 up to 1.
+        #[serde(deserialize_with = "values::share")]
+        share: f64,
+        /// Length of a period.
+        #[serde(with = "humantime_serde")]
+        period: Duration,
+    },
+    /// The machine sleeps, and is off the network, for a while.
+    Suspend {
+        /// Which.
+        host: Host,
+        /// How long.
+        #[serde(with = "humantime_serde", rename = "for")]
+        span: Duration,
+        /// Whether its clocks stand still meanwhile, as those of a virtual machine that is paused or moved.
+        #[serde(default)]
+        clock_stops: bool,
+    },
+    /// The process's clock runs faster (or slower, below 0) than the world's.
+    Drift {
+        /// Where.
+        host: Host,
+        /// Parts per million.
+        ppm: i32,
+    },
+    /// The wall clock jumps.
+    JumpWallClock {
+        /// Where.
+        host: Host,
+        /// By how many seconds.
+        #[serde(deserialize_with = "values::number")]
+        seconds: f64,
+    },
+    /// The member leaves gracefully.
+    Leave {
+        /// Where.
+        host: Host,
+    },
+    /// An operator at one member removes another.
+    Expel {
+        /// Whom.
+        host: Host,
+        /// Where the operator sits.
+        by: Host,
+    },
+    /// The application's watchdog says that it does not work, or does again.
+    Sick {
+        /// Where.
+        host: Host,
+        /// Whether it does not work.
+        sick: bool,
+    },
+    /// Nothing passes in one direction.
+    Cut {
+        /// From this host.
+        from: Host,
+        /// To this one.
+        to: Host,
+    },
+    /// Nothing passes between groups; hosts in none are in the first.
+    Partition {
+        /// The groups.
+        #[serde(deserialize_with = "values::groups")]
+        groups: Vec<Vec<Host>>,
+    },
+    /// The host is off the network, silent.
+    Down {
+        /// Which.
+        host: Host,
+    },
+    /// The host is on the network again.
+    Up {
+        /// Which.
+        host: Host,
+    },
+    /// Share of packets lost everywhere.
+    Loss {
+        /// The share, 0 to 1.
+        #[serde(deserialize_with = "values::share")]
+        share: f64,
+    },
+    /// Share of packets lost on the way to and from one host.
+    HostLoss {
+        /// Which.
+        host: Host,
+        /// On the way to it, 0 to 1.
+        #[serde(default, deserialize_with = "values::share")]
+        inward: f64,
+        /// On the way from it, 0 to 1.
+        #[serde(default, deserialize_with = "values::share")]
+        outward: f64,
+    },
+    /// All of a host's packets in one direction are lost, then none, in turn.
+    FlipFlop {
+        /// Which.
+        host: Host,
+        /// Length of each phase; the lossy one comes first.
+        #[serde(with = "humantime_serde")]
+        period: Duration,
+        /// How long it goes on.
+        #[serde(with = "humantime_serde", rename = "for")]
+        span: Duration,
+        /// Packets to the host, or from it.
+        #[serde(default)]
+        outward: bool,
+    },
+    /// What one direction between two hosts does.
+    Link {
+        /// From this host.
+        from: Host,
+        /// To this one.
+        to: Host,
+        /// What it does.
+        link: Link,
+    },
+    /// What all links do that have nothing of their own.
+    Links {
+        /// What they do.
+        link: Link,
+    },
+    /// What connections to and from a host do.
+    Streams {
+        /// Which.
+        host: Host,
+        /// What they do.
+        mode: StreamMode,
+    },
+    /// A firewall refuses connections in the host's name, or ends to.
+    Reject {
+        /// Which.
+        host: Host,
+        /// Whether it does.
+        on: bool,
+    },
+    /// A connection tracker on the way forgets: open watch connections to and from the host break.
+    Forget {
+        /// Which.
+        host: Host,
+    },
+    /// Another program takes the port of a process that is gone.
+    Squat {
+        /// Where.
+        host: Host,
+        /// What it does with connections.
+        squatter: Squatter,
+    },
+    /// The network works, stopped and starved processes run again, sick ones are well.
+    Heal,
+    /// A user-space proxy starts and publishes the host's port. Watchers connect again, through it.
+    Proxy {
+        /// Where.
+        host: Host,
+        /// Whether it keeps the source address and port, so that members can't notice it.
+        #[serde(default)]
+        transparent: bool,
+    },
+    /// The host's proxy dies: its connections close and the port refuses, while the member runs on.
+    KillProxy {
+        /// Where.
+        host: Host,
+    },
+    /// A firewall silently drops watch connections to the host, like one that lets QUIC pass but no TCP.
+    DropWatches {
+        /// Which.
+        host: Host,
+        /// Whether it does.
+        on: bool,
+    },
+    /// An operator starts a process on the host with the longer seed list, and runs `gms seeds add`.
+    AddSeed {
+        /// The new seed.
+        host: Host,
+        /// Where the operator sits.
+        by: Host,
+    },
+    /// An operator runs `gms seeds remove`.
+    RemoveSeed {
+        /// The seed to remove.
+        host: Host,
+        /// Where the operator sits.
+        by: Host,
+    },
+    /// An operator runs `gms recover`.
+    Recover {
+        /// The survivor at which the operator sits.
+        host: Host,
+        /// The seeds that the operator declares lost.
+        #[serde(deserialize_with = "values::hosts")]
+        lost: Vec<Host>,
+    },
+    /// A client starts, and takes turns through a member. It outlives that member.
+    Client {
+        /// The member's host.
+        host: Host,
+        /// What it asks for.
+        #[serde(default)]
+        takes: Takes,
+        /// How long it works in a turn. None: until it has to stop.
+        #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+        hold: Option<Duration>,
+    },
+    /// The clients of a member die.
+    KillClients {
+        /// The member's host.
+        host: Host,
+        /// Whether the member has proof of that.
+        #[serde(default)]
+        proof: bool,
+    },
+    /// The clients of a member stand still for a while.
+    FreezeClients {
+        /// The member's host.
+        host: Host,
+        /// How long.
+        #[serde(with = "humantime_serde", rename = "for")]
+        span: Duration,
+    },
+    /// A member sees its clients' connections close. They notice nothing, and can't reach it for a while.
+    CutClients {
+        /// The member's host.
+        host: Host,
+        /// How long.
+        #[serde(with = "humantime_serde", rename = "for")]
+        span: Duration,
+    },
+    /// Each message between a member and its clients takes a random time.
+    DelayClients {
+        /// The member's host.
+        host: Host,
+        /// The longest time.
+        #[serde(with = "humantime_serde")]
+        by: Duration,
+    },
+}

@@ -1,0 +1,211 @@
+//! Carries messages between clients and their members, and does to clients what the scenario says.
+
+use std::time::Duration;
+
+use gms_core::clients::{ClaimId, ClaimState};
+use gms_core::roles::{Entry, Report, Step};
+use gms_core::{ClaimError, Timestamp, Token};
+
+use crate::client::{Client, Takes};
+use crate::network::Host;
+use crate::scenario::Fault;
+
+use super::{Item, World};
+
+/// The least time that a message takes between a client and its member.
+const TRANSIT: Duration = Duration::from_micros(50);
+/// One release in so many comes again much later, as from a proxy that retries.
+const REPEATED_EACH: u32 = 4;
+
+/// What happens to one client.
+#[derive(Debug)]
+pub(super) enum ClientItem {
+    /// It is time to renew.
+    Tick,
+    /// Some work may be done.
+    Finish,
+    /// Its member reads a call.
+    Call(ClaimId, Call),
+    /// It reads news, which it asked for at that time on its clock.
+    News(ClaimId, Timestamp, Result<ClaimState, ClaimError>),
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Call {
+    Open,
+    Renew(Timestamp, Vec<(String, Token)>),
+    Release(String, Token),
+    Report(Report),
+    Propose(Entry),
+    /// The member has proof of the client's death.
+    Died,
+    /// The connection closed.
+    HungUp,
+}
+
+impl World {
+    pub(super) fn start_client(&mut self, host: Host, takes: Takes, hold: Option<Duration>) {
+        let number = self.truth.clients.len();
+        self.truth.clients.push(Client::new(self.now, (number, host), takes, hold, &mut self.rng));
+        self.plan(self.now, number, ClientItem::Tick);
+    }
+
+    pub(super) fn trouble_clients(&mut self, host: Host, fault: &Fault) {
+        for number in 0..self.truth.clients.len() {
+            let client = &mut self.truth.clients[number];
+            let (claim, mut seen) = (client.claim, None);
+            match *fault {
+                _ if client.host != host => {}
+                Fault::KillClients { proof, .. } => {
+                    client.is_alive = false;
+                    client.lose_claim(self.now);
+                    client.finish(self.now, &mut self.truth.work);
+                    seen = proof.then_some(Call::Died);
+                }
+                Fault::CutClients { span, .. } => {
+                    (client.cut_until, seen) = (self.now + span, Some(Call::HungUp))
+                }
+                Fault::FreezeClients { span, .. } => client.frozen_until = self.now + span,
+                Fault::DelayClients { by, .. } => client.delay = by,
+                _ => {}
+            }
+            if let Some(((id, _), call)) = claim.zip(seen) {
+                self.plan(self.now + TRANSIT, number, ClientItem::Call(id, call));
+            }
+        }
+    }
+
+    pub(super) fn happen_to_client(&mut self, number: usize, item: ClientItem) {
+        let (client, t) = (&mut self.truth.clients[number], self.scenario.member_timeout);
+        let (mut asks, done_at) = (false, client.done_at());
+        match item {
+            ClientItem::Call(id, call) => return self.serve_call(number, id, call),
+            _ if !client.is_alive => return,
+            _ if self.now < client.frozen_until => {
+                let wakes = client.frozen_until;
+                return self.plan(wakes, number, item);
+            }
+            ClientItem::News(id, sent, news) if client.claim.is_some_and(|(own, _)| own == id) => {
+                let stops_at = self.now + t.mul_f64(self.rng.f64());
+                match news {
+                    Ok(state) => asks = client.hear((sent, self.now, stops_at), &state, &mut self.truth.work),
+                    Err(why) => {
+                        client.lose_claim(stops_at);
+                        asks = why == ClaimError::Closed;
+                    }
+                }
+            }
+            ClientItem::News(..) | ClientItem::Finish => {}
+            ClientItem::Tick => {
+                self.plan(self.now + t / 4, number, ClientItem::Tick);
+                self.check_health(number);
+                asks = true;
+            }
+        }
+        match self.truth.clients[number].step_job(self.now, t, &mut self.rng) {
+            Some((id, Step::Propose(entry))) => {
+                self.transmit(number, ClientItem::Call(id, Call::Propose(entry)))
+            }
+            Some((_, Step::Run(run))) => self.truth.runs.push(run),
+            Some((_, Step::Wait(_) | Step::Done)) | None => {}
+        }
+        for (id, role, token) in self.truth.clients[number].finish(self.now, &mut self.truth.work) {
+            let call = Call::Release(role, token);
+            if self.rng.u32(0..REPEATED_EACH) == 0 {
+                let later = self.now + t.mul_f64(self.rng.f64());
+                self.plan(later, number, ClientItem::Call(id, call.clone()));
+            }
+            self.transmit(number, ClientItem::Call(id, call));
+        }
+        let next = self.truth.clients[number].done_at();
+        if next != done_at && next < Timestamp::FAR_FUTURE {
+            self.plan(next, number, ClientItem::Finish);
+        }
+        if asks {
+            self.open_or_renew(number);
+        }
+    }
+
+    fn check_health(&mut self, number: usize) {
+        let client = &mut self.truth.clients[number];
+        let Some((job, (id, _))) = client.job.as_mut().zip(client.claim) else { return };
+        job.check_health(self.now, self.scenario.member_timeout, &mut self.rng);
+        let call = Call::Report(job.report.clone());
+        self.transmit(number, ClientItem::Call(id, call));
+    }
+
+    fn open_or_renew(&mut self, number: usize) {
+        let client = &mut self.truth.clients[number];
+        let (id, call) = match client.claim {
+            Some((id, _)) => (id, Call::Renew(client.clock.local(self.now), client.turns())),
+            None => {
+                let id = ClaimId(self.claimants.len() as u64);
+                self.claimants.push(number);
+                client.claim = Some((id, 0));
+                (id, Call::Open)
+            }
+        };
+        self.transmit(number, ClientItem::Call(id, call));
+    }
+
+    /// A dead member answers nothing, so its client works on for as long as it may.
+    fn serve_call(&mut self, number: usize, id: ClaimId, call: Call) {
+        let client = &self.truth.clients[number];
+        let Some(index) = self.resident(client.host) else { return };
+        let process = &mut self.processes[index];
+        if process.is_held(self.now) {
+            return self.plan(
+                self.now + self.scenario.member_timeout / 10,
+                number,
+                ClientItem::Call(id, call),
+            );
+        }
+        let (now, clients, node) = (process.clock.local(self.now), &mut process.clients, &mut process.node);
+        let mut answer = None;
+        match call {
+            Call::Open => {
+                answer = clients
+                    .open(now, node, id, client.request(id, self.scenario.member_timeout))
+                    .err()
+                    .map(|why| (Timestamp::ZERO, Err(why)))
+            }
+            Call::Renew(sent, turns) => answer = Some((sent, clients.renew(now, node, id, &turns))),
+            Call::Release(role, token) => drop(clients.release(node, id, &[(role, token)])),
+            Call::Report(report) => drop(clients.report(now, node, id, report)),
+            Call::Propose(entry) => drop(clients.propose(now, node, id, entry)),
+            Call::Died => drop(clients.close_dead(node, id)),
+            Call::HungUp => clients.abandon(node, id),
+        }
+        if let Some((sent, news)) = answer {
+            self.transmit(number, ClientItem::News(id, sent, news));
+        }
+        self.timeout(index);
+    }
+
+    /// Has a member do what is due for its clients.
+    pub(super) fn advance_clients(&mut self, index: usize) {
+        if self.claimants.is_empty() {
+            return;
+        }
+        let process = &mut self.processes[index];
+        let now = process.clock.local(self.now);
+        process.clients.advance(now, &mut process.node);
+        let news: Vec<_> = std::iter::from_fn(|| process.clients.poll_news(now, &process.node)).collect();
+        for (id, news) in news {
+            self.transmit(self.claimants[id.0 as usize], ClientItem::News(id, Timestamp::ZERO, news));
+        }
+    }
+
+    /// Sends a message in either direction. Delayed ones overtake each other.
+    fn transmit(&mut self, number: usize, item: ClientItem) {
+        let client = &self.truth.clients[number];
+        if self.now >= client.cut_until {
+            let arrives = self.now + TRANSIT + client.delay.mul_f64(self.rng.f64());
+            self.plan(arrives, number, item);
+        }
+    }
+
+    fn plan(&mut self, at: Timestamp, client: usize, item: ClientItem) {
+        self.queue.push(at, Item::Client { client, item: Box::new(item) });
+    }
+}

@@ -1,0 +1,101 @@
+//! Clients of members, and clusters in which locks cause one view after another.
+
+use std::time::Duration;
+
+use gms_sim::network::Link;
+use gms_sim::run::Outcome;
+use gms_sim::{Fault, Scenario, Step, Takes, Work};
+
+use crate::{T, at, run, scenario, seconds};
+
+const fn keeps(second: u64, host: usize, takes: Takes) -> Step {
+    at(second, Fault::Client { host, takes, hold: None })
+}
+
+const fn hammers(host: usize, takes: Takes) -> Step {
+    at(0, Fault::Client { host, takes, hold: Some(Duration::ZERO) })
+}
+
+fn work(outcome: &Outcome, client: usize) -> Vec<&Work> {
+    outcome.world.look().truth.client_work().iter().filter(|work| work.client == client).collect()
+}
+
+/// How long a client of m4 waits for the role after this happens to m3, whose client has it.
+fn takeover(fault: Fault) -> Duration {
+    let outcome =
+        run(scenario(5, 30, vec![keeps(0, 3, Takes::Role), keeps(15, 4, Takes::Role), at(20, fault)]));
+    work(&outcome, 1)[0].began.since(outcome.world.look().began + seconds(20))
+}
+
+#[test]
+//= docs/protocol.md#cl-4
+//= docs/protocol.md#cl-5
+fn only_the_clients_proved_death_saves_the_wait() {
+    assert!(takeover(Fault::KillClients { host: 3, proof: true }) < Duration::from_millis(20));
+    for fault in [
+        Fault::KillClients { host: 3, proof: false },
+        Fault::FreezeClients { host: 3, span: T * 2 },
+        Fault::CutClients { host: 3, span: T * 2 },
+        Fault::Crash { host: 3 },
+        Fault::Leave { host: 3 },
+        Fault::Expel { host: 3, by: 0 },
+        Fault::Down { host: 3 },
+    ] {
+        let took = takeover(fault.clone());
+        assert!((T * 3 / 4..T * 7 / 5).contains(&took), "{fault}: {took:?}");
+    }
+}
+
+#[test]
+fn a_client_works_again_after_a_restart() {
+    let restart = at(15, Fault::Restart { host: 3, elsewhere: false });
+    assert_eq!(work(&run(scenario(5, 30, vec![keeps(0, 3, Takes::Role), restart])), 0).len(), 2);
+}
+
+#[test]
+//= docs/protocol.md#cl-8
+fn shards_are_spread_over_clients() {
+    let starts = [(0, 1), (10, 1), (20, 2), (30, 1)].map(|(second, host)| keeps(second, host, Takes::Shards));
+    let outcome = run(scenario(3, 90, starts.into()));
+    let now = outcome.world.now();
+    let kept =
+        |client| work(&outcome, client).iter().filter(|w| w.began + T * 4 < now && w.ends > now).count();
+    assert_eq!([0, 1, 2, 3].map(kept), [3; 4]);
+}
+
+fn delayed(millis: u64) -> Link {
+    let delay = Duration::from_millis(millis);
+    Link { delay_min: delay, delay_mean: delay, ..Link::default() }
+}
+
+/// Five members for seven seconds, with a T of one second.
+fn busy(mut faults: Vec<Step>) -> Scenario {
+    faults.extend([0, 1, 1, 2].map(|host| hammers(host, Takes::NewLocks)));
+    faults.sort_by_key(|step| step.at);
+    let network = delayed(5);
+    Scenario { member_timeout: seconds(1), network, ..scenario(5, 7, faults) }
+}
+
+#[test]
+//= docs/protocol.md#vw-1
+fn busy_locks_keep_no_lost_host_in() {
+    let outcome = run(busy(vec![at(3, Fault::Down { host: 4 })]));
+    assert!(outcome.world.processes()[0].view().unwrap().by_name("m4").is_none());
+}
+
+#[test]
+//= docs/protocol.md#vw-21
+fn busy_locks_keep_no_deaf_seed_in() {
+    let outcome = run(busy(vec![at(2, Fault::HostLoss { host: 2, inward: 1.0, outward: 0.0 })]));
+    assert!(outcome.world.processes()[0].view().unwrap().by_name("m2").is_none());
+}
+
+#[test]
+//= docs/protocol.md#st-3
+fn busy_locks_end_no_distant_owners_turn() {
+    // The other seeds show views long before m4 can get them.
+    let slow = [(0, 4), (4, 1), (4, 2)].map(|(from, to)| at(2, Fault::Link { from, to, link: delayed(150) }));
+    let outcome = run(busy([keeps(0, 4, Takes::Role)].into_iter().chain(slow).collect()));
+    assert_eq!(work(&outcome, 0).len(), 1);
+    assert!(work(&outcome, 0)[0].ends > outcome.world.now());
+}
