@@ -3,6 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use gms_core::config::MEMBERS_MAX;
+
+use crate::socket::incoming_max;
+
+/// Connections that have proved the key: frames, a watch and a check from each member, and one that is being replaced.
+const TRUSTED_MAX: usize = 4 * MEMBERS_MAX;
+
 /// What happens to a new connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
@@ -25,21 +32,38 @@ struct Source {
 ///
 /// A flood of connections that say nothing pushes out its own oldest and leaves alone those that carried a frame:
 /// a peer that does have something to say is never locked out, as its first words come within a round trip.
+/// The limits are for strangers: a connection that has proved the key only counts towards the total.
 //= docs/protocol.md#wr-4
 #[derive(Debug)]
 pub struct Admission {
     max: usize,
     per_source_max: usize,
+    /// Of strangers and trusted connections together.
+    total_max: usize,
+    /// Whether the limit of open files has cut `total_max`, and the log does not say so yet.
+    lacks_descriptors: bool,
+    trusted: BTreeSet<usize>,
+    /// Those of strangers.
     connections: usize,
     fresh: BTreeSet<usize>,
     sources: BTreeMap<IpAddr, Source>,
 }
 
 impl Admission {
-    /// Nobody is in; at most `max` may be, and `per_source_max` from one address.
+    /// Nobody is in; at most `max` strangers may be, and `per_source_max` from one address.
     pub fn new(max: usize, per_source_max: usize) -> Self {
-        let sources = BTreeMap::new();
-        Self { max, per_source_max, connections: 0, fresh: BTreeSet::new(), sources }
+        let wanted = max.saturating_add(TRUSTED_MAX);
+        let total_max = incoming_max(wanted);
+        Self {
+            max,
+            per_source_max,
+            total_max,
+            lacks_descriptors: total_max < wanted,
+            trusted: BTreeSet::new(),
+            connections: 0,
+            fresh: BTreeSet::new(),
+            sources: BTreeMap::new(),
+        }
     }
 
     /// Says what to do with another connection from `ip`. Changes nothing.
@@ -48,7 +72,7 @@ impl Admission {
             |fresh: &BTreeSet<usize>| fresh.first().map_or(Verdict::Refuse, |s| Verdict::Replace(*s));
         match self.sources.get(&ip) {
             Some(source) if source.connections >= self.per_source_max => replace(&source.fresh),
-            _ if self.connections >= self.max => replace(&self.fresh),
+            _ if self.connections >= self.max || self.is_full() => replace(&self.fresh),
             _ => Verdict::Admit,
         }
     }
@@ -60,6 +84,20 @@ impl Admission {
         let source = self.sources.entry(ip).or_default();
         source.connections += 1;
         source.fresh.insert(serial);
+        if self.is_full() && std::mem::take(&mut self.lacks_descriptors) {
+            let most = self.total_max;
+            tracing::warn!(target: "gms::transport", "the limit of open files allows only {most} incoming connections, and all are in use: raise `ulimit -n`, or LimitNOFILE= in the systemd unit");
+        }
+    }
+
+    /// The connection has proved the key or a certificate, so it frees a stranger's place.
+    pub fn trust(&mut self, ip: IpAddr, serial: usize) {
+        self.leave(ip, serial);
+        self.trusted.insert(serial);
+    }
+
+    fn is_full(&self) -> bool {
+        self.connections + self.trusted.len() >= self.total_max
     }
 
     /// The connection brought a whole frame.
@@ -73,6 +111,9 @@ impl Admission {
 
     /// Counts a connection out that was counted in.
     pub fn leave(&mut self, ip: IpAddr, serial: usize) {
+        if self.trusted.remove(&serial) {
+            return;
+        }
         self.prove(ip, serial);
         self.connections -= 1;
         if let Some(source) = self.sources.get_mut(&ip) {
@@ -112,6 +153,19 @@ mod tests {
         admission.enter(B, 2);
         assert_eq!(admission.ask(B), Verdict::Replace(1));
         admission.leave(A, 1);
+        assert_eq!(admission.ask(B), Verdict::Admit);
+    }
+
+    #[test]
+    fn trusted_connections_only_count_towards_the_total() {
+        let mut admission = Admission { total_max: 3, ..Admission::new(1, 1) };
+        for serial in 0..3 {
+            assert_eq!(admission.ask(A), Verdict::Admit);
+            admission.enter(A, serial);
+            admission.trust(A, serial);
+        }
+        assert_eq!(admission.ask(B), Verdict::Refuse);
+        admission.leave(A, 0);
         assert_eq!(admission.ask(B), Verdict::Admit);
     }
 

@@ -77,6 +77,10 @@ async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<
         }
     };
     shared.counters.connections_accepted.add(1);
+    // Only a member with a CA asks for a certificate, and the handshake has verified it.
+    if connection.peer_identity().is_some() {
+        shared.gate().trust(from.ip(), serial);
+    }
     if is_check(&connection) {
         tokio::select! {
             () = check::serve(shared, &connection) => {}

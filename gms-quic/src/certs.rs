@@ -113,8 +113,8 @@ pub fn member_with_hosts(
     validity: Validity,
 ) -> Result<Pem, CertsError> {
     let authority = |error: rcgen::Error| CertsError::Authority(error.to_string());
-    let ca_key = KeyPair::from_pem(&ca.key).map_err(authority)?;
-    let issuer = Issuer::from_ca_cert_pem(&ca.cert, ca_key).map_err(authority)?;
+    let ca_key = KeyPair::from_pem(&gms_text::pem(ca.key.as_bytes())).map_err(authority)?;
+    let issuer = Issuer::from_ca_cert_pem(&gms_text::pem(ca.cert.as_bytes()), ca_key).map_err(authority)?;
     let names = std::iter::once(certificate_name(cluster)).chain(hosts.iter().cloned());
     let mut params = params(name, validity, names.collect())?;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

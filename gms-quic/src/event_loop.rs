@@ -7,7 +7,7 @@ use std::sync::Arc;
 use gms_core::transport::TransportError;
 use gms_net::answers::Answers;
 use gms_net::watch::Sharing;
-use quinn::{Endpoint, TokioRuntime};
+use quinn::Endpoint;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 
@@ -19,6 +19,7 @@ use crate::limits::{CLOSE_MAX, Limits};
 use crate::shared::Shared;
 use crate::socket::SharedSocket;
 use crate::tcp;
+use crate::timers::QuietRuntime;
 use crate::tls::{Keys, Tls};
 
 /// What the thread is started with.
@@ -46,7 +47,7 @@ pub(crate) fn start(opening: Opening) -> io::Result<Arc<Shared>> {
     let abstract_socket: Arc<dyn quinn::AsyncUdpSocket> = socket;
     let config = keys.endpoint_config();
     let endpoint =
-        Endpoint::new_with_abstract_socket(config, server, abstract_socket, Arc::new(TokioRuntime))?;
+        Endpoint::new_with_abstract_socket(config, server, abstract_socket, Arc::new(QuietRuntime))?;
     let shared =
         Arc::new(Shared::new(endpoint.clone(), mapped, own, runtime.handle().clone(), tls, limits, sharing));
     runtime.spawn(accept::accept(Arc::clone(&shared), endpoint));

@@ -1,29 +1,26 @@
 //! Reading the files that a user names, never more than makes sense.
 
-use std::fs::File;
-use std::io::Read as _;
+use std::io::ErrorKind;
 use std::path::Path;
+
+use gms_text::limits;
 
 use crate::tls_error::TlsFault;
 
-/// Largest file read: hundreds of CAs fit.
-const BYTES_MAX: u64 = 1 << 20;
 /// Bits of a file's mode that let others than its owner do something with it.
 #[cfg(unix)]
 const OTHERS: u32 = 0o077;
 
-/// Reads a plain file: whatever else has a name, such as a FIFO, may keep its reader waiting for ever.
+/// Reads plain PEM files only: whatever else has a name, such as a FIFO, may keep its reader waiting for ever.
 pub(crate) fn read(file: &Path) -> Result<Vec<u8>, TlsFault> {
-    let kind = std::fs::metadata(file).map_err(|error| TlsFault::unreadable(&error))?.file_type();
-    // A folder is told of by the system.
-    if !kind.is_file() && !kind.is_dir() {
-        return Err(TlsFault::NotPlain);
+    match gms_text::open_plain(file).and_then(|file| gms_text::bytes_from(file, limits::TLS)) {
+        Ok(bytes) => Ok(gms_text::pem(&bytes).into_bytes()),
+        Err(error) => Err(match error.kind() {
+            ErrorKind::InvalidInput => TlsFault::NotPlain,
+            ErrorKind::FileTooLarge => TlsFault::TooLarge,
+            _ => TlsFault::unreadable(&error),
+        }),
     }
-    let mut bytes = Vec::new();
-    File::open(file)
-        .and_then(|opened| opened.take(BYTES_MAX + 1).read_to_end(&mut bytes))
-        .map_err(|error| TlsFault::unreadable(&error))?;
-    if bytes.len() as u64 > BYTES_MAX { Err(TlsFault::TooLarge) } else { Ok(bytes) }
 }
 
 /// What to say of a private key that others than its owner can get at.
@@ -54,7 +51,7 @@ mod tests {
     fn only_plain_files_of_a_sensible_size_are_read() {
         let file = tempfile::NamedTempFile::new().unwrap();
         assert_eq!(read(file.path()), Ok(Vec::new()));
-        file.as_file().set_len(BYTES_MAX + 1).unwrap();
+        file.as_file().set_len(limits::TLS + 1).unwrap();
         assert_eq!(read(file.path()), Err(TlsFault::TooLarge));
         assert!(matches!(read(&std::env::temp_dir()), Err(TlsFault::Unreadable(_))));
     }
@@ -70,9 +67,9 @@ mod tests {
         for special in [&fifo, &dir.path().join("socket"), Path::new("/dev/zero")] {
             assert_eq!(read(special), Err(TlsFault::NotPlain), "{}", special.display());
         }
-        std::fs::write(&plain, "x").unwrap();
+        std::fs::write(&plain, "x\n").unwrap();
         std::os::unix::fs::symlink(&plain, &link).unwrap();
-        assert_eq!(read(&link), Ok(b"x".to_vec()));
+        assert_eq!(read(&link), Ok(b"x\n".to_vec()));
     }
 
     #[cfg(unix)]

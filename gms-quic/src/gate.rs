@@ -88,6 +88,11 @@ impl Gate {
         self.admission.prove(source, key(serial));
     }
 
+    /// A connection has shown a valid certificate: it frees a stranger's place.
+    pub(crate) fn trust(&mut self, source: IpAddr, serial: u64) {
+        self.admission.trust(source, key(serial));
+    }
+
     /// Counts a connection out that was counted in.
     pub(crate) fn leave(&mut self, source: IpAddr, serial: u64) {
         self.cuts.remove(&key(serial));

@@ -79,6 +79,15 @@ fn self_signed(cluster: &str) -> Result<Material, TlsError> {
 }
 
 impl TlsFiles {
+    /// Checks that a member of `cluster` could use these files, without opening a port.
+    ///
+    /// # Errors
+    ///
+    /// Names the file that is unreadable, has expired or does not fit the others.
+    pub fn check(&self, cluster: &str) -> Result<(), TlsError> {
+        self.load(cluster, &Arc::new(rustls::crypto::ring::default_provider())).map(drop)
+    }
+
     fn load(&self, cluster: &str, provider: &Arc<CryptoProvider>) -> Result<Material, TlsError> {
         let own = |fault: TlsFault| fault.of(TlsPart::Cert, &self.cert);
         let chain = certificates(TlsPart::Cert, &self.cert)?;

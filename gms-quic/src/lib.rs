@@ -66,6 +66,7 @@ mod socket;
 mod streams;
 mod tcp;
 mod tcp_access;
+mod timers;
 mod tls;
 mod tls_error;
 mod transport;

@@ -64,8 +64,9 @@ pub(crate) const CHECK_RTT: Duration = Duration::from_millis(30);
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Incoming connections at once. Default 1024. At the bound the oldest that has brought nothing makes room; where
-    /// there is none, the new one is refused. Too small: members of large views are turned away.
+    /// Incoming connections at once that have shown no valid certificate. Default 1024. At the bound the oldest that has
+    /// brought nothing makes room; where there is none, the new one is refused. Too small: without certificates, members of
+    /// large views are turned away.
     pub incoming: usize,
     /// Incoming connections at once from one IP address, same rule. Default 512. Too large: one host can take half of
     /// [`incoming`](Self::incoming).

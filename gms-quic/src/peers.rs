@@ -11,7 +11,7 @@ use gms_core::Timestamp;
 use gms_core::transport::SendFailure;
 use tokio::sync::{Notify, oneshot};
 
-use crate::end::LinkEnd;
+use crate::end::{CloseCode, LinkEnd};
 use crate::limits::{REST_MAX, REST_MIN, RESTING_MAX, WAITING_DATAGRAMS_MAX};
 use crate::link::Link;
 use crate::outbox::Queued;
@@ -204,6 +204,11 @@ impl Peers {
     /// Whether what is sent to its address goes over it.
     pub(crate) fn is_in_use(&self, link: &Link) -> bool {
         matches!(self.by_addr.get(&link.peer), Some(Peer::Linked(used)) if used.serial == link.serial)
+    }
+
+    /// Closes every connection. The next message to each address makes a new one.
+    pub(crate) fn close_links(&self) {
+        self.links.values().for_each(|link| link.connection.close(CloseCode::Replaced.code(), b""));
     }
 
     /// Everything that waits, and all connections.

@@ -73,7 +73,7 @@ pub(crate) fn failed(counters: &Counters, peer: SocketAddr, error: &ConnectionEr
     let Ok(mut said_at) = SAID_AT.lock() else { return };
     if said_at.is_none_or(|at| now.since(at) >= SAID_EVERY) {
         *said_at = Some(now);
-        tracing::warn!(target: "gms::quic", %peer, "no connection: {why}");
+        tracing::warn!(target: "gms::quic", %peer, "no connection: {}", gms_text::escape(&why));
     }
 }
 

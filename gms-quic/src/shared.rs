@@ -36,6 +36,8 @@ pub(crate) struct Shared {
     pub(crate) linked: Notify,
     /// The log says already that TCP does not get through.
     pub(crate) tcp_is_missed: AtomicBool,
+    /// Connections whose other end does not answer over TCP.
+    pub(crate) links_without_tcp: AtomicUsize,
     /// The socket takes IPv4 addresses in their IPv6 form.
     mapped: bool,
     /// The address that peers use for this transport, if known.
@@ -76,6 +78,7 @@ impl Shared {
             runtime,
             linked: Notify::new(),
             tcp_is_missed: AtomicBool::new(false),
+            links_without_tcp: AtomicUsize::new(0),
             mapped,
             own,
             large_datagrams: AtomicUsize::new(0),

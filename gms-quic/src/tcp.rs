@@ -32,10 +32,12 @@ use crate::tcp_access::{Password, TcpAccess};
 
 /// Connections that have not shown a password yet. The oldest makes room, since that of a member arrives within a round trip.
 const STRANGERS_MAX: usize = 256;
-/// Connections that the kernel may accept ahead.
-const BACKLOG: i32 = 64;
+/// Connections that the kernel may accept ahead. All members of a large cluster reach a seed at once.
+const BACKLOG: i32 = 1024;
 /// How long a connection may be silent before the kernel asks whether the other host is there.
 const ASKED_AFTER: Duration = Duration::from_secs(60);
+/// How often a port that did not answer is tried again.
+const TRY_AGAIN_AFTER: Duration = Duration::from_secs(60);
 /// Rest after accepting failed: long enough not to spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -165,7 +167,15 @@ async fn connect(shared: &Shared, link: &Link) -> Option<TcpStream> {
 
 /// Finds out whether the other end of a new QUIC connection can be reached over TCP.
 pub(crate) async fn try_out(shared: Arc<Shared>, link: Arc<Link>) {
-    connect(&shared, &link).await;
+    if connect(&shared, &link).await.is_some() {
+        return;
+    }
+    shared.links_without_tcp.fetch_add(1, Ordering::Relaxed);
+    // The peer may only have been busy.
+    while timeout(TRY_AGAIN_AFTER, link.connection.closed()).await.is_err()
+        && connect(&shared, &link).await.is_none()
+    {}
+    shared.links_without_tcp.fetch_sub(1, Ordering::Relaxed);
 }
 
 /// Holds a connection to the other end of `link`, and returns when it ends. Never returns if there is no way.

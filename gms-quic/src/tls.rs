@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use quinn::{ClientConfig, EndpointConfig, IdleTimeout, ServerConfig, TransportConfig, VarInt};
+use quinn::{
+    AckFrequencyConfig, ClientConfig, EndpointConfig, IdleTimeout, ServerConfig, TransportConfig, VarInt,
+};
 use quinn_proto::HashedConnectionIdGenerator;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
@@ -166,8 +168,12 @@ fn transport_of_strangers(idle: Duration) -> TransportConfig {
 /// No keep-alives: heartbeats are that. The path's packet size is not searched for: every path carries 1200 bytes, and
 /// the search costs packets for ever.
 fn transport(idle: Duration, rtt: Duration) -> TransportConfig {
+    // A delayed acknowledgement would wake both sides a second time for each heartbeat.
+    let mut acknowledge_at_once = AckFrequencyConfig::default();
+    acknowledge_at_once.ack_eliciting_threshold(VarInt::from_u32(0));
     let mut config = TransportConfig::default();
     config
+        .ack_frequency_config(Some(acknowledge_at_once))
         .max_idle_timeout(IdleTimeout::try_from(idle).ok())
         .keep_alive_interval(None)
         .initial_rtt(rtt)

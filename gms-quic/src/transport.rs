@@ -4,6 +4,7 @@ use std::net::{SocketAddr, TcpListener};
 #[cfg(unix)]
 use std::os::fd::AsFd;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -341,6 +342,14 @@ impl Transport for QuicTransport {
     async fn watch(&self, address: SocketAddr) -> WatchEnd {
         let watch = watch::watch(Arc::clone(&self.shared), canonical(address));
         self.run(watch).result().await.unwrap_or(WatchEnd::Failed)
+    }
+
+    fn watch_shows_crashes(&self) -> bool {
+        self.shared.links_without_tcp.load(Ordering::Relaxed) == 0
+    }
+
+    fn reconnect(&self) {
+        self.shared.peers().close_links();
     }
 
     fn identify(&self, member: MemberId) {

@@ -5,7 +5,7 @@ mod support;
 use std::time::Duration;
 
 use gms_core::transport::{Incoming, Misfit, ProbeReply, SendFailure, Transport};
-use gms_quic::{QuicTransport, TlsError, TlsFault, TlsPart, certs};
+use gms_quic::{Identity, Limits, QuicTransport, TlsError, TlsFault, TlsPart, certs};
 use support::*;
 
 /// Shows that neither side gets anything to the other.
@@ -125,4 +125,30 @@ async fn certificates_are_replaced_without_breaking_a_connection() {
     works_with(&third, &one).await;
     let fourth = open_certified(other_dir.path(), &ca, CLUSTER, CLUSTER).await;
     are_strangers(&one, &fourth).await;
+}
+
+//= docs/protocol.md#wr-4
+#[tokio::test]
+async fn certified_members_pass_the_limits_for_strangers() {
+    let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
+    let mut limits = Limits::default();
+    (limits.incoming, limits.incoming_per_source) = (1, 1);
+    let files = write(dir.path(), &certs::member(&ca, CLUSTER, "seed", valid()).unwrap(), &ca);
+    let seed = QuicTransport::builder(CLUSTER).identity(Identity::Files(files)).limits(limits);
+    let seed = seed.bind("127.0.0.1:0").await.unwrap();
+    let mut members = Vec::new();
+    for _ in 0..3 {
+        let member = open_certified(dir.path(), &ca, CLUSTER, CLUSTER).await;
+        works_with(&member, &seed).await;
+        members.push(member);
+    }
+}
+
+//= docs/protocol.md#wr-4
+#[tokio::test]
+async fn without_certificates_everybody_stays_a_stranger() {
+    let (seed, first, second) = (open_with(|limits| limits.incoming = 1).await, open().await, open().await);
+    in_time(first.send_frame(to(&seed), "first".into(), LONG)).await.unwrap();
+    until(&seed, |arrived| matches!(arrived, Incoming::Frame { .. })).await;
+    assert!(in_time(second.send_frame(to(&seed), "second".into(), LONG)).await.is_err());
 }

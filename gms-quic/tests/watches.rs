@@ -181,3 +181,20 @@ async fn a_watch_goes_on_when_two_connections_become_one() {
     assert!(later.await.is_err());
     works_with(&one, &two).await;
 }
+
+//= docs/protocol.md#fd-4
+#[tokio::test]
+async fn watches_count_only_while_tcp_gets_through() {
+    let (watcher, (blocked, other)) = (open().await, open_without_tcp().await);
+    let until_it_says = async |expected| {
+        while watcher.watch_shows_crashes() != expected {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    assert!(watcher.watch_shows_crashes());
+    drop(other);
+    works_with(&watcher, &blocked).await;
+    in_time(until_it_says(false)).await;
+    in_time(blocked.close()).await;
+    in_time(until_it_says(true)).await;
+}

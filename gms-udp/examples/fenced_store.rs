@@ -54,19 +54,16 @@ async fn store(addr: &str) -> Result<(), Box<dyn Error>> {
 async fn worker(store: &str, bind: &str, seeds: &str) -> Result<(), Box<dyn Error>> {
     let transport = UdpTransport::bind(bind).await?;
     let (gms, _events) = Gms::builder("fenced").name(bind).join(seeds.split(',')).start(transport).await?;
+    // `Role::run` would cancel the late write that this example is meant to show.
     let mut role = gms.role("writer")?;
     while let Some(turn) = role.next().await {
-        while turn.is_valid() {
+        while !turn.should_stop() {
             println!("works with token {}", turn.token());
             tokio::time::sleep(Duration::from_secs(1)).await; // the work
             // The turn may have ended since the last look at it, and may end before the store reads this. The token helps in
             // both cases.
             let answer = commit(store, &format!("{} result of {bind}\n", turn.token())).await?;
             println!("{}, and the turn is {}", answer.trim(), if turn.is_valid() { "valid" } else { "over" });
-            // Between two pieces of work is the moment to hand over.
-            if tokio::time::timeout(Duration::ZERO, turn.handover_asked()).await.is_ok() {
-                break;
-            }
         }
     }
     Ok(())

@@ -9,10 +9,14 @@
 #![allow(clippy::print_stdout, reason = "an example that prints")]
 #![allow(clippy::disallowed_methods, reason = "the schedule follows the wall clock")]
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use gms_core::{Gms, Token, Turn};
+use gms_core::{Gms, JobResult, Token, Turn};
 use gms_udp::UdpTransport;
+
+/// How long a run may go on after a handover was asked for. Losing the role cancels it at once.
+const GRACE: Duration = Duration::from_secs(10);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -24,19 +28,12 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let transport = UdpTransport::bind(bind.as_str()).await?;
     let (gms, _events) =
         Gms::builder("jobs").name(bind.as_str()).join(seeds.split(',')).start(transport).await?;
-    let mut role = gms.role("report")?;
-    while let Some(turn) = role.next().await {
-        tokio::select! {
-            () = keep_the_schedule(&turn, seconds) => {}
-            // Somebody else may get the job soon: a run that goes on is broken off here.
-            () = turn.ended() => println!("{bind} has lost the job"),
-        }
-    }
+    gms.role("report")?.run(GRACE, |turn| keep_the_schedule(turn, seconds)).await?;
     Ok(())
 }
 
 /// Runs the job again and again, until another member should have it.
-async fn keep_the_schedule(turn: &Turn, seconds: u64) {
+async fn keep_the_schedule(turn: Arc<Turn>, seconds: u64) -> JobResult {
     loop {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         // All members count from the same moment, so the next owner goes on where this one stops.
@@ -44,7 +41,7 @@ async fn keep_the_schedule(turn: &Turn, seconds: u64) {
         tokio::select! {
             () = tokio::time::sleep(Duration::from_secs(next) - now) => run(next, turn.token()).await,
             // Between two runs is the best moment to hand over.
-            () = turn.handover_asked() => return,
+            () = turn.handover_asked() => return Ok(()),
         }
     }
 }

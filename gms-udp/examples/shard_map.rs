@@ -11,12 +11,16 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
-use gms_core::{Event, Gms, Turn, View};
+use gms_core::{Event, Gms, JobResult, Turn, View};
 use gms_udp::UdpTransport;
 
 /// All members must agree on this number.
 const SHARDS: u16 = 12;
+/// How long a shard may take to finish before it moves.
+const GRACE: Duration = Duration::from_secs(10);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -28,35 +32,30 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let transport = UdpTransport::bind(bind.as_str()).await?;
     let (gms, mut events) =
         Gms::builder("shards").name(bind.as_str()).join(seeds.split(',')).start(transport).await?;
-    let mut shards = gms.shards("shards", SHARDS)?;
-    loop {
-        tokio::select! {
-            next = shards.next() => match next? {
-                Some((shard, turn)) => drop(tokio::spawn(serve(shard, turn, Path::new(folder).join(shard.to_string())))),
-                None => return Ok(()),
-            },
-            Some(event) = events.next() => if let Event::ViewInstalled(change) = event {
+    tokio::spawn(async move {
+        while let Some(event) = events.next().await {
+            if let Event::ViewInstalled(change) = event {
                 print_map(&change.view);
-            },
+            }
         }
-    }
+    });
+    let job = |shard, turn| serve(shard, turn, Path::new(folder).join(shard.to_string()));
+    gms.shards("shards", SHARDS)?.run(GRACE, job).await?;
+    Ok(())
 }
 
 /// Works on a shard until another member should have it. A real program would answer requests here.
-async fn serve(shard: u16, turn: Turn, path: PathBuf) {
-    let file = File::create(&path).expect("the folder is writable");
+async fn serve(shard: u16, turn: Arc<Turn>, path: PathBuf) -> JobResult {
+    let file = File::create(&path)?;
     if let Err(error) = file.try_lock() {
         println!("shard {shard} has two owners: {error}");
         std::process::exit(1);
     }
     println!("begins with shard {shard}, token {}", turn.token());
-    tokio::select! {
-        () = turn.handover_asked() => {} // finish what you are doing
-        () = turn.ended() => {}          // stop at once
-    }
+    turn.handover_asked().await;
+    file.sync_all()?; // the next owner waits for this
     println!("has finished with shard {shard}");
-    drop(file);
-    drop(turn); // only now another member can begin
+    Ok(())
 }
 
 /// Everybody knows who serves which shard, and can send requests there.
@@ -65,5 +64,8 @@ fn print_map(view: &View) {
         let own = view.roles().iter().filter(|role| role.member() == Some(member.id));
         let shards: Vec<&str> = own.filter_map(|role| role.name.strip_prefix("shards/")).collect();
         println!("{} serves {}", member.name, shards.join(" "));
+    }
+    if let Some(owner) = view.owner_of("shards", "acme") {
+        println!("requests for the key acme go to {}", owner.name);
     }
 }

@@ -127,6 +127,11 @@ impl Connection {
         &mut self.stream
     }
 
+    /// Whether the other side made it, and has proved the key.
+    pub(crate) fn is_trusted(&self) -> bool {
+        self.incoming && self.crypto.is_authentic()
+    }
+
     /// Bytes that wait for the rest of their frame, or for the reader.
     pub(crate) fn buffered(&self) -> usize {
         self.reader.len() + self.crypto.pending()

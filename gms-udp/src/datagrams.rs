@@ -153,6 +153,10 @@ impl DatagramReader {
         counters.datagram_bytes_received.add(length);
         let from = canonical(from);
         let opened = shared.datagram_crypto().open(received_at, from, received);
+        let answer = |to, bytes: &[u8]| {
+            // If it gets lost, the next datagram is answered again.
+            let _ = socket::send_past_errors(|| socket.send_to(bytes, socket::for_socket(to, shared.mapped)));
+        };
         match opened {
             Opened::Message(message) if message.len() <= DATAGRAM_BYTES_MAX && turn.room.datagrams > 0 => {
                 let bytes = Bytes::copy_from_slice(message);
@@ -162,14 +166,10 @@ impl DatagramReader {
             Opened::Message(_) => drop(DropReason::Backlog),
             Opened::Challenge(bytes) => {
                 drop(DropReason::Forged);
-                let to = socket::for_socket(from, shared.mapped);
-                let _ = socket::send_past_errors(|| socket.send_to(&bytes, to));
+                answer(from, &bytes);
             }
-            Opened::Reply(to, bytes) => {
-                // If it gets lost, the next datagram is answered again.
-                let to = socket::for_socket(to, shared.mapped);
-                let _ = socket::send_past_errors(|| socket.send_to(&bytes, to));
-            }
+            Opened::Introduction(bytes) => answer(from, &bytes),
+            Opened::Reply(to, bytes) => answer(to, &bytes),
             Opened::Dropped(Cause::Forged) => drop(DropReason::Forged),
             Opened::Dropped(Cause::Replayed) => drop(DropReason::Replayed),
             Opened::Dropped(Cause::Unanswered) => drop(DropReason::TooManyAnswers),

@@ -59,7 +59,7 @@ pub fn sealed(input: &[u8]) {
                 assert!((1..=sent).contains(&number), "a message that nobody sent");
                 assert!(taken.insert((place, number)), "a message was taken twice");
             }
-            Opened::Challenge(challenge) => {
+            Opened::Challenge(challenge) | Opened::Introduction(challenge) => {
                 assert!(challenge.len() <= length, "a stranger gets more than it sent");
                 kept.push(challenge);
             }
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn the_corpora_and_random_inputs_break_nothing() {
         for (name, target) in [("sealed", sealed as fn(&[u8])), ("connection", connection)] {
-            let folder = format!("{}/../gms-core/fuzz/corpus/{name}", env!("CARGO_MANIFEST_DIR"));
+            let folder = format!("{}/../fuzz/corpus/{name}", env!("CARGO_MANIFEST_DIR"));
             let files = std::fs::read_dir(folder).expect("a corpus").map(|file| file.expect("a file").path());
             let found: Vec<_> = files.map(|file| std::fs::read(file).expect("a readable file")).collect();
             assert!(!found.is_empty(), "{name}");

@@ -46,9 +46,11 @@ pub(crate) const OUTGOING_MAX: usize = 4096;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Incoming connections at once. Default 1024, but never more than half of the descriptors that the process may
-    /// open. At the bound the oldest connection that has not yet brought a whole frame makes room; where there is
-    /// none, the new one is closed. Too small: members of large views are turned away.
+    /// Incoming connections that have not proved the key. Default 1024. Together with those that have, they never
+    /// take more than half of the descriptors that the process may open.
+    ///
+    /// At the bound the oldest connection that has not yet brought a whole frame makes room; where there is
+    /// none, the new one is closed. Too small: members of large views without a key are turned away.
     pub incoming: usize,
     /// Incoming connections at once from one address, same rule. Default 256: a view of 128 members that all live
     /// on one host, each with a connection for frames and one for a check. Too large: one host can take all of

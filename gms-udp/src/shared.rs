@@ -51,6 +51,8 @@ pub(crate) enum Command {
     AnswerCheck { handle: CheckHandle, answer: Bytes },
     /// Use these keys, and close the connections that they do not accept.
     SetKeys(SharedRing),
+    /// Close the connections that this side keeps for frames.
+    Reconnect,
 }
 
 impl Command {
@@ -59,7 +61,7 @@ impl Command {
             Self::SendFrame { frame, .. } => frame.len(),
             Self::StartProbe { question, .. } => question.len(),
             Self::AnswerCheck { answer, .. } => answer.len(),
-            Self::StartWatch { .. } | Self::Stop { .. } | Self::SetKeys(_) => 0,
+            Self::StartWatch { .. } | Self::Stop { .. } | Self::SetKeys(_) | Self::Reconnect => 0,
         }
     }
 }

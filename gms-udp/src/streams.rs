@@ -62,7 +62,7 @@ impl Streams {
         first_serial: usize,
     ) -> Self {
         let limits = &shared.limits;
-        let admission = Admission::new(socket::incoming_max(limits.incoming), limits.incoming_per_source);
+        let admission = Admission::new(limits.incoming, limits.incoming_per_source);
         Self {
             registry,
             shared,
@@ -109,6 +109,11 @@ impl Streams {
                 self.answer_check(now, usize::try_from(handle.0).unwrap_or(usize::MAX), answer);
             }
             Command::SetKeys(keys) => self.set_keys(now, keys),
+            Command::Reconnect => {
+                for serial in mem::take(&mut self.pool).into_values() {
+                    self.finish(now, serial, End::Finished);
+                }
+            }
         }
     }
 
@@ -217,13 +222,15 @@ impl Streams {
     fn drive(&mut self, serial: usize, turn: &mut Turn) {
         let Some(connection) = self.connections.get_mut(&serial) else { return };
         connection.queued = false;
-        let was_proven = connection.proven;
+        let (was_proven, was_trusted) = (connection.proven, connection.is_trusted());
         let before = connection.memory();
         let driven = connection.drive(turn, &self.shared);
         self.memory = self.memory + connection.memory() - before;
         match driven {
             Ok(progress) => {
-                if connection.proven && !was_proven {
+                if connection.is_trusted() && !was_trusted {
+                    self.admission.trust(connection.peer.ip(), serial);
+                } else if connection.proven && !was_proven {
                     self.admission.prove(connection.peer.ip(), serial);
                 }
                 if progress == Progress::Held && !connection.held {

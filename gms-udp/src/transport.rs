@@ -307,6 +307,11 @@ impl Transport for UdpTransport {
         self.start_watch(address, None).await.end
     }
 
+    fn reconnect(&self) {
+        // If the queue is full, the connections time out.
+        let _ = self.shared.push(Command::Reconnect);
+    }
+
     fn identify(&self, member: MemberId) {
         self.shared.responder.identify(member);
     }

@@ -9,9 +9,10 @@ use std::net::SocketAddr;
 use gms_core::transport::{
     Destination, DropReason, Incoming, Misfit, ProbeReply, SendFailure, Transport as _, WatchEnd,
 };
-use gms_udp::{Key, KeyRing, UdpTransport};
-use support::{LONG, addr, bytes, datagram, in_time, receive_one, to, until};
-use tokio::net::UdpSocket;
+use gms_udp::{Key, KeyRing, Limits, UdpTransport};
+use support::{LONG, addr, bytes, datagram, in_time, read_exact, read_to_end, receive_one, to, until};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::{TcpStream, UdpSocket};
 
 fn new_key() -> KeyRing {
     let key: Key = Key::generate().unwrap().parse().unwrap();
@@ -101,4 +102,34 @@ async fn connections_under_a_removed_key_are_closed_and_frames_go_on() {
     one.keys().replace(new);
     in_time(frame("after")).await.unwrap();
     until(&two, |i| matches!(i, Incoming::Frame { bytes, .. } if *bytes == "after")).await;
+}
+
+#[tokio::test]
+async fn a_first_datagram_is_no_forgery() {
+    let keys = new_key();
+    let (one, two) = (open(&keys).await, open(&keys).await);
+    one.send(&mut vec![datagram(addr(&two), "hello")]).await.unwrap();
+    assert_eq!(bytes(&receive_one(&two).await), "hello");
+    assert_eq!(two.stats().datagrams_dropped, 0);
+}
+
+//= docs/protocol.md#wr-4
+#[tokio::test]
+async fn limits_for_strangers_lock_no_member_out() {
+    let key: Key = Key::generate().unwrap().parse().unwrap();
+    let fingerprint = u16::from_str_radix(&key.fingerprint().to_string(), 16).unwrap();
+    let (keys, mut limits) = (KeyRing::from(key), Limits::default());
+    (limits.incoming, limits.incoming_per_source) = (1, 1);
+    let seed = UdpTransport::builder().keys(keys.clone()).limits(limits).bind("127.0.0.1:0").await.unwrap();
+    // It knows the fingerprint, but not the key.
+    let mut stranger = TcpStream::connect(addr(&seed)).await.unwrap();
+    stranger.write_all(&[&b"SF"[..], &fingerprint.to_be_bytes(), &[0; 16]].concat()).await.unwrap();
+    assert_eq!(read_exact(&mut stranger, 17).await[0], b'S');
+    let members = [open(&keys).await, open(&keys).await, open(&keys).await];
+    for member in &members {
+        in_time(member.send_frame(to(&seed), "join".into(), LONG)).await.unwrap();
+        assert_eq!(bytes(&receive_one(&seed).await), "join");
+    }
+    assert_eq!(seed.stats().dropped[DropReason::TooManyConnections], 1);
+    assert_eq!(read_to_end(&mut stranger).await, b"");
 }

@@ -82,6 +82,8 @@ pub(crate) enum Opened<'a> {
     Message(&'a [u8]),
     /// It can't be opened. Its sender is told how, by these bytes.
     Challenge(Vec<u8>),
+    /// It is authentic, but its sender does not know this transport's salt yet. These bytes tell it.
+    Introduction(Vec<u8>),
     /// It was a challenge. These bytes go to this address.
     Reply(SocketAddr, Vec<u8>),
     /// It is dropped.
@@ -238,6 +240,8 @@ impl DatagramCrypto {
         let ours = if is_own { Salt::UNKNOWN } else { self.salt };
         let mut known = self.senders.get_mut(&sender);
         let fresh = if known.is_none() { Some(datagram_key(key, theirs, ours)) } else { None };
+        // A failed attempt overwrites the bytes.
+        let copy = fresh.is_some().then(|| sealed.to_vec());
         let opener = known.as_ref().map(|sender| &sender.opener).or(fresh.as_ref());
         let opened =
             opener.and_then(|opener| opener.open_in_place(nonce(count.into()), Aad::empty(), sealed).ok());
@@ -245,7 +249,11 @@ impl DatagramCrypto {
             if is_own {
                 return Opened::Dropped(Cause::Forged);
             }
-            return self.challenge(now, from, (fingerprint, theirs, count));
+            let head = (fingerprint, theirs, count);
+            return match self.challenge(now, from, head) {
+                Opened::Challenge(bytes) if self.is_first_contact(head, copy) => Opened::Introduction(bytes),
+                other => other,
+            };
         };
         if let Some(sender) = &mut known {
             if !sender.window.take(count) {
@@ -265,6 +273,17 @@ impl DatagramCrypto {
             self.learn(from, theirs, Protection::Key(fingerprint));
         }
         Opened::Message(message)
+    }
+
+    /// Whether a member sealed these bytes before it knew this transport's salt.
+    fn is_first_contact(
+        &self,
+        (fingerprint, theirs, count): (Fingerprint, Salt, u32),
+        sealed: Option<Vec<u8>>,
+    ) -> bool {
+        let (Some(key), Some(mut sealed)) = (self.keys.find(fingerprint), sealed) else { return false };
+        let opener = datagram_key(key, theirs, Salt::UNKNOWN);
+        opener.open_in_place(nonce(count.into()), Aad::empty(), &mut sealed).is_ok()
     }
 
     /// Who spoke is at this address, so that an answer needs no challenge.
@@ -321,7 +340,8 @@ impl DatagramCrypto {
         }
         // By its number first: a host may answer from another address than was asked.
         let is_last = |peer: &Peer| peer.last.as_ref().is_some_and(|(last, _)| *last == count);
-        let asked = self.peers.iter().find_map(|(addr, peer)| is_last(peer).then_some(*addr));
+        let mut likely_first = self.peers.get_key_value(&from).into_iter().chain(&self.peers);
+        let asked = likely_first.find_map(|(addr, peer)| is_last(peer).then_some(*addr));
         let to = asked.unwrap_or(from);
         let Some(peer) = self.peers.get_mut(&to) else { return Opened::Dropped(Cause::Replayed) };
         if peer.sealer.is_some() {

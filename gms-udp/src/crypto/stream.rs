@@ -158,6 +158,11 @@ impl StreamCrypto {
         }
     }
 
+    /// Whether the other end has proved the key. A greeting alone does not, because anybody can copy one.
+    pub(crate) fn is_authentic(&self) -> bool {
+        matches!(&self.state, State::Sealed(channel) if channel.back.count > 0)
+    }
+
     /// Bytes that were read and wait for the rest of their record.
     pub(crate) fn pending(&self) -> usize {
         self.incoming.len()

@@ -1,16 +1,14 @@
 //! Reading a file of keys: one a line, comments after `#`.
 
-use std::fs::File;
-use std::io::Read as _;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use gms_text::limits;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
 use super::{INSECURE, Key, KeyRing, PREFIX};
 
-/// Largest file read: hundreds of keys fit.
-const BYTES_MAX: usize = 64 << 10;
 /// Most keys: a rotation needs two.
 const KEYS_MAX: usize = 16;
 /// The bit of a file's mode that lets everybody read it. A group may be meant to, as that of a service is.
@@ -89,17 +87,14 @@ fn is_key(text: &str) -> bool {
 }
 
 fn read(path: &Path) -> Result<Zeroizing<String>, KeyFault> {
-    let unreadable = |error: std::io::Error| KeyFault::Unreadable(error.to_string());
-    // A pipe may keep its reader waiting for ever.
-    if !std::fs::metadata(path).map_err(unreadable)?.is_file() {
-        return Err(KeyFault::NotPlain);
+    match gms_text::open_plain(path).and_then(|file| gms_text::bytes_from(file, limits::KEYS)) {
+        Ok(bytes) => Ok(Zeroizing::new(gms_text::decode(&Zeroizing::new(bytes)))),
+        Err(error) => Err(match error.kind() {
+            ErrorKind::InvalidInput | ErrorKind::IsADirectory => KeyFault::NotPlain,
+            ErrorKind::FileTooLarge => KeyFault::TooLarge,
+            _ => KeyFault::Unreadable(error.to_string()),
+        }),
     }
-    // Taken at once, so that no copy stays behind when the text grows.
-    let mut text = Zeroizing::new(String::with_capacity(BYTES_MAX + 1));
-    File::open(path)
-        .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_string(&mut text))
-        .map_err(unreadable)?;
-    if text.len() > BYTES_MAX { Err(KeyFault::TooLarge) } else { Ok(text) }
 }
 
 fn parse(text: &str) -> Result<KeyRing, KeyFault> {
@@ -168,7 +163,7 @@ mod tests {
         assert_eq!(parse(&format!("insecure\n{ONE}\ninsecure")).unwrap_err(), KeyFault::Twice(3));
         assert_eq!(read(&std::env::temp_dir()).unwrap_err(), KeyFault::NotPlain);
         let file = tempfile::NamedTempFile::new().unwrap();
-        file.as_file().set_len(BYTES_MAX as u64 + 1).unwrap();
+        file.as_file().set_len(limits::KEYS + 1).unwrap();
         assert_eq!(read(file.path()).unwrap_err(), KeyFault::TooLarge);
     }
 

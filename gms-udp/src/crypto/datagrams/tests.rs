@@ -29,7 +29,7 @@ fn seal(by: &mut DatagramCrypto, to: u16, message: &'static str) -> Vec<u8> {
 fn open(by: &mut DatagramCrypto, from: u16, bytes: &[u8]) -> Result<String, Option<Vec<u8>>> {
     match by.open(Timestamp::ZERO, addr(from), &mut bytes.to_vec()) {
         Opened::Message(message) => Ok(String::from_utf8(message.to_vec()).unwrap()),
-        Opened::Challenge(bytes) | Opened::Reply(_, bytes) => Err(Some(bytes)),
+        Opened::Challenge(bytes) | Opened::Introduction(bytes) | Opened::Reply(_, bytes) => Err(Some(bytes)),
         Opened::Dropped(_) => Err(None),
     }
 }
@@ -188,7 +188,7 @@ fn strangers_get_no_answer_and_holders_of_a_fingerprint_a_bounded_number() {
     assert_eq!(answers, ANSWERS as usize);
     assert!(b.peers.is_empty() && b.senders.is_empty());
     let later = Timestamp::from_millis(1000);
-    assert!(matches!(b.open(later, addr(A), &mut sealed), Opened::Challenge(_)));
+    assert!(matches!(b.open(later, addr(A), &mut sealed), Opened::Introduction(_)));
 }
 
 #[test]
