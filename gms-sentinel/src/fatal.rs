@@ -83,9 +83,15 @@ extern "C" fn on_signal(signal: c_int, info: *mut siginfo_t, context: *mut c_voi
     // That is not so for signals that somebody has sent, and for broken memory that nobody has touched.
     let must_raise = code <= 0 || code == libc::BUS_MCEERR_AO;
     // Process 1 survives the signals that it raises.
-    if !must_raise || std::process::id() != 1 {
-        closer::start();
+    if must_raise && std::process::id() == 1 {
+        // `abort` knows that, and goes on to a fault, which leaves a core dump.
+        if (signal, code) == (SIGABRT, libc::SI_TKILL) {
+            return;
+        }
+        // SAFETY: `_exit` may be called in a handler.
+        unsafe { libc::_exit(128 + signal) };
     }
+    closer::start();
     if must_raise {
         // SAFETY: `raise` may be called in a handler. The signal is blocked until this returns.
         unsafe { libc::raise(signal) };

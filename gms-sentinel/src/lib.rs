@@ -23,11 +23,22 @@
 //! - **Hangs.** With a hang timeout, the process shows that it works ([`Pulse`]). If that stops, the
 //!   sentinel kills it.
 //!
+//! # Privileges
+//!
+//! You may drop privileges after [`start`]. `ps` still shows the sentinel under the first user, but
+//! a seccomp filter lets it do nothing except wait, signal your process and exit. Without seccomp,
+//! a privileged process gets no sentinel.
+//!
+//! [`start`] also adds a thread to your process. The C library's `setuid` covers all threads. Calls
+//! that cover only one, such as `capset`, must come before [`start`].
+//!
 //! # Limits
 //!
 //! - It needs Linux 5.9. Elsewhere, [`start`] returns an error and changes nothing.
 //! - Before Linux 5.16, or without `/proc`, the sockets stay open during a core dump.
 //! - If something kills both processes at once, the sockets may close as late as without it.
+//! - Process 1 of a container can't die of a signal such as SIGABRT. It exits with 128 plus the
+//!   signal's number instead, and with 134 if it hangs.
 //! - It belongs to the process that called [`start`], not to forks of it. A daemon must call it after
 //!   it has moved to the background.
 
@@ -36,7 +47,11 @@ mod closer;
 #[cfg(target_os = "linux")]
 mod fatal;
 #[cfg(target_os = "linux")]
+mod priority;
+#[cfg(target_os = "linux")]
 mod process;
+#[cfg(target_os = "linux")]
+mod sandbox;
 
 #[cfg(not(target_os = "linux"))]
 mod process {
@@ -50,6 +65,9 @@ mod process {
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+
+#[cfg(target_os = "linux")]
+pub use priority::set_realtime_priority;
 
 /// Counts signs of life; 0 while none are expected. The sentinel reads it in the shared memory.
 static BEATS: AtomicU32 = AtomicU32::new(0);

@@ -2,7 +2,7 @@
 
 use std::ffi::{c_int, c_uint, c_void};
 use std::mem::MaybeUninit;
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::{AsRawFd as _, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use rustix::process::{
     PidfdFlags, Signal, getpid, pidfd_open, pidfd_send_signal, set_parent_process_death_signal, setsid,
 };
 
+use crate::sandbox::{self, Sandbox};
 use crate::{BEATS, fatal};
 
 /// Number of looks at the pulse in one hang timeout. A look that comes late counts as one, so no
@@ -60,6 +61,13 @@ struct Sentinel {
     thread: OwnedFd,
     other_end: OwnedFd,
     pause: Option<Timespec>,
+    /// What ends the process if it hangs.
+    signals: &'static [Signal],
+    sandbox: Option<Sandbox>,
+    needs_sandbox: bool,
+    /// The end of a pipe. The sentinel closes it once `is_running` is settled.
+    starting: RawFd,
+    is_running: AtomicBool,
 }
 
 fn launch(pause: Option<Timespec>) -> io::Result<()> {
@@ -68,13 +76,36 @@ fn launch(pause: Option<Timespec>) -> io::Result<()> {
     close_range(0, c_uint::MAX, libc::CLOSE_RANGE_UNSHARE)?;
     let process = pidfd_open(getpid(), PidfdFlags::empty())?;
     let (thread, other_end) = pipe()?;
-    let sentinel: *const Sentinel = Box::leak(Box::new(Sentinel { process, thread, other_end, pause }));
+    let (started, starting) = pipe()?;
+    let sentinel: &Sentinel = Box::leak(Box::new(Sentinel {
+        process,
+        thread,
+        other_end,
+        pause,
+        // Process 1 ignores SIGKILL from its own namespace, but our handler of SIGABRT ends it.
+        signals: if getpid().is_init() { &[Signal::ABORT, Signal::CONT] } else { &[Signal::KILL] },
+        sandbox: Sandbox::new(),
+        needs_sandbox: sandbox::is_needed(),
+        starting: starting.as_raw_fd(),
+        is_running: AtomicBool::new(false),
+    }));
     // Without a signal for its end, the program's own `wait` does not see it.
     let flags = libc::CLONE_VM;
     // SAFETY: the stack and the argument are never freed. `run` is a thread of this program in all
     // but name, with the local storage of a thread that does nothing else any more.
-    let child = unsafe { libc::clone(run, new_stack(), flags, sentinel.cast_mut().cast()) };
-    if child == -1 { Err(io::Error::last_os_error()) } else { Ok(()) }
+    let child = unsafe { libc::clone(run, new_stack(), flags, ptr::from_ref(sentinel).cast_mut().cast()) };
+    if child == -1 {
+        return Err(io::Error::last_os_error());
+    }
+    drop(starting);
+    // The program may drop its privileges as soon as this returns.
+    has_event(&started, PollFlags::empty(), None);
+    if sentinel.is_running.load(Ordering::Acquire) {
+        return Ok(());
+    }
+    // SAFETY: it writes nothing, as the pointer is null.
+    unsafe { libc::waitpid(child, ptr::null_mut(), libc::__WALL) };
+    Err(io::Error::new(io::ErrorKind::Unsupported, "the sentinel of a privileged process needs seccomp"))
 }
 
 /// The top of a stack that is never freed.
@@ -106,14 +137,18 @@ pub(crate) fn close_range(first: c_uint, last: c_uint, flags: c_uint) -> io::Res
 
 /// What the sentinel does. It allocates nothing and takes no lock, since it may be killed at any time.
 extern "C" fn run(sentinel: *mut c_void) -> c_int {
-    // SAFETY: `launch` passes a pointer to a `Sentinel` that is never freed or changed.
+    // SAFETY: `launch` passes a pointer to a `Sentinel` that is never freed, and keeps only a shared reference.
     let sentinel = unsafe { &*sentinel.cast::<Sentinel>() };
-    let other_end = sentinel.other_end.as_raw_fd().cast_unsigned();
-    let _ = close_range(other_end, other_end, 0);
     // If somebody has stopped the sentinel, it goes on when the program dies, and frees the memory.
     let _ = set_parent_process_death_signal(Some(Signal::CONT));
     // In a group of its own, it is not killed or stopped together with the process.
     let _ = setsid();
+    if !sentinel.sandbox.as_ref().is_some_and(Sandbox::enter) && sentinel.needs_sandbox {
+        return 1;
+    }
+    sentinel.is_running.store(true, Ordering::Release);
+    // The table was empty, so the numbers follow the order in which `launch` opened them.
+    let _ = close_range(sentinel.other_end.as_raw_fd().cast_unsigned(), sentinel.starting.cast_unsigned(), 0);
     sentinel.watch();
     0
 }
@@ -128,7 +163,9 @@ impl Sentinel {
             looks = if beats == 0 || beats != seen { 0 } else { looks + 1 };
             seen = beats;
             if looks >= LOOKS {
-                let _ = pidfd_send_signal(&self.process, Signal::KILL);
+                for &signal in self.signals {
+                    let _ = pidfd_send_signal(&self.process, signal);
+                }
             }
         }
         // The thread has ended. If the process dies, the others end now, and the sentinel must wait for them:

@@ -151,6 +151,27 @@ fn a_hung_process_is_killed() {
 }
 
 #[test]
+fn the_sentinel_is_confined_when_start_returns() {
+    let process = Process::start("wait");
+    let filters = |process: Pid| {
+        let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+        status.lines().find_map(|line| line.strip_prefix("Seccomp_filters:\t")?.parse::<u32>().ok()).unwrap()
+    };
+    assert_eq!(filters(process.sentinel), filters(Pid::from_child(&process.child)) + 1);
+}
+
+#[test]
+fn a_hang_is_ended_after_dropping_root() {
+    if !rustix::process::geteuid().is_root() {
+        return drop(writeln!(std::io::stderr(), "skipped dropping root: needs root"));
+    }
+    let mut process = Process::start("drop-root");
+    process.expect_closed();
+    assert_eq!(process.ended_by(), Some(libc::SIGKILL));
+    process.expect_no_sentinel();
+}
+
+#[test]
 fn without_a_pulse_nothing_hangs() {
     assert_eq!(Process::start("rest").ended_by(), None);
 }

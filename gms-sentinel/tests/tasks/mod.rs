@@ -32,7 +32,7 @@ pub(crate) fn run(task: &str) {
         handle_faults();
     }
     let hang_timeout = match task {
-        "hang" | "beat" | "rest" => Some(Duration::from_millis(500)),
+        "hang" | "beat" | "rest" | "drop-root" => Some(Duration::from_millis(500)),
         "dump-slowly" => Some(DUMP_HANG_TIMEOUT),
         _ => None,
     };
@@ -42,7 +42,7 @@ pub(crate) fn run(task: &str) {
     let addr = listener.local_addr().unwrap();
     let datagrams = UdpSocket::bind(addr).unwrap();
     let pulse = Pulse;
-    if task != "dump-slowly" {
+    if !matches!(task, "dump-slowly" | "drop-root") {
         pulse.beat();
     }
     let thread = fs::read_link("/proc/thread-self").unwrap();
@@ -59,6 +59,11 @@ pub(crate) fn run(task: &str) {
         "dump-slowly" => {
             pulse.beat();
             std::process::abort()
+        }
+        "drop-root" => {
+            // SAFETY: it touches no memory.
+            assert_eq!(unsafe { libc::setuid(65534) }, 0);
+            pulse.beat();
         }
         "fault" => fault(),
         "overflow" => drop(overflow(&[0; 1024])),
