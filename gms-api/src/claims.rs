@@ -1,0 +1,130 @@
+//! The client protocol, with which other programs take roles, locks and shards through a member.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{Progress, Report};
+
+/// What a client claims. Give one of `role`, `lock` and `shards`.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ClaimRequest {
+    /// The name of a role. The claim gets one turn after another.
+    pub role: Option<String>,
+    /// The name of a lock. The claim gets one turn.
+    pub lock: Option<String>,
+    /// The name of a group. The claim gets a turn for each shard in its share.
+    pub shards: Option<String>,
+    /// The number of shards in the group.
+    pub count: Option<u16>,
+    /// Get one turn now, or fail. Not for shards.
+    #[serde(default, rename = "try")]
+    pub is_try: bool,
+    /// Text to publish with each turn, such as the client's address.
+    pub address: Option<String>,
+    /// A free role goes to the fit candidate with the highest. The default is 0.
+    pub priority: Option<i32>,
+    /// Take the role from a lower priority after being fit for this long.
+    pub preempt_after_ms: Option<u64>,
+    /// The role's schedule, as text that all its candidates share.
+    pub schedule: Option<String>,
+    /// A name for this candidate, such as its host.
+    pub label: Option<String>,
+    /// The candidate's first report.
+    pub report: Option<Report>,
+    /// The id of the client's proof of death.
+    pub proof: Option<String>,
+    /// How long the answer may wait for an offer. The default and the limit are `renew_within_ms`.
+    pub wait_ms: Option<u64>,
+}
+
+/// A client's place in the queue, and its turns.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Claim {
+    /// Names the claim at this member.
+    pub id: String,
+    /// Grows when there is news.
+    pub version: u64,
+    /// How often to renew: a quarter of the member timeout.
+    pub renew_within_ms: u64,
+    /// Why no new turn comes: `starting`, `no_majority`, `draining`, `undecided` or `schedule_conflict`.
+    pub obstacle: Option<String>,
+    /// The obstacle as a sentence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub obstacle_detail: Option<String>,
+    /// The turns that are offered or running. A missing turn has ended.
+    pub turns: Vec<ClientTurn>,
+}
+
+/// A turn that a member offers or has lent to a client.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ClientTurn {
+    /// The role, lock or shard.
+    pub role: String,
+    /// The fencing token.
+    pub token: u64,
+    /// The shard's number.
+    pub shard: Option<u16>,
+    /// How long the client may work, from before it sent the renewal that named this turn.
+    pub valid_for_ms: Option<u64>,
+    /// Whether the client should finish its work and release the turn.
+    pub handover_asked: bool,
+    /// How far the schedule has come, if the claim has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+}
+
+/// Names one turn.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct TurnId {
+    /// The role, lock or shard.
+    pub role: String,
+    /// The fencing token.
+    pub token: u64,
+}
+
+impl TurnId {
+    /// Names the turn in `role` that has this token.
+    pub fn new(role: impl Into<String>, token: u64) -> Self {
+        Self { role: role.into(), token }
+    }
+}
+
+/// Which turns to renew or release.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct TurnsRequest {
+    /// The turns. A waiting client names none.
+    #[serde(default)]
+    pub turns: Vec<TurnId>,
+}
+
+/// What to wait for.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ClaimQuery {
+    /// Wait for a version above this one.
+    #[serde(default)]
+    pub after: u64,
+    /// Wait at most this long. The default and the limit are `renew_within_ms`.
+    pub wait_ms: Option<u64>,
+}
+
+/// An empty object: the turns may pass on.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Released {}
+
+/// The member watches the client's process and connection.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Proof {
+    /// What to send as `proof` in claims.
+    pub id: String,
+}

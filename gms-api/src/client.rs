@@ -1,0 +1,211 @@
+//! A client for a member's HTTP API. It opens one connection for each request.
+
+mod blocking;
+mod claims;
+mod endpoint;
+mod error;
+mod events;
+mod failover;
+mod requests;
+mod sse;
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::time::Duration;
+
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::{Bytes, Incoming};
+use hyper::http::request::Builder;
+use hyper::{Request, Response, header};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+pub use blocking::Blocking;
+pub use error::{Error, ErrorKind};
+pub use events::Events;
+
+use crate::routes::{JSON, Method, Route, Spec};
+use endpoint::Endpoint;
+use failover::Round;
+
+/// The largest answer: a view of 10 000 members.
+const ANSWER_BYTES_MAX: usize = 16 << 20;
+/// All but the unreserved characters of RFC 3986.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+
+/// Asks a member. It needs a tokio runtime; [`Blocking`] brings its own.
+///
+/// Every request fails with an [`Error`] if the member can't be reached, refuses, or sends anything
+/// but the expected type.
+#[derive(Clone)]
+pub struct Client {
+    endpoint: Endpoint,
+    fallbacks: Vec<Endpoint>,
+    /// The place of the address at which requests about the cluster begin. Clones share it.
+    preferred: Arc<AtomicUsize>,
+    secret: Option<String>,
+    timeout: Duration,
+}
+
+impl Client {
+    /// Creates a client for `HOST:PORT` or `unix:PATH`, without connecting yet.
+    ///
+    /// The address may begin with `http://` or `https://`, and end with the path at which a program
+    /// has mounted the API. HTTPS needs [`with_ca`](Self::with_ca).
+    ///
+    /// Separate several addresses by commas or spaces. Requests about the cluster try them in order,
+    /// and begin with the one that answered last. Requests about one member, such as
+    /// [`leave`](Self::leave), go only to the first.
+    pub fn new(address: &str) -> Self {
+        let mut endpoints = gms_text::addresses(address).into_iter().map(|address| Endpoint::new(&address));
+        Self {
+            endpoint: endpoints.next().unwrap_or_else(|| Endpoint::new("")),
+            fallbacks: endpoints.collect(),
+            preferred: Arc::default(),
+            secret: None,
+            timeout: Duration::from_secs(10),
+        }
+    }
+
+    /// Sends this secret with writes.
+    #[must_use]
+    pub fn with_secret(self, secret: impl Into<String>) -> Self {
+        Self { secret: Some(secret.into()), ..self }
+    }
+
+    /// Sets how long a whole request may take at each address. The default is 10 s.
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Trusts the CAs in this PEM text, and no others.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the text holds no certificate.
+    pub fn with_ca(mut self, pem: &[u8]) -> Result<Self, Error> {
+        let trusted = self
+            .fallbacks
+            .iter_mut()
+            .chain([&mut self.endpoint])
+            .try_for_each(|endpoint| endpoint.trust(pem));
+        trusted.map_err(|kind| self.error(kind))?;
+        Ok(self)
+    }
+
+    async fn call<In: Serialize, Out: DeserializeOwned>(
+        &self,
+        route: Route<In, Out>,
+        name: &str,
+        input: In,
+    ) -> Result<Out, Error> {
+        let input = serde_json::to_value(input).expect("all keys are text");
+        let (asked, body) = self.exchange(route.spec, name, input).await?;
+        parse(&body).map_err(|kind| asked.error(kind))
+    }
+
+    /// The part of a call that needs no types, so that it is compiled once.
+    async fn exchange(&self, spec: Spec, name: &str, input: Value) -> Result<(Self, Bytes), Error> {
+        let mut round = Round::new(self, spec);
+        loop {
+            let client = round.client();
+            match client.exchange_once(spec, name, &input).await {
+                Ok(body) => return Ok((client, body)),
+                Err(error) => round.go_on(error)?,
+            }
+        }
+    }
+
+    async fn exchange_once(&self, spec: Spec, name: &str, input: &Value) -> Result<Bytes, Error> {
+        let path = spec.path.replace("{name}", &escape(name));
+        let (request, body) = match spec.method {
+            Method::Get => (self.request(&(path + &query(input))), String::new()),
+            Method::Post => {
+                let mut request = self.request(&path).method("POST").header(header::CONTENT_TYPE, JSON);
+                if let Some(secret) = &self.secret {
+                    request = request.header(header::AUTHORIZATION, format!("Bearer {secret}"));
+                }
+                (request, if input.is_null() { String::new() } else { input.to_string() })
+            }
+        };
+        self.in_time(async { read(self.send(request, body).await?).await }).await
+    }
+
+    fn request(&self, path: &str) -> Builder {
+        Request::get(format!("{}{path}", self.endpoint.prefix)).header(header::HOST, &self.endpoint.host)
+    }
+
+    /// Returns the response if it is a success.
+    async fn send(&self, request: Builder, body: String) -> Result<Response<Incoming>, ErrorKind> {
+        let request =
+            request.body(Full::from(body)).map_err(|error| ErrorKind::Invalid(error.to_string()))?;
+        successful(endpoint::send(self.endpoint.connect().await?, request).await?).await
+    }
+
+    async fn in_time<T>(&self, work: impl Future<Output = Result<T, ErrorKind>>) -> Result<T, Error> {
+        let result = tokio::time::timeout(self.timeout, work).await;
+        result.unwrap_or(Err(ErrorKind::TimedOut(self.timeout))).map_err(|kind| self.error(kind))
+    }
+
+    fn error(&self, kind: ErrorKind) -> Error {
+        Error { address: self.endpoint.address(), kind }
+    }
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The secret must not reach a log.
+        f.debug_struct("Client").field("address", &self.endpoint.address()).finish_non_exhaustive()
+    }
+}
+
+async fn successful(response: Response<Incoming>) -> Result<Response<Incoming>, ErrorKind> {
+    let status = response.status();
+    if status.is_success() {
+        return Ok(response);
+    }
+    Err(match parse(&read(response).await?) {
+        Ok(problem) => ErrorKind::Refused(problem),
+        Err(_) => ErrorKind::Unexpected(format!("it answered {status}")),
+    })
+}
+
+async fn read(response: Response<Incoming>) -> Result<Bytes, ErrorKind> {
+    match Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await {
+        Ok(body) => Ok(body.to_bytes()),
+        Err(error) if error.is::<hyper::Error>() => Err(ErrorKind::Truncated),
+        Err(_) => Err(ErrorKind::Unexpected("its answer is longer than 16 MiB".into())),
+    }
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorKind> {
+    serde_json::from_slice(body).map_err(|error| ErrorKind::of_json(&error))
+}
+
+fn query(input: &Value) -> String {
+    let mut query = String::new();
+    for (key, value) in input.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
+        let value = value.as_str().map_or_else(|| value.to_string(), escape);
+        query.push_str(&format!("{}{key}={value}", if query.is_empty() { '?' } else { '&' }));
+    }
+    query
+}
+
+fn escape(name: &str) -> String {
+    utf8_percent_encode(name, ESCAPED).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::escape;
+
+    #[test]
+    fn names_are_escaped_for_paths() {
+        assert_eq!(escape("orders-1"), "orders-1");
+        assert_eq!(escape("a/b ü"), "a%2Fb%20%C3%BC");
+    }
+}

@@ -1,0 +1,89 @@
+//! The requests of the client protocol. `docs/reference/clients.md` has the rules for their callers.
+
+use std::io::{self, IoSlice};
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::time::Duration;
+
+use hyper::header;
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
+use rustix::process::{PidfdFlags, getpid, pidfd_open};
+use tokio::net::UnixStream;
+
+use super::{Client, Error, ErrorKind, endpoint, parse, read, successful};
+use crate::routes::{self, JSON};
+use crate::values::whole_millis;
+use crate::{Claim, ClaimQuery, ClaimRequest, Entry, Proof, Released, Report, TurnId, TurnsRequest};
+
+impl Client {
+    /// Opens a claim at the first address. [`split`](Self::split) gives you the others.
+    pub async fn open_claim(&self, request: ClaimRequest) -> Result<Claim, Error> {
+        self.call(routes::OPEN_CLAIM, "", request).await
+    }
+
+    /// Waits up to `wait` for a version of the claim above `after`. This renews nothing.
+    pub async fn claim(&self, id: &str, after: u64, wait: Duration) -> Result<Claim, Error> {
+        self.call(routes::CLAIM, id, ClaimQuery { after, wait_ms: Some(whole_millis(wait)) }).await
+    }
+
+    /// Keeps a claim alive, and asks for time in these turns. Count that time from before this call.
+    pub async fn renew(&self, id: &str, turns: Vec<TurnId>) -> Result<Claim, Error> {
+        self.call(routes::RENEW, id, TurnsRequest { turns }).await
+    }
+
+    /// Says how this candidate is doing. This renews nothing.
+    pub async fn report(&self, id: &str, report: Report) -> Result<Claim, Error> {
+        self.call(routes::REPORT, id, report).await
+    }
+
+    /// Sends an entry for the claim's schedule. A later version of the claim has the new progress.
+    pub async fn propose(&self, id: &str, entry: Entry) -> Result<Claim, Error> {
+        self.call(routes::PROPOSE, id, entry).await
+    }
+
+    /// Says that the work of these turns has stopped.
+    pub async fn release(&self, id: &str, turns: Vec<TurnId>) -> Result<Released, Error> {
+        self.call(routes::RELEASE, id, TurnsRequest { turns }).await
+    }
+
+    /// Says that all work of a claim has stopped, and ends the claim.
+    pub async fn close_claim(&self, id: &str) -> Result<Released, Error> {
+        self.call(routes::CLOSE_CLAIM, id, ()).await
+    }
+
+    /// Succeeds if a valid turn in `role` runs on the member or one of its clients.
+    pub async fn active(&self, role: &str) -> Result<TurnId, Error> {
+        self.call(routes::ACTIVE, role, ()).await
+    }
+
+    /// Asks the member at a `unix:` address to watch this process, and returns the watched connection.
+    ///
+    /// Every process that works for the proof's claims must hold that connection, and none may use
+    /// it. Their turns pass on as soon as it is closed and this process has ended.
+    pub async fn open_proof(&self) -> Result<(Proof, OwnedFd), Error> {
+        self.in_time(async {
+            let needs_socket = || ErrorKind::Invalid("a proof needs a unix: address".into());
+            let path = self.endpoint.socket.as_ref().ok_or_else(needs_socket)?;
+            let stream = UnixStream::connect(path).await.map_err(ErrorKind::Unreachable)?;
+            let kept = send_pidfd(&stream).and_then(|()| stream.as_fd().try_clone_to_owned());
+            let kept = kept.map_err(ErrorKind::Broken)?;
+            let request = self.request(routes::OPEN_PROOF.spec.path).method("POST");
+            let request = request.header(header::CONTENT_TYPE, JSON).body("".into());
+            let response =
+                endpoint::send(Box::new(stream), request.expect("all its parts are constants")).await?;
+            Ok((parse(&read(successful(response).await?).await?)?, kept))
+        })
+        .await
+    }
+}
+
+fn send_pidfd(stream: &UnixStream) -> io::Result<()> {
+    let pidfd = pidfd_open(getpid(), PidfdFlags::empty())?;
+    let attached = [pidfd.as_fd()];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = SendAncillaryBuffer::new(&mut space);
+    control.push(SendAncillaryMessage::ScmRights(&attached));
+    // hyper can't attach descriptors, and servers skip an empty line before a request (RFC 9112, 2.2).
+    sendmsg(stream, &[IoSlice::new(b"\r\n")], &mut control, SendFlags::NOSIGNAL)?;
+    Ok(())
+}

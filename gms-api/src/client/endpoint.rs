@@ -1,0 +1,95 @@
+//! Where a member listens, and how to connect to it.
+
+use std::io;
+use std::sync::Arc;
+
+use http_body_util::Full;
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1;
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, UnixStream};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
+
+use super::error::ErrorKind;
+
+/// Any kind of connection. Boxing it compiles hyper once for all kinds.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+#[derive(Clone)]
+pub(super) struct Endpoint {
+    /// `HOST:PORT`
+    pub(super) host: String,
+    /// The path at which the API is mounted, or nothing.
+    pub(super) prefix: String,
+    /// The path of a Unix socket.
+    pub(super) socket: Option<String>,
+    is_https: bool,
+    tls: Option<TlsConnector>,
+}
+
+impl Endpoint {
+    pub(super) fn new(address: &str) -> Self {
+        if let Some(path) = address.strip_prefix("unix:") {
+            return Self { socket: Some(path.into()), ..Self::new("localhost") };
+        }
+        let https = address.strip_prefix("https://");
+        let rest = https.or_else(|| address.strip_prefix("http://")).unwrap_or(address).trim_end_matches('/');
+        let (host, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        Self { host: host.into(), prefix: prefix.into(), socket: None, is_https: https.is_some(), tls: None }
+    }
+
+    pub(super) fn trust(&mut self, pem: &[u8]) -> Result<(), ErrorKind> {
+        let mut roots = RootCertStore::empty();
+        let pem = gms_text::pem(pem);
+        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok));
+        if roots.is_empty() {
+            return Err(ErrorKind::Invalid("the CA's text holds no certificate".into()));
+        }
+        // The process's default provider may be another one, or ambiguous, which would panic.
+        let config = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .expect("ring supports the default versions");
+        self.tls = Some(Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into());
+        Ok(())
+    }
+
+    pub(super) fn address(&self) -> String {
+        self.socket
+            .as_ref()
+            .map_or_else(|| format!("{}{}", self.host, self.prefix), |path| format!("unix:{path}"))
+    }
+
+    pub(super) async fn connect(&self) -> Result<Box<dyn Stream>, ErrorKind> {
+        if let Some(path) = &self.socket {
+            return Ok(Box::new(UnixStream::connect(path).await.map_err(ErrorKind::Unreachable)?));
+        }
+        let stream = TcpStream::connect(&self.host).await.map_err(ErrorKind::Unreachable)?;
+        stream.set_nodelay(true).map_err(ErrorKind::Unreachable)?;
+        if !self.is_https {
+            return Ok(Box::new(stream));
+        }
+        let tls = self.tls.as_ref().ok_or_else(|| ErrorKind::Invalid("https needs a CA".into()))?;
+        let host = self.host.rsplit_once(':').map_or(self.host.as_str(), |(host, _)| host);
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
+            .map_err(|error| ErrorKind::Invalid(error.to_string()))?;
+        Ok(Box::new(tls.connect(name, stream).await.map_err(ErrorKind::Untrusted)?))
+    }
+}
+
+pub(super) async fn send(
+    stream: Box<dyn Stream>,
+    request: Request<Full<Bytes>>,
+) -> Result<Response<Incoming>, ErrorKind> {
+    let broken = |error| ErrorKind::Broken(io::Error::other(error));
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
+    // A shutdown would also end the copy that a proof keeps.
+    tokio::spawn(connection.without_shutdown());
+    sender.send_request(request).await.map_err(broken)
+}

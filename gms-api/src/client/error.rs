@@ -1,0 +1,57 @@
+//! Why a request failed.
+
+use std::io;
+use std::time::Duration;
+
+use crate::problem::Problem;
+
+/// A request that failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{address}: {kind}")]
+#[non_exhaustive]
+pub struct Error {
+    /// The address that was asked.
+    pub address: String,
+    /// What went wrong.
+    pub kind: ErrorKind,
+}
+
+/// What went wrong. After `TimedOut`, `Broken` and `Truncated`, a write may still have taken effect.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// The client's address, secret or CA can't be used.
+    #[error("the client's settings are invalid ({0})")]
+    Invalid(String),
+    /// No connection could be made.
+    #[error("no member answers ({0})")]
+    Unreachable(io::Error),
+    /// The TLS handshake failed.
+    #[error("the server can't be trusted ({0})")]
+    Untrusted(io::Error),
+    /// The request took longer than this.
+    #[error("no answer within {0:?}")]
+    TimedOut(Duration),
+    /// The connection ended before an answer began.
+    #[error("the connection broke ({0})")]
+    Broken(io::Error),
+    /// The answer ended too early.
+    #[error("the answer broke off")]
+    Truncated,
+    /// The answer is not what a member sends.
+    #[error("the server is not a GMS member ({0})")]
+    Unexpected(String),
+    /// The member refused the request.
+    #[error("{}", gms_text::escape(&.0.detail))]
+    Refused(Box<Problem>),
+}
+
+impl ErrorKind {
+    pub(super) fn of_json(error: &serde_json::Error) -> Self {
+        match error.classify() {
+            serde_json::error::Category::Eof => Self::Truncated,
+            serde_json::error::Category::Data => Self::Unexpected(gms_text::excerpt(&error.to_string())),
+            _ => Self::Unexpected("its answer is not JSON".into()),
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! When a request may go to the next address.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::{Client, Error, ErrorKind};
+use crate::routes::{self, Method, Spec};
+
+/// Writes that mean the same on every member. A `leave` at the next address would end the wrong one.
+const CLUSTER_WRITES: [Spec; 7] = [
+    routes::MOVE_ROLE.spec,
+    routes::FORGET_ROLE.spec,
+    routes::CHANGE_SEEDS.spec,
+    routes::STEP_SEEDS.spec,
+    routes::SUSPECT.spec,
+    routes::CHECK.spec,
+    routes::REMOVE.spec,
+];
+/// Reads for which another member's answer would mislead.
+const OWN_READS: [Spec; 6] = [
+    routes::READY.spec,
+    routes::HEALTHY.spec,
+    routes::METRICS.spec,
+    routes::CONFIG.spec,
+    routes::ACTIVE.spec,
+    routes::CLAIM.spec,
+];
+
+impl Client {
+    /// Returns one client for each address, in order.
+    pub fn split(&self) -> Vec<Self> {
+        (0..=self.fallbacks.len()).map(|place| self.only(place)).collect()
+    }
+
+    fn only(&self, place: usize) -> Self {
+        let endpoint = place.checked_sub(1).map_or(&self.endpoint, |place| &self.fallbacks[place]).clone();
+        Self { endpoint, fallbacks: Vec::new(), preferred: Arc::default(), ..self.clone() }
+    }
+}
+
+/// The way of one request through a client's addresses.
+pub(super) struct Round<'a> {
+    all: &'a Client,
+    spec: Spec,
+    place: usize,
+    /// How many other addresses it may still try.
+    left: usize,
+}
+
+impl<'a> Round<'a> {
+    pub(super) fn new(all: &'a Client, spec: Spec) -> Self {
+        let is_among = |specs: &[Spec]| specs.iter().any(|other| other.path == spec.path);
+        let is_about_cluster = match spec.method {
+            Method::Get => !is_among(&OWN_READS),
+            Method::Post => is_among(&CLUSTER_WRITES),
+        };
+        let (place, left) = if is_about_cluster {
+            (all.preferred.load(Ordering::Relaxed), all.fallbacks.len())
+        } else {
+            (0, 0)
+        };
+        Self { all, spec, place, left }
+    }
+
+    /// The client for the address to ask now.
+    pub(super) fn client(&self) -> Client {
+        self.all.only(self.place)
+    }
+
+    /// Goes on to the next address, or gives the error back if the request ends with it.
+    pub(super) fn go_on(&mut self, error: Error) -> Result<(), Error> {
+        let may_repeat = match (self.spec.method, &error.kind) {
+            (Method::Get, ErrorKind::Refused(problem)) => problem.status == 503,
+            (Method::Get, _) | (Method::Post, ErrorKind::Unreachable(_)) => true,
+            // It may have taken effect.
+            (Method::Post, _) => false,
+        };
+        self.left = self.left.checked_sub(1).filter(|_| may_repeat).ok_or(error)?;
+        self.place = (self.place + 1) % (self.all.fallbacks.len() + 1);
+        // A silent address would otherwise cost each request a whole timeout.
+        self.all.preferred.store(self.place, Ordering::Relaxed);
+        Ok(())
+    }
+}

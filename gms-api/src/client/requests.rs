@@ -1,0 +1,161 @@
+//! One method for each route.
+
+use super::{Client, Error, ErrorKind};
+use crate::{
+    Accepted, Checked, Config, Forgotten, Healthy, History, HistoryQuery, JobStory, Keys, Left,
+    LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ready, ReasonRequest,
+    RecoverRequest, Role, Roles, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted,
+    TagsRequest, Target, Timeline, View, routes,
+};
+
+impl Client {
+    /// Returns the metrics in the text format of Prometheus.
+    pub async fn metrics(&self) -> Result<String, Error> {
+        let (_, body) = self.exchange(routes::METRICS.spec, "", serde_json::Value::Null).await?;
+        let text = String::from_utf8_lossy(&body).into_owned();
+        let is_ours = text.lines().any(|line| line.starts_with("gms_"));
+        is_ours.then_some(text).ok_or_else(|| self.unexpected("its answer has no metrics of GMS"))
+    }
+
+    /// Succeeds if the member may act for the cluster.
+    pub async fn ready(&self) -> Result<Ready, Error> {
+        let answer = self.call(routes::READY, "", ()).await?;
+        answer.ready.then_some(answer).ok_or_else(|| self.unexpected("it answered OK, but is not ready"))
+    }
+
+    /// Succeeds if the member's process works.
+    pub async fn healthy(&self) -> Result<Healthy, Error> {
+        let answer = self.call(routes::HEALTHY, "", ()).await?;
+        answer.healthy.then_some(answer).ok_or_else(|| self.unexpected("it answered OK, but is not healthy"))
+    }
+
+    fn unexpected(&self, why: &str) -> Error {
+        self.error(ErrorKind::Unexpected(why.into()))
+    }
+
+    /// Lists the members as targets for Prometheus.
+    pub async fn targets(&self) -> Result<Vec<Target>, Error> {
+        self.call(routes::TARGETS, "", ()).await
+    }
+
+    /// Returns the cluster as the member sees it.
+    pub async fn view(&self) -> Result<View, Error> {
+        self.call(routes::VIEW, "", ()).await
+    }
+
+    /// Returns one member, by name or id.
+    pub async fn member(&self, name: &str) -> Result<Member, Error> {
+        self.call(routes::MEMBER, name, ()).await
+    }
+
+    /// Tells what happened to a member, which may be gone.
+    pub async fn explain(&self, name: &str) -> Result<Story, Error> {
+        self.call(routes::EXPLAIN, name, ()).await
+    }
+
+    /// Returns at most this many of the last views and events.
+    pub async fn history(&self, views: usize, events: usize) -> Result<History, Error> {
+        self.call(routes::HISTORY, "", HistoryQuery { views: Some(views), events }).await
+    }
+
+    /// Lists the seeds.
+    pub async fn seeds(&self) -> Result<Seeds, Error> {
+        self.call(routes::SEEDS, "", ()).await
+    }
+
+    /// Lists the roles.
+    pub async fn roles(&self) -> Result<Roles, Error> {
+        self.call(routes::ROLES, "", ()).await
+    }
+
+    /// Returns one role.
+    pub async fn role(&self, name: &str) -> Result<Role, Error> {
+        self.call(routes::ROLE, name, ()).await
+    }
+
+    /// Tells where a job moved, and why.
+    pub async fn explain_role(&self, name: &str) -> Result<JobStory, Error> {
+        self.call(routes::EXPLAIN_ROLE, name, ()).await
+    }
+
+    /// Tells who owned the jobs when.
+    pub async fn timeline(&self) -> Result<Timeline, Error> {
+        self.call(routes::TIMELINE, "", ()).await
+    }
+
+    /// Drops a job that nobody asks for any more.
+    pub async fn forget_role(&self, name: &str) -> Result<Forgotten, Error> {
+        self.call(routes::FORGET_ROLE, name, ()).await
+    }
+
+    /// Tells which member uses which key.
+    pub async fn keys(&self) -> Result<Keys, Error> {
+        self.call(routes::KEYS, "", ()).await
+    }
+
+    /// Returns the flags that the member was started with.
+    pub async fn config(&self) -> Result<Config, Error> {
+        self.call(routes::CONFIG, "", ()).await
+    }
+
+    /// Makes the member leave. This waits for its handovers, so allow a long timeout.
+    pub async fn leave(&self) -> Result<Left, Error> {
+        self.call(routes::LEAVE, "", ()).await
+    }
+
+    /// Makes the member hand its roles over and take no new ones.
+    pub async fn drain(&self) -> Result<MemberAccepted, Error> {
+        self.call(routes::DRAIN, "", ()).await
+    }
+
+    /// Lets the member have roles again.
+    pub async fn undrain(&self) -> Result<MemberAccepted, Error> {
+        self.call(routes::UNDRAIN, "", ()).await
+    }
+
+    /// Hands a role over to the member `to`.
+    pub async fn move_role(&self, name: &str, to: &str) -> Result<MoveAccepted, Error> {
+        self.call(routes::MOVE_ROLE, name, MoveRequest { to: to.into() }).await
+    }
+
+    /// Changes the member's tags.
+    pub async fn change_tags(&self, change: TagsRequest) -> Result<TagsAccepted, Error> {
+        self.call(routes::CHANGE_TAGS, "", change).await
+    }
+
+    /// Keeps the cluster at a wire version. `None` lifts the limit.
+    pub async fn limit_wire_version(&self, limit: Option<u8>) -> Result<LimitAccepted, Error> {
+        self.call(routes::LIMIT_WIRE_VERSION, "", LimitRequest { limit }).await
+    }
+
+    /// Adds or removes one seed.
+    pub async fn change_seeds(&self, change: SeedsRequest) -> Result<Accepted, Error> {
+        self.call(routes::CHANGE_SEEDS, "", change).await
+    }
+
+    /// Takes the next safe step towards this seed list. Repeat it until it is `done`.
+    pub async fn step_seeds(&self, seeds: &[String], confirm: &[String]) -> Result<SeedsStep, Error> {
+        self.call(routes::STEP_SEEDS, "", SeedsStepRequest { seeds: seeds.into(), confirm: confirm.into() })
+            .await
+    }
+
+    /// Continues without these seeds. If they still run, two clusters result.
+    pub async fn recover(&self, lost: &[String]) -> Result<Accepted, Error> {
+        self.call(routes::RECOVER, "", RecoverRequest { lost: lost.into() }).await
+    }
+
+    /// Has a member checked, and removed if it does not answer.
+    pub async fn suspect(&self, name: &str, reason: &str) -> Result<MemberAccepted, Error> {
+        self.call(routes::SUSPECT, name, ReasonRequest { reason: reason.into() }).await
+    }
+
+    /// Checks a member and returns the verdict.
+    pub async fn check(&self, name: &str) -> Result<Checked, Error> {
+        self.call(routes::CHECK, name, ()).await
+    }
+
+    /// Has a member removed.
+    pub async fn remove(&self, name: &str, reason: &str) -> Result<MemberAccepted, Error> {
+        self.call(routes::REMOVE, name, ReasonRequest { reason: reason.into() }).await
+    }
+}

@@ -1,0 +1,33 @@
+//! Builds answers from the types of `gms-core`. Only for `gms-http` and `gms`: it may change in any release.
+//!
+//! It is here because only this crate can write its non-exhaustive types as literals. So the compiler
+//! finds each place that must fill a new field.
+
+mod candidates;
+mod claims;
+mod events;
+mod jobs;
+mod names;
+mod replies;
+mod status;
+
+pub use crate::values::whole_millis;
+pub use candidates::{read_entry, read_report};
+pub use claims::claim;
+pub use events::{event, event_kind, lagged, stamp, started};
+pub use jobs::{job_changes, role, roles};
+pub use names::Names;
+pub use replies::{
+    accepted, checked, healthy, left, limit_accepted, member_accepted, move_accepted, problem, ready,
+    seeds_step, tags_accepted,
+};
+pub use status::{member, seeds, timing, view};
+
+/// Returns a variant's name as JSON has it.
+pub fn variant_name(variant: impl Into<&'static str>) -> &'static str {
+    variant.into()
+}
+
+fn micros(duration: std::time::Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}

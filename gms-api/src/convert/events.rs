@@ -1,0 +1,244 @@
+//! The events of the core, with names in place of ids.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::SystemTime;
+
+use gms_core::event::{
+    ContactReport, Event as Core, ExclusionCause, LinkReport, QuorumReport, SeedAnswer, StopReason, Subject,
+    ViewChange, advice,
+};
+use gms_core::evidence::{self, Verdict};
+use gms_core::member::Member;
+use gms_core::seeds::SeedName;
+use gms_core::view::View;
+
+use super::names::Names;
+use super::{micros, variant_name};
+use crate::values::{Unknown, whole_millis};
+use crate::{
+    Accusation, Changes, CheckResult, Contact, Event, EventKind as Kind, Evidence, Expulsion, Link,
+    QuorumChange, Removal, SeedReply, Turn, Verifier, ViewSummary,
+};
+
+/// Formats a time in RFC 3339, in UTC and with microseconds.
+pub fn stamp(at: SystemTime) -> String {
+    format!("{:.6}", jiff::Timestamp::try_from(at).unwrap_or(jiff::Timestamp::UNIX_EPOCH))
+}
+
+/// What the member `me` reports.
+pub fn event(at: SystemTime, me: &str, kind: Kind) -> Event {
+    Event { at: stamp(at), me: me.into(), kind, text: None, unknown: Unknown::default() }
+}
+
+/// This process has started.
+pub fn started(me: &Member, http: Option<SocketAddr>, socket: Option<&Path>) -> Kind {
+    Kind::Started {
+        name: me.name.clone(),
+        id: me.id.to_string(),
+        addr: me.endpoint.addr.to_string(),
+        http: http.map(|addr| addr.to_string()),
+        pid: std::process::id(),
+        socket: socket.map(|path| path.display().to_string()),
+    }
+}
+
+/// A reader has missed events.
+pub fn lagged(missed: u64, restarted: bool) -> Kind {
+    Kind::Lagged { missed, restarted }
+}
+
+/// Converts an event. Notes, vitals and jobs stay empty, because the event doesn't carry them.
+pub fn event_kind(event: &Core, names: &Names) -> Kind {
+    let turn = |role: &String, token: &gms_core::Token| Turn { role: role.clone(), token: token.0 };
+    match event {
+        Core::Joined { view } => Kind::Joined(summary(view)),
+        Core::Rejoined { view } => Kind::Rejoined(summary(view)),
+        Core::ViewInstalled(change) => {
+            Kind::ViewInstalled { view: summary(&change.view), changes: changes(change, names) }
+        }
+        Core::Excluded { view, cause } => excluded(view.0, cause, names),
+        Core::QuorumLost(report) => Kind::QuorumLost(quorum(report)),
+        Core::QuorumRegained(report) => Kind::QuorumRegained(quorum(report)),
+        Core::Isolated(report) => Kind::Isolated { contact: contact(report), vitals: None },
+        Core::Connected(report) => Kind::Connected(contact(report)),
+        Core::Paused { lasted } => Kind::Paused { for_ms: whole_millis(*lasted), vitals: None },
+        Core::LinkDegraded(report) => Kind::LinkDegraded(link(report)),
+        Core::LinkRecovered(report) => Kind::LinkRecovered(link(report)),
+        Core::CoordinatorChanged { from, to } => Kind::CoordinatorChanged { from: name(from), to: name(to) },
+        Core::Stopped { reason } => stopped(reason),
+        Core::Lagged(missed) => lagged(*missed, false),
+        Core::RoleAcquired { role, token } => Kind::RoleAcquired(turn(role, token)),
+        Core::RoleLost { role, token } => Kind::RoleLost(turn(role, token)),
+        Core::HandoverAsked { role, token } => Kind::HandoverAsked(turn(role, token)),
+        Core::LeaseStarted { token } => Kind::LeaseStarted { token: token.0 },
+        Core::LeaseEnded { token } => Kind::LeaseEnded { token: token.0 },
+        Core::Waiting { seeds, refusal } => Kind::Waiting {
+            seeds: replies(seeds),
+            refusal: refusal.as_ref().map(ToString::to_string),
+            advice: advice(seeds),
+        },
+        Core::JoinerRefused { joiner, address, reason } => Kind::JoinerRefused {
+            member: name(joiner),
+            addr: address.to_string(),
+            reason: reason.to_string(),
+        },
+        Core::SeedMisfit { seed, answer } => Kind::SeedMisfit(reply(seed, answer)),
+        Core::AddressChanged { from, to, .. } => {
+            Kind::AddressChanged { from: from.to_string(), to: to.to_string() }
+        }
+        Core::ClockDiffers { seed, by } => {
+            Kind::ClockDiffers { seed: seed.to_string(), by_ms: whole_millis(*by) }
+        }
+        other => about_a_suspect(other, names),
+    }
+}
+
+fn about_a_suspect(event: &Core, names: &Names) -> Kind {
+    let result = |member, verdict: Verdict, found| CheckResult {
+        member: name(member),
+        verdict: word(verdict),
+        evidence: evidence(found, names),
+    };
+    match event {
+        Core::MemberSuspected { member, by, reason, silent_for } => Kind::MemberSuspected {
+            member: name(member),
+            by: name(by),
+            reason: variant_name(reason).into(),
+            silent_for_ms: whole_millis(*silent_for),
+            note: None,
+        },
+        Core::FinalCheckStarted { member, reason } => {
+            Kind::FinalCheckStarted { member: name(member), reason: variant_name(reason).into() }
+        }
+        Core::FinalCheckPassed { member, evidence } => {
+            Kind::FinalCheckPassed(result(member, Verdict::Alive, evidence))
+        }
+        Core::FinalCheckFailed { member, verdict, evidence } => {
+            Kind::FinalCheckFailed(result(member, *verdict, evidence))
+        }
+        Core::MemberCleared { member, by } => Kind::MemberCleared { member: name(member), by: name(by) },
+        Core::TakeoverWaits { member, watcher, why, .. } => Kind::TakeoverWaits {
+            member: name(member),
+            watcher: name(watcher),
+            cause: variant_name(why).into(),
+            reason: why.to_string(),
+        },
+        _ => Kind::Unknown,
+    }
+}
+
+fn summary(view: &View) -> ViewSummary {
+    ViewSummary {
+        view: view.number(),
+        token: view.token().0,
+        coordinator: view.coordinator().name.clone(),
+        members: view.members().iter().map(|it| it.member.name.clone()).collect(),
+        digest: view.digest().to_string(),
+    }
+}
+
+fn changes(change: &ViewChange, names: &Names) -> Changes {
+    let (crashed, expelled) = (change.crashed.iter(), change.expelled.iter());
+    Changes {
+        joined: change.joined.iter().map(name).collect(),
+        left: change.left.iter().map(name).collect(),
+        crashed: crashed.clone().map(|it| name(&it.member)).collect(),
+        expelled: expelled.clone().map(|it| name(&it.member)).collect(),
+        gone: change.gone.iter().map(name).collect(),
+        removals: crashed
+            .map(|it| Removal { member: name(&it.member), evidence: evidence(&it.evidence, names) })
+            .collect(),
+        expulsions: expelled
+            .map(|it| Expulsion { member: name(&it.member), reason: it.reason.clone(), by: it.by.clone() })
+            .collect(),
+        jobs: Vec::new(),
+        more_jobs: None,
+    }
+}
+
+fn excluded(view: u64, cause: &ExclusionCause, names: &Names) -> Kind {
+    let (evidence, reason, by) = match cause {
+        ExclusionCause::Crashed(found) => (Some(evidence(found, names)), None, None),
+        ExclusionCause::Expelled { reason, by } => (None, Some(reason.clone()), Some(by.clone())),
+        _ => (None, None, None),
+    };
+    Kind::Excluded { view, cause: variant_name(cause).into(), evidence, reason, by, vitals: None }
+}
+
+fn quorum(report: &QuorumReport) -> QuorumChange {
+    QuorumChange {
+        seeds_reachable: report.seeds_reachable,
+        seeds_needed: report.seeds_needed,
+        seeds_total: report.seeds_total,
+        unreachable: report.unreachable.iter().map(ToString::to_string).collect(),
+    }
+}
+
+fn contact(report: &ContactReport) -> Contact {
+    Contact { heard_from: report.heard_from.clone(), heard_by: report.heard_by.clone() }
+}
+
+fn link(report: &LinkReport) -> Link {
+    Link {
+        member: name(&report.member),
+        loss_in: report.loss_in.into(),
+        loss_out: report.loss_out.into(),
+        rtt_us: report.rtt.map(micros),
+    }
+}
+
+fn stopped(reason: &StopReason) -> Kind {
+    let failure = if let StopReason::JoinFailed(failure) = reason { Some(failure) } else { None };
+    Kind::Stopped {
+        reason: variant_name(reason).into(),
+        refusal: failure.map(|it| it.refusal.as_ref().map(ToString::to_string)),
+        seeds: failure.map(|it| replies(&it.seeds)),
+        tried_for_ms: failure.map(|it| whole_millis(it.tried_for)),
+    }
+}
+
+fn replies(seeds: &[(SeedName, SeedAnswer)]) -> Vec<SeedReply> {
+    seeds.iter().map(|(seed, answer)| reply(seed, answer)).collect()
+}
+
+fn reply(seed: &SeedName, answer: &SeedAnswer) -> SeedReply {
+    SeedReply { seed: seed.to_string(), answer: answer.to_string() }
+}
+
+fn evidence(evidence: &evidence::Evidence, names: &Names) -> Evidence {
+    let accusations = evidence.accusations.iter().map(|it| Accusation {
+        by: names.of(&it.by),
+        reason: variant_name(it.reason).into(),
+        silent_for_ms: whole_millis(it.silent_for),
+        age_ms: whole_millis(it.age),
+    });
+    let verifiers =
+        evidence.verifiers.iter().map(|it| Verifier { by: names.of(&it.by), finding: it.finding.map(word) });
+    Evidence {
+        sentence: evidence.sentence(&|id| names.of(id)),
+        checker: names.of(&evidence.checker),
+        reason: variant_name(evidence.reason).into(),
+        accusations: accusations.collect(),
+        more_accusations: evidence.more_accusations,
+        silent_for_ms: whole_millis(evidence.silent_for),
+        check_took_ms: whole_millis(evidence.check_took),
+        requests_sent: evidence.requests_sent.into(),
+        connection: evidence.probe.map(word),
+        verifiers: verifiers.collect(),
+        verdict: word(evidence.verdict),
+        fenced_by: evidence.fenced_by.iter().map(|id| names.of(id)).collect(),
+        unknown: Unknown::default(),
+    }
+}
+
+fn name(member: &Subject) -> String {
+    member.name.clone()
+}
+
+fn word<W: for<'a> From<&'a str>>(shown: impl ToString) -> W {
+    shown.to_string().as_str().into()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,116 @@
+//! The roles of a view, and how their jobs are doing.
+
+mod changes;
+mod problems;
+mod words;
+
+use gms_core::event::Status;
+use gms_core::member::Member;
+use gms_core::roles::{Candidacy, JobStatus, Owner, ScheduleConflict, label};
+use gms_core::view::View;
+
+pub use changes::job_changes;
+
+use super::variant_name;
+use crate::values::Unknown;
+use crate::{Candidate, Job, Role, RoleState, Roles};
+
+/// All jobs and locks, as they stand at this Unix time.
+pub fn roles(status: &Status, now_ms: u64) -> Roles {
+    let is_stale = status.is_stale();
+    let roles = status.view.iter().flat_map(|view| {
+        let mut names = view.job_names();
+        names.extend(view.roles().iter().map(|role| role.name.clone()));
+        names.into_iter().map(move |name| row(view, &name, is_stale, now_ms))
+    });
+    Roles { roles: roles.collect(), stale: Some(is_stale), unknown: Unknown::default() }
+}
+
+/// One of them.
+pub fn role(status: &Status, name: &str, now_ms: u64) -> Option<Role> {
+    let view = status.view.as_deref()?;
+    let is_known = view.roles().iter().any(|role| role.name == name) || view.is_job(name);
+    is_known.then(|| row(view, name, status.is_stale(), now_ms))
+}
+
+fn row(view: &View, name: &str, is_stale: bool, now_ms: u64) -> Role {
+    let role = view.role(name);
+    let named = role.and_then(|role| view.member(&role.member()?));
+    // A stale view names no owner: a script that reads only `owner` must not find two.
+    let (owner, last_owner) = if is_stale { (None, named) } else { (named, None) };
+    let to = role.filter(|_| !is_stale).and_then(|role| view.member(&role.to?));
+    Role {
+        role: name.into(),
+        owner: owner.map(|owner| owner.name.clone()),
+        addr: owner.map(|owner| owner.endpoint.addr.to_string()),
+        token: owner.and(role).map(|role| view.turn_token(role).0),
+        state: match role.map_or(Owner::Free, |role| role.owner) {
+            _ if is_stale => RoleState::Stale,
+            Owner::Member(_) => RoleState::Owned,
+            Owner::Free => RoleState::Free,
+            Owner::Blocked => RoleState::Blocked,
+        },
+        moves_to: to.map(|to| to.name.clone()),
+        since_view: role.map_or(0, |role| role.since.0),
+        candidates: view.candidates(name).map(|it| it.name.clone()).collect(),
+        label: Some(label(name).into_owned()),
+        stale: Some(is_stale),
+        last_owner: last_owner.map(|owner| owner.name.clone()),
+        published: owner.and_then(|_| view.role_address(name)).map(String::from),
+        lock: view.is_lock(name).then_some(true),
+        job: (!is_stale && view.is_job(name) && !view.is_lock(name)).then(|| job(view, name, now_ms)),
+        unknown: Unknown::default(),
+    }
+}
+
+fn job(view: &View, name: &str, now_ms: u64) -> Job {
+    let job = view.job(name);
+    Job {
+        state: variant_name(job.state).into(),
+        since: job.mark.as_ref().map(|mark| words::time(mark.since_ms)),
+        group: view.group_of(name).map(String::from),
+        restarts: job.restarts(),
+        last_result: last_result(&job),
+        schedule: job.mark.as_ref().and_then(|mark| mark.schedule.clone()),
+        next_run: job.progress().and_then(|progress| progress.next_ms).map(words::time),
+        progress: job.progress().map(Into::into),
+        candidates: job
+            .candidacies
+            .iter()
+            .map(|(member, it)| candidate(member, it, problems::conflict(view, name, &job, it)))
+            .collect(),
+        problems: problems::of(view, name, &job, now_ms),
+        unknown: Unknown::default(),
+    }
+}
+
+fn candidate(member: &Member, candidacy: &Candidacy, conflict: Option<ScheduleConflict>) -> Candidate {
+    let report = &candidacy.report;
+    let obstacle = match report.unfit {
+        _ if member.drains => Some("drained"),
+        Some(unfit) => Some(unfit.code()),
+        None => conflict.map(|_| "other_schedule"),
+    };
+    Candidate {
+        name: words::host(member, candidacy),
+        member: member.name.clone(),
+        priority: candidacy.priority,
+        obstacle: obstacle.map(String::from),
+        detail: report.detail.clone(),
+        restarts: report.restarts,
+        last_exit: report.last_exit,
+    }
+}
+
+fn last_result(job: &JobStatus<'_>) -> Option<String> {
+    if let Some(progress) = job.progress() {
+        return progress.last.map(|(_, outcome)| words::outcome(outcome));
+    }
+    // Reports carry no times, but these two hosts ran the program last.
+    let last_owner = job.mark.as_ref().and_then(|mark| mark.last_owner.as_ref());
+    let age =
+        |member: &Member| (job.owner.map(|it| it.id) != Some(member.id), last_owner != Some(&member.name));
+    let exits = job.candidacies.iter().filter_map(|(member, it)| Some((*member, it, it.report.last_exit?)));
+    let (member, candidacy, code) = exits.min_by_key(|(member, ..)| age(member))?;
+    Some(format!("exit {code} on {}", words::host(member, candidacy)))
+}

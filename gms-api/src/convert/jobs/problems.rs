@@ -1,0 +1,140 @@
+//! What is wrong with a job. The member says it, so that `gms status` and the dashboard agree.
+
+use gms_core::roles::{Candidacy, JobState, JobStatus, Outcome, Progress, ScheduleConflict, Unfit, label};
+use gms_core::view::View;
+
+use super::words;
+use crate::Warning;
+use crate::values::whole_millis;
+
+/// Member timeouts after which a run is overdue: longer than a takeover.
+const OVERDUE_TIMEOUTS: u32 = 3;
+const REPAIR: &str = "run the --health-cmd there, and repair what it checks";
+
+pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
+    // All shards of a group get the same words, so that readers can drop the repeats.
+    let group = view.group_of(role);
+    let name = group.map_or_else(|| label(role).into(), |group| format!("A shard of {}", label(group)));
+    let argument = words::argument(group.unwrap_or(role));
+    let why = format!("gms why --role {argument}");
+    let mut found = Problems { name, argument, why, list: Vec::new() };
+    found.state(job);
+    found.candidates(view, role, job);
+    if let Some(progress) = job.progress() {
+        let patience = whole_millis(view.timing().member_timeout * OVERDUE_TIMEOUTS);
+        found.schedule(job, progress, now_ms.saturating_sub(patience));
+    }
+    found.list
+}
+
+struct Problems {
+    name: String,
+    argument: String,
+    why: String,
+    list: Vec<Warning>,
+}
+
+impl Problems {
+    fn state(&mut self, job: &JobStatus<'_>) {
+        let Self { name, argument, why, list } = self;
+        let ownerless = |because: &str, next: &str| {
+            warning("job_ownerless", &format!("{name} has no owner: {because}"), next)
+        };
+        list.push(match job.state {
+            JobState::Starting => {
+                warning("job_starting", &format!("{name} waits for its first owner"), "gms roles")
+            }
+            JobState::Moving => ownerless("it waits for a takeover", why),
+            JobState::Unhealthy => {
+                ownerless(&format!("the health check fails on {}", hosts(job, is_unhealthy)), REPAIR)
+            }
+            JobState::Drained => ownerless("its candidates are drained", "run gms undrain on one of them"),
+            JobState::Orphaned => {
+                let last =
+                    job.mark.as_ref().and_then(|it| Some(words::reason(it.cause?, it.last_owner.as_ref()?)));
+                ownerless(
+                    &format!("{}no candidate is left", last.map(|last| last + ", and ").unwrap_or_default()),
+                    &format!("start it again, or retire it with gms roles forget {argument}"),
+                )
+            }
+            JobState::Suspended => warning(
+                "job_suspended",
+                &format!("{name} is suspended on {}", hosts(job, |it| it.report.stopped)),
+                "send its program SIGCONT",
+            ),
+            JobState::Failing if job.progress().is_none() || job.owner.is_none() => {
+                let hosts = hosts(job, |it| it.report.failing || it.report.unfit == Some(Unfit::Pausing));
+                warning(
+                    "job_failing",
+                    &format!("{name} is failing on {hosts}"),
+                    "read the program's log there",
+                )
+            }
+            _ => return,
+        });
+    }
+
+    /// Hosts that could not take over.
+    fn candidates(&mut self, view: &View, role: &str, job: &JobStatus<'_>) {
+        let Self { name, list, .. } = self;
+        let unhealthy = hosts(job, is_unhealthy);
+        if !unhealthy.is_empty() && job.state != JobState::Unhealthy {
+            let what = format!("The health check of {name} fails on {unhealthy}");
+            list.push(warning("candidate_unhealthy", &what, REPAIR));
+        }
+        let mut conflicts = job
+            .candidacies
+            .iter()
+            .filter_map(|(member, it)| Some((member, it, conflict(view, role, job, it)?)));
+        if let Some((member, candidacy, conflict)) = conflicts.next() {
+            let what =
+                format!("{name} can't run on {}, because of its schedule", words::host(member, candidacy));
+            list.push(warning("other_schedule", &what, &conflict.to_string()));
+        }
+    }
+
+    fn schedule(&mut self, job: &JobStatus<'_>, progress: Progress, overdue_ms: u64) {
+        let Self { name, why, list, .. } = self;
+        if let Some((run, outcome)) = progress.last.filter(|(_, outcome)| *outcome != Outcome::Exited(0)) {
+            let (slot, outcome) = (words::time(run.slot_ms), words::outcome(outcome));
+            list.push(warning("job_failing", &format!("{name} failed its run of {slot} ({outcome})"), why));
+        }
+        let newest = progress.running.or_else(|| Some(progress.last?.0));
+        if let Some(due) = progress.next_ms.filter(|due| *due < overdue_ms) {
+            let busy = if job.state == JobState::Running { ": the one before is still running" } else { "" };
+            let what = format!("{name} has not started its run of {}{busy}", words::time(due));
+            list.push(warning("run_overdue", &what, why));
+        } else if let Some(run) = newest.filter(|run| run.missed > 0) {
+            list.push(warning("runs_missed", &words::missed(name, run), why));
+        }
+    }
+}
+
+/// Why a candidate's schedule keeps it waiting. Asking the view reads all candidates, so only odd ones do.
+pub(super) fn conflict(
+    view: &View,
+    role: &str,
+    job: &JobStatus<'_>,
+    candidacy: &Candidacy,
+) -> Option<ScheduleConflict> {
+    let schedule = candidacy.schedule.as_deref();
+    let is_odd = schedule != job.mark.as_ref().and_then(|mark| mark.schedule.as_deref());
+    if is_odd { view.schedule_conflict(role, schedule) } else { None }
+}
+
+fn is_unhealthy(candidacy: &Candidacy) -> bool {
+    candidacy.report.unfit == Some(Unfit::Unhealthy)
+}
+
+/// The candidates in this trouble. It is expected of a host that is drained for maintenance.
+fn hosts(job: &JobStatus<'_>, has_trouble: impl Fn(&Candidacy) -> bool) -> String {
+    let owner = job.owner.map(|owner| owner.id);
+    let serving = job.candidacies.iter().filter(|(member, _)| !member.drains || owner == Some(member.id));
+    words::some(
+        serving.filter(|(_, it)| has_trouble(it)).map(|(member, it)| words::host_in_trouble(member, it)),
+    )
+}
+
+fn warning(kind: &str, what: &str, next: &str) -> Warning {
+    Warning { kind: kind.into(), what: format!("{what}."), next: next.into() }
+}

@@ -1,0 +1,76 @@
+//! Parts of the sentences about jobs.
+
+use gms_core::member::Member;
+use gms_core::roles::{Candidacy, Cause, Outcome, Run, Unfit};
+
+/// Unix milliseconds in RFC 3339.
+pub(super) fn time(ms: u64) -> String {
+    let time = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    time.unwrap_or(jiff::Timestamp::MAX).to_string()
+}
+
+pub(super) fn host(member: &Member, candidacy: &Candidacy) -> String {
+    match &candidacy.label {
+        Some(label) if *label != member.name => format!("{label} via {}", member.name),
+        _ => member.name.clone(),
+    }
+}
+
+/// The same, with what the candidate says about its trouble.
+pub(super) fn host_in_trouble(member: &Member, candidacy: &Candidacy) -> String {
+    let report = &candidacy.report;
+    let exit = || {
+        report
+            .last_exit
+            .filter(|_| report.unfit != Some(Unfit::Unhealthy) && !report.stopped)
+            .map(|code| format!("exit {code}"))
+    };
+    let detail = report.detail.clone().or_else(exit).map(|detail| format!(" ({detail})"));
+    host(member, candidacy) + &detail.unwrap_or_default()
+}
+
+pub(super) fn outcome(outcome: Outcome) -> String {
+    match outcome {
+        Outcome::Exited(0) => "ok".into(),
+        Outcome::Exited(code) => format!("exit {code}"),
+        other => other.code().replace('_', " "),
+    }
+}
+
+pub(super) fn missed(job: &str, next: Run) -> String {
+    let runs = if next.missed == 1 { "run" } else { "runs" };
+    format!("{job} missed {} {runs} before that of {}", next.missed, time(next.slot_ms))
+}
+
+/// Why the turn of `owner` ended.
+pub(super) fn reason(cause: Cause, owner: &str) -> String {
+    match cause {
+        Cause::Moved => "an operator moved it".into(),
+        Cause::Preempted => format!("a candidate had a higher priority than {owner}"),
+        Cause::Drained => format!("{owner} was drained"),
+        Cause::Unhealthy => format!("the health check failed on {owner}"),
+        Cause::Failed => format!("the program ended on {owner}"),
+        Cause::ClientLost => format!("the client of {owner} died or lost contact"),
+        Cause::Crashed => format!("{owner} failed"),
+        Cause::Left => format!("{owner} left"),
+        Cause::Removed => format!("an operator removed {owner}"),
+        Cause::Unreachable => format!("{owner} was cut off"),
+        _ => format!("{owner} gave it up"),
+    }
+}
+
+/// A name that can be pasted at the end of a command.
+pub(super) fn argument(name: &str) -> String {
+    let is_plain = name.chars().all(|c| c.is_alphanumeric() || "-_./:@".contains(c));
+    let word = if is_plain { name.into() } else { format!("'{}'", name.replace('\'', r"'\''")) };
+    if name.starts_with('-') { format!("-- {word}") } else { word }
+}
+
+/// The first few items, because a job can have a thousand candidates.
+pub(super) fn some(mut items: impl Iterator<Item = String>) -> String {
+    let first = items.by_ref().take(5).collect::<Vec<_>>().join(", ");
+    match items.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}

@@ -1,0 +1,67 @@
+//! The short answers to writes and probes.
+
+use crate::{
+    Accepted, Checked, Healthy, Left, LimitAccepted, MemberAccepted, MoveAccepted, Problem, Ready, SeedsStep,
+    State, Tags, TagsAccepted,
+};
+
+/// A change has begun.
+pub fn accepted() -> Accepted {
+    Accepted { accepted: true }
+}
+
+/// How far a change of the seeds has come.
+pub const fn seeds_step(done: bool, detail: String) -> SeedsStep {
+    SeedsStep { done, detail }
+}
+
+/// A change to `member` has begun.
+pub fn member_accepted(member: String) -> MemberAccepted {
+    MemberAccepted { accepted: true, member }
+}
+
+/// A handover has begun.
+pub fn move_accepted(role: String, owner: Option<String>, to: String) -> MoveAccepted {
+    MoveAccepted { accepted: true, role, owner, to }
+}
+
+/// `member` will have these tags.
+pub fn tags_accepted(member: String, tags: Tags) -> TagsAccepted {
+    TagsAccepted { accepted: true, member, tags }
+}
+
+/// `member` limits the wire version.
+pub fn limit_accepted(member: String, limit: Option<u8>) -> LimitAccepted {
+    LimitAccepted { accepted: true, member, limit }
+}
+
+/// A check has ended.
+pub fn checked(member: String, verdict: gms_core::evidence::Verdict) -> Checked {
+    Checked { member, verdict: verdict.to_string().as_str().into() }
+}
+
+/// The member has left.
+pub fn left() -> Left {
+    Left { stopped: "left".into() }
+}
+
+/// The process works.
+pub fn healthy() -> Healthy {
+    Healthy { healthy: true }
+}
+
+/// The member holds a lease.
+pub fn ready() -> Ready {
+    Ready { ready: true, state: State::Member }
+}
+
+/// A request failed.
+pub fn problem(status: u16, title: &str, detail: String, code: Option<&str>) -> Problem {
+    Problem {
+        r#type: "about:blank".into(),
+        title: title.into(),
+        status,
+        detail,
+        code: code.map(String::from),
+    }
+}

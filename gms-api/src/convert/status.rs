@@ -1,0 +1,131 @@
+//! The answers that are made from a member's status.
+
+use gms_core::config::{self, HeartbeatRecipients};
+use gms_core::event::{self, MemberRow, Misfit, SeedAnswer, SeedRow, Status};
+use gms_core::{Timestamp, view};
+
+use super::{micros, variant_name};
+use crate::values::{Unknown, whole_millis};
+use crate::{
+    AnswerKind, Member, Office, Quorum, Recipients, Seat, Seed, Seeds, Timing, View, Warning, WireVersions,
+};
+
+/// The whole status. `cluster` is the configured name, which a process has before it is in a view.
+pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View {
+    let (view, quorum) = (status.view.as_deref(), &status.quorum);
+    let seat = |seed: &SeedRow| Seat { name: seed.name.to_string(), member: seed.member.clone() };
+    let warning = |it: &event::Warning| Warning {
+        kind: variant_name(it).into(),
+        what: format!("{it}."),
+        next: it.advice().into(),
+    };
+    View {
+        cluster: cluster.into(),
+        cluster_id: view.map(|v| v.cluster().to_string()),
+        me: status.me.name.clone(),
+        version: env!("CARGO_PKG_VERSION").into(),
+        id: status.me.id.to_string(),
+        state: variant_name(status.state).into(),
+        stale: Some(status.is_stale()),
+        view: view.map_or(0, view::View::number),
+        digest: view.map(|v| v.digest().to_string()),
+        coordinator: view.map(|v| v.coordinator().name.clone()),
+        token: view.map(|v| v.token().0),
+        wire_version: view.map(|v| v.wire_version().0),
+        seeds: status.seeds.iter().map(seat).collect(),
+        quorum: Quorum {
+            seeds: quorum.seeds_total,
+            needed: quorum.seeds_needed,
+            reachable: quorum.seeds_reachable,
+            may_lose: quorum.seeds_reachable.saturating_sub(quorum.seeds_needed),
+        },
+        rest_left_ms: whole_millis(status.rest_left),
+        connected_for_ms: match status.lease {
+            // Nothing ends the lease of a member that is a majority by itself.
+            Some(lease) if lease.until == Timestamp::FAR_FUTURE => None,
+            _ => Some(whole_millis(status.connected_for)),
+        },
+        timing: timing(&status.timing),
+        members: status.members.iter().map(|row| member(view, row)).collect(),
+        warnings: Some(warnings.iter().map(warning).collect()),
+        unknown: Unknown::default(),
+    }
+}
+
+/// One member's row.
+pub fn member(view: Option<&view::View>, row: &MemberRow) -> Member {
+    let member = &row.member;
+    let seat = member.seat.as_ref().filter(|_| view.is_none_or(|v| v.is_holder(&member.id)));
+    let coordinates = view.is_some_and(|v| v.coordinator().id == member.id);
+    Member {
+        name: member.name.clone(),
+        id: member.id.to_string(),
+        addr: member.endpoint.addr.to_string(),
+        check_addr: member.endpoint.check_addr.to_string(),
+        seed: seat.map(ToString::to_string),
+        role: if coordinates { Office::Coordinator } else { Office::Member },
+        tags: member.tags.iter().cloned().collect(),
+        build: member.build.clone(),
+        wire_versions: WireVersions { oldest: member.wire.oldest.0, newest: member.wire.newest.0 },
+        joined_in_view: row.joined_in.0,
+        status: variant_name(row.status).into(),
+        drains: member.drains,
+        silent_for_ms: whole_millis(row.silent_for),
+        watched_by: row.watched_by.clone(),
+        rtt_us: row.rtt.map(micros),
+        loss_in: row.loss_in.into(),
+        loss_out: row.loss_out.into(),
+        stale: None,
+        unknown: Unknown::default(),
+    }
+}
+
+/// The seeds, with what is known of each.
+pub fn seeds(status: &Status) -> Seeds {
+    let seed = |seed: &SeedRow| {
+        let answer = (!seed.is_reachable).then_some(&seed.answer);
+        let is_outside = matches!(seed.answer, SeedAnswer::ThisProcess | SeedAnswer::NotInCluster);
+        Seed {
+            name: seed.name.to_string(),
+            member: seed.member.clone(),
+            reachable: seed.is_reachable,
+            answer: answer.map(ToString::to_string),
+            misfit: answer.is_some_and(SeedAnswer::is_misfit),
+            waits: Some(status.view.is_none() && is_outside),
+            answer_kind: answer.map(|answer| match answer {
+                SeedAnswer::NoAnswer => AnswerKind::Silent,
+                SeedAnswer::Refused => AnswerKind::Refused,
+                SeedAnswer::Unresolved => AnswerKind::Unresolved,
+                SeedAnswer::Misfit(Misfit::Key) => AnswerKind::OtherKey,
+                _ => AnswerKind::Running,
+            }),
+            unknown: Unknown::default(),
+        }
+    };
+    Seeds {
+        state: variant_name(status.state).into(),
+        needed: status.quorum.seeds_needed,
+        seeds: status.seeds.iter().map(seed).collect(),
+        outdated: status.outdated.clone(),
+        unknown: Unknown::default(),
+    }
+}
+
+/// The timing in force.
+pub fn timing(timing: &config::Timing) -> Timing {
+    Timing {
+        member_timeout_ms: timing.member_timeout.into(),
+        heartbeat_interval_ms: timing.heartbeat_interval.into(),
+        check_timeout_ms: timing.check_timeout.into(),
+        refused_grace_ms: timing.refused_grace.into(),
+        heartbeat_recipients: match timing.heartbeat_recipients {
+            HeartbeatRecipients::Predecessors(count) => Recipients::Predecessors(count.into()),
+            named => Recipients::Named(named.to_string()),
+        },
+        crash_detection: timing.crash_detection.to_string(),
+        unknown: Unknown::default(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,70 @@
+//! The documented shape of `GET /v1/view`.
+
+use std::time::Duration;
+
+use gms_core::Token;
+use gms_core::event::{Lease, State};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::testing::alone;
+
+fn status_json(cluster: &str, status: &Status) -> Value {
+    json!(view(cluster, status, &[]))
+}
+
+#[test]
+fn the_status_has_the_documented_fields() {
+    let status = alone();
+    let digest = status.view.as_ref().unwrap().digest().to_string();
+    let expected = json!({
+        "cluster": "test",
+        "cluster_id": "cc".repeat(16),
+        "me": "m1",
+        "version": env!("CARGO_PKG_VERSION"),
+        "id": "ab".repeat(16),
+        "state": "member",
+        "stale": false,
+        "view": 1,
+        "digest": digest,
+        "coordinator": "m1",
+        "token": 1001,
+        "wire_version": 2,
+        "seeds": [{ "name": "127.0.0.1:7790", "member": "m1" }],
+        "quorum": { "seeds": 1, "needed": 1, "reachable": 1, "may_lose": 0 },
+        "rest_left_ms": 0,
+        "connected_for_ms": null,
+        "timing": {
+            "member_timeout_ms": 5000, "heartbeat_interval_ms": 1000, "check_timeout_ms": 1250,
+            "refused_grace_ms": 10, "heartbeat_recipients": "auto", "crash_detection": "fast",
+        },
+        "members": [{
+            "name": "m1", "id": "ab".repeat(16), "addr": "127.0.0.1:7790", "check_addr": "127.0.0.1:7790",
+            "seed": "127.0.0.1:7790", "role": "coordinator", "tags": { "zone": "a" }, "joined_in_view": 1, "status": "alive",
+            "drains": false, "build": env!("CARGO_PKG_VERSION"), "wire_versions": { "oldest": 1, "newest": 2 },
+            "silent_for_ms": 0, "watched_by": null, "rtt_us": null, "loss_in": 0.0, "loss_out": 0.0,
+        }],
+        "warnings": [],
+    });
+    assert_eq!(status_json("test", &status), expected);
+}
+
+#[test]
+fn a_joiner_has_no_view_yet() {
+    let status = Status { state: State::Joining, view: None, members: Vec::new(), ..alone() };
+    let json = status_json("test", &status);
+    assert_eq!(
+        (&json["view"], &json["digest"], &json["state"]),
+        (&json!(0), &Value::Null, &json!("joining"))
+    );
+}
+
+#[test]
+fn contact_that_something_limits_is_a_number() {
+    let status = Status {
+        lease: Some(Lease { number: 1, token: Token(1001), until: Timestamp::from_millis(10_000) }),
+        connected_for: Duration::from_secs(9),
+        ..alone()
+    };
+    assert_eq!(status_json("test", &status)["connected_for_ms"], 9000);
+}

@@ -1,0 +1,209 @@
+//! Groups of fields that several events share.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::evidence::{Evidence, Verdict};
+use crate::jobs::JobChange;
+use crate::values::words;
+
+/// A view in short.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ViewSummary {
+    /// The view's number.
+    pub view: u64,
+    /// Its fencing token.
+    pub token: u64,
+    /// Its coordinator.
+    pub coordinator: String,
+    /// Its members.
+    pub members: Vec<String>,
+    /// A hash of it.
+    pub digest: String,
+}
+
+/// Who came and went with a view, and what happened to jobs.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Changes {
+    /// New members.
+    pub joined: Vec<String>,
+    /// Members that left by themselves.
+    pub left: Vec<String>,
+    /// Members that failed a final check.
+    pub crashed: Vec<String>,
+    /// Members that an operator removed.
+    pub expelled: Vec<String>,
+    /// Members that went in views that this member missed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gone: Vec<String>,
+    /// The evidence for `crashed`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removals: Vec<Removal>,
+    /// The reasons for `expelled`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub expulsions: Vec<Expulsion>,
+    /// What happened to jobs. Traces lack it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub jobs: Vec<JobChange>,
+    /// How many further entries of `jobs` the history has left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub more_jobs: Option<usize>,
+}
+
+impl Changes {
+    /// Whether nobody came or went.
+    pub fn has_same_members(&self) -> bool {
+        self.joined.is_empty() && self.departed().next().is_none()
+    }
+
+    /// Whether nobody came or went, and jobs at most started or completed a run.
+    pub fn is_routine(&self) -> bool {
+        self.has_same_members() && self.jobs.iter().all(JobChange::is_routine)
+    }
+
+    /// Returns the first sentences about jobs, and then one that counts the rest.
+    pub fn job_sentences(&self) -> impl Iterator<Item = String> {
+        const SHOWN: usize = 4;
+        let more = self.jobs.len().saturating_sub(SHOWN).saturating_add(self.more_jobs.unwrap_or(0));
+        let first = self.jobs.iter().take(SHOWN).map(|job| job.text.clone());
+        first.chain((more > 0).then(|| format!("{more} more about jobs")))
+    }
+
+    /// Returns the members that went, for whatever reason.
+    pub fn departed(&self) -> impl Iterator<Item = &String> {
+        [&self.left, &self.crashed, &self.expelled, &self.gone].into_iter().flatten()
+    }
+
+    /// Returns the evidence against a member that crashed.
+    pub fn evidence(&self, member: &str) -> Option<&Evidence> {
+        self.removals.iter().find(|it| it.member == member).map(|it| &it.evidence)
+    }
+
+    /// Returns why an operator removed a member.
+    pub fn expulsion(&self, member: &str) -> Option<&Expulsion> {
+        self.expulsions.iter().find(|it| it.member == member)
+    }
+}
+
+/// A member that failed a final check.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Removal {
+    /// Its name.
+    pub member: String,
+    /// What the check found.
+    pub evidence: Evidence,
+}
+
+/// A member that an operator removed.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Expulsion {
+    /// Its name.
+    pub member: String,
+    /// The operator's reason.
+    pub reason: String,
+    /// The member that the operator asked.
+    pub by: String,
+}
+
+/// One period in which a member owns a role.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Turn {
+    /// The role.
+    pub role: String,
+    /// The turn's fencing token.
+    pub token: u64,
+}
+
+/// A member's contact with others.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Contact {
+    /// The members that it hears.
+    pub heard_from: Vec<String>,
+    /// The members that hear it.
+    pub heard_by: Vec<String>,
+}
+
+/// The seeds when the majority was lost or regained.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QuorumChange {
+    /// Seeds in contact.
+    pub seeds_reachable: usize,
+    /// Seeds that make a majority.
+    pub seeds_needed: usize,
+    /// All seeds.
+    pub seeds_total: usize,
+    /// The seeds out of contact.
+    pub unreachable: Vec<String>,
+}
+
+/// What a seed answered.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct SeedReply {
+    /// The seed.
+    pub seed: String,
+    /// Its answer, for people.
+    pub answer: String,
+}
+
+/// How a final check ended.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CheckResult {
+    /// The suspect.
+    pub member: String,
+    /// The result.
+    pub verdict: Verdict,
+    /// What led to it.
+    pub evidence: Evidence,
+}
+
+/// The quality of the path to a member.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Link {
+    /// The other member.
+    pub member: String,
+    /// The share of packets from it that get lost, from 0 to 1.
+    pub loss_in: f64,
+    /// The same for packets to it.
+    pub loss_out: f64,
+    /// The round trip time, once measured.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub rtt_us: Option<u64>,
+}
+
+/// The load on the machine, which explains most pauses.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Vitals {
+    /// The share of the last 10 s in which programs waited for a CPU, if the system tells.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub cpu_pressure: Option<f64>,
+    /// Packets that did not fit the receive buffer since the last such report.
+    pub datagrams_lost: u64,
+}
+
+words! {
+    /// Why a member is out of its cluster.
+    ExclusionCause {
+        Crashed = "crashed",
+        Expelled = "expelled",
+        /// It missed the view that removed it, or its address changed.
+        Missed = "unknown",
+        MajorityRestarted = "majority_restarted",
+        MajorityElsewhere = "majority_elsewhere",
+        OtherCluster = "other_cluster",
+        SeatTaken = "seat_taken",
+        Recovered = "recovered",
+    }
+}

@@ -1,0 +1,194 @@
+//! One sentence for each event.
+
+use gms_core::roles::label;
+
+use super::kind::EventKind;
+use super::parts::{
+    Changes, CheckResult, Contact, ExclusionCause, Link, QuorumChange, SeedReply, Turn, ViewSummary, Vitals,
+};
+use crate::evidence::Reason;
+
+impl EventKind {
+    /// Says what happened. The result is safe to print on a terminal.
+    pub fn sentence(&self) -> String {
+        printable(&match self {
+            Self::Started { name, id, addr, http, pid, socket } => {
+                let http = http.as_ref().map(|http| format!(", http {http}")).unwrap_or_default();
+                let socket = socket.as_ref().map(|path| format!(", socket {path}")).unwrap_or_default();
+                format!("started {name} on {addr}{http}{socket}, id {id}, pid {pid}")
+            }
+            Self::Waiting { seeds, refusal, advice } => waiting(seeds, refusal.as_ref().unwrap_or(advice)),
+            Self::Joined(view) => format!("joined in {}", summary(view)),
+            Self::Rejoined(view) => format!("joined again in {}", summary(view)),
+            Self::LeaseStarted { token } => {
+                format!("may act for the cluster from now on, with token {token}")
+            }
+            Self::LeaseEnded { .. } => "may not act for the cluster any more".into(),
+            Self::RoleAcquired(turn) => acquired(turn),
+            Self::RoleLost(turn) => format!("does not own the role {} any more", label(&turn.role)),
+            Self::HandoverAsked(turn) => {
+                format!("is to hand the role {} over when its work allows", label(&turn.role))
+            }
+            Self::ViewInstalled { view, changes } => installed(view, changes),
+            Self::Isolated { contact, vitals } => isolated(contact) + &load(vitals.as_ref()),
+            Self::Connected(_) => "connected: in contact with a majority of the seeds again".into(),
+            Self::QuorumLost(seeds) => quorum("lost", seeds),
+            Self::QuorumRegained(seeds) => quorum("regained", seeds),
+            Self::Excluded { view, cause, evidence, reason, by, .. } => {
+                let why = match (evidence, by, reason) {
+                    (Some(evidence), ..) => &evidence.sentence,
+                    (_, Some(by), Some(reason)) => &format!("removed at {by} ({reason})"),
+                    _ => excluded(cause),
+                };
+                format!("excluded: not in view {view}; {why}")
+            }
+            Self::JoinerRefused { member, addr, reason } => format!("refused {member} at {addr}: {reason}"),
+            Self::AddressChanged { from, to } => format!("its address changed from {from} to {to}"),
+            Self::ClockDiffers { seed, by_ms } => clock_differs(seed, *by_ms),
+            Self::SeedMisfit(reply) => misfit(reply),
+            Self::MemberSuspected { member, by, reason, silent_for_ms, note } => {
+                format!("{by} suspects {member}: {}", suspicion(reason, *silent_for_ms, note.as_deref()))
+            }
+            Self::MemberCleared { member, by } => format!("{member} is cleared by {by}"),
+            Self::TakeoverWaits { member, reason, .. } => {
+                format!("the roles of {member} wait, because its death is not proved: {reason}")
+            }
+            Self::FinalCheckStarted { member, reason } => {
+                format!("final check of {member} begins: {}", words(reason.as_str()))
+            }
+            Self::FinalCheckPassed(result) => checked("passed", result),
+            Self::FinalCheckFailed(result) => checked("failed", result),
+            Self::LinkDegraded(quality) => link("degraded", quality),
+            Self::LinkRecovered(quality) => link("recovered", quality),
+            Self::Paused { for_ms, vitals } => {
+                format!("this process stood still for {for_ms} ms{}", load(vitals.as_ref()))
+            }
+            Self::CoordinatorChanged { from, to } => format!("coordinator is {to} after {from}"),
+            Self::Lagged { restarted: true, .. } => "events are missing here: the member restarted".into(),
+            Self::Lagged { missed, .. } => {
+                format!("{missed} events are missing here: the reader was too slow")
+            }
+            Self::Stopped { reason, .. } => format!("stopped: {}", words(reason)),
+            Self::Unknown => "unknown event".into(),
+        })
+    }
+}
+
+/// Strangers choose some of the words, and a terminal must not obey them.
+pub(super) fn printable(text: &str) -> String {
+    gms_text::escape(text).into_owned()
+}
+
+fn waiting(seeds: &[SeedReply], why: &str) -> String {
+    let parts: Vec<String> = seeds.iter().map(|it| format!("{} {}", it.seed, it.answer)).collect();
+    format!("waiting for a majority of the seeds: {} ({why})", parts.join("; "))
+}
+
+fn summary(view: &ViewSummary) -> String {
+    format!("view {}: {} (coordinator {})", view.view, view.members.join(", "), view.coordinator)
+}
+
+fn acquired(Turn { role, token }: &Turn) -> String {
+    format!("owns the role {} from now on, with token {token}", label(role))
+}
+
+fn installed(view: &ViewSummary, changes: &Changes) -> String {
+    let jobs = changes.job_sentences().collect::<Vec<_>>().join("; ");
+    match (jobs.is_empty(), changes.has_same_members()) {
+        (true, _) => summary(view) + &changed(changes),
+        (false, true) => format!("view {}: {jobs}", view.view),
+        (false, false) => format!("{}{}; {jobs}", summary(view), changed(changes)),
+    }
+}
+
+fn changed(Changes { joined, left, crashed, expelled, gone, .. }: &Changes) -> String {
+    let kinds =
+        [("joined", joined), ("left", left), ("crashed", crashed), ("expelled", expelled), ("gone", gone)];
+    kinds.map(|(kind, names)| listed(kind, names)).concat()
+}
+
+fn listed(kind: &str, names: &[String]) -> String {
+    if names.is_empty() { String::new() } else { format!("; {kind}: {}", names.join(", ")) }
+}
+
+/// The direction in which contact is missing decides where to look.
+fn isolated(contact: &Contact) -> String {
+    let contact = match (contact.heard_from.join(", ").as_str(), contact.heard_by.join(", ").as_str()) {
+        ("", _) => String::from("it hears no other member"),
+        (from, "") => format!("it hears {from}, but nobody hears it"),
+        (from, by) => format!("it hears only {from}, and is heard only by {by}"),
+    };
+    format!("isolated: no contact with a majority of the seeds; {contact}")
+}
+
+fn load(vitals: Option<&Vitals>) -> String {
+    let mut out = String::new();
+    let Some(Vitals { cpu_pressure, datagrams_lost }) = vitals else { return out };
+    if let Some(share) = cpu_pressure.filter(|share| *share >= 0.1) {
+        out.push_str(&format!("; the CPU was short {} of the time", percent(share)));
+    }
+    if *datagrams_lost > 0 {
+        out.push_str(&format!("; {datagrams_lost} datagrams did not fit the receive buffer"));
+    }
+    out
+}
+
+fn quorum(how: &str, seeds: &QuorumChange) -> String {
+    let QuorumChange { seeds_reachable, seeds_needed, seeds_total, unreachable } = seeds;
+    format!("quorum {how}: {seeds_reachable} of {seeds_total} seeds reachable, {seeds_needed} needed")
+        + &listed("unreachable", unreachable)
+}
+
+const fn excluded(cause: &ExclusionCause) -> &'static str {
+    match cause {
+        ExclusionCause::MajorityRestarted => "most seeds were started anew, so this cluster can't go on",
+        ExclusionCause::MajorityElsewhere => "most seeds are up, but not in this cluster",
+        ExclusionCause::OtherCluster => "the seeds have another cluster",
+        ExclusionCause::SeatTaken => "another process answers at this seed's name",
+        ExclusionCause::Recovered => "an operator gave up the lost seeds",
+        _ => "it missed the view that removed it, or its address changed",
+    }
+}
+
+fn clock_differs(seed: &str, ms: u64) -> String {
+    format!(
+        "the clock of seed {seed} differs from this one by {ms} ms: synchronise them, or tokens may go back"
+    )
+}
+
+fn misfit(SeedReply { seed, answer }: &SeedReply) -> String {
+    format!(
+        "seed {seed} {answer}: it is no part of this cluster; give both the same --join, --cluster and --key"
+    )
+}
+
+fn suspicion(reason: &Reason, silence: u64, note: Option<&str>) -> String {
+    match (reason, note) {
+        (Reason::Silent, _) => format!("silent for {silence} ms"),
+        (Reason::SilentBesideAnother, _) => {
+            format!("silent for {silence} ms while another member was checked")
+        }
+        (Reason::InOffice, _) => format!("silent for {silence} ms in office"),
+        (Reason::Refused, _) => format!("its address refused a connection (last heard {silence} ms before)"),
+        (Reason::Replaced, _) => String::from("another process answers at its address"),
+        (Reason::Requested, Some(note)) if !note.is_empty() => format!("requested ({note})"),
+        (other, _) => words(other.as_str()),
+    }
+}
+
+fn checked(how: &str, result: &CheckResult) -> String {
+    format!("final check of {} {how}: {}", result.member, result.evidence.sentence)
+}
+
+fn link(how: &str, Link { member, loss_in, loss_out, rtt_us }: &Link) -> String {
+    let rtt = rtt_us.map(|rtt| format!(", round trip {rtt} µs")).unwrap_or_default();
+    format!("link {how} with {member}: loss in {}, loss out {}{rtt}", percent(*loss_in), percent(*loss_out))
+}
+
+fn percent(share: f64) -> String {
+    format!("{:.0} %", share * 100.0)
+}
+
+fn words(name: &str) -> String {
+    name.replace('_', " ")
+}

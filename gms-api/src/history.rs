@@ -1,0 +1,132 @@
+//! What a member remembers.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::event::Event;
+use crate::event::kind::EventKind;
+use crate::event::parts::Changes;
+use crate::values::{Object, Unknown};
+
+/// How much of the past to send.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct HistoryQuery {
+    /// Send only the last views, this many. The default is all.
+    #[schema(nullable = false)]
+    pub views: Option<usize>,
+    /// Also send the last events, this many.
+    #[serde(default)]
+    pub events: usize,
+}
+
+/// Past views and events, oldest first.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct History {
+    /// When the member's memory begins.
+    pub since: String,
+    /// The views.
+    pub views: Vec<PastView>,
+    /// The events.
+    pub events: Vec<Event>,
+}
+
+/// An event `view_installed` without its list of members.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(into = "Object")]
+#[non_exhaustive]
+pub struct PastView {
+    /// When the view was installed.
+    pub at: String,
+    /// Always `view_installed`.
+    event: String,
+    /// The member that installed it.
+    pub me: String,
+    /// Its number.
+    pub view: u64,
+    /// Its fencing token.
+    pub token: u64,
+    /// Its coordinator.
+    pub coordinator: String,
+    /// Who came and went.
+    #[serde(flatten)]
+    pub changes: Changes,
+    /// The number of members.
+    pub size: usize,
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub(crate) unknown: Unknown,
+}
+
+impl PastView {
+    /// Shortens a `view_installed`. Returns `None` for other events.
+    pub fn of(event: &Event) -> Option<Self> {
+        let EventKind::ViewInstalled { view, changes } = &event.kind else { return None };
+        Some(Self {
+            at: event.at.clone(),
+            event: event.name().to_owned(),
+            me: event.me.clone(),
+            view: view.view,
+            token: view.token,
+            coordinator: view.coordinator.clone(),
+            changes: changes.clone(),
+            size: view.members.len(),
+            unknown: Unknown::default(),
+        })
+    }
+
+    /// Returns the event, with empty `members` and `digest`.
+    pub fn into_event(self) -> Event {
+        let Self { at, me, view, token, coordinator, changes, unknown, .. } = self;
+        let view =
+            crate::ViewSummary { view, token, coordinator, members: Vec::new(), digest: String::new() };
+        Event { at, me, kind: EventKind::ViewInstalled { view, changes }, text: None, unknown }
+    }
+}
+
+impl From<PastView> for Object {
+    fn from(view: PastView) -> Self {
+        let size = view.size;
+        let mut object = Self::from(view.into_event());
+        // Swapping gives the order in which releases have written these fields.
+        object.swap_remove("digest");
+        object.swap_remove("members");
+        object.insert("size".into(), size.into());
+        object
+    }
+}
+
+/// What happened to a member, as `gms why` shows it.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Story {
+    /// Its name.
+    pub member: String,
+    /// Whether it is in the view now.
+    pub is_member: bool,
+    /// What happened, in short.
+    pub summary: String,
+    /// What to look at.
+    pub advice: Vec<String>,
+    /// What happened, oldest first.
+    pub story: Vec<StoryLine>,
+    /// The member that answers.
+    pub asked: String,
+    /// When that member's memory begins.
+    pub since: String,
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub(crate) unknown: Unknown,
+}
+
+/// One step of a story.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct StoryLine {
+    /// When it happened.
+    pub at: String,
+    /// What happened.
+    pub text: String,
+}

@@ -1,0 +1,79 @@
+//! The HTTP API of a GMS member: a type for every request, answer and event, and a client.
+//!
+//! ```no_run
+//! # #[cfg(feature = "client")]
+//! # async fn example() -> Result<(), gms_api::client::Error> {
+//! let client = gms_api::client::Client::new("127.0.0.1:7780");
+//! for member in client.view().await?.members {
+//!     println!("{} is {}", member.name, member.status);
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! [`routes`] ties each path to its types. The client, the server (`gms-http`) and the
+//! [OpenAPI document](openapi()) all follow that table.
+//!
+//! # Members of other releases
+//!
+//! A field that every release sends is required, so `{}` is not a [`View`]. Newer fields are
+//! optional. Unknown fields are accepted, and an unknown word or event becomes the variant `Unknown`.
+//!
+//! # Effects on your program
+//!
+//! The client turns on rustls's feature `ring`. If you also use `aws-lc-rs`, its default, call
+//! `CryptoProvider::install_default` before you build a TLS configuration, or rustls panics.
+//! The crate also turns on serde_json's `preserve_order`, so a `Map` no longer sorts its keys.
+
+mod candidates;
+mod claims;
+#[cfg(feature = "client")]
+pub mod client;
+mod config;
+#[doc(hidden)]
+pub mod convert;
+mod event;
+mod evidence;
+mod history;
+mod jobs;
+mod keys;
+mod monitoring;
+mod openapi;
+mod problem;
+mod roles;
+pub mod routes;
+mod seeds;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod testing;
+mod values;
+mod view;
+mod writes;
+
+pub use candidates::{Entry, Progress, Report, Run};
+pub use claims::{Claim, ClaimQuery, ClaimRequest, ClientTurn, Proof, Released, TurnId, TurnsRequest};
+pub use config::{Config, Recipients, Timing};
+pub use event::Event;
+pub use event::kind::EventKind;
+pub use event::parts::{
+    Changes, CheckResult, Contact, ExclusionCause, Expulsion, Link, QuorumChange, Removal, SeedReply, Turn,
+    ViewSummary, Vitals,
+};
+pub use evidence::{Accusation, Connection, Evidence, Finding, Reason, Verdict, Verifier};
+pub use history::{History, HistoryQuery, PastView, Story, StoryLine};
+pub use jobs::{Candidate, Forgotten, Job, JobChange, JobChangeKind, JobState, JobStory, Timeline};
+pub use keys::{KeyDrops, Keys, MemberKey};
+pub use monitoring::{Healthy, Ready, Target};
+pub use openapi::openapi;
+pub use problem::Problem;
+pub use roles::{MoveAccepted, MoveRequest, Role, RoleState, Roles};
+pub use seeds::{AnswerKind, RecoverRequest, Seed, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest};
+pub use values::{Millis, Tags};
+pub use view::{Member, MemberStatus, Office, Quorum, Seat, State, View, Warning, WireVersions};
+pub use writes::{
+    Accepted, Checked, Left, LimitAccepted, LimitRequest, MemberAccepted, ReasonRequest, TagsAccepted,
+    TagsRequest,
+};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,119 @@
+//! Roles and their owners.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::jobs::Job;
+use crate::values::{Unknown, words};
+
+/// All roles that some member wants, and the jobs that have lost their candidates.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Roles {
+    /// The roles.
+    pub roles: Vec<Role>,
+    /// Whether this answer may be out of date.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale: Option<bool>,
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub(crate) unknown: Unknown,
+}
+
+/// One role. Any answer can arrive late, so don't guard exclusive work with it.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Role {
+    /// Its name.
+    pub role: String,
+    /// The member that owns it. Null in a stale answer.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub owner: Option<String>,
+    /// The owner's address.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub addr: Option<String>,
+    /// The fencing token of the owner's turn.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub token: Option<u64>,
+    /// Whether it has an owner.
+    pub state: RoleState,
+    /// The member that it is being handed to.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub moves_to: Option<String>,
+    /// The view in which its owner last changed, or 0 if that is not known.
+    pub since_view: u64,
+    /// The members that could take it now.
+    pub candidates: Vec<String>,
+    /// Its name for display, in quotes if it has hidden characters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+    /// Whether this answer may be out of date.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale: Option<bool>,
+    /// In a stale answer, the last owner that the member knew.
+    pub last_owner: Option<String>,
+    /// The address that the owner has published with its turn.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub published: Option<String>,
+    /// True for a lock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lock: Option<bool>,
+    /// How its work is doing. Absent for a lock, and in a stale answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub job: Option<Job>,
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub(crate) unknown: Unknown,
+}
+
+impl Role {
+    /// Returns a word for people: the job's state, `lock`, or else whether it has an owner.
+    pub fn condition(&self) -> &str {
+        match &self.job {
+            Some(job) => job.state.as_str(),
+            None if self.lock == Some(true) => "lock",
+            None => self.state.as_str(),
+        }
+    }
+}
+
+words! {
+    /// Whether a role has an owner.
+    RoleState {
+        Owned = "owned",
+        Free = "free",
+        /// It waits until its last owner must have stopped.
+        Blocked = "blocked",
+        /// The member that answers is out of contact.
+        Stale = "unknown",
+    }
+}
+
+/// Who should get a role.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MoveRequest {
+    /// A member's name or id.
+    pub to: String,
+}
+
+/// A handover that has begun.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct MoveAccepted {
+    /// Always true.
+    pub accepted: bool,
+    /// The role.
+    pub role: String,
+    /// Its present owner.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub owner: Option<String>,
+    /// Its next owner.
+    pub to: String,
+}

@@ -1,0 +1,155 @@
+//! Every route, with the types that it takes and returns.
+//!
+//! To add one, add a line here, a handler in `gms-http` and a method to the client.
+
+use std::marker::PhantomData;
+
+use crate::openapi::Document;
+use crate::{
+    Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Healthy, History,
+    HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted,
+    MoveRequest, Proof, Ready, ReasonRequest, RecoverRequest, Released, Report, Role, Roles, Seeds,
+    SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline, TurnId,
+    TurnsRequest, View,
+};
+
+/// A route that takes `In` and returns `Out`. `In` is the query of a GET, or the body of a POST.
+#[derive(Debug)]
+pub struct Route<In, Out> {
+    /// Everything but the types.
+    pub spec: Spec,
+    types: PhantomData<fn(In) -> Out>,
+}
+
+/// How a route appears in HTTP.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Spec {
+    /// Whether it reads or writes.
+    pub method: Method,
+    /// Its path, in which `{name}` stands for a member, a role or a claim.
+    pub path: &'static str,
+    /// The status of a success.
+    pub status: u16,
+    /// The media type of a success.
+    pub media_type: &'static str,
+}
+
+/// The methods that the API uses.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Method {
+    /// Reads.
+    Get,
+    /// Writes, and may need the member's secret.
+    Post,
+}
+
+pub(crate) const JSON: &str = "application/json";
+const HTML: &str = "text/html";
+const TEXT: &str = "text/plain";
+pub(crate) const STREAM: &str = "text/event-stream";
+
+/// `or` lists the errors that are particular to a route.
+macro_rules! routes {
+    ($($(#[doc = $doc:literal])+
+       $name:ident: $method:ident $path:literal, $input:ty => $status:literal $media:ident $output:ty
+       $(, or $($error:literal)+)?;)*) => {
+        $($(#[doc = $doc])+
+        pub const $name: Route<$input, $output> = Route {
+            spec: Spec { method: Method::$method, path: $path, status: $status, media_type: $media },
+            types: PhantomData,
+        };)*
+
+        /// All routes.
+        pub const ALL: &[Spec] = &[$($name.spec),*];
+
+        pub(crate) fn describe(document: &mut Document) {
+            $(let types = (document.schema::<$input>(), document.schema::<$output>());
+            document.route(stringify!($name), concat!($($doc),+), $name.spec, types, &[$($($error),+)?]);)*
+        }
+    };
+}
+
+routes! {
+    /// 200 if the member may act for the cluster, else 503 and the reason. For load balancers.
+    READY: Get "/readyz", () => 200 JSON Ready;
+    /// 200 if the process works. For restarts.
+    HEALTHY: Get "/healthz", () => 200 JSON Healthy;
+    /// The metrics, for Prometheus.
+    METRICS: Get "/metrics", () => 200 TEXT String;
+    /// The members, for the service discovery of Prometheus.
+    TARGETS: Get "/v1/sd", () => 200 JSON Vec<Target>;
+    /// The cluster live, as a page for browsers.
+    DASHBOARD: Get "/", () => 200 HTML String;
+    /// The OpenAPI document of this API.
+    OPENAPI: Get "/v1/openapi.json", () => 200 JSON serde_json::Value;
+    /// The view, and how each member looks from here.
+    VIEW: Get "/v1/view", () => 200 JSON View;
+    /// One member, by name or id.
+    MEMBER: Get "/v1/members/{name}", () => 200 JSON Member;
+    /// What happened to a member, which may be gone.
+    EXPLAIN: Get "/v1/explain/{name}", () => 200 JSON Story;
+    /// Who came and went, and what happened to jobs.
+    HISTORY: Get "/v1/history", HistoryQuery => 200 JSON History;
+    /// Events as they happen, as server-sent events.
+    EVENTS: Get "/v1/events", () => 200 STREAM Event, or 400;
+    /// The seeds, and who runs there.
+    SEEDS: Get "/v1/seeds", () => 200 JSON Seeds;
+    /// Who has which role, and how its job is doing.
+    ROLES: Get "/v1/roles", () => 200 JSON Roles;
+    /// One role.
+    ROLE: Get "/v1/roles/{name}", () => 200 JSON Role;
+    /// Where a job moved, and why.
+    EXPLAIN_ROLE: Get "/v1/roles/{name}/explain", () => 200 JSON JobStory;
+    /// Who owned the jobs when.
+    TIMELINE: Get "/v1/timeline", () => 200 JSON Timeline;
+    /// 200 if a valid turn runs on this member or one of its clients, else 503. For load balancers.
+    ACTIVE: Get "/v1/roles/{name}/active", () => 200 JSON TurnId;
+    /// Which member uses which key. 404 over QUIC and from an embedded member.
+    KEYS: Get "/v1/keys", () => 200 JSON Keys, or 404;
+    /// How the member was started. 404 from an embedded member.
+    CONFIG: Get "/v1/config", () => 200 JSON Config, or 404;
+    /// The member hands its roles over, leaves and ends.
+    LEAVE: Post "/v1/leave", () => 200 JSON Left, or 504;
+    /// The member hands its roles over and takes no new ones.
+    DRAIN: Post "/v1/drain", () => 202 JSON MemberAccepted;
+    /// The member may have roles again.
+    UNDRAIN: Post "/v1/undrain", () => 202 JSON MemberAccepted;
+    /// Hands a role over to another member.
+    MOVE_ROLE: Post "/v1/roles/{name}/move", MoveRequest => 202 JSON MoveAccepted;
+    /// Drops a job that nobody asks for any more.
+    FORGET_ROLE: Post "/v1/roles/{name}/forget", () => 200 JSON Forgotten;
+    /// Changes the member's tags.
+    CHANGE_TAGS: Post "/v1/tags", TagsRequest => 202 JSON TagsAccepted;
+    /// Limits the wire version, before a downgrade.
+    LIMIT_WIRE_VERSION: Post "/v1/wire-version", LimitRequest => 202 JSON LimitAccepted;
+    /// Adds or removes one seed.
+    CHANGE_SEEDS: Post "/v1/seeds", SeedsRequest => 202 JSON Accepted;
+    /// Takes the next safe step towards a seed list. Repeat it until it is `done`.
+    STEP_SEEDS: Post "/v1/seeds/step", SeedsStepRequest => 200 JSON SeedsStep;
+    /// Continues without a majority of seeds that is lost for good.
+    RECOVER: Post "/v1/recover", RecoverRequest => 202 JSON Accepted;
+    /// Checks a member, and removes it if it does not answer.
+    SUSPECT: Post "/v1/members/{name}/suspect", ReasonRequest => 202 JSON MemberAccepted;
+    /// Checks a member and says what was found.
+    CHECK: Post "/v1/members/{name}/check", () => 200 JSON Checked;
+    /// Removes a member.
+    REMOVE: Post "/v1/members/{name}/remove", ReasonRequest => 202 JSON MemberAccepted;
+    /// Claims a role, a lock or shards for a client.
+    OPEN_CLAIM: Post "/v1/claims", ClaimRequest => 200 JSON Claim, or 410 429;
+    /// Waits for news of the claim with this id. It renews nothing.
+    CLAIM: Get "/v1/claims/{name}", ClaimQuery => 200 JSON Claim, or 409 410 429;
+    /// Keeps a claim alive, and gives time in the named turns.
+    RENEW: Post "/v1/claims/{name}/renew", TurnsRequest => 200 JSON Claim, or 410 429;
+    /// Says how a candidate for a role is doing. It renews nothing.
+    REPORT: Post "/v1/claims/{name}/report", Report => 200 JSON Claim, or 410 429;
+    /// Asks the cluster to move the role's schedule one step forward. It renews nothing.
+    PROPOSE: Post "/v1/claims/{name}/entries", Entry => 200 JSON Claim, or 410 429;
+    /// The client has stopped working in the named turns.
+    RELEASE: Post "/v1/claims/{name}/release", TurnsRequest => 200 JSON Released;
+    /// The client has stopped all work of the claim, which ends.
+    CLOSE_CLAIM: Post "/v1/claims/{name}/close", () => 200 JSON Released;
+    /// Watches the client whose pidfd comes with this request on the Unix socket.
+    OPEN_PROOF: Post "/v1/proofs", () => 200 JSON Proof, or 429;
+}

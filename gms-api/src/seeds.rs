@@ -1,0 +1,127 @@
+//! The seeds, and changes to their list.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::values::{Unknown, words};
+use crate::view::State;
+
+/// The seeds as one member sees them.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Seeds {
+    /// Where that member stands.
+    pub state: State,
+    /// Seeds that make a majority.
+    pub needed: usize,
+    /// All seeds.
+    pub seeds: Vec<Seed>,
+    /// Members that were started with another seed list.
+    pub outdated: Vec<String>,
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub(crate) unknown: Unknown,
+}
+
+/// One seed.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Seed {
+    /// Its `HOST:PORT`.
+    pub name: String,
+    /// The member that runs there.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub member: Option<String>,
+    /// Whether it is in contact.
+    pub reachable: bool,
+    /// If not, what it answered, for people.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub answer: Option<String>,
+    /// Whether a process with other settings answers there.
+    pub misfit: bool,
+    /// Whether it runs and waits to join.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits: Option<bool>,
+    /// `answer`, for programs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answer_kind: Option<AnswerKind>,
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub(crate) unknown: Unknown,
+}
+
+words! {
+    /// Why a seed is not in contact.
+    AnswerKind {
+        Silent = "silent",
+        Refused = "refused",
+        Unresolved = "unresolved",
+        OtherKey = "other_key",
+        /// A process answers there, but is no working part of this cluster.
+        Running = "running",
+    }
+}
+
+impl Seed {
+    /// Returns `answer_kind`, also for a release that sends only the sentence.
+    pub fn kind(&self) -> Option<AnswerKind> {
+        self.answer_kind.clone().or_else(|| {
+            Some(match self.answer.as_deref()? {
+                "does not answer" => AnswerKind::Silent,
+                "refused the connection" => AnswerKind::Refused,
+                "does not resolve" => AnswerKind::Unresolved,
+                "does not have the same cluster key as this member" => AnswerKind::OtherKey,
+                _ => AnswerKind::Running,
+            })
+        })
+    }
+}
+
+/// A change to the seed list. It needs exactly one of `add` and `remove`.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SeedsRequest {
+    /// The `HOST:PORT` to add.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub add: Option<String>,
+    /// The `HOST:PORT` to remove.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remove: Option<String>,
+    /// Seeds that are not running, but have the current list in `--join`.
+    #[serde(default)]
+    pub confirm: Vec<String>,
+}
+
+/// The seed list that the cluster should have.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SeedsStepRequest {
+    /// Every seed, as `HOST:PORT`.
+    pub seeds: Vec<String>,
+    /// Seeds that are not running, but are off for good or have a state directory.
+    #[serde(default)]
+    pub confirm: Vec<String>,
+}
+
+/// How far the cluster has come towards a seed list.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct SeedsStep {
+    /// Whether the cluster has the list, and its members have stored it.
+    pub done: bool,
+    /// What it waits for, for people.
+    pub detail: String,
+}
+
+/// The seeds to go on without.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RecoverRequest {
+    /// Every seed that is off for good, as `HOST:PORT`.
+    pub lost: Vec<String>,
+}

@@ -1,0 +1,124 @@
+//! Generates the reference page from the OpenAPI document.
+
+use serde_json::Value;
+
+use crate::testing::{document, event_name, items, resolve};
+
+const UPDATE: &str = "GMS_UPDATE_SNAPSHOTS=1 cargo test -p gms-api --lib reference";
+const INTRODUCTION: &str = "\
+This page lists the [requests](#requests), [errors](#errors), [events](#events) and [types](#types) of
+the [HTTP API](api.md#http). Members serve the same as OpenAPI at `/v1/openapi.json`. A field marked
+with `?` may be missing.
+";
+
+#[test]
+fn the_reference_page_is_current() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/http.md");
+    if std::env::var_os("GMS_UPDATE_SNAPSHOTS").is_some() {
+        std::fs::write(path, page()).unwrap();
+    }
+    assert!(std::fs::read_to_string(path).unwrap() == page(), "{path} is out of date: run {UPDATE}");
+}
+
+fn page() -> String {
+    let mut page =
+        format!("# HTTP reference\n\n<!-- Generated from gms-api by: {UPDATE} -->\n\n{INTRODUCTION}");
+    page += &requests();
+    let schemas = &document()["components"]["schemas"];
+    page += "\n## Events\n\nEach [event](#event) has `at` and `me`, its name in `event`, and these fields.\n";
+    for event in items(&schemas["EventKind"]["oneOf"]) {
+        page += &section(&format!("`{}`", event_name(event).unwrap()), event);
+    }
+    page += "\n## Types\n";
+    let sections: Vec<_> = entries(schemas).map(|(name, schema)| (name, section(name, schema))).collect();
+    // Types that only lend their fields to others need no section.
+    let links = sections.iter().fold(page.clone(), |all, (_, section)| all + section);
+    page.extend(sections.into_iter().filter(|(name, _)| links.contains(&link(name))).map(|it| it.1));
+    page
+}
+
+fn requests() -> String {
+    let mut out =
+        String::from("\n## Requests\n\n| request | takes | returns | meaning |\n| --- | --- | --- | --- |\n");
+    let mut errors = std::collections::BTreeMap::new();
+    for (path, methods) in entries(&document()["paths"]) {
+        for (method, operation) in entries(methods) {
+            let body = &operation["requestBody"]["content"]["application/json"]["schema"];
+            let parameters = items(&operation["parameters"]).filter(|it| it["in"] != "path");
+            let takes: Vec<_> =
+                parameters.map(parameter).chain(body.get("$ref").map(|_| type_of(body))).collect();
+            let mut responses = entries(&operation["responses"]);
+            let (status, success) = responses.next().unwrap();
+            let (media, content) = entries(&success["content"]).next().unwrap();
+            let returns = if content["schema"]["type"] == "string" {
+                format!("`{media}`")
+            } else {
+                type_of(&content["schema"])
+            };
+            let (method, takes, meaning) =
+                (method.to_uppercase(), takes.join(" "), text(&operation["summary"]));
+            out += &format!("| `{method} {path}` | {takes} | {status}, {returns} | {meaning} |\n");
+            errors.extend(responses.map(|(status, error)| (status, description(error))));
+        }
+    }
+    out += "\n## Errors\n\nThe body is a [Problem](#problem).\n\n| status | meaning |\n| --- | --- |\n";
+    out.extend(errors.iter().map(|(status, meaning)| format!("| {status} | {meaning} |\n")));
+    out
+}
+
+fn parameter(parameter: &Value) -> String {
+    let meaning = description(parameter) + &description(&parameter["schema"]);
+    format!("`{}` ({}): {meaning}", text(&parameter["name"]), text(&parameter["in"]))
+}
+
+fn section(title: &str, schema: &'static Value) -> String {
+    let mut out = format!("\n### {title}\n\n{}\n", description(schema));
+    let words: Vec<_> = items(&schema["examples"]).map(|word| format!("`{}`", text(word))).collect();
+    if !words.is_empty() {
+        out += &format!("Known values: {}.\n", words.join(", "));
+    }
+    let rows = fields(schema);
+    if rows.is_empty() { out } else { out + "\n| field | type | meaning |\n| --- | --- | --- |\n" + &rows }
+}
+
+fn fields(schema: &'static Value) -> String {
+    let schema = resolve(schema);
+    let mut rows: String = items(&schema["allOf"]).map(fields).collect();
+    // An event's name is its heading.
+    for (name, field) in entries(&schema["properties"]).filter(|(_, field)| field.get("enum").is_none()) {
+        let mark = if items(&schema["required"]).any(|it| it == name) { "" } else { "?" };
+        rows += &format!("| `{name}`{mark} | {} | {} |\n", type_of(field), description(field));
+    }
+    rows
+}
+
+fn type_of(schema: &Value) -> String {
+    let reference = schema["$ref"].as_str().or_else(|| schema["title"].as_str());
+    if let Some(name) = reference.and_then(|path| path.rsplit('/').next()) {
+        return link(name);
+    }
+    let kinds = items(&schema["type"]).chain([&schema["type"]]).filter_map(Value::as_str);
+    let kinds = kinds.map(|kind| {
+        if kind == "array" { format!("list of {}", type_of(&schema["items"])) } else { kind.into() }
+    });
+    let mut kinds: Vec<_> = kinds.chain(items(&schema["oneOf"]).map(type_of)).collect();
+    kinds.sort_by_key(|kind| kind == "null");
+    if kinds.is_empty() { "JSON".into() } else { kinds.join(" or ") }
+}
+
+fn description(schema: &Value) -> String {
+    let found = [schema].into_iter().chain(items(&schema["oneOf"])).find_map(|it| it.get("description"));
+    found.map(text).unwrap_or_default()
+}
+
+fn link(name: &str) -> String {
+    format!("[{name}](#{})", name.to_lowercase())
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap().replace('\n', " ")
+}
+
+fn entries(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    object.as_object().into_iter().flatten()
+}

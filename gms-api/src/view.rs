@@ -1,0 +1,204 @@
+//! The cluster as one member sees it.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::config::Timing;
+use crate::values::{Tags, Unknown, words};
+
+/// The cluster as one member sees it.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct View {
+    /// The cluster's name.
+    pub cluster: String,
+    /// Changes whenever the cluster is founded. Null outside a view.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub cluster_id: Option<String>,
+    /// The member that answers.
+    pub me: String,
+    /// Its release.
+    pub version: String,
+    /// Its id, which changes whenever it joins.
+    pub id: String,
+    /// Where it stands. It may act for the cluster only as `member`.
+    pub state: State,
+    /// Whether this answer may be out of date.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale: Option<bool>,
+    /// The view's number, or 0 outside a view.
+    pub view: u64,
+    /// A hash of the view.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub digest: Option<String>,
+    /// The coordinator's name.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub coordinator: Option<String>,
+    /// The view's fencing token.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub token: Option<u64>,
+    /// The wire version in use.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub wire_version: Option<u8>,
+    /// The seeds.
+    pub seeds: Vec<Seat>,
+    /// How many seeds are in contact.
+    pub quorum: Quorum,
+    /// Time until the members of a new cluster may act.
+    pub rest_left_ms: u64,
+    /// Time left of the lease. Null if the member is a majority by itself.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub connected_for_ms: Option<u64>,
+    /// The timing in force.
+    pub timing: Timing,
+    /// The members, in ring order.
+    pub members: Vec<Member>,
+    /// What needs an operator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warnings: Option<Vec<Warning>>,
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub(crate) unknown: Unknown,
+}
+
+words! {
+    /// Where a member stands in its cluster.
+    State {
+        /// It is in no view yet.
+        Joining = "joining",
+        /// The cluster is new, and nobody may act yet.
+        Resting = "resting",
+        /// It may act for the cluster.
+        Member = "member",
+        /// It has no contact with a majority of the seeds.
+        Isolated = "isolated",
+        /// It was removed.
+        Excluded = "excluded",
+        /// It has asked to leave.
+        Leaving = "leaving",
+    }
+}
+
+/// A seed and the member that runs there.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Seat {
+    /// The seed, as `HOST:PORT`.
+    pub name: String,
+    /// The member's name.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub member: Option<String>,
+}
+
+/// How far a member is from losing the majority.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Quorum {
+    /// All seeds.
+    pub seeds: usize,
+    /// Seeds that make a majority.
+    pub needed: usize,
+    /// Seeds in contact.
+    pub reachable: usize,
+    /// Seeds that may still fail.
+    pub may_lose: usize,
+}
+
+/// Something that needs an operator.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Warning {
+    /// Such as `other_seeds`, `shared_seed_name`, `stuck_handover` or `similar_roles`.
+    pub kind: String,
+    /// What is wrong.
+    pub what: String,
+    /// What to do.
+    pub next: String,
+}
+
+/// One member, as the member that answers sees it.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Member {
+    /// Its name.
+    pub name: String,
+    /// Its id, which changes whenever it joins.
+    pub id: String,
+    /// Where it receives messages.
+    pub addr: String,
+    /// Where it answers final checks.
+    pub check_addr: String,
+    /// The seed whose seat it holds.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub seed: Option<String>,
+    /// Whether it coordinates.
+    pub role: Office,
+    /// Its tags.
+    #[schema(value_type = std::collections::BTreeMap<String, String>)]
+    pub tags: Tags,
+    /// Its release.
+    pub build: String,
+    /// The wire versions that it speaks.
+    pub wire_versions: WireVersions,
+    /// The first view that contains it.
+    pub joined_in_view: u64,
+    /// Whether it is in doubt.
+    pub status: MemberStatus,
+    /// Whether it hands its roles over and takes no new ones.
+    pub drains: bool,
+    /// Time since it was last heard.
+    pub silent_for_ms: u64,
+    /// The member that watches it.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub watched_by: Option<String>,
+    /// The round trip time, once measured.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub rtt_us: Option<u64>,
+    /// The share of packets from it that get lost, from 0 to 1.
+    pub loss_in: f64,
+    /// The same for packets to it.
+    pub loss_out: f64,
+    /// Whether this answer may be out of date. Absent within a view.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale: Option<bool>,
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub(crate) unknown: Unknown,
+}
+
+words! {
+    /// Whether a member coordinates its view.
+    Office {
+        Coordinator = "coordinator",
+        Member = "member",
+    }
+}
+
+words! {
+    /// Whether a member is in doubt.
+    MemberStatus {
+        Alive = "alive",
+        Suspect = "suspect",
+        Checking = "checking",
+    }
+}
+
+/// A range of wire versions.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct WireVersions {
+    /// The first.
+    pub oldest: u8,
+    /// The last.
+    pub newest: u8,
+}
