@@ -1,0 +1,132 @@
+//! What the handlers share, and what each listener allows.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gms_core::CommandError;
+use gms_core::clients::CLAIMS_MAX;
+use gms_core::event::{Status, Warning};
+use tokio::sync::oneshot;
+
+use crate::archive::Archive;
+use crate::backlog::Backlog;
+use crate::claims::{Claims, Proofs, open_files_max};
+use crate::control::Control;
+use crate::lookups::Lookups;
+use crate::problem::Problem;
+
+/// The largest request body: a reason is a sentence.
+pub(crate) const BODY_BYTES_MAX: usize = 16 << 10;
+/// The largest list of turns: all shards of a group, as the member sent them.
+pub(crate) const TURNS_BYTES_MAX: usize = 1 << 20;
+/// How long the protocol's loop may take to answer.
+const LOOP_ANSWERS_IN: Duration = Duration::from_secs(2);
+
+/// One member, as all listeners serve it.
+pub(crate) struct App {
+    pub(crate) control: Arc<dyn Control>,
+    pub(crate) lookups: Lookups,
+    pub(crate) cluster: String,
+    pub(crate) backlog: Backlog,
+    pub(crate) archive: Archive,
+    pub(crate) claims: Claims,
+    pub(crate) proofs: Proofs,
+    pub(crate) extras: Extras,
+    /// Dropping this ends the thread that records events, if there is one.
+    pub(crate) _recording: Option<oneshot::Sender<()>>,
+}
+
+impl App {
+    pub(crate) async fn status(&self) -> Result<Status, Problem> {
+        let control = Arc::clone(&self.control);
+        in_time(self.lookups.run(async move { control.status().await })).await
+    }
+
+    pub(crate) async fn warnings(&self) -> Result<Vec<Warning>, Problem> {
+        let control = Arc::clone(&self.control);
+        in_time(self.lookups.run(async move { control.warnings().await })).await
+    }
+}
+
+/// Waits for the protocol's loop, but not for ever.
+pub(crate) async fn in_time<T>(asked: impl Future<Output = Result<T, CommandError>>) -> Result<T, Problem> {
+    Ok(tokio::time::timeout(LOOP_ANSWERS_IN, asked).await.map_err(|_| Problem::stuck())??)
+}
+
+/// What only `gms run` knows of its member.
+#[derive(Debug, Default)]
+pub struct Extras {
+    /// Its flags.
+    pub config: Option<gms_api::Config>,
+    /// Its cluster keys, if its transport has any.
+    pub keys: Option<Box<dyn KeySource>>,
+}
+
+/// Tells which cluster keys a transport uses, by their fingerprints.
+pub trait KeySource: std::fmt::Debug + Send + Sync {
+    /// The keys that it accepts. It sends with the first.
+    fn own(&self) -> Vec<String>;
+    /// The key under which it last heard each address.
+    fn heard(&self) -> Vec<(SocketAddr, String)>;
+}
+
+/// What the clients of one listener may do.
+#[derive(Clone)]
+pub(crate) struct Access {
+    pub(crate) writes: Writes,
+    /// Whether the listener is on loopback.
+    pub(crate) is_local: bool,
+    /// Its port, unless the routes are mounted in another server.
+    pub(crate) port: Option<u16>,
+}
+
+impl Access {
+    /// An unknown address counts as public.
+    pub(crate) fn new(addr: Option<SocketAddr>, secret: Option<String>) -> Self {
+        let is_local = addr.is_some_and(|addr| addr.ip().to_canonical().is_loopback());
+        let writes = secret.map_or(if is_local { Writes::Anyone } else { Writes::Nobody }, Writes::Bearer);
+        Self { writes, is_local, port: addr.map(|addr| addr.port()) }
+    }
+}
+
+/// Who may write.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Writes {
+    /// Every program that reaches the listener.
+    Anyone,
+    /// Clients that send this secret.
+    Bearer(String),
+    Nobody,
+}
+
+/// What the clients of one listener may use up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    /// Connections at once. One more takes the place of the one that deserves it least.
+    pub(crate) connections: usize,
+    /// How many of them may have shown neither the secret nor the id of a claim.
+    pub(crate) strangers: usize,
+    /// Readers of events at once: few enough that they never fill the connections.
+    pub(crate) event_readers: usize,
+    /// How long a request's head, its body, and the wait for the next one may take each.
+    pub(crate) request_takes: Duration,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { connections: 128, strangers: 256, event_readers: 64, request_takes: Duration::from_secs(5) }
+    }
+}
+
+impl Limits {
+    /// Where clients may claim, each needs a connection. Two listeners and the proofs leave the
+    /// rest of the process a quarter of its files.
+    pub(crate) fn of(access: &Access) -> Self {
+        let usual = Self::default();
+        let wanted = if access.writes == Writes::Nobody { usual.connections } else { CLAIMS_MAX };
+        let is_public = !access.is_local && access.writes != Writes::Anyone;
+        let strangers = if is_public { usual.strangers } else { wanted };
+        Self { strangers, connections: (open_files_max() / 4).clamp(usual.connections, wanted), ..usual }
+    }
+}

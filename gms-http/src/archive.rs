@@ -1,0 +1,223 @@
+//! What a member remembers of the past, so that it can explain members that left long ago.
+//!
+//! Nothing here grows without bound: each member has a short story of its own, which the troubles of others can't push
+//! out. With `--history-file`, the same events are on disk and survive a restart.
+
+mod evidence;
+mod explain;
+mod file;
+mod jobs;
+mod line;
+mod story;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use gms_api::{Event, EventKind as Kind, History, JobChange, PastView};
+use serde::{Deserialize, Serialize};
+
+pub(crate) use explain::{Now, explain};
+pub(crate) use file::open;
+
+use crate::sink::{LineSink, Lines as _};
+
+/// Members that have a story at once; the one that was longest without news is forgotten first.
+const MEMBERS_MAX: usize = 1024;
+/// For each member: how often it came or went.
+const CHANGES_MAX: usize = 8;
+/// For each member: suspicions, checks and bad links.
+const DOUBTS_MAX: usize = 16;
+/// Views.
+const VIEWS_MAX: usize = 1024;
+/// For each view: changes to jobs. Each job also has a past of its own.
+const VIEW_JOBS_MAX: usize = 8;
+/// What happened to the member itself.
+const OWN_MAX: usize = 256;
+
+/// What is kept of an event: one line of the history file.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Record {
+    View(Box<PastView>),
+    Other(Arc<Event>),
+}
+
+/// The memory of a member, shared by those who write and read it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Archive {
+    memory: Arc<Mutex<Memory>>,
+    file: Option<LineSink>,
+}
+
+#[derive(Debug, Default)]
+struct Memory {
+    /// When the oldest event happened that was remembered.
+    since: String,
+    views: VecDeque<PastView>,
+    own: VecDeque<Arc<Event>>,
+    members: BTreeMap<String, Story>,
+    jobs: jobs::Jobs,
+    /// The first view of this incarnation.
+    entered: Option<u64>,
+    /// Counts events, to tell which story is the oldest.
+    events: u64,
+}
+
+/// What is remembered of one member.
+#[derive(Debug, Default)]
+struct Story {
+    last: u64,
+    changes: VecDeque<Arc<Event>>,
+    doubts: VecDeque<Arc<Event>>,
+}
+
+impl Archive {
+    /// Remembers an event, if it says something about a member or a view.
+    pub(crate) fn remember(&self, event: &Event) {
+        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Kind::Joined(view) | Kind::Rejoined(view) = &event.kind {
+            memory.entered = Some(view.view);
+        }
+        let record = match PastView::of(event) {
+            Some(mut view) => {
+                if view.view != 1 && Some(view.view) == memory.entered {
+                    // Its first view is new to this member as a whole, but the others were there before it joined.
+                    view.changes.joined = vec![view.me.clone()];
+                }
+                Record::View(Box::new(view))
+            }
+            None if subject(&event.kind).is_some() || is_own(&event.kind) => {
+                Record::Other(Arc::new(event.clone()))
+            }
+            None => return,
+        };
+        if let (Some(file), Ok(line)) = (&self.file, serde_json::to_vec(&record)) {
+            file.push(line);
+        }
+        memory.take(record);
+    }
+
+    /// The last `last` views, oldest first.
+    pub(crate) fn views(&self, last: usize) -> History {
+        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let skipped = memory.views.len().saturating_sub(last);
+        let mut history = History::default();
+        history.since.clone_from(&memory.since);
+        history.views.extend(memory.views.iter().skip(skipped).cloned());
+        history
+    }
+
+    /// What happened to a job, oldest first.
+    pub(crate) fn job(&self, role: &str) -> Vec<JobChange> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner).jobs.of(role)
+    }
+
+    /// The last moves of all jobs.
+    pub(crate) fn moves(&self) -> Vec<JobChange> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner).jobs.moves()
+    }
+
+    /// Waits until the file has everything, at most for `timeout`.
+    pub(crate) fn flush(&self, timeout: std::time::Duration) {
+        if let Some(file) = &self.file {
+            file.flush(timeout);
+        }
+    }
+}
+
+impl Memory {
+    fn take(&mut self, record: Record) {
+        let event = match record {
+            Record::View(mut view) => {
+                let jobs = &mut view.changes.jobs;
+                jobs.iter().for_each(|change| self.jobs.take(change));
+                if jobs.len() > VIEW_JOBS_MAX {
+                    jobs.sort_by_key(JobChange::is_routine);
+                    view.changes.more_jobs = Some(jobs.drain(VIEW_JOBS_MAX..).len());
+                    jobs.shrink_to_fit();
+                }
+                self.keep_view(&view);
+                Arc::new(view.into_event())
+            }
+            Record::Other(event) => event,
+        };
+        if self.since.is_empty() {
+            self.since.clone_from(&event.at);
+        }
+        self.events += 1;
+        if let Kind::ViewInstalled { changes, .. } = &event.kind {
+            for name in changes.joined.iter().chain(changes.departed()) {
+                push(&mut self.story(name).changes, &event, CHANGES_MAX);
+            }
+        } else if let Some(name) = subject(&event.kind) {
+            push(&mut self.story(name).doubts, &event, DOUBTS_MAX);
+        } else {
+            push(&mut self.own, &event, OWN_MAX);
+        }
+    }
+
+    fn keep_view(&mut self, view: &PastView) {
+        if self.views.len() == VIEWS_MAX {
+            // Locks and schedules make many views. They must not push out a failure or a move.
+            let worth = |place: &usize| {
+                let changes = &self.views[*place].changes;
+                (!changes.has_same_members(), !changes.jobs.iter().all(JobChange::is_routine))
+            };
+            let dispensable = (0..VIEWS_MAX / 2).min_by_key(worth);
+            self.views.remove(dispensable.unwrap_or(0));
+        }
+        self.views.push_back(view.clone());
+    }
+
+    fn story(&mut self, name: &str) -> &mut Story {
+        if !self.members.contains_key(name) && self.members.len() >= MEMBERS_MAX {
+            let oldest = self.members.iter().min_by_key(|(_, story)| story.last);
+            if let Some(oldest) = oldest.map(|(name, _)| name.clone()) {
+                self.members.remove(&oldest);
+            }
+        }
+        let story = self.members.entry(name.to_owned()).or_default();
+        story.last = self.events;
+        story
+    }
+}
+
+fn push<T: Clone>(queue: &mut VecDeque<T>, item: &T, most: usize) {
+    if queue.len() == most {
+        queue.pop_front();
+    }
+    queue.push_back(item.clone());
+}
+
+/// The other member to whose story an event belongs.
+fn subject(event: &Kind) -> Option<&str> {
+    match event {
+        Kind::TakeoverWaits { member, .. }
+        | Kind::MemberSuspected { member, .. }
+        | Kind::MemberCleared { member, .. }
+        | Kind::FinalCheckStarted { member, .. }
+        | Kind::JoinerRefused { member, .. } => Some(member),
+        Kind::FinalCheckPassed(result) | Kind::FinalCheckFailed(result) => Some(&result.member),
+        Kind::LinkDegraded(link) | Kind::LinkRecovered(link) => Some(&link.member),
+        _ => None,
+    }
+}
+
+/// Whether an event belongs to this member's own story.
+const fn is_own(event: &Kind) -> bool {
+    matches!(
+        event,
+        Kind::Started { .. }
+            | Kind::Excluded { .. }
+            | Kind::Isolated { .. }
+            | Kind::Connected(_)
+            | Kind::QuorumLost(_)
+            | Kind::QuorumRegained(_)
+            | Kind::Paused { .. }
+            | Kind::Lagged { .. }
+            | Kind::Stopped { .. }
+    )
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,80 @@
+//! The evidence of a check as the steps that it consisted of, each with its time.
+
+use std::time::Duration;
+
+use gms_api::{Connection, Evidence, Finding, Reason, Verdict, Verifier};
+use jiff::Timestamp;
+
+use super::line::{Line, spoken};
+
+/// What led to the verdict that was reached at `at`. Evidence has ages, since the clocks of members can't be compared.
+pub(super) fn lines(at: Timestamp, evidence: &Evidence) -> Vec<Line> {
+    let before = |age_ms| at.checked_sub(Duration::from_millis(age_ms)).unwrap_or(at);
+    let accusations = evidence.accusations.iter();
+    let mut lines: Vec<Line> = accusations
+        .map(|it| Line::new(before(it.age_ms), accusation(&it.by, &it.reason, it.silent_for_ms)))
+        .collect();
+    lines.push(Line::new(before(evidence.check_took_ms), check(&evidence.checker, &evidence.reason)));
+    lines.extend(evidence.verifiers.iter().map(|it| Line::new(at, finding(it))));
+    lines.push(Line::new(at, result(evidence)));
+    lines.sort_by_key(|line| line.at);
+    lines
+}
+
+/// What an accuser saw.
+pub(super) fn accusation(by: &str, reason: &Reason, silent_for_ms: u64) -> String {
+    match reason {
+        Reason::Silent | Reason::InOffice | Reason::SilentBesideAnother => {
+            format!("{by} reported it: no contact for {}.", spoken(silent_for_ms))
+        }
+        Reason::Refused => format!("{by} reported it: its address refused a connection."),
+        Reason::Disconnected => {
+            format!("{by} reported it: its connection broke, and its address refused the next one.")
+        }
+        Reason::Replaced => format!("{by} reported it: another process answers at its address."),
+        Reason::Requested => format!("{by} was asked to have it checked."),
+        other => format!("{by} reported it: {}.", other.as_str().replace('_', " ")),
+    }
+}
+
+/// Why a check began.
+pub(super) fn check(checker: &str, reason: &Reason) -> String {
+    let cause = match reason {
+        Reason::Refused | Reason::Disconnected => "its address refuses connections",
+        Reason::Replaced => "another process answers at its address",
+        Reason::Requested => "somebody asked for it",
+        _ => "it was silent",
+    };
+    format!("{checker} began a final check, because {cause}.")
+}
+
+fn finding(Verifier { by, finding, .. }: &Verifier) -> String {
+    match finding {
+        Some(Finding::Alive) => format!("{by} looked, too, and reached it."),
+        Some(Finding::Refused) => format!("{by} looked, too: the connection was refused."),
+        Some(Finding::Silent) => format!("{by} looked, too, and got no answer."),
+        Some(other) => format!("{by} looked, too, and found {other}."),
+        None => format!("{by} was asked to look, too, and had not answered by then."),
+    }
+}
+
+fn result(evidence: &Evidence) -> String {
+    let (checker, took) = (&evidence.checker, spoken(evidence.check_took_ms));
+    let connection = match &evidence.connection {
+        Some(Connection::Answered) => return format!("{checker} got an answer: it is alive."),
+        Some(outcome @ (Connection::Refused | Connection::Reset)) => {
+            format!("a new connection was {outcome}")
+        }
+        Some(outcome) => format!("a new connection {outcome}"),
+        None => String::from("a new connection was still pending"),
+    };
+    let requests = match evidence.requests_sent {
+        1 => String::from("1 request"),
+        n => format!("{n} requests"),
+    };
+    match evidence.verdict {
+        Verdict::Alive => format!("{checker} found it alive."),
+        Verdict::Gone => format!("{checker} was sure after {took}: {connection}."),
+        _ => format!("{checker} gave up after {took}: no answer to {requests}, and {connection}."),
+    }
+}

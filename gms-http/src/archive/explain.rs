@@ -1,0 +1,180 @@
+//! Answers "why?": what happened to a member, and what to look at.
+
+use std::sync::{Arc, PoisonError};
+
+use gms_api::{Connection, Event, EventKind as Kind, Story, Verdict};
+use jiff::SignedDuration;
+
+use super::line::{Line, spoken};
+use super::story::{expelled, tell, time, verdict};
+use super::{Archive, Memory};
+
+/// How long before its end a member's troubles are part of the story.
+const TROUBLES_BEFORE: SignedDuration = SignedDuration::from_secs(60);
+/// How long before and after a story the troubles of the member asked are part of it.
+const OWN_TROUBLES_WITHIN: SignedDuration = SignedDuration::from_secs(10);
+
+/// How things stand at this moment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Now<'a> {
+    /// The member asked.
+    pub(crate) me: &'a str,
+    /// The first view that contains the member asked about, if it is one now.
+    pub(crate) joined_in: Option<u64>,
+    /// How many milliseconds it has been silent, if it is suspected or being checked.
+    pub(crate) doubted_after_ms: Option<u64>,
+}
+
+/// The story of `name`: from its last removal on, or all that is remembered if it never was removed. `None` if nothing is known.
+pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Story> {
+    let memory = archive.memory.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut events = events_about(&memory, name, now.me);
+    if events.is_empty() && now.joined_in.is_none() {
+        return None;
+    }
+    let ended = events.iter().rposition(|event| has_ended(name, event));
+    let last_end = ended.map(|ended| Arc::clone(&events[ended]));
+    if let Some(ended) = ended {
+        events.drain(..start_of(&events, ended));
+    }
+    let mut lines = tell(name, &events);
+    if name != now.me {
+        add_own_troubles(&memory, now.me, &mut lines);
+        add_last_gap(&memory, now.me, &mut lines);
+    }
+    let (summary, advice) = match &last_end {
+        Some(event) => ended_how(name, event, now.me),
+        None => (unremarkable(name, &events, now), Vec::new()),
+    };
+    let back = match (&last_end, now.joined_in) {
+        (Some(_), Some(view)) => format!(" It is a member again, since view {view}."),
+        (Some(_), None) => String::from(" It has not come back."),
+        (None, _) => String::new(),
+    };
+    let doubt = now.doubted_after_ms.map_or_else(String::new, |silence| {
+        format!(" It is being checked at the moment, after {} of silence.", spoken(silence))
+    });
+    let mut story = Story::default();
+    story.member = name.into();
+    story.is_member = now.joined_in.is_some();
+    story.summary = summary + &back + &doubt;
+    story.advice = advice;
+    story.story = lines.into_iter().map(Into::into).collect();
+    story.asked = now.me.into();
+    story.since.clone_from(&memory.since);
+    Some(story)
+}
+
+/// The events about a member, oldest first. The member asked knows more of itself than others tell of it.
+fn events_about(memory: &Memory, name: &str, me: &str) -> Vec<Arc<Event>> {
+    let story = memory.members.get(name);
+    let told = story.into_iter().flat_map(|story| story.changes.iter().chain(&story.doubts));
+    let own = memory.own.iter().filter(|_| name == me);
+    let mut events: Vec<_> = told.chain(own).cloned().collect();
+    events.sort_by_key(|event| time(event));
+    events
+}
+
+/// Where the story of this end begins: with the troubles shortly before it.
+fn start_of(events: &[Arc<Event>], ended: usize) -> usize {
+    let Some(at) = time(&events[ended]) else { return ended };
+    let is_near = |event: &Arc<Event>| time(event).is_some_and(|it| it >= at - TROUBLES_BEFORE);
+    events[..ended].iter().position(is_near).unwrap_or(ended)
+}
+
+fn has_ended(name: &str, event: &Event) -> bool {
+    match &event.kind {
+        Kind::ViewInstalled { changes, .. } => changes.departed().any(|it| it == name),
+        other => matches!(other, Kind::Excluded { .. }),
+    }
+}
+
+/// The member asked may be the one that had the trouble: then it saw others silent.
+fn add_own_troubles(memory: &Memory, me: &str, lines: &mut Vec<Line>) {
+    let (Some(first), Some(last)) = (lines.first(), lines.last()) else { return };
+    let window = (first.at - OWN_TROUBLES_WITHIN)..=(last.at + OWN_TROUBLES_WITHIN);
+    let is_trouble = |event: &&Arc<Event>| {
+        matches!(
+            event.kind,
+            Kind::Paused { .. } | Kind::Isolated { .. } | Kind::Connected(_) | Kind::QuorumLost(_)
+        )
+    };
+    let own: Vec<Arc<Event>> = memory.own.iter().filter(is_trouble).cloned().collect();
+    lines.extend(tell(me, &own).into_iter().filter(|line| window.contains(&line.at)));
+    lines.sort_by_key(|line| line.at);
+}
+
+/// A gap may hide a removal, however long after the story it came.
+fn add_last_gap(memory: &Memory, me: &str, lines: &mut Vec<Line>) {
+    let gap = memory.own.iter().rfind(|event| matches!(event.kind, Kind::Lagged { .. })).cloned();
+    let start = lines.first().map(|first| first.at - TROUBLES_BEFORE);
+    lines.extend(tell(me, gap.as_slice()).into_iter().filter(|line| Some(line.at) >= start));
+    lines.sort_by_key(|line| line.at);
+}
+
+/// How a member's time in the cluster ended, and what to look at.
+fn ended_how(name: &str, event: &Event, me: &str) -> (String, Vec<String>) {
+    let plain = match &event.kind {
+        Kind::ViewInstalled { changes, .. } if changes.left.iter().any(|it| it == name) => {
+            Some(format!("{name} left the cluster by itself."))
+        }
+        Kind::ViewInstalled { changes, .. } => {
+            changes.expulsion(name).map(|order| expelled(name, &order.by, &order.reason))
+        }
+        Kind::Excluded { by: Some(by), reason: Some(reason), .. } => Some(expelled(name, by, reason)),
+        Kind::Excluded { cause, evidence: None, .. } => {
+            Some(format!("{name} is out of its cluster: {}.", cause.as_str().replace('_', " ")))
+        }
+        _ => None,
+    };
+    if let Some(summary) = plain {
+        return (summary, Vec::new());
+    }
+    match verdict(name, event) {
+        Some(evidence) if evidence.verdict == Verdict::Gone => (
+            format!("{name} was removed because its process had ended."),
+            vec![
+                format!("Look at the log of {name} and of its machine for the reason."),
+                String::from(
+                    "If the process was still running, a firewall refused connections in its name: make it drop packets instead.",
+                ),
+            ],
+        ),
+        Some(evidence) => {
+            let silence = spoken(evidence.silent_for_ms);
+            let advice = if name == me {
+                vec![String::from(
+                    "If it stood still, look for a lack of CPU or memory. If not, look at its network.",
+                )]
+            } else if evidence.connection == Some(Connection::Garbage) {
+                vec![String::from(
+                    "Something runs at its address and can't be understood. It may have another key (see gms key status), or be \
+                     another program.",
+                )]
+            } else {
+                vec![
+                    String::from("Look for a pause, a lost network or an overloaded machine."),
+                    format!("{name} knows its own pauses: run gms why {name} on its machine."),
+                ]
+            };
+            (format!("{name} was removed because nobody could reach it for {silence}."), advice)
+        }
+        None => (
+            format!("{name} was gone when {me} caught up with the others."),
+            vec![String::from("Another member saw why: ask it with --at.")],
+        ),
+    }
+}
+
+fn unremarkable(name: &str, events: &[Arc<Event>], now: Now<'_>) -> String {
+    let suspicions = events.iter().filter(|event| matches!(event.kind, Kind::MemberSuspected { .. })).count();
+    let Some(view) = now.joined_in else { return format!("{name} is not in the cluster.") };
+    match suspicions {
+        0 if now.doubted_after_ms.is_some() => format!("{name} is a member since view {view}."),
+        0 => {
+            format!("{name} is a member since view {view}. Nobody suspected it, as far as {} knows.", now.me)
+        }
+        1 => format!("{name} is a member since view {view}. It was suspected once and never removed."),
+        n => format!("{name} is a member since view {view}. It was suspected {n} times and never removed."),
+    }
+}

@@ -1,0 +1,32 @@
+//! A line of a story.
+
+use jiff::Timestamp;
+
+/// A sentence and its time.
+pub(super) struct Line {
+    pub(super) at: Timestamp,
+    pub(super) text: String,
+}
+
+impl Line {
+    pub(super) const fn new(at: Timestamp, text: String) -> Self {
+        Self { at, text }
+    }
+}
+
+impl From<Line> for gms_api::StoryLine {
+    fn from(Line { at, text }: Line) -> Self {
+        let mut line = Self::default();
+        (line.at, line.text) = (format!("{at:.3}"), text);
+        line
+    }
+}
+
+/// Milliseconds as people say them.
+pub(super) fn spoken(millis: u64) -> String {
+    match millis {
+        0..1000 => format!("{millis} ms"),
+        1000..100_000 => format!("{:.1} s", millis as f64 / 1e3),
+        _ => format!("{} min", millis / 60_000),
+    }
+}

@@ -1,0 +1,111 @@
+//! Events as a story in plain sentences.
+
+use std::sync::Arc;
+
+use gms_api::{Changes, Event, EventKind as Kind, Evidence};
+use jiff::Timestamp;
+
+use super::evidence;
+use super::line::Line;
+
+/// The story of `name`, oldest first.
+pub(super) fn tell(name: &str, events: &[Arc<Event>]) -> Vec<Line> {
+    let mut told: Vec<&Event> = Vec::new();
+    for event in events {
+        if verdict(name, event).is_some() {
+            while told.pop_if(|before| is_repeated_by_evidence(before)).is_some() {}
+        }
+        told.push(event);
+    }
+    told.into_iter().flat_map(|event| lines(name, event)).collect()
+}
+
+/// Evidence says the same with more detail, except for a reason that a user gave.
+fn is_repeated_by_evidence(event: &Event) -> bool {
+    matches!(
+        event.kind,
+        Kind::MemberSuspected { note: None, .. } | Kind::FinalCheckStarted { .. } | Kind::FinalCheckFailed(_)
+    )
+}
+
+fn lines(name: &str, event: &Event) -> Vec<Line> {
+    let Some(at) = time(event) else { return Vec::new() };
+    let mut lines = verdict(name, event).map_or_else(Vec::new, |verdict| evidence::lines(at, verdict));
+    let said = sentence(name, event).map(|text| Line::new(at, text));
+    if matches!(event.kind, Kind::Excluded { .. }) {
+        // It learned of its removal later, and can't tell when that was.
+        lines.iter_mut().for_each(|line| line.at = at);
+        return said.into_iter().chain(lines).collect();
+    }
+    lines.extend(said);
+    lines
+}
+
+/// The evidence that an event has about `name`.
+pub(super) fn verdict<'a>(name: &str, event: &'a Event) -> Option<&'a Evidence> {
+    match &event.kind {
+        Kind::FinalCheckPassed(result) | Kind::FinalCheckFailed(result) => Some(&result.evidence),
+        Kind::Excluded { evidence, .. } => evidence.as_ref(),
+        Kind::ViewInstalled { changes, .. } => changes.evidence(name),
+        _ => None,
+    }
+}
+
+/// What an event says of `name` beyond its evidence.
+fn sentence(name: &str, event: &Event) -> Option<String> {
+    let me = &event.me;
+    Some(match &event.kind {
+        Kind::ViewInstalled { view, changes, .. } => change(name, me, view.view, changes),
+        Kind::MemberSuspected { by, reason, silent_for_ms, note, .. } => {
+            let said = evidence::accusation(by, reason, *silent_for_ms);
+            match note.as_deref() {
+                None | Some("") => said,
+                Some(note) => format!("{said} Reason: {note}."),
+            }
+        }
+        Kind::FinalCheckStarted { reason, .. } => evidence::check(me, reason),
+        Kind::FinalCheckPassed(_) | Kind::FinalCheckFailed(_) => return None,
+        Kind::MemberCleared { by, .. } if by == name => {
+            format!("{name} showed that it is alive, so the suspicion ended.")
+        }
+        Kind::MemberCleared { by, .. } => format!("{by} cleared it: the suspicion ended."),
+        Kind::Excluded { view, evidence: Some(_), .. } => {
+            format!("{name} learned that it is not in view {view}. The others had seen this:")
+        }
+        Kind::Excluded { view, .. } => format!("{name} learned that it is not in view {view}."),
+        Kind::TakeoverWaits { watcher, cause, reason, .. } => {
+            let said = format!("Its roles had to wait, because its death was not proved: {reason}.");
+            if cause != "unreported" || watcher == me {
+                return Some(said);
+            }
+            format!("{said} That was {watcher}: unless it failed too, gms why {name} there names the cause.")
+        }
+        Kind::Lagged { missed, .. } => format!("{me} was too busy to record {missed} events."),
+        Kind::Started { .. } => format!("{me} started."),
+        _ => format!("{me}: {}.", event.sentence()),
+    })
+}
+
+fn change(name: &str, me: &str, view: u64, changes: &Changes) -> String {
+    let is_in = |names: &[String]| names.iter().any(|it| it == name);
+    if is_in(&changes.crashed) {
+        format!("{name} was removed: it is not in view {view}.")
+    } else if let Some(order) = changes.expulsion(name) {
+        format!("{} It is not in view {view}.", expelled(name, &order.by, &order.reason))
+    } else if is_in(&changes.left) {
+        format!("{name} left the cluster by itself (view {view}).")
+    } else if is_in(&changes.gone) {
+        format!("{name} was gone when {me} was back (view {view}).")
+    } else {
+        format!("{name} joined (view {view}).")
+    }
+}
+
+pub(super) fn expelled(name: &str, by: &str, reason: &str) -> String {
+    format!("{name} was removed by an operator at {by}: {reason}.")
+}
+
+/// When an event happened.
+pub(super) fn time(event: &Event) -> Option<Timestamp> {
+    event.at.parse().ok()
+}

@@ -1,0 +1,246 @@
+//! Whole stories, to the character.
+
+use gms_api::testing::sample;
+use serde_json::{Value, json};
+
+use super::*;
+
+fn event(second: u32, name: &str, mut fields: Value) -> Event {
+    (fields["at"], fields["event"], fields["me"]) = (json!(at(second)), json!(name), json!("a"));
+    sample(fields)
+}
+
+fn at(second: u32) -> String {
+    format!("2026-01-02T03:04:{second:02}.000000Z")
+}
+
+fn evidence(verdict: &str, connection: &str) -> Value {
+    json!({
+        "checker": "a", "reason": "silent", "silent_for_ms": 7510, "check_took_ms": 1250, "requests_sent": 4,
+        "accusations": [{ "by": "b", "reason": "silent", "silent_for_ms": 6251, "age_ms": 1260 }],
+        "connection": connection, "verifiers": [{ "by": "b", "finding": "silent" }], "verdict": verdict,
+    })
+}
+
+fn removal(second: u32) -> Event {
+    event(
+        second,
+        "view_installed",
+        json!({
+            "view": 4, "coordinator": "a", "members": ["a", "b"], "joined": [], "left": [], "crashed": ["c"], "expelled": [],
+            "digest": "dd", "removals": [{ "member": "c", "evidence": evidence("silent", "timed out") }],
+        }),
+    )
+}
+
+fn archive(events: &[Event]) -> Archive {
+    let archive = Archive::default();
+    events.iter().for_each(|event| archive.remember(event));
+    archive
+}
+
+fn told(archive: &Archive, name: &str, joined_in: Option<u64>) -> (String, Vec<String>) {
+    let story = explain(archive, name, Now { me: "a", joined_in, doubted_after_ms: None }).unwrap();
+    let lines = story.story.iter().map(|line| format!("{} {}", &line.at[17..23], line.text));
+    (story.summary, lines.collect())
+}
+
+#[test]
+fn a_removal_is_a_story_with_times() {
+    let archive = archive(&[
+        event(
+            8,
+            "member_suspected",
+            json!({ "member": "c", "by": "b", "reason": "silent", "silent_for_ms": 6251 }),
+        ),
+        event(8, "final_check_started", json!({ "member": "c", "reason": "silent" })),
+        event(
+            9,
+            "final_check_failed",
+            json!({ "member": "c", "verdict": "silent", "evidence": evidence("silent", "timed out") }),
+        ),
+        removal(10),
+    ]);
+    let (summary, lines) = told(&archive, "c", None);
+    assert_eq!(summary, "c was removed because nobody could reach it for 7.5 s. It has not come back.");
+    let expected = [
+        "08.740 b reported it: no contact for 6.3 s.",
+        "08.750 a began a final check, because it was silent.",
+        "10.000 b looked, too, and got no answer.",
+        "10.000 a gave up after 1.2 s: no answer to 4 requests, and a new connection timed out.",
+        "10.000 c was removed: it is not in view 4.",
+    ];
+    assert_eq!(lines, expected);
+}
+
+#[test]
+fn troubles_of_the_member_asked_are_told() {
+    let archive = archive(&[event(2, "paused", json!({ "for_ms": 9000 })), removal(10)]);
+    let (_, lines) = told(&archive, "c", Some(6));
+    assert_eq!(lines[0], "02.000 a: this process stood still for 9000 ms.");
+}
+
+#[test]
+fn an_operator_is_named_with_the_reason() {
+    let expelled = json!({
+        "view": 5, "members": ["a"], "expelled": ["c"], "expulsions": [{ "member": "c", "reason": "old disk", "by": "b" }],
+    });
+    let (summary, lines) = told(&archive(&[event(1, "view_installed", expelled)]), "c", Some(6));
+    assert_eq!(summary, "c was removed by an operator at b: old disk. It is a member again, since view 6.");
+    assert_eq!(lines, ["01.000 c was removed by an operator at b: old disk. It is not in view 5."]);
+}
+
+#[test]
+fn a_member_that_was_cleared_is_no_removed_one() {
+    let suspected =
+        json!({ "member": "c", "by": "b", "reason": "requested", "silent_for_ms": 1, "note": "slow" });
+    let archive = archive(&[
+        event(1, "member_suspected", suspected),
+        event(
+            2,
+            "final_check_passed",
+            json!({ "member": "c", "verdict": "alive", "evidence": evidence("alive", "answered") }),
+        ),
+        event(2, "member_cleared", json!({ "member": "c", "by": "a" })),
+    ]);
+    let (summary, lines) = told(&archive, "c", Some(1));
+    assert_eq!(summary, "c is a member since view 1. It was suspected once and never removed.");
+    assert!(lines.contains(&"01.000 b was asked to have it checked. Reason: slow.".to_owned()), "{lines:?}");
+    assert_eq!(lines.last().unwrap(), "02.000 a cleared it: the suspicion ended.");
+    assert!(lines.contains(&"02.000 a got an answer: it is alive.".to_owned()), "{lines:?}");
+}
+
+#[test]
+fn the_member_asked_explains_itself() {
+    let excluded = json!({ "view": 4, "cause": "crashed", "evidence": evidence("silent", "timed out") });
+    let archive = archive(&[event(1, "paused", json!({ "for_ms": 9000 })), event(2, "excluded", excluded)]);
+    let (summary, lines) = told(&archive, "a", Some(6));
+    assert!(summary.starts_with("a was removed because nobody could reach it for 7.5 s."), "{summary}");
+    assert_eq!(
+        lines[0], "01.000 a: this process stood still for 9000 ms.",
+        "its pause came before its removal"
+    );
+}
+
+#[test]
+fn a_member_with_another_key_is_explained() {
+    let mut removal = json!(removal(1));
+    removal["removals"][0]["evidence"] = evidence("silent", "answered garbage");
+    let now = Now { me: "a", joined_in: None, doubted_after_ms: None };
+    let story = explain(&archive(&[sample(removal)]), "c", now).unwrap();
+    let advice = &story.advice[0];
+    assert!(advice.contains("It may have another key (see gms key status)"), "{advice}");
+}
+
+#[test]
+fn a_removal_outlives_the_troubles_that_follow() {
+    let archive = archive(&[removal(1)]);
+    for n in 0..5000 {
+        let other = format!("m{}", n % 500);
+        for member in ["c", &other] {
+            archive.remember(&event(
+                2,
+                "member_suspected",
+                json!({ "member": member, "by": "b", "reason": "silent" }),
+            ));
+        }
+    }
+    let (summary, lines) = told(&archive, "c", Some(9));
+    assert!(summary.starts_with("c was removed because nobody could reach it"), "{summary}");
+    assert!(lines.len() < 40, "{}", lines.len());
+    for n in 0..2000 {
+        archive.remember(&event(3, "member_cleared", json!({ "member": format!("x{n}"), "by": "b" })));
+    }
+    assert_eq!(archive.memory.lock().unwrap().members.len(), MEMBERS_MAX);
+}
+
+#[test]
+fn nobody_knows_a_member_that_never_was() {
+    assert_eq!(
+        explain(&archive(&[removal(1)]), "x", Now { me: "a", joined_in: None, doubted_after_ms: None }),
+        None
+    );
+}
+
+#[test]
+fn views_are_kept_without_the_lists_of_members() {
+    let views = json!(archive(&[removal(10)]).views(5));
+    assert_eq!(views["since"], at(10));
+    let view = &views["views"][0];
+    assert_eq!((&view["size"], &view["members"], &view["crashed"]), (&json!(2), &Value::Null, &json!(["c"])));
+}
+
+#[test]
+fn who_was_there_before_did_not_join() {
+    let members = json!({ "view": 3, "members": ["b", "a"], "joined": ["b", "a"] });
+    let archive = archive(&[event(1, "joined", json!({ "view": 3 })), event(1, "view_installed", members)]);
+    assert_eq!(json!(archive.views(5))["views"][0]["joined"], json!(["a"]));
+    let (summary, lines) = told(&archive, "b", Some(1));
+    assert_eq!(summary, "b is a member since view 1. Nobody suspected it, as far as a knows.");
+    assert!(lines.is_empty(), "{lines:?}");
+}
+
+#[test]
+fn a_check_that_goes_on_is_told() {
+    let now = Now { me: "a", joined_in: Some(1), doubted_after_ms: Some(6251) };
+    let story = explain(&archive(&[]), "b", now).unwrap();
+    assert_eq!(
+        story.summary,
+        "b is a member since view 1. It is being checked at the moment, after 6.3 s of silence."
+    );
+}
+
+#[test]
+fn those_who_founded_the_cluster_joined_together() {
+    let members = json!({ "view": 1, "members": ["b", "a"], "joined": ["b", "a"] });
+    let archive = archive(&[event(1, "joined", json!({ "view": 1 })), event(1, "view_installed", members)]);
+    assert_eq!(json!(archive.views(5))["views"][0]["joined"], json!(["b", "a"]));
+}
+
+#[test]
+fn views_about_roles_push_out_no_removal() {
+    let archive = archive(&[removal(10)]);
+    let lock = event(11, "view_installed", json!({ "view": 5 }));
+    (0..VIEWS_MAX).for_each(|_| archive.remember(&lock));
+    let views = archive.views(usize::MAX).views;
+    assert_eq!(views.len(), VIEWS_MAX);
+    assert_eq!(views[0].changes.crashed, ["c"]);
+}
+
+#[test]
+fn a_story_shows_that_events_are_missing() {
+    let archive = archive(&[removal(10), event(50, "lagged", json!({ "missed": 7 }))]);
+    for name in ["a", "c"] {
+        let (_, lines) = told(&archive, name, Some(1));
+        assert_eq!(lines.last().unwrap(), "50.000 a was too busy to record 7 events.");
+    }
+}
+
+fn job_view(change: &str, token: u64) -> Event {
+    event(1, "view_installed", json!({ "jobs": [{ "role": "job", "change": change, "token": token }] }))
+}
+
+#[test]
+fn frequent_runs_push_out_no_move() {
+    let archive = archive(&[job_view("owner", 1), job_view("run_failed", 1)]);
+    let run = job_view("run_started", 1);
+    (0..VIEWS_MAX).for_each(|_| archive.remember(&run));
+    let past = archive.job("job");
+    assert_eq!((past[0].change.as_str(), past[1].change.as_str(), past.len()), ("owner", "run_failed", 8));
+    assert_eq!(archive.views(usize::MAX).views[0].changes.jobs, past[..1]);
+}
+
+#[test]
+fn a_turn_found_again_is_told_once() {
+    let archive = archive(&[job_view("owner", 1), job_view("found", 1), job_view("found", 2)]);
+    assert_eq!(archive.moves().iter().map(|it| it.token).collect::<Vec<_>>(), [Some(1), Some(2)]);
+}
+
+#[test]
+fn a_view_counts_the_jobs_it_omits() {
+    let jobs: Vec<_> = (0..20).map(|n| json!({ "role": n.to_string(), "change": "owner" })).collect();
+    let archive = archive(&[event(1, "view_installed", json!({ "jobs": jobs }))]);
+    let changes = &archive.views(1).views[0].changes;
+    assert_eq!((changes.jobs.len(), archive.moves().len()), (VIEW_JOBS_MAX, 20));
+    assert_eq!(changes.job_sentences().last().unwrap(), "16 more about jobs");
+}

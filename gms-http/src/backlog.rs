@@ -1,0 +1,147 @@
+//! The last events, so that a reader whose connection broke resumes where it broke.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use gms_api::{Event, convert};
+use tokio::sync::watch;
+
+/// A bounded queue of events that any number of readers follow.
+#[derive(Clone, Debug)]
+pub(crate) struct Backlog(watch::Sender<Ring>);
+
+#[derive(Debug)]
+struct Ring {
+    /// The member's name, for the notice of a gap.
+    me: String,
+    entries: VecDeque<Entry>,
+    capacity: usize,
+    /// The id before this run's first.
+    origin: u64,
+    newest: u64,
+    is_closed: bool,
+}
+
+/// An event that is ready to be sent.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) id: u64,
+    pub(crate) name: String,
+    pub(crate) json: Arc<str>,
+}
+
+impl Backlog {
+    /// Keeps `capacity` events, whose ids count on from `origin`.
+    pub(crate) fn new(me: &str, capacity: usize, origin: u64) -> Self {
+        Self(watch::Sender::new(Ring {
+            me: me.into(),
+            entries: VecDeque::new(),
+            capacity,
+            origin,
+            newest: origin,
+            is_closed: false,
+        }))
+    }
+
+    pub(crate) fn push(&self, event: &Event) {
+        let entry = Entry::new(0, event.clone());
+        self.0.send_modify(|ring| {
+            if ring.entries.len() == ring.capacity {
+                ring.entries.pop_front();
+            }
+            ring.newest += 1;
+            ring.entries.push_back(Entry { id: ring.newest, ..entry });
+        });
+    }
+
+    /// Ends all readers once they have read everything.
+    pub(crate) fn close(&self) {
+        self.0.send_modify(|ring| ring.is_closed = true);
+    }
+
+    pub(crate) fn newest(&self) -> u64 {
+        self.0.borrow().newest
+    }
+
+    /// Waits for what follows the id `last`: an event, or the notice of a gap. `None` is the end.
+    pub(crate) async fn after(&self, last: u64) -> Option<Entry> {
+        let mut ring = self.0.subscribe();
+        let ring = ring.wait_for(|ring| ring.is_closed || ring.position(last) != ring.newest).await.ok()?;
+        ring.after(ring.position(last))
+    }
+
+    /// The newest events, oldest first.
+    pub(crate) fn last(&self, count: usize) -> Vec<Entry> {
+        let entries = &self.0.borrow().entries;
+        entries.iter().skip(entries.len().saturating_sub(count)).cloned().collect()
+    }
+}
+
+impl Ring {
+    /// The id 0 means the start of whichever run this is.
+    const fn position(&self, last: u64) -> u64 {
+        if last == 0 { self.origin } else { last }
+    }
+
+    fn after(&self, last: u64) -> Option<Entry> {
+        let forgotten = self.newest - self.entries.len() as u64;
+        let gap = if !(self.origin..=self.newest).contains(&last) {
+            // Nobody knows how the other run ended. The reader has missed at least this run's `started`.
+            convert::lagged(forgotten - self.origin + 1, true)
+        } else if last < forgotten {
+            convert::lagged(forgotten - last, false)
+        } else {
+            return self.entries.get(usize::try_from(last - forgotten).ok()?).cloned();
+        };
+        Some(Entry::new(forgotten, convert::event(gms_core::clock::wall(), &self.me, gap)))
+    }
+}
+
+impl Entry {
+    fn new(id: u64, mut event: Event) -> Self {
+        // Pages and chat bots show the sentence, and need not know every event.
+        event.text = Some(event.sentence());
+        let json = serde_json::to_string(&event).expect("all keys are text");
+        Self { id, name: event.name().into(), json: json.into() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::paused;
+
+    /// What a reader gets from a backlog of two, which began after id 100.
+    async fn read(pushed: u64, mut last: u64) -> Vec<(u64, gms_api::EventKind)> {
+        let backlog = Backlog::new("m1", 2, 100);
+        (1..=pushed).for_each(|n| backlog.push(&paused(n)));
+        backlog.close();
+        let mut seen = Vec::new();
+        while let Some(entry) = backlog.after(last).await {
+            last = entry.id;
+            seen.push((last, serde_json::from_str::<Event>(&entry.json).unwrap().kind));
+        }
+        seen
+    }
+
+    #[tokio::test]
+    async fn a_reader_resumes_after_its_last_event() {
+        assert_eq!(read(2, 0).await, [(101, paused(1).kind), (102, paused(2).kind)]);
+        assert_eq!(read(2, 101).await, [(102, paused(2).kind)]);
+        assert_eq!(read(2, 102).await, []);
+    }
+
+    #[tokio::test]
+    async fn events_beyond_the_bound_count_as_missed() {
+        assert_eq!(read(10, 101).await[..2], [(108, convert::lagged(7, false)), (109, paused(9).kind)]);
+    }
+
+    #[tokio::test]
+    async fn an_id_of_another_run_is_a_gap() {
+        // The clock may have gone back between the runs.
+        for last in [1, 99, 102, u64::MAX] {
+            assert_eq!(read(1, last).await, [(100, convert::lagged(1, true)), (101, paused(1).kind)]);
+        }
+        assert_eq!(read(0, 1).await, [(100, convert::lagged(1, true))]);
+    }
+}

@@ -1,0 +1,66 @@
+//! The claims that clients have open, by their ids. The rules for turns are in `gms_core::clients`.
+
+mod proofs;
+mod rate;
+mod registry;
+
+use std::sync::Arc;
+
+use gms_core::{ClaimError, ClientClaim, clock};
+use rustix::process::{Resource, getrlimit};
+
+use crate::problem::Problem;
+use proofs::Death;
+pub(crate) use proofs::Proofs;
+use rate::Rate;
+use registry::Registry;
+
+/// New claims a second. One member grants fewer locks than that.
+const OPENS_MAX: u32 = 20_000;
+/// Requests a second for one claim. A client needs eight in a member timeout, and two for each offer.
+const REQUESTS_MAX: u32 = 1_000;
+
+#[derive(Default)]
+pub(crate) struct Claims {
+    open: Registry<(Arc<ClientClaim>, Arc<Rate>)>,
+    opens: Rate,
+}
+
+impl Claims {
+    /// Counts a request for a new claim.
+    pub(crate) fn admit(&self) -> Result<(), Problem> {
+        self.opens.count(clock::now(), OPENS_MAX, "new claims")
+    }
+
+    /// Keeps a claim until it ends, and returns its id.
+    pub(crate) fn insert(&self, claim: ClientClaim, death: Option<Death>) -> Result<String, Problem> {
+        let claim = Arc::new(claim);
+        let entry = self.open.insert((Arc::clone(&claim), Arc::default()))?;
+        let id = entry.id.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                _ = claim.ended() => {}
+                Some(()) = async { death?.proved().await } => claim.close_dead().await,
+            }
+            drop(entry);
+        });
+        Ok(id)
+    }
+
+    /// Finds a claim for a request that counts towards its rate.
+    pub(crate) fn counted(&self, id: &str) -> Result<Arc<ClientClaim>, Problem> {
+        let (claim, rate) = self.open.find(id).ok_or(ClaimError::Expired)?;
+        rate.count(clock::now(), REQUESTS_MAX, "requests for one claim")?;
+        Ok(claim)
+    }
+
+    /// Finds a claim whatever its rate. Refusing a release would only hold others up.
+    pub(crate) fn find(&self, id: &str) -> Option<Arc<ClientClaim>> {
+        self.open.find(id).map(|(claim, _)| claim)
+    }
+}
+
+/// The limit on open files, from which those on connections and proofs follow.
+pub(crate) fn open_files_max() -> usize {
+    getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
+}

@@ -1,0 +1,90 @@
+//! Proof that a local client is dead: its process has ended, and nobody holds its connection.
+
+use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use gms_core::clients::CLAIMS_MAX;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+use tokio::net::UnixStream;
+use tokio::sync::watch;
+
+use super::open_files_max;
+use super::registry::Registry;
+use crate::peer::Peer;
+use crate::problem::Problem;
+
+/// A dying process closes its files first. One that outlives its connection by this much has dropped its proof.
+const EXIT_TAKES: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(crate) struct Proofs(Registry<Death>);
+
+/// Tells when one client is provably dead.
+#[derive(Clone)]
+pub(crate) struct Death(watch::Receiver<bool>);
+
+impl Proofs {
+    /// Watches the client on this connection, and returns the proof's id.
+    pub(crate) fn open(&self, peer: Option<Arc<Peer>>) -> Result<String, Problem> {
+        let Some((pidfd, peer)) = peer.and_then(|peer| Some((own_pidfd(&peer)?, peer))) else {
+            let detail = "a proof needs the client's own pidfd: attach it to this request on the member's \
+                          Unix socket, or claim without a proof";
+            return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, detail).with_code("no_pidfd"));
+        };
+        // Each proof holds two files.
+        let max = CLAIMS_MAX.min(open_files_max() / 8);
+        if self.0.len() >= max {
+            let detail = format!("this member watches at most {max} clients: claim without a proof");
+            return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, detail).with_code("too_many_proofs"));
+        }
+        let (verdict, death) = watch::channel(false);
+        let entry = self.0.insert(Death(death))?;
+        let id = entry.id.clone();
+        tokio::spawn(async move {
+            verdict.send_replace(dies(&peer.socket, &pidfd).await);
+            drop(entry);
+        });
+        Ok(id)
+    }
+
+    pub(crate) fn find(&self, id: &str) -> Result<Death, Problem> {
+        self.0.find(id).ok_or_else(|| {
+            let detail = "this member does not know the proof: send a new one, and keep its connection open";
+            Problem::new(StatusCode::GONE, detail).with_code("unknown_proof")
+        })
+    }
+}
+
+impl Death {
+    /// Waits for the proof. Returns `None` if there will be none.
+    pub(super) async fn proved(mut self) -> Option<()> {
+        self.0.wait_for(|is_dead| *is_dead).await.ok().map(drop)
+    }
+}
+
+/// The descriptor that the client sent, if it is a pidfd of the process that connected.
+#[expect(deprecated, reason = "it is sound for an OwnedFd, and its successor is unsafe")]
+fn own_pidfd(peer: &Peer) -> Option<AsyncFd<OwnedFd>> {
+    let sent = peer.take_descriptor()?;
+    let info = std::fs::read_to_string(format!("/proc/self/fdinfo/{}", sent.as_raw_fd())).ok()?;
+    let pid: i32 = info.lines().find_map(|line| line.strip_prefix("Pid:"))?.trim().parse().ok()?;
+    // Both read 0 for a client in another container.
+    let is_own = peer.socket.peer_cred().ok()?.pid().unwrap_or(0) == pid;
+    AsyncFd::with_interest(sent, Interest::READABLE).ok().filter(|_| is_own)
+}
+
+/// Waits until the client closes or uses the connection. Returns whether it is dead.
+//= docs/protocol.md#cl-4
+async fn dies(socket: &UnixStream, pidfd: &AsyncFd<OwnedFd>) -> bool {
+    let _ = socket.async_io(Interest::READABLE, || Ok(rustix::io::read(socket, &mut [0])?)).await;
+    let has_ended = matches!(tokio::time::timeout(EXIT_TAKES, pidfd.readable()).await, Ok(Ok(_)));
+    // A half-close also reads as the end of the stream, while a child may still hold the connection.
+    let mut polled = [PollFd::new(socket, PollFlags::empty())];
+    has_ended
+        && poll(&mut polled, Some(&Timespec::default())).is_ok()
+        && polled[0].revents().contains(PollFlags::HUP)
+}

@@ -1,0 +1,150 @@
+//! What the HTTP interface asks of a member.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use gms_core::clients::ClaimRequest;
+use gms_core::event::{Status, StopReason, Warning};
+use gms_core::evidence::Verdict;
+use gms_core::member::MemberId;
+use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
+use gms_core::view::View;
+use gms_core::wire::WireVersion;
+use gms_core::{
+    ClaimError, ClientClaim, CommandError, ForgetError, Gms, MoveError, SeedsError, Stats, Token,
+};
+use tokio::time::timeout;
+
+/// How long a member that is told to leave waits for the end of its work: longer than `--stop-timeout` unless that was changed.
+const HANDOVER_MAX: Duration = Duration::from_secs(15);
+
+/// A running member, as the HTTP interface sees it.
+#[async_trait]
+pub(crate) trait Control: Send + Sync + 'static {
+    /// Its account of itself, asked from the protocol's loop.
+    async fn status(&self) -> Result<Status, CommandError>;
+    /// What needs an operator.
+    async fn warnings(&self) -> Result<Vec<Warning>, CommandError>;
+    /// Its counters.
+    fn stats(&self) -> Stats;
+    /// Accuses a member.
+    async fn suspect(&self, member: MemberId, reason: String) -> Result<(), CommandError>;
+    /// Checks a member.
+    async fn check(&self, member: MemberId) -> Result<Verdict, CommandError>;
+    /// Has a member removed.
+    async fn remove(&self, member: MemberId, reason: String) -> Result<(), CommandError>;
+    /// Has one seed added or removed.
+    async fn change_seeds(&self, change: SeedChange, confirmed: Vec<SeedName>) -> Result<(), SeedsError>;
+    /// Takes the next step towards a seed list.
+    async fn step_seeds(&self, seeds: &SeedList, confirmed: &[SeedName]) -> Result<SeedProgress, SeedsError>;
+    /// Goes on without seeds that are off for good.
+    async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError>;
+    /// Gives the member other tags.
+    async fn set_tags(&self, tags: Vec<(String, String)>) -> Result<(), CommandError>;
+    /// Has a role handed over to a member.
+    async fn move_role(&self, role: String, to: MemberId) -> Result<(), MoveError>;
+    /// Drops a job that nobody asks for.
+    async fn forget_role(&self, role: String) -> Result<(), ForgetError>;
+    /// Has its roles handed over, or lets it have some again.
+    async fn drain(&self, drains: bool) -> Result<(), CommandError>;
+    /// Keeps the cluster at a wire version, or lets it use the newest again.
+    async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError>;
+    /// Opens a claim for a client.
+    async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError>;
+    /// The turn in which work on a role may run here now.
+    async fn active_turn(&self, role: &str) -> Option<Token>;
+    /// Leaves; returns when the member stopped.
+    async fn leave(&self) -> StopReason;
+}
+
+#[async_trait]
+impl Control for Gms {
+    async fn status(&self) -> Result<Status, CommandError> {
+        Self::status(self).await
+    }
+
+    async fn warnings(&self) -> Result<Vec<Warning>, CommandError> {
+        Self::warnings(self).await
+    }
+
+    fn stats(&self) -> Stats {
+        Self::stats(self)
+    }
+
+    async fn suspect(&self, member: MemberId, reason: String) -> Result<(), CommandError> {
+        Self::suspect(self, member, reason).await
+    }
+
+    async fn check(&self, member: MemberId) -> Result<Verdict, CommandError> {
+        Self::check(self, member).await
+    }
+
+    async fn remove(&self, member: MemberId, reason: String) -> Result<(), CommandError> {
+        Self::remove(self, member, reason).await
+    }
+
+    async fn change_seeds(&self, change: SeedChange, confirmed: Vec<SeedName>) -> Result<(), SeedsError> {
+        Self::change_seeds(self, change, confirmed).await
+    }
+
+    async fn step_seeds(&self, seeds: &SeedList, confirmed: &[SeedName]) -> Result<SeedProgress, SeedsError> {
+        Self::step_seeds(self, seeds, confirmed).await
+    }
+
+    async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError> {
+        Self::recover(self, lost).await
+    }
+
+    async fn set_tags(&self, tags: Vec<(String, String)>) -> Result<(), CommandError> {
+        Self::set_tags(self, tags).await
+    }
+
+    async fn move_role(&self, role: String, to: MemberId) -> Result<(), MoveError> {
+        Self::move_role(self, role, to).await
+    }
+
+    async fn forget_role(&self, role: String) -> Result<(), ForgetError> {
+        Self::forget_role(self, role).await
+    }
+
+    async fn drain(&self, drains: bool) -> Result<(), CommandError> {
+        if drains { Self::drain(self).await } else { Self::undrain(self).await }
+    }
+
+    async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError> {
+        Self::limit_wire_version(self, newest).await
+    }
+
+    async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError> {
+        Self::claim(self, request).await
+    }
+
+    async fn active_turn(&self, role: &str) -> Option<Token> {
+        Self::active_turn(self, role).await
+    }
+
+    async fn leave(&self) -> StopReason {
+        hand_over(self).await;
+        Self::leave(self).await
+    }
+}
+
+/// Lets others take over the roles of this member first. Otherwise they wait until it can't be at work any more.
+pub async fn hand_over(gms: &Gms) {
+    let me = gms.me().id;
+    let owns_any = |view: &Option<Arc<View>>| {
+        view.as_ref().is_some_and(|view| view.roles().iter().any(|role| role.member() == Some(me)))
+    };
+    let mut views = gms.watch_view();
+    let is_owner = owns_any(&views.borrow());
+    let lease = gms.lease();
+    if is_owner && gms.drain().await.is_ok() {
+        tokio::select! {
+            // If work takes longer, it ends with the member.
+            _ = timeout(HANDOVER_MAX, views.wait_for(|view| !owns_any(view))) => {}
+            // Without a majority, no view will show the handover.
+            () = lease.ended() => {}
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! What a program can choose.
+
+use std::fmt;
+use std::path::Path;
+
+use crate::archive::{self, Archive};
+use crate::error::Error;
+use crate::tls::Identity;
+
+/// Settings for [`serve`](crate::serve) and [`router`](crate::router).
+#[derive(Default)]
+pub struct Options {
+    pub(crate) secret: Option<String>,
+    pub(crate) identity: Option<Identity>,
+    pub(crate) archive: Archive,
+}
+
+impl Options {
+    /// Returns the defaults: no secret, no TLS, and a history in memory only.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Allows writes to those who send `Authorization: Bearer SECRET`. Reads stay open to all.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless the secret is one word of printable ASCII. White space around it is ignored.
+    pub fn secret(self, secret: &str) -> Result<Self, Error> {
+        let secret = secret.trim();
+        if secret.is_empty() || !secret.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(Error::Secret);
+        }
+        Ok(Self { secret: Some(secret.into()), ..self })
+    }
+
+    /// Makes [`serve`](crate::serve) speak HTTPS. A mounted router leaves TLS to your server.
+    ///
+    /// Both PEM files are read for each connection, so a renewed certificate is used at once. The
+    /// process's default rustls provider is neither used nor set.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a file can't be read, or if the key does not fit the certificate.
+    pub fn tls(self, cert: impl AsRef<Path>, key: impl AsRef<Path>) -> Result<Self, Error> {
+        Ok(Self { identity: Some(Identity::new(cert.as_ref(), key.as_ref())?), ..self })
+    }
+
+    /// Keeps what `gms why` and `gms history` know across restarts, in `path` and `path.old`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file can't be read or written.
+    pub fn history_file(self, path: impl AsRef<Path>) -> Result<Self, Error> {
+        let path = path.as_ref();
+        Ok(Self { archive: archive::open(path).map_err(|error| Error::History(path.into(), error))?, ..self })
+    }
+}
+
+impl fmt::Debug for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The secret must not reach a log.
+        f.debug_struct("Options").field("tls", &self.identity).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,121 @@
+//! Errors of the HTTP interface: `application/problem+json`, with a sentence that says what to do.
+
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use gms_api::convert;
+use gms_core::roles::MoveRefusal;
+use gms_core::{ClaimError, CommandError, ForgetError, MoveError, SeedsError};
+
+/// An error as the client sees it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Problem {
+    pub(crate) status: StatusCode,
+    pub(crate) detail: String,
+    pub(crate) code: Option<&'static str>,
+}
+
+impl Problem {
+    pub(crate) fn new(status: StatusCode, detail: impl Into<String>) -> Self {
+        Self { status, detail: detail.into(), code: None }
+    }
+
+    pub(crate) fn with_code(self, code: &'static str) -> Self {
+        Self { code: Some(code), ..self }
+    }
+
+    pub(crate) fn stuck() -> Self {
+        Self::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the protocol's loop did not answer in time: look at the member's log and load, then try again",
+        )
+    }
+}
+
+impl From<CommandError> for Problem {
+    fn from(error: CommandError) -> Self {
+        match error {
+            CommandError::NoSuchMember => Self::new(
+                StatusCode::NOT_FOUND,
+                "the member left the view in this moment: ask GET /v1/view who is in it",
+            ),
+            CommandError::NotNow => Self::new(
+                StatusCode::CONFLICT,
+                "this member can't do that now, since it is not in a view, isolated or leaving: ask another member, \
+                 or try again when GET /readyz answers 200",
+            ),
+            CommandError::Needed => Self::new(
+                StatusCode::CONFLICT,
+                "the cluster needs this member for a majority of its seeds: first start a seed that is down (gms seeds \
+                 shows them), or add one with gms seeds add",
+            ),
+            CommandError::Record(fault) => Self::new(StatusCode::UNPROCESSABLE_ENTITY, fault.to_string()),
+            CommandError::WireVersion(all) => Self::new(
+                StatusCode::CONFLICT,
+                format!("not every member speaks that wire version: all of them speak {all}"),
+            ),
+            CommandError::Stopped => {
+                Self::new(StatusCode::SERVICE_UNAVAILABLE, "this member has stopped: ask another member")
+            }
+        }
+    }
+}
+
+impl From<SeedsError> for Problem {
+    fn from(error: SeedsError) -> Self {
+        match error {
+            SeedsError::Command(error) => error.into(),
+            error => Self::new(StatusCode::CONFLICT, error.to_string()),
+        }
+    }
+}
+
+impl From<MoveError> for Problem {
+    fn from(error: MoveError) -> Self {
+        match error {
+            MoveError::Command(error) => error.into(),
+            MoveError::Refused(refusal @ MoveRefusal::NoSuchRole { .. }) => {
+                Self::new(StatusCode::NOT_FOUND, refusal.to_string())
+            }
+            MoveError::Refused(refusal) => Self::new(StatusCode::CONFLICT, refusal.to_string()),
+        }
+    }
+}
+
+impl From<ForgetError> for Problem {
+    fn from(error: ForgetError) -> Self {
+        match error {
+            ForgetError::Command(error) => error.into(),
+            ForgetError::Unknown(_) => {
+                Self::new(StatusCode::NOT_FOUND, error.to_string()).with_code("unknown_role")
+            }
+            _ => Self::new(StatusCode::CONFLICT, error.to_string()),
+        }
+    }
+}
+
+impl From<ClaimError> for Problem {
+    fn from(error: ClaimError) -> Self {
+        use ClaimError as E;
+        let status = match error {
+            E::Name(_) | E::Address(_) | E::Options(_) | E::NoShardCount(_) => {
+                StatusCode::UNPROCESSABLE_ENTITY
+            }
+            E::TooManyClaims | E::TooManyRoles { .. } | E::TableFull => StatusCode::TOO_MANY_REQUESTS,
+            E::Starting | E::NoMajority | E::Undecided | E::Draining | E::Stopped => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
+            E::Expired | E::Closed => StatusCode::GONE,
+            _ => StatusCode::CONFLICT,
+        };
+        Self::new(status, error.to_string()).with_code(error.code())
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let title = self.status.canonical_reason().unwrap_or("Error");
+        let body = axum::Json(convert::problem(self.status.as_u16(), title, self.detail, self.code));
+        let kind = HeaderValue::from_static("application/problem+json");
+        (self.status, [(header::CONTENT_TYPE, kind)], body).into_response()
+    }
+}

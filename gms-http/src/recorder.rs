@@ -1,0 +1,138 @@
+//! Turns a member's events into those of the API, and keeps them for its readers.
+
+mod vitals;
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, SystemTime};
+
+use gms_api::convert::{self, Names};
+use gms_api::{Event, EventKind};
+use gms_core::event::Event as Core;
+use gms_core::view::View;
+use gms_core::{EventStream, Gms, StampedEvent, clock};
+use tokio::sync::oneshot;
+
+use crate::archive::Archive;
+use crate::backlog::Backlog;
+use crate::options::Options;
+
+/// Events that a reader can catch up with.
+const BACKLOG_EVENTS: usize = 1024;
+/// How long the history file may take for the last events.
+const FLUSH_MAX: Duration = Duration::from_millis(500);
+
+/// Feeds `/v1/events`, `/v1/history` and `/v1/explain`.
+#[derive(Debug)]
+pub struct Recorder {
+    pub(crate) gms: Gms,
+    pub(crate) backlog: Backlog,
+    pub(crate) archive: Archive,
+    names: Names,
+    /// The view of the last event, which the next one is compared with.
+    view: Option<Arc<View>>,
+    load: vitals::Gauge,
+}
+
+impl Recorder {
+    /// Continues the history of `options`.
+    pub fn new(gms: &Gms, options: &Options) -> Self {
+        let mut names = Names::default();
+        gms.view().inspect(|view| names.learn_view(view));
+        let backlog = Backlog::new(&gms.me().name, BACKLOG_EVENTS, first_id());
+        Self {
+            gms: gms.clone(),
+            backlog,
+            archive: options.archive.clone(),
+            names,
+            view: None,
+            load: vitals::Gauge::default(),
+        }
+    }
+
+    /// Records that the process has started, and returns that event.
+    pub fn started(&self, at: SystemTime, http: Option<SocketAddr>, socket: Option<&Path>) -> Event {
+        let me = self.gms.me();
+        let event = convert::event(at, &me.name, convert::started(&me, http, socket));
+        self.archive.remember(&event);
+        event
+    }
+
+    /// Converts an event, and adds what this process knows about it.
+    pub fn describe(&mut self, stamped: &StampedEvent) -> Event {
+        self.names.learn_event(&stamped.event);
+        let mut kind = convert::event_kind(&stamped.event, &self.names);
+        match &mut kind {
+            EventKind::Rejoined(_) => self.view = None,
+            EventKind::ViewInstalled { changes, .. } => {
+                if let Core::ViewInstalled(change) = &stamped.event {
+                    let before = self.view.replace(Arc::clone(&change.view));
+                    changes.jobs =
+                        convert::job_changes(before.as_deref(), change, &convert::stamp(stamped.at));
+                }
+            }
+            EventKind::MemberSuspected { note, .. } => note.clone_from(&stamped.note),
+            EventKind::Paused { vitals, .. }
+            | EventKind::Isolated { vitals, .. }
+            | EventKind::Excluded { vitals, .. } => *vitals = Some(self.load.read(&self.gms)),
+            _ => {}
+        }
+        convert::event(stamped.at, &stamped.me, kind)
+    }
+
+    /// Keeps an event, and sends it to the readers.
+    pub fn record(&self, event: &Event) {
+        self.archive.remember(event);
+        self.backlog.push(event);
+    }
+
+    /// Ends the readers' streams, and waits for the history file.
+    pub fn close(&self, timeout: Duration) {
+        self.backlog.close();
+        self.archive.flush(timeout);
+    }
+
+    /// Records on a thread, until the member stops or the sender is dropped.
+    pub(crate) fn spawn(
+        mut self,
+        mut events: EventStream,
+        http: Option<SocketAddr>,
+    ) -> std::io::Result<(oneshot::Sender<()>, JoinHandle<()>)> {
+        let (wanted, mut unwanted) = oneshot::channel();
+        let mut start = Some(clock::wall());
+        let work = async move {
+            while let Some(stamped) = tokio::select! {
+                biased;
+                next = events.next_stamped() => next,
+                _ = &mut unwanted => None,
+            } {
+                // A member alone has joined before this call, and must not seem to join before its start.
+                if let Some(start) = start.take() {
+                    self.started(start.min(stamped.at - Duration::from_micros(1)), http, None);
+                }
+                let event = self.describe(&stamped);
+                self.record(&event);
+            }
+            self.close(FLUSH_MAX);
+        };
+        Ok((wanted, crate::thread::spawn("gms-recorder", Box::pin(work))?))
+    }
+}
+
+/// Random, so that other runs and members have other ids. Ids stay below 2^53, for JavaScript.
+fn first_id() -> u64 {
+    getrandom::u64().map_or_else(|_| clock::unix_us(), |random| random >> 12)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::first_id;
+
+    #[test]
+    fn members_that_start_together_share_no_ids() {
+        let (one, other) = (first_id(), first_id());
+        assert!(one.abs_diff(other) > 1_000_000 && one.max(other) < 1 << 52, "{one} {other}");
+    }
+}

@@ -1,0 +1,92 @@
+//! Which handler answers which route.
+
+mod auth;
+mod body;
+mod call;
+mod claims;
+mod dashboard;
+mod events;
+mod jobs;
+mod keys;
+mod members;
+mod monitoring;
+mod openapi;
+mod own;
+mod past;
+mod roles;
+mod seeds;
+mod table;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::http::{StatusCode, Uri};
+use gms_api::routes;
+use tokio::sync::Semaphore;
+
+use crate::app::{Access, App, Limits};
+use crate::problem::Problem;
+use table::Table;
+
+/// The routes alone. Other paths are left to the application.
+pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Router {
+    let readers = Arc::new(Semaphore::new(limits.event_readers));
+    Table::new(app, access, limits)
+        .json(routes::READY, monitoring::ready)
+        .json(routes::HEALTHY, monitoring::healthy)
+        .raw(routes::METRICS.spec, monitoring::metrics)
+        .json(routes::TARGETS, monitoring::targets)
+        .raw(routes::DASHBOARD.spec, |_| dashboard::page())
+        .raw(routes::OPENAPI.spec, openapi::document)
+        .json(routes::VIEW, members::view)
+        .json(routes::MEMBER, members::one)
+        .json(routes::EXPLAIN, past::why)
+        .json(routes::HISTORY, past::history)
+        .raw(routes::EVENTS.spec, move |call| events::follow(call, Arc::clone(&readers)))
+        .json(routes::SEEDS, seeds::list)
+        .json(routes::ROLES, roles::list)
+        .json(routes::ROLE, roles::one)
+        .json(routes::EXPLAIN_ROLE, jobs::why)
+        .json(routes::TIMELINE, jobs::timeline)
+        .json(routes::ACTIVE, roles::active)
+        .json(routes::KEYS, keys::list)
+        .json(routes::CONFIG, own::config)
+        .json(routes::LEAVE, own::leave)
+        .json(routes::DRAIN, |call| own::drain(call, true))
+        .json(routes::UNDRAIN, |call| own::drain(call, false))
+        .json(routes::MOVE_ROLE, roles::move_role)
+        .json(routes::FORGET_ROLE, roles::forget)
+        .json(routes::CHANGE_TAGS, own::change_tags)
+        .json(routes::LIMIT_WIRE_VERSION, own::limit_wire_version)
+        .json(routes::CHANGE_SEEDS, seeds::change)
+        .json(routes::STEP_SEEDS, seeds::step)
+        .json(routes::RECOVER, seeds::recover)
+        .json(routes::SUSPECT, members::suspect)
+        .json(routes::CHECK, members::check)
+        .json(routes::REMOVE, members::remove)
+        .json(routes::OPEN_CLAIM, claims::open)
+        .json(routes::CLAIM, claims::read)
+        .json(routes::RENEW, claims::renew)
+        .json(routes::REPORT, claims::report)
+        .json(routes::PROPOSE, claims::propose)
+        .json(routes::RELEASE, claims::release)
+        .json(routes::CLOSE_CLAIM, claims::close)
+        .raw(routes::OPEN_PROOF.spec, claims::open_proof)
+        .finish()
+        .method_not_allowed_fallback(wrong_method)
+}
+
+/// The routes for a listener of their own.
+pub(crate) fn standalone(app: Arc<App>, access: Access, limits: &Limits) -> Router {
+    mountable(app, access, limits).fallback(nothing_here)
+}
+
+async fn nothing_here(uri: Uri) -> Problem {
+    let detail = format!("there is nothing at {}: open / in a browser, or see /v1/openapi.json", uri.path());
+    Problem::new(StatusCode::NOT_FOUND, detail)
+}
+
+async fn wrong_method(uri: Uri) -> Problem {
+    let detail = format!("{} takes another method: GET to read, POST to change something", uri.path());
+    Problem::new(StatusCode::METHOD_NOT_ALLOWED, detail)
+}

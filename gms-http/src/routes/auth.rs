@@ -1,0 +1,97 @@
+//! Who may ask and write: on loopback every program of this machine, but no page of a browser; elsewhere anyone may ask, and
+//! whoever knows the secret may write.
+
+use axum::http::{HeaderMap, StatusCode, header};
+use subtle::ConstantTimeEq as _;
+
+use crate::app::{Access, Writes};
+use crate::problem::Problem;
+
+/// Lets a write through, or says what it lacks.
+pub(super) fn check_write(writes: &Writes, headers: &HeaderMap) -> Result<(), Problem> {
+    refusal(writes, headers).or_else(|| not_json(headers)).map_or(Ok(()), Err)
+}
+
+/// Refuses requests for a name that leads here but is none of this machine's. A page elsewhere could otherwise have its
+/// own name resolved to 127.0.0.1, and the browser would take this interface for a part of that page.
+pub(super) fn check_host(access: &Access, headers: &HeaderMap) -> Result<(), Problem> {
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or("localhost");
+    if access.is_local && !names_this_host(host) {
+        let detail = format!("{host:?} is not a name of this machine: ask for 127.0.0.1 or localhost");
+        return Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, detail));
+    }
+    Ok(())
+}
+
+/// Names that nobody else can let point somewhere: addresses, and `localhost`.
+fn names_this_host(host: &str) -> bool {
+    let name = host
+        .rsplit_once(':')
+        .filter(|(_, port)| port.bytes().all(|b| b.is_ascii_digit()))
+        .map_or(host, |(name, _)| name);
+    let bare = name.trim_start_matches('[').trim_end_matches(']');
+    bare.parse::<std::net::IpAddr>().is_ok() || name == "localhost" || name.ends_with(".localhost")
+}
+
+fn refusal(writes: &Writes, headers: &HeaderMap) -> Option<Problem> {
+    match writes {
+        Writes::Anyone => foreign_origin(headers).then(|| {
+            Problem::new(
+                StatusCode::FORBIDDEN,
+                "writes from web pages are refused: use gms or another client, or --http-secret",
+            )
+        }),
+        Writes::Nobody => Some(Problem::new(
+            StatusCode::FORBIDDEN,
+            "writes are refused, since this interface may be open beyond loopback without a secret: start the member with \
+             --http-secret FILE, or with Options::secret if it is embedded",
+        )),
+        Writes::Bearer(secret) if bears(headers, secret) => None,
+        Writes::Bearer(_) if sent_secret(headers).is_some() => Some(Problem::new(
+            StatusCode::UNAUTHORIZED,
+            "the secret is wrong: use the one that this member was started with (--http-secret)",
+        )),
+        Writes::Bearer(_) => Some(Problem::new(
+            StatusCode::UNAUTHORIZED,
+            "writes need the member's secret: send Authorization: Bearer SECRET, or give gms --http-secret FILE",
+        )),
+    }
+}
+
+/// Refuses what a page elsewhere could have a browser send without asking: that is never JSON.
+fn not_json(headers: &HeaderMap) -> Option<Problem> {
+    let kind = headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+    let is_json =
+        kind.split(';').next().is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json"));
+    let detail = "writes need the header Content-Type: application/json, also without a body";
+    (!is_json).then(|| Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail))
+}
+
+/// Whether a browser sent this for some page: no page has business here, and a secret that could tell them apart is
+/// not configured.
+fn foreign_origin(headers: &HeaderMap) -> bool {
+    headers.contains_key(header::ORIGIN)
+}
+
+fn sent_secret(headers: &HeaderMap) -> Option<&str> {
+    headers.get(header::AUTHORIZATION)?.to_str().ok()?.strip_prefix("Bearer ")
+}
+
+fn bears(headers: &HeaderMap, secret: &str) -> bool {
+    sent_secret(headers).is_some_and(|sent| sent.trim().as_bytes().ct_eq(secret.as_bytes()).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_addresses_and_localhost_are_names_of_this_machine() {
+        for host in ["127.0.0.1:7780", "127.0.0.1", "[::1]:7780", "localhost:7780", "gms.localhost"] {
+            assert!(names_this_host(host), "{host}");
+        }
+        for host in ["evil.example:7780", "localhost.evil.example", "127.0.0.1.evil.example:80", "", "x:y"] {
+            assert!(!names_this_host(host), "{host}");
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! A request that has passed the guards.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{FromRequestParts as _, NestedPath, Query, RawPathParams};
+use axum::http::request::Parts;
+use serde::de::DeserializeOwned;
+
+use crate::app::App;
+use crate::problem::Problem;
+
+/// A request to a route that takes `In`.
+pub(super) struct Call<In = ()> {
+    pub(super) app: Arc<App>,
+    /// The member or role in the path, if the route has one.
+    pub(super) name: String,
+    /// The listener's port, if it is ours.
+    pub(super) port: Option<u16>,
+    pub(super) head: Parts,
+    body: Bytes,
+    input: PhantomData<fn() -> In>,
+}
+
+impl Call {
+    pub(super) async fn new(
+        app: Arc<App>,
+        port: Option<u16>,
+        mut head: Parts,
+        body: Bytes,
+    ) -> Result<Self, Problem> {
+        let params = RawPathParams::from_request_parts(&mut head, &()).await.map_err(|error| {
+            Problem::new(error.status(), format!("{error}: write the name percent-encoded in UTF-8"))
+        })?;
+        // The path at which the routes are mounted may have parameters of its own.
+        let name = params.iter().last().map(|(_, name)| name.to_owned()).unwrap_or_default();
+        Ok(Self { app, name, port, head, body, input: PhantomData })
+    }
+
+    /// The path at which an application has mounted the routes, unless it has parameters.
+    pub(super) fn prefix(&self) -> Option<&str> {
+        let path = self.head.extensions.get::<NestedPath>()?.as_str();
+        (!path.contains('{')).then(|| path.trim_end_matches('/'))
+    }
+
+    pub(super) fn taking<In>(self) -> Call<In> {
+        let Self { app, name, port, head, body, .. } = self;
+        Call { app, name, port, head, body, input: PhantomData }
+    }
+}
+
+impl<In: DeserializeOwned> Call<In> {
+    /// Parses the body. `advice` tells a client what to send instead.
+    pub(super) fn body(&self, advice: &str) -> Result<In, Problem> {
+        let parsed = Json::from_bytes(&self.body).map(|Json(input)| input);
+        parsed.map_err(|error| Problem::new(error.status(), format!("{}: {advice}", error.body_text())))
+    }
+
+    /// Parses the query in the same way.
+    pub(super) fn query(&self, advice: &str) -> Result<In, Problem> {
+        let parsed = Query::try_from_uri(&self.head.uri).map(|Query(input)| input);
+        parsed.map_err(|error| Problem::new(error.status(), format!("{}: {advice}", error.body_text())))
+    }
+}

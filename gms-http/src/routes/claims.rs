@@ -1,0 +1,132 @@
+//! The client protocol, as `docs/reference/clients.md` describes it.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse;
+use gms_api::{Claim, ClaimQuery, ClaimRequest, Entry, Proof, Released, Report, TurnsRequest, convert};
+use gms_core::clients::{self, ClaimState};
+use gms_core::{ClaimError, ClientClaim, RoleOptions, Token, roles};
+
+use super::call::Call;
+use crate::problem::Problem;
+use crate::seat::Seat;
+
+const SHAPE: &str = r#"send {"role": "NAME"}, {"lock": "NAME"} or {"shards": "NAME", "count": NUMBER}"#;
+const REPORT_SHAPE: &str = r#"a report is {"unfit": "unhealthy"}, {"unfit": "pausing"}, or {} when fit"#;
+const ENTRY_SHAPE: &str = "send token and after, with either start_ms, missed and next_ms, or only next_ms, \
+                           or an outcome: timed_out, interrupted, or exited with an exit_code";
+
+pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
+    let (request, app) = (call.body(SHAPE)?, &call.app);
+    app.claims.admit()?;
+    let death = request.proof.as_ref().map(|id| app.proofs.find(id)).transpose()?;
+    let claim = app.control.claim(wanted(&request)?).await?;
+    // Every free lock is undecided for a moment.
+    let is_stuck = |state: &ClaimState| !matches!(state.obstacle, None | Some(ClaimError::Undecided));
+    // A client that hangs up during this wait drops the claim, and leaves the queue at once.
+    let state = wait(&claim, request.wait_ms, |state| !state.turns.is_empty() || is_stuck(state)).await?;
+    Ok(convert::claim(app.claims.insert(claim, death)?, state))
+}
+
+fn wanted(request: &ClaimRequest) -> Result<clients::ClaimRequest, Problem> {
+    let wrong = |detail: &str| Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, detail));
+    let wanted = match (&request.role, &request.lock, &request.shards, request.count) {
+        (Some(name), None, None, None) => clients::ClaimRequest::role(name),
+        (None, Some(name), None, None) => clients::ClaimRequest::lock(name),
+        (None, None, Some(_), _) if request.is_try => {
+            return wrong("shards can't be tried: leave out \"try\"");
+        }
+        (None, None, Some(name), Some(count)) => clients::ClaimRequest::shards(name, count),
+        _ => return wrong(&format!("a claim is for one role, lock or group: {SHAPE}")),
+    };
+    let wanted = wanted.options(options(request)?);
+    Ok(if request.is_try { wanted.without_waiting() } else { wanted })
+}
+
+fn options(request: &ClaimRequest) -> Result<RoleOptions, Problem> {
+    let report = read_report(request.report.clone().unwrap_or_default())?;
+    let mut options = RoleOptions::new().priority(request.priority.unwrap_or(0)).report(report);
+    options = request.address.iter().fold(options, RoleOptions::address);
+    options = request.schedule.iter().fold(options, RoleOptions::schedule);
+    options = request.label.iter().fold(options, RoleOptions::label);
+    Ok(request
+        .preempt_after_ms
+        .map(Duration::from_millis)
+        .into_iter()
+        .fold(options, RoleOptions::preempt_after))
+}
+
+fn read_report(report: Report) -> Result<roles::Report, Problem> {
+    convert::read_report(report).ok_or_else(|| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, REPORT_SHAPE))
+}
+
+pub(super) async fn report(call: Call<Report>) -> Result<Claim, Problem> {
+    let (claim, report) = (call.app.claims.counted(&call.name)?, read_report(call.body(REPORT_SHAPE)?)?);
+    Ok(convert::claim(call.name, claim.report(report).await?))
+}
+
+pub(super) async fn propose(call: Call<Entry>) -> Result<Claim, Problem> {
+    let claim = call.app.claims.counted(&call.name)?;
+    let entry = convert::read_entry(&call.body(ENTRY_SHAPE)?);
+    let entry = entry.ok_or_else(|| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, ENTRY_SHAPE))?;
+    Ok(convert::claim(call.name, claim.propose(entry).await?))
+}
+
+pub(super) async fn read(call: Call<ClaimQuery>) -> Result<Claim, Problem> {
+    let query = call.query("write ?after=VERSION&wait_ms=NUMBER")?;
+    let claim = call.app.claims.counted(&call.name)?;
+    call.head.extensions.get().into_iter().for_each(Seat::recognise);
+    Ok(convert::claim(call.name, wait(&claim, query.wait_ms, |state| state.version > query.after).await?))
+}
+
+/// Returns the state once it `is_news`, but early enough for the client to renew.
+async fn wait(
+    claim: &ClientClaim,
+    wait_ms: Option<u64>,
+    is_news: impl Fn(&ClaimState) -> bool,
+) -> Result<ClaimState, ClaimError> {
+    let mut state = claim.state()?;
+    let wait = wait_ms.map_or(Duration::MAX, Duration::from_millis).min(state.renew_within);
+    let mut over = std::pin::pin!(tokio::time::sleep(wait));
+    while !is_news(&state) && !wait.is_zero() {
+        tokio::select! {
+            newer = claim.changed(state.version) => state = newer?,
+            () = &mut over => break,
+        }
+    }
+    Ok(state)
+}
+
+pub(super) async fn renew(call: Call<TurnsRequest>) -> Result<Claim, Problem> {
+    let (claim, turns) = (call.app.claims.counted(&call.name)?, turns(&call)?);
+    Ok(convert::claim(call.name, claim.renew(turns).await?))
+}
+
+pub(super) async fn release(call: Call<TurnsRequest>) -> Result<Released, Problem> {
+    let turns = turns(&call)?;
+    if let Some(claim) = call.app.claims.find(&call.name) {
+        claim.release(turns).await;
+    }
+    Ok(Released::default())
+}
+
+fn turns(call: &Call<TurnsRequest>) -> Result<Vec<(String, Token)>, Problem> {
+    let request = call.body(r#"send {"turns": [{"role": "NAME", "token": NUMBER}]}"#)?;
+    Ok(request.turns.into_iter().map(|turn| (turn.role, Token(turn.token))).collect())
+}
+
+pub(super) async fn close(call: Call) -> Result<Released, Problem> {
+    if let Some(claim) = call.app.claims.find(&call.name) {
+        claim.close().await;
+    }
+    Ok(Released::default())
+}
+
+pub(super) async fn open_proof(mut call: Call) -> Result<impl IntoResponse, Problem> {
+    let mut proof = Proof::default();
+    proof.id = call.app.proofs.open(call.head.extensions.remove())?;
+    // This frees the connection's seat and buffers. The proof keeps its socket open.
+    Ok(([(header::CONNECTION, "close")], Json(proof)))
+}

@@ -1,0 +1,42 @@
+//! `GET /`: one page that shows the cluster live, without a request to anywhere else.
+
+use axum::http::header;
+use axum::response::IntoResponse;
+
+/// Parts of the page, in files of their own so that editors know their languages.
+const PAGE: &str = concat!(
+    "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">",
+    "<meta name=\"viewport\" content=\"width=device-width\"><title>GMS</title><style>",
+    include_str!("dashboard/style.css"),
+    "</style></head><body>",
+    include_str!("dashboard/page.html"),
+    "<script>",
+    include_str!("dashboard/common.js"),
+    include_str!("dashboard/jobs.js"),
+    include_str!("dashboard/app.js"),
+    "</script></body></html>"
+);
+
+/// The page may talk to this member only, whatever a member's name contains, and no other page may frame it.
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; \
+                      connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+/// Answers with the page.
+pub(super) async fn page() -> impl IntoResponse {
+    let headers = [
+        (header::CONTENT_TYPE, "text/html; charset=utf-8"),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::CACHE_CONTROL, "no-cache"),
+    ];
+    (headers, PAGE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::PAGE;
+
+    #[test]
+    fn the_page_stays_small() {
+        assert!(PAGE.len() < 150 << 10, "{} bytes: people open it while the network is bad", PAGE.len());
+    }
+}

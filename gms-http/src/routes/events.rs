@@ -1,0 +1,50 @@
+//! `GET /v1/events`: events as they happen, as server-sent events.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::IntoResponse;
+use axum::response::sse::{Event, KeepAlive, Sse};
+use futures_util::stream::{self, StreamExt as _};
+use tokio::sync::Semaphore;
+
+use super::call::Call;
+use crate::problem::Problem;
+use crate::seat::Seat;
+
+/// Silence after which a comment is sent, so that both ends notice a dead connection.
+const KEEP_ALIVE: Duration = Duration::from_secs(5);
+
+/// Streams the events after `Last-Event-ID`, or else from now on.
+pub(super) async fn follow(call: Call, readers: Arc<Semaphore>) -> Result<impl IntoResponse, Problem> {
+    let room = readers.try_acquire_owned().map_err(|_| {
+        Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "too many follow this member's events already: end some of them, or ask another member",
+        )
+    })?;
+    // The server of an application that has mounted the routes has no seats.
+    let held = (room, call.head.extensions.get::<Seat>().map(Seat::follow));
+    let resume =
+        call.head.headers.get("last-event-id").filter(|id| !id.is_empty()).map(event_id).transpose()?;
+    let last = resume.unwrap_or_else(|| call.app.backlog.newest());
+    // An id without data is no event. It lets a reader resume even if it is cut off before its first.
+    let position = resume.is_none().then(|| Event::default().id(last.to_string()));
+    let events = stream::unfold((call.app, last, held), |(app, last, held)| async move {
+        let entry = app.backlog.after(last).await?;
+        let event = Event::default().id(entry.id.to_string()).event(&entry.name).data(&entry.json);
+        Some((event, (app, entry.id, held)))
+    });
+    let stream = stream::iter(position).chain(events).map(Ok::<_, Infallible>);
+    Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
+}
+
+/// Starting from the present instead would lose events without a word.
+fn event_id(header: &HeaderValue) -> Result<u64, Problem> {
+    header.to_str().ok().and_then(|id| id.trim().parse().ok()).ok_or_else(|| {
+        let detail = "Last-Event-ID is not a whole number: send the id of the last event, or 0 for all";
+        Problem::new(StatusCode::BAD_REQUEST, detail)
+    })
+}

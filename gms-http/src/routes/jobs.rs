@@ -1,0 +1,85 @@
+//! The past of jobs: where they moved, and why.
+
+use axum::http::StatusCode;
+use gms_api::{JobChange, JobState, JobStory, Role, StoryLine, Timeline, convert};
+use gms_core::clock;
+use gms_core::roles::label;
+
+use super::call::Call;
+use super::roles::now_ms;
+use crate::problem::Problem;
+
+pub(super) async fn timeline(call: Call) -> Result<Timeline, Problem> {
+    let mut timeline = Timeline::default();
+    (timeline.now, timeline.moves) = (convert::stamp(clock::wall()), call.app.archive.moves());
+    Ok(timeline)
+}
+
+pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Problem> {
+    let status = app.status().await?;
+    let (me, view) = (&status.me.name, status.view.as_deref());
+    let group_of = |role: &str| view?.group_of(role).map(String::from);
+    let mut roles = convert::roles(&status, now_ms()).roles;
+    roles.retain(|it| it.job.is_some() || it.lock.is_some() || status.is_stale());
+    roles.retain(|it| it.role == name || group_of(&it.role).as_ref() == Some(&name));
+    let past = app.archive.job(group_of(&name).as_ref().filter(|_| !roles.is_empty()).unwrap_or(&name));
+    let shown = label(&name);
+    let mut story = JobStory::default();
+    story.summary = match &roles[..] {
+        [] if past.is_empty() => {
+            let detail = format!("{me} has never seen a job {name:?}: gms roles lists the jobs");
+            return Err(Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_role"));
+        }
+        _ if status.is_stale() => {
+            story.advice.push("Ask another member with --at.".into());
+            format!("{me} is not in contact with the cluster, so it can't know who has {shown}.")
+        }
+        [] => format!("Nobody asks for {shown} any more."),
+        [role] => summary(role),
+        shards => {
+            let owned = shards.iter().filter(|shard| shard.owner.is_some()).count();
+            format!("{owned} of the {} shards of {shown} have an owner.", shards.len())
+        }
+    };
+    for problem in roles.iter().flat_map(|role| &role.job).flat_map(|job| &job.problems) {
+        if !story.summary.contains(&problem.what) {
+            story.summary = format!("{} {}", story.summary, problem.what).trim_start().into();
+            // The reader has just followed that advice.
+            story
+                .advice
+                .extend((!problem.next.starts_with("gms why")).then(|| format!("Next: {}", problem.next)));
+        }
+    }
+    story.advice.extend(last_loss(&past));
+    story.story = past.iter().map(line).collect();
+    (story.role, story.asked, story.since) = (name, me.clone(), app.archive.views(0).since);
+    Ok(story)
+}
+
+/// Where a job is. Without an owner, its problems say it.
+fn summary(role: &Role) -> String {
+    let name = label(&role.role);
+    let Some(job) = &role.job else {
+        return format!("{name} is a lock, and {} holds it.", role.owner.as_deref().unwrap_or("nobody"));
+    };
+    let Some(owner) = &role.owner else { return String::new() };
+    let mut text = format!("{owner} {} {name}.", if job.state == JobState::Running { "runs" } else { "has" });
+    text.extend(role.moves_to.iter().map(|to| format!(" It is moving to {to}.")));
+    text.extend(job.next_run.iter().map(|at| format!(" Its next run is due at {at}.")));
+    text
+}
+
+/// Points to the last owner's own story, if that is why the job moved.
+fn last_loss(past: &[JobChange]) -> Option<String> {
+    let (from, cause) = past.iter().rev().find_map(|it| Some((it.from.as_ref()?, it.cause.as_deref())))?;
+    matches!(cause?, "crashed" | "unreachable")
+        .then(|| format!("`gms why {from}` tells what happened to {from}."))
+}
+
+fn line(change: &JobChange) -> StoryLine {
+    let mut line = StoryLine::default();
+    line.at =
+        change.at.parse::<jiff::Timestamp>().map_or_else(|_| change.at.clone(), |at| format!("{at:.3}"));
+    line.text = format!("{}.", change.text);
+    line
+}

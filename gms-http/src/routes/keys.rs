@@ -1,0 +1,39 @@
+//! The request about keys.
+
+use axum::http::StatusCode;
+use gms_api::{Keys, MemberKey};
+use gms_core::transport::DropReason;
+
+use super::call::Call;
+use crate::problem::Problem;
+
+/// What protects the messages of each member, as far as this one has heard it.
+pub(super) async fn list(Call { app, .. }: Call) -> Result<Keys, Problem> {
+    let Some(source) = &app.extras.keys else {
+        let detail = match app.extras.config {
+            Some(_) => "this member runs over QUIC, which has certificates instead of keys",
+            None => "this member is embedded in a program, and does not show keys: ask one that gms runs",
+        };
+        return Err(Problem::new(StatusCode::NOT_FOUND, detail));
+    };
+    let (status, own, heard) = (app.status().await?, source.own(), source.heard());
+    let mut answer = Keys::default();
+    for member in status.members.into_iter().map(|row| row.member) {
+        let addr = member.endpoint.addr;
+        // Without any key there is nothing to tell apart.
+        let key = if member.id == status.me.id || own == ["insecure"] {
+            own.first()
+        } else {
+            heard.iter().find(|(from, _)| *from == addr).map(|(_, key)| key)
+        };
+        let mut row = MemberKey::default();
+        (row.name, row.addr, row.key) = (member.name, addr.to_string(), key.cloned());
+        answer.members.push(row);
+    }
+    let dropped = app.control.stats().transport.dropped;
+    answer.dropped.other_key = dropped[DropReason::OtherKey];
+    answer.dropped.replayed = dropped[DropReason::Replayed];
+    answer.dropped.forged = dropped[DropReason::Forged];
+    (answer.me, answer.keys) = (status.me.name, own);
+    Ok(answer)
+}

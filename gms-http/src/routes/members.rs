@@ -1,0 +1,77 @@
+//! The requests about the members of the cluster.
+
+use axum::http::StatusCode;
+use gms_api::{Checked, Member, MemberAccepted, ReasonRequest, View, convert};
+use gms_core::event::{MemberRow, Status};
+use gms_core::member::MemberId;
+
+use super::call::Call;
+use crate::app::App;
+use crate::problem::Problem;
+
+/// Longest reason, in bytes: it travels in a view's change to every member.
+const REASON_BYTES_MAX: usize = 512;
+
+pub(super) async fn view(Call { app, .. }: Call) -> Result<View, Problem> {
+    let warnings = app.warnings().await?;
+    Ok(convert::view(&app.cluster, &app.status().await?, &warnings))
+}
+
+pub(super) async fn one(call: Call) -> Result<Member, Problem> {
+    let status = call.app.status().await?;
+    let mut member = convert::member(status.view.as_deref(), find(&status, &call.name)?);
+    member.stale = Some(status.is_stale());
+    Ok(member)
+}
+
+pub(super) async fn suspect(call: Call<ReasonRequest>) -> Result<MemberAccepted, Problem> {
+    let reason = reason(&call)?;
+    let (id, name) = other_member(&call.app, &call.name, "accuse").await?;
+    call.app.control.suspect(id, reason).await?;
+    Ok(convert::member_accepted(name))
+}
+
+pub(super) async fn check(call: Call) -> Result<Checked, Problem> {
+    let (id, name) = other_member(&call.app, &call.name, "check").await?;
+    Ok(convert::checked(name, call.app.control.check(id).await?))
+}
+
+pub(super) async fn remove(call: Call<ReasonRequest>) -> Result<MemberAccepted, Problem> {
+    let reason = reason(&call)?;
+    if reason.trim().is_empty() {
+        return Err(wrong_reason());
+    }
+    let (id, name) = other_member(&call.app, &call.name, "remove").await?;
+    call.app.control.remove(id, reason).await?;
+    Ok(convert::member_accepted(name))
+}
+
+pub(super) fn find<'a>(status: &'a Status, name: &str) -> Result<&'a MemberRow, Problem> {
+    let mut rows = status.members.iter();
+    rows.find(|row| row.member.name == name || row.member.id.to_string() == name).ok_or_else(|| {
+        let known: Vec<_> = status.members.iter().map(|row| row.member.name.as_str()).collect();
+        let known = if known.is_empty() { String::from("none yet") } else { known.join(", ") };
+        Problem::new(StatusCode::NOT_FOUND, format!("there is no member {name:?}; members are: {known}"))
+    })
+}
+
+async fn other_member(app: &App, name: &str, verb: &str) -> Result<(MemberId, String), Problem> {
+    let status = app.status().await?;
+    let member = &find(&status, name)?.member;
+    if member.id == status.me.id {
+        let detail = format!("{name:?} is the member asked, which can't {verb} itself: ask another member");
+        return Err(Problem::new(StatusCode::CONFLICT, detail));
+    }
+    Ok((member.id, member.name.clone()))
+}
+
+fn wrong_reason() -> Problem {
+    let detail = format!("a reason of 1 to {REASON_BYTES_MAX} bytes is needed: send {{\"reason\": \"…\"}}");
+    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, detail)
+}
+
+/// The reason in the body, which may be empty.
+fn reason(call: &Call<ReasonRequest>) -> Result<String, Problem> {
+    let ask = call.body(r#"send {"reason": "…"} as application/json"#)?;
+    if ask.reason.len() > REASON_BYTES_MAX { Err(wrong_reason()) } else { Ok(ask.reason) }
+}

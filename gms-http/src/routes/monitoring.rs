@@ -1,0 +1,76 @@
+//! What probes and Prometheus read.
+
+use std::net::SocketAddr;
+
+use axum::http::uri::Authority;
+use axum::http::{HeaderName, StatusCode, header};
+use gms_api::convert::{self, variant_name};
+use gms_api::{Healthy, Ready, Target, routes};
+use gms_core::event::State;
+use gms_core::metrics::Metrics;
+
+use super::call::Call;
+use crate::problem::Problem;
+
+/// The text format that all versions of Prometheus read.
+const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+pub(super) async fn healthy(call: Call) -> Result<Healthy, Problem> {
+    call.app.status().await.map(|_| convert::healthy())
+}
+
+pub(super) async fn ready(call: Call) -> Result<Ready, Problem> {
+    let state = call.app.status().await?.state;
+    let why = match state {
+        State::Member => return Ok(convert::ready()),
+        State::Joining => "it is not in a view yet: see its log for what its seeds answer",
+        State::Isolated => "it has no contact to a majority of the seeds: start them, or look at the network",
+        State::Resting => "the cluster is new, and nobody may act for it yet: wait a few seconds",
+        State::Excluded => "it is out of the view: it joins again by itself unless it runs with --no-rejoin",
+        State::Leaving => "it is leaving: ask another member",
+    };
+    Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, format!("not ready ({}): {why}", variant_name(state))))
+}
+
+pub(super) async fn metrics(
+    Call { app, .. }: Call,
+) -> Result<([(HeaderName, &'static str); 1], String), Problem> {
+    let status = app.status().await?;
+    let text = Metrics::of(&app.control.stats(), &status).to_string();
+    Ok(([(header::CONTENT_TYPE, TEXT_FORMAT)], text))
+}
+
+/// `GET /v1/sd`: each member as a target. The others are expected to serve HTTP on the same port as this one, unless their
+/// tag `http` names another.
+pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
+    let path = call.prefix().map(|prefix| format!("{prefix}{}", routes::METRICS.spec.path));
+    let Call { app, port, head, .. } = call;
+    let asked_port = || Authority::try_from(head.headers.get(header::HOST)?.as_bytes()).ok()?.port_u16();
+    let own_port = port.or_else(|| head.uri.port_u16()).or_else(asked_port).unwrap_or(80);
+    let status = app.status().await?;
+    let target = |member: &gms_core::member::Member| {
+        let port = member.tags.iter().find(|(key, _)| key == "http").and_then(|(_, port)| port.parse().ok());
+        let addr = SocketAddr::new(member.endpoint.addr.ip(), port.unwrap_or(own_port));
+        let mut target = Target::default();
+        target.targets.push(addr.to_string());
+        let labels = &mut target.labels;
+        labels.insert("cluster".into(), app.cluster.as_str().into());
+        labels.insert("member".into(), member.name.as_str().into());
+        labels.extend(path.clone().map(|path| ("__metrics_path__".into(), path)));
+        labels.extend(
+            member
+                .tags
+                .iter()
+                .map(|(key, value)| (format!("__meta_gms_tag_{}", label(key)), value.as_str().into())),
+        );
+        target
+    };
+    // If members without a cluster listed nobody, Prometheus would stop watching just when it matters.
+    let alone = status.members.is_empty().then_some(&status.me);
+    Ok(status.members.iter().map(|row| &row.member).chain(alone).map(target).collect())
+}
+
+/// `key` with the characters that labels allow.
+fn label(key: &str) -> String {
+    key.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect()
+}

@@ -1,0 +1,61 @@
+//! The requests about the member that answers.
+
+use axum::http::StatusCode;
+use gms_api::convert::{self, variant_name};
+use gms_api::{Config, Left, LimitAccepted, LimitRequest, MemberAccepted, TagsAccepted, TagsRequest};
+use gms_core::event::StopReason;
+use gms_core::wire::WireVersion;
+
+use super::call::Call;
+use crate::problem::Problem;
+
+pub(super) async fn config(Call { app, .. }: Call) -> Result<Config, Problem> {
+    let Some(mut config) = app.extras.config.clone() else {
+        let detail = "this member is embedded in a program, and has no flags: GET /v1/view shows its timing";
+        return Err(Problem::new(StatusCode::NOT_FOUND, detail));
+    };
+    let status = app.status().await?;
+    config.timing = convert::timing(&status.timing);
+    config.addr = status.me.endpoint.addr.to_string();
+    Ok(config)
+}
+
+/// Answers when the member has left.
+pub(super) async fn leave(call: Call) -> Result<Left, Problem> {
+    match call.app.control.leave().await {
+        StopReason::Left => Ok(convert::left()),
+        StopReason::LeaveTimedOut => Err(Problem::new(
+            StatusCode::GATEWAY_TIMEOUT,
+            "no view without this member was decided in time: it ends, and the others remove it as silent",
+        )),
+        other => Err(Problem::new(
+            StatusCode::CONFLICT,
+            format!("the member stopped for another reason: {}", variant_name(&other).replace('_', " ")),
+        )),
+    }
+}
+
+pub(super) async fn drain(Call { app, .. }: Call, drains: bool) -> Result<MemberAccepted, Problem> {
+    app.control.drain(drains).await?;
+    Ok(convert::member_accepted(app.status().await?.me.name))
+}
+
+pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted, Problem> {
+    const SHAPE: &str = r#"send {"set": {"KEY": "VALUE"}} or {"remove": ["KEY"]}"#;
+    let TagsRequest { set, remove, .. } = call.body(SHAPE)?;
+    if set.is_empty() && remove.is_empty() {
+        return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, format!("no tag is named: {SHAPE}")));
+    }
+    let me = call.app.status().await?.me;
+    let mut tags = me.tags;
+    tags.retain(|(key, _)| !remove.contains(key) && !set.contains_key(key));
+    tags.extend(set);
+    call.app.control.set_tags(tags.clone()).await?;
+    Ok(convert::tags_accepted(me.name, tags.into_iter().collect()))
+}
+
+pub(super) async fn limit_wire_version(call: Call<LimitRequest>) -> Result<LimitAccepted, Problem> {
+    let limit = call.body(r#"send {"limit": NUMBER} or {"limit": null}"#)?.limit;
+    call.app.control.limit_wire_version(limit.map(WireVersion)).await?;
+    Ok(convert::limit_accepted(call.app.status().await?.me.name, limit))
+}

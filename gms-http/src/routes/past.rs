@@ -1,0 +1,46 @@
+//! `GET /v1/explain/{name}` and `GET /v1/history`: what the member remembers.
+
+use axum::http::StatusCode;
+use gms_api::convert::whole_millis;
+use gms_api::{History, HistoryQuery, Story};
+use gms_core::event::MemberStatus;
+
+use super::call::Call;
+use crate::archive::{Now, explain};
+use crate::problem::Problem;
+
+pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> {
+    let status = app.status().await?;
+    let mut rows = status.members.iter();
+    let row = rows.find(|row| row.member.name == name || row.member.id.to_string() == name);
+    let name = row.map_or(name, |row| row.member.name.clone());
+    let doubted = row.filter(|row| row.status != MemberStatus::Alive);
+    let now = Now {
+        me: &status.me.name,
+        joined_in: row.map(|row| row.joined_in.0),
+        doubted_after_ms: doubted.map(|row| whole_millis(row.silent_for)),
+    };
+    match explain(&app.archive, &name, now) {
+        Some(mut story) => {
+            if status.view.as_ref().is_some_and(|view| view.is_job(&name)) {
+                story.advice.push("A job has this name too: add --role to see it.".into());
+            }
+            Ok(story)
+        }
+        None => Err(Problem::new(
+            StatusCode::NOT_FOUND,
+            format!(
+                "{} has never seen a member {name:?}: check the name, or ask a member that runs for longer, with --at",
+                now.me
+            ),
+        )),
+    }
+}
+
+pub(super) async fn history(call: Call<HistoryQuery>) -> Result<History, Problem> {
+    let query = call.query("ask for ?views=20 or ?events=50")?;
+    let mut history = call.app.archive.views(query.views.unwrap_or(usize::MAX));
+    let events = call.app.backlog.last(query.events);
+    history.events = events.iter().filter_map(|it| serde_json::from_slice(it.json.as_bytes()).ok()).collect();
+    Ok(history)
+}

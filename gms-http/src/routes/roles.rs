@@ -1,0 +1,55 @@
+//! The requests about roles.
+
+use axum::http::StatusCode;
+use gms_api::{Forgotten, MoveAccepted, MoveRequest, Role, Roles, TurnId, convert};
+
+use super::call::Call;
+use super::members::find;
+use crate::app::in_time;
+use crate::problem::Problem;
+
+pub(super) async fn list(call: Call) -> Result<Roles, Problem> {
+    Ok(convert::roles(&call.app.status().await?, now_ms()))
+}
+
+pub(super) async fn one(Call { app, name, .. }: Call) -> Result<Role, Problem> {
+    let status = app.status().await?;
+    convert::role(&status, &name, now_ms()).ok_or_else(|| {
+        let detail = if status.is_stale() {
+            format!(
+                "this member knows no role {name:?}, but it is not in contact with the cluster: ask another"
+            )
+        } else {
+            format!("no member wants the role {name:?}: GET /v1/roles lists those there are")
+        };
+        Problem::new(StatusCode::NOT_FOUND, detail)
+    })
+}
+
+pub(super) async fn active(Call { app, name, .. }: Call) -> Result<TurnId, Problem> {
+    let Some(token) = in_time(async { Ok(app.control.active_turn(&name).await) }).await? else {
+        let detail = format!("no turn in {name:?} runs here now: GET /v1/roles shows the owners");
+        return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail));
+    };
+    Ok(TurnId::new(name, token.0))
+}
+
+pub(super) async fn move_role(call: Call<MoveRequest>) -> Result<MoveAccepted, Problem> {
+    let request = call.body(r#"send {"to": "MEMBER"}"#)?;
+    let status = call.app.status().await?;
+    let to = &find(&status, &request.to)?.member;
+    call.app.control.move_role(call.name.clone(), to.id).await?;
+    let owner = status.view.as_deref().and_then(|view| view.member(&view.role(&call.name)?.member()?));
+    Ok(convert::move_accepted(call.name, owner.map(|owner| owner.name.clone()), to.name.clone()))
+}
+
+pub(super) async fn forget(Call { app, name, .. }: Call) -> Result<Forgotten, Problem> {
+    app.control.forget_role(name.clone()).await?;
+    let mut answer = Forgotten::default();
+    answer.forgotten = name;
+    Ok(answer)
+}
+
+pub(super) fn now_ms() -> u64 {
+    gms_core::clock::unix_us() / 1000
+}

@@ -1,0 +1,67 @@
+//! The requests about seeds.
+
+use axum::http::StatusCode;
+use gms_api::{Accepted, RecoverRequest, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, convert};
+use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
+use gms_core::{CommandError, SeedsError};
+
+use super::call::Call;
+use crate::problem::Problem;
+
+pub(super) async fn list(call: Call) -> Result<Seeds, Problem> {
+    Ok(convert::seeds(&call.app.status().await?))
+}
+
+pub(super) async fn change(call: Call<SeedsRequest>) -> Result<Accepted, Problem> {
+    const SHAPE: &str = r#"send {"add": "HOST:PORT"} or {"remove": "HOST:PORT"}"#;
+    let body = call.body(SHAPE)?;
+    let change = match (&body.add, &body.remove) {
+        (Some(seed), None) => SeedChange::Add(name(seed)?),
+        (None, Some(seed)) => SeedChange::Remove(name(seed)?),
+        _ => {
+            return Err(Problem::new(
+                StatusCode::UNPROCESSABLE_ENTITY,
+                format!("one seed at a time: {SHAPE}"),
+            ));
+        }
+    };
+    call.app.control.change_seeds(change, names(&body.confirm)?).await?;
+    Ok(convert::accepted())
+}
+
+pub(super) async fn step(call: Call<SeedsStepRequest>) -> Result<SeedsStep, Problem> {
+    const SHAPE: &str = r#"send {"seeds": ["HOST:PORT", …]} with the whole list"#;
+    let invalid = |why: String| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, why);
+    let body = call.body(SHAPE)?;
+    let seeds = SeedList::new(names(&body.seeds)?).map_err(|error| invalid(error.to_string()))?;
+    if seeds.is_empty() {
+        return Err(invalid(format!("no seed is named: {SHAPE}")));
+    }
+    let step = call.app.control.step_seeds(&seeds, &names(&body.confirm)?).await;
+    match step {
+        Ok(progress) => Ok(convert::seeds_step(progress == SeedProgress::Done, progress.to_string())),
+        // Callers repeat the request anyway, and a member that rejoins is soon back.
+        Err(SeedsError::Command(CommandError::NotNow)) => {
+            Ok(convert::seeds_step(false, "this member is joining, isolated or leaving".into()))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) async fn recover(call: Call<RecoverRequest>) -> Result<Accepted, Problem> {
+    const SHAPE: &str = r#"send {"lost": ["HOST:PORT", …]} with every seed that is off for good"#;
+    let body = call.body(SHAPE)?;
+    if body.lost.is_empty() {
+        return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, format!("no seed is named: {SHAPE}")));
+    }
+    call.app.control.recover(names(&body.lost)?).await?;
+    Ok(convert::accepted())
+}
+
+fn names(seeds: &[String]) -> Result<Vec<SeedName>, Problem> {
+    seeds.iter().map(|seed| name(seed)).collect()
+}
+
+fn name(seed: &str) -> Result<SeedName, Problem> {
+    SeedName::parse(seed).map_err(|error| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()))
+}

@@ -1,0 +1,101 @@
+//! Builds the router. A handler compiles only with its route's types, and no route can skip the guards.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Bytes;
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodFilter, on};
+use axum::{Json, Router};
+use gms_api::routes::{Method, Route, Spec};
+use serde::Serialize;
+
+use super::call::Call;
+use super::{auth, body};
+use crate::app::{Access, App, Limits};
+use crate::problem::Problem;
+use crate::seat::Seat;
+
+/// Handlers are boxed, so that axum is compiled for one type instead of one for each route.
+type Handler = Arc<dyn Fn(Call) -> Pin<Box<dyn Future<Output = Response> + Send>> + Send + Sync>;
+
+pub(super) struct Table {
+    router: Router,
+    gate: Arc<Gate>,
+}
+
+/// What every request passes before its handler.
+struct Gate {
+    app: Arc<App>,
+    access: Access,
+    body_takes: Duration,
+}
+
+impl Table {
+    pub(super) fn new(app: Arc<App>, access: Access, limits: &Limits) -> Self {
+        Self { router: Router::new(), gate: Arc::new(Gate { app, access, body_takes: limits.request_takes }) }
+    }
+
+    /// Adds a route that answers with JSON.
+    pub(super) fn json<In: 'static, Out: Serialize + 'static, F>(
+        self,
+        route: Route<In, Out>,
+        handler: fn(Call<In>) -> F,
+    ) -> Self
+    where
+        F: Future<Output = Result<Out, Problem>> + Send + 'static,
+    {
+        let status = StatusCode::from_u16(route.spec.status).expect("routes have valid statuses");
+        self.raw(route.spec, move |call| async move {
+            handler(call.taking()).await.map(|out| (status, Json(out)))
+        })
+    }
+
+    /// Adds a route whose handler makes the whole response.
+    pub(super) fn raw<F>(self, spec: Spec, handler: impl Fn(Call) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output: IntoResponse> + Send + 'static,
+    {
+        self.add(
+            spec,
+            Arc::new(move |call| {
+                let answer = handler(call);
+                Box::pin(async { answer.await.into_response() })
+            }),
+        )
+    }
+
+    fn add(self, spec: Spec, handler: Handler) -> Self {
+        let gate = Arc::clone(&self.gate);
+        let answer = move |request: Request| async move {
+            match gate.admit(spec, request).await {
+                Ok(call) => handler(call).await,
+                Err(problem) => problem.into_response(),
+            }
+        };
+        let method = if spec.method == Method::Get { MethodFilter::GET } else { MethodFilter::POST };
+        Self { router: self.router.route(spec.path, on(method, answer)), ..self }
+    }
+
+    pub(super) fn finish(self) -> Router {
+        self.router
+    }
+}
+
+impl Gate {
+    async fn admit(&self, spec: Spec, request: Request) -> Result<Call, Problem> {
+        let (head, body) = request.into_parts();
+        auth::check_host(&self.access, &head.headers)?;
+        let body = if spec.method == Method::Get {
+            Bytes::new()
+        } else {
+            auth::check_write(&self.access.writes, &head.headers)?;
+            head.extensions.get().into_iter().for_each(Seat::recognise);
+            body::read(spec, body, self.body_takes).await?
+        };
+        Call::new(Arc::clone(&self.app), self.access.port, head, body).await
+    }
+}

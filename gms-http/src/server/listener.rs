@@ -1,0 +1,52 @@
+//! The kinds of listener: TCP, with or without TLS, and a Unix socket.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustix::net::{SocketFlags, accept_with};
+use tokio::io::unix::AsyncFd;
+use tokio::io::{AsyncRead, AsyncWrite, Interest};
+use tokio::net::{TcpStream, UnixStream};
+
+use crate::peer::{Peer, PeerStream};
+use crate::tls::Identity;
+
+/// Any kind of connection. Boxing it compiles hyper once, and spares plain connections the size of TLS.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+#[derive(Clone)]
+pub(crate) enum Kind {
+    Tcp,
+    Tls(Identity),
+    Unix,
+}
+
+pub(super) async fn accept(listener: &AsyncFd<OwnedFd>) -> io::Result<OwnedFd> {
+    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+    listener.async_io(Interest::READABLE, |listener| Ok(accept_with(listener, flags)?)).await
+}
+
+impl Kind {
+    /// Makes an accepted connection ready for HTTP. Returns `None` if the TLS handshake fails or is late.
+    pub(super) async fn open(
+        &self,
+        accepted: OwnedFd,
+        patience: Duration,
+    ) -> Option<(Box<dyn Stream>, Option<Arc<Peer>>)> {
+        if matches!(self, Self::Unix) {
+            let peer = Arc::new(Peer::new(UnixStream::from_std(accepted.into()).ok()?));
+            return Some((Box::new(PeerStream(Arc::clone(&peer))), Some(peer)));
+        }
+        let stream = TcpStream::from_std(accepted.into()).ok()?;
+        stream.set_nodelay(true).ok()?;
+        let Self::Tls(identity) = self else { return Some((Box::new(stream), None)) };
+        let acceptor =
+            identity.acceptor().inspect_err(|error| tracing::warn!(target: "gms::http", "{error}")).ok()?;
+        let stream = tokio::time::timeout(patience, Box::pin(acceptor.accept(stream))).await.ok()?.ok()?;
+        Some((Box::new(stream), None))
+    }
+}

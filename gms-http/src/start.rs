@@ -1,0 +1,127 @@
+//! The entry points, which put recorder, routes and server together.
+
+use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
+use std::os::unix::net::UnixListener;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use axum::Router;
+use gms_core::{EventStream, Gms};
+
+use crate::app::{Access, App, Extras, Limits, Writes};
+use crate::claims::{Claims, Proofs};
+use crate::error::Error;
+use crate::lookups::Lookups;
+use crate::options::Options;
+use crate::recorder::Recorder;
+use crate::routes;
+use crate::server::listener::Kind;
+use crate::server::{Server, Serving};
+
+/// Serves the API at `address` until the returned [`Server`] is dropped.
+///
+/// The server has its own thread, so it answers while your application is busy. Anyone who reaches
+/// it may read. Writes need a [secret](Options::secret), unless `address` is on loopback.
+///
+/// Pass the `events` that the member was started with, so that the history is complete.
+/// [`Gms::events`] gives you another stream. The server holds a clone of `gms`.
+///
+/// # Errors
+///
+/// Fails if the address can't be bound, or if no thread can be started.
+pub fn serve(
+    gms: &Gms,
+    events: EventStream,
+    address: impl ToSocketAddrs,
+    options: Options,
+) -> Result<Server, Error> {
+    let listener = TcpListener::bind(address).map_err(Error::Listen)?;
+    let (app, recorder) = recording(gms, events, listener.local_addr().ok(), &options)?;
+    let mut server = listen(listener, Arc::new(app), options)?;
+    server.recorder = Some(recorder);
+    Ok(server)
+}
+
+/// Returns the API as a router, to mount in your own axum application.
+///
+/// ```
+/// # fn example(gms: gms_core::Gms, events: gms_core::EventStream) -> Result<(), gms_http::Error> {
+/// let api = gms_http::router(&gms, events, gms_http::Options::new())?;
+/// let app: axum::Router = axum::Router::new().nest("/gms", api); // gms status --at HOST:PORT/gms
+/// # Ok(())
+/// # }
+/// ```
+///
+/// The router can't know who reaches your server, so it refuses writes unless it has a
+/// [secret](Options::secret). TLS and limits on connections are your server's job. So is checking
+/// `Host`, without which a web page can read from a server on loopback.
+///
+/// Event streams end when the member stops, so leave the cluster before you wait for a graceful
+/// shutdown. A history file may miss the last events if your program exits at once.
+///
+/// # Errors
+///
+/// Fails if no thread can be started.
+pub fn router<S>(gms: &Gms, events: EventStream, options: Options) -> Result<Router<S>, Error> {
+    let (app, _) = recording(gms, events, None, &options)?;
+    Ok(routes::mountable(Arc::new(app), Access::new(None, options.secret), &Limits::default()).with_state(()))
+}
+
+/// Like [`serve`], for a caller that feeds the recorder itself.
+pub fn serve_recorded(
+    recorder: &Recorder,
+    port: Option<TcpListener>,
+    socket: Option<UnixListener>,
+    options: Options,
+    extras: Extras,
+) -> Result<Vec<Serving>, Error> {
+    let app = Arc::new(app(recorder, extras));
+    let server = port.map(|port| listen(port, Arc::clone(&app), options)).transpose()?;
+    let port = server.as_ref().map(|server| server.local_addr().port());
+    let mut all = Vec::from_iter(server.map(|server| server.serving));
+    if let Some(socket) = socket {
+        // The file's permissions guard the socket. No browser reaches it, so any `Host` will do.
+        let access = Access { writes: Writes::Anyone, is_local: false, port };
+        let limits = Limits::of(&access);
+        let router = routes::standalone(app, access, &limits);
+        all.push(Serving::start(socket.into(), Kind::Unix, router, limits).map_err(Error::Start)?);
+    }
+    Ok(all)
+}
+
+fn recording(
+    gms: &Gms,
+    events: EventStream,
+    http: Option<SocketAddr>,
+    options: &Options,
+) -> Result<(App, JoinHandle<()>), Error> {
+    let recorder = Recorder::new(gms, options);
+    let app = app(&recorder, Extras::default());
+    let (wanted, thread) = recorder.spawn(events, http).map_err(Error::Start)?;
+    Ok((App { _recording: Some(wanted), ..app }, thread))
+}
+
+fn app(recorder: &Recorder, extras: Extras) -> App {
+    App {
+        control: Arc::new(recorder.gms.clone()),
+        lookups: Lookups::default(),
+        cluster: recorder.gms.cluster_name().into(),
+        backlog: recorder.backlog.clone(),
+        archive: recorder.archive.clone(),
+        extras,
+        claims: Claims::default(),
+        proofs: Proofs::default(),
+        _recording: None,
+    }
+}
+
+fn listen(listener: TcpListener, app: Arc<App>, options: Options) -> Result<Server, Error> {
+    let addr = listener.local_addr().map_err(Error::Listen)?;
+    let access = Access::new(Some(addr), options.secret);
+    let limits = Limits::of(&access);
+    if access.writes == Writes::Nobody {
+        tracing::warn!(target: "gms::http", %addr, "the http interface is open beyond loopback without --http-secret: it refuses writes");
+    }
+    let router = routes::standalone(app, access, &limits);
+    Server::start(listener, options.identity, router, limits).map_err(Error::Start)
+}

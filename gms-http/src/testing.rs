@@ -1,0 +1,148 @@
+//! A member that is none, for tests and for the fuzz target `http`.
+
+use std::sync::{Arc, Mutex};
+
+use async_trait::async_trait;
+use gms_api::testing::{alone, sample};
+use gms_core::clients::ClaimRequest;
+use gms_core::event::{State, Status, StopReason, Warning};
+use gms_core::evidence::Verdict;
+use gms_core::member::MemberId;
+use gms_core::roles::MoveRefusal;
+use gms_core::seeds::{RecoveryRefusal, SeedChange, SeedList, SeedName, SeedProgress};
+use gms_core::wire::WireVersion;
+use gms_core::{ClaimError, ClientClaim, CommandError, ForgetError, MoveError, SeedsError, Stats, Token};
+use serde_json::json;
+
+use crate::app::{App, Extras};
+use crate::archive::Archive;
+use crate::backlog::Backlog;
+use crate::claims::{Claims, Proofs};
+use crate::control::Control;
+use crate::lookups::Lookups;
+
+/// What a fake member was asked to do, in words.
+pub(crate) type Asked = Arc<Mutex<Vec<String>>>;
+
+/// Some event.
+pub(crate) fn paused(for_ms: u64) -> gms_api::Event {
+    sample(json!({ "event": "paused", "for_ms": for_ms }))
+}
+
+/// A member in some state, with a second one beside it.
+struct Fake {
+    state: State,
+    asked: Asked,
+}
+
+impl Fake {
+    fn note(&self, what: String) {
+        self.asked.lock().expect("nobody panics while it is locked").push(what);
+    }
+}
+
+#[async_trait]
+impl Control for Fake {
+    async fn status(&self) -> Result<Status, CommandError> {
+        let mut status = Status { state: self.state, ..alone() };
+        let mut other = status.members[0].clone();
+        other.member.name = "m 2".into();
+        other.member.id = MemberId::from_bytes([2; 16]);
+        status.members.push(other);
+        Ok(status)
+    }
+
+    async fn warnings(&self) -> Result<Vec<Warning>, CommandError> {
+        Ok(Vec::new())
+    }
+
+    fn stats(&self) -> Stats {
+        Stats::default()
+    }
+
+    async fn suspect(&self, _: MemberId, reason: String) -> Result<(), CommandError> {
+        self.note(format!("suspect: {reason}"));
+        Ok(())
+    }
+
+    async fn check(&self, _: MemberId) -> Result<Verdict, CommandError> {
+        self.note("check".into());
+        Ok(Verdict::Silent)
+    }
+
+    async fn remove(&self, _: MemberId, reason: String) -> Result<(), CommandError> {
+        self.note(format!("remove: {reason}"));
+        Err(CommandError::NotNow)
+    }
+
+    async fn change_seeds(&self, change: SeedChange, confirmed: Vec<SeedName>) -> Result<(), SeedsError> {
+        self.note(format!("{change:?} {confirmed:?}"));
+        Ok(())
+    }
+
+    async fn step_seeds(&self, seeds: &SeedList, confirmed: &[SeedName]) -> Result<SeedProgress, SeedsError> {
+        self.note(format!("towards {seeds} {confirmed:?}"));
+        Ok(SeedProgress::Done)
+    }
+
+    async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError> {
+        self.note(format!("recover without {lost:?}"));
+        Err(SeedsError::Recovery(RecoveryRefusal::NotNeeded))
+    }
+
+    async fn set_tags(&self, tags: Vec<(String, String)>) -> Result<(), CommandError> {
+        self.note(format!("tags {tags:?}"));
+        Ok(())
+    }
+
+    async fn move_role(&self, role: String, to: MemberId) -> Result<(), MoveError> {
+        self.note(format!("{role} to {to}"));
+        let known = String::from("roles are: job");
+        if role == "x/1" { Ok(()) } else { Err(MoveRefusal::NoSuchRole { role, known }.into()) }
+    }
+
+    async fn forget_role(&self, role: String) -> Result<(), ForgetError> {
+        self.note(format!("forget {role}"));
+        Ok(())
+    }
+
+    async fn drain(&self, drains: bool) -> Result<(), CommandError> {
+        self.note(format!("drain {drains}"));
+        Ok(())
+    }
+
+    async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError> {
+        self.note(format!("wire version {newest:?}"));
+        Ok(())
+    }
+
+    async fn claim(&self, _: ClaimRequest) -> Result<ClientClaim, ClaimError> {
+        Err(ClaimError::NoMajority)
+    }
+
+    async fn active_turn(&self, _: &str) -> Option<Token> {
+        None
+    }
+
+    async fn leave(&self) -> StopReason {
+        self.note("leave".into());
+        StopReason::Left
+    }
+}
+
+/// The HTTP interface of a fake member, and what it is asked to do.
+pub(crate) fn app(state: State) -> (App, Asked) {
+    let asked = Asked::default();
+    let app = App {
+        control: Arc::new(Fake { state, asked: Arc::clone(&asked) }),
+        lookups: Lookups::default(),
+        cluster: "test".into(),
+        backlog: Backlog::new("m1", 4, 0),
+        archive: Archive::default(),
+        extras: Extras { config: Some(gms_api::Config::default()), keys: None },
+        claims: Claims::default(),
+        proofs: Proofs::default(),
+        _recording: None,
+    };
+    (app, asked)
+}

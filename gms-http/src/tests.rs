@@ -1,0 +1,401 @@
+//! The HTTP interface over real connections, with a member that is none.
+
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::time::Duration;
+
+use gms_core::event::State;
+use serde_json::{Value, json};
+
+use crate::app::{Access, BODY_BYTES_MAX, Limits, Writes};
+use crate::backlog::Backlog;
+use crate::testing::{Asked, app, paused};
+use crate::{Server, routes};
+
+struct Running {
+    server: Option<Server>,
+    addr: SocketAddr,
+    backlog: Backlog,
+    asked: Asked,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        if let Some(server) = self.server.take() {
+            server.stop();
+        }
+    }
+}
+
+fn serve(state: State, writes: Writes) -> Running {
+    serve_within(Limits::default(), state, writes)
+}
+
+fn serve_within(limits: Limits, state: State, writes: Writes) -> Running {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap();
+    let (app, asked) = app(state);
+    let backlog = app.backlog.clone();
+    let router =
+        routes::standalone(Arc::new(app), Access { writes, ..Access::new(Some(addr), None) }, &limits);
+    Running { server: Some(Server::start(listener, None, router, limits).unwrap()), addr, backlog, asked }
+}
+
+impl Running {
+    /// The status and the body of the answer.
+    fn ask(&self, request: &str, headers: &str, body: &str) -> (u16, String) {
+        let mut stream =
+            self.open(request, &format!("{headers}connection: close\r\ncontent-length: {}\r\n", body.len()));
+        stream.write_all(body.as_bytes()).unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+        (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
+    }
+
+    fn open(&self, request: &str, headers: &str) -> TcpStream {
+        let mut stream = TcpStream::connect(self.addr).unwrap();
+        stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+        write!(stream, "{request} HTTP/1.1\r\nhost: localhost\r\n{headers}\r\n").unwrap();
+        stream
+    }
+
+    fn detail(&self, request: &str, headers: &str, body: &str) -> (u16, String) {
+        let (status, body) = self.ask(request, headers, body);
+        let problem: Value = serde_json::from_str(&body).unwrap();
+        assert_eq!(problem["status"], status);
+        (status, problem["detail"].as_str().unwrap().to_owned())
+    }
+}
+
+const JSON: &str = "content-type: application/json\r\n";
+
+#[test]
+fn the_wire_version_can_be_limited() {
+    let running = serve(State::Member, Writes::Anyone);
+    assert_eq!(running.ask("POST /v1/wire-version", JSON, r#"{"limit": 1}"#).0, 202);
+    assert_eq!(running.ask("POST /v1/wire-version", JSON, r#"{"limit": null}"#).0, 202);
+    let (status, detail) = running.detail("POST /v1/wire-version", JSON, r#"{"limit": "old"}"#);
+    assert_eq!(status, 422);
+    assert!(detail.contains(r#"send {"limit": NUMBER}"#), "{detail}");
+    let asked = running.asked.lock().unwrap();
+    assert_eq!(*asked, ["wire version Some(WireVersion(1))", "wire version None"]);
+}
+
+#[test]
+fn roles_are_listed_and_handed_over() {
+    let running = serve(State::Member, Writes::Anyone);
+    assert_eq!(running.ask("GET /v1/roles", "", ""), (200, String::from(r#"{"roles":[],"stale":false}"#)));
+    let (status, detail) = running.detail("GET /v1/roles/job", "", "");
+    assert_eq!(status, 404);
+    assert!(detail.contains("GET /v1/roles lists"), "{detail}");
+    assert_eq!(running.ask("POST /v1/drain", JSON, "").0, 202);
+    assert_eq!(running.ask("POST /v1/undrain", JSON, "").0, 202);
+    let (status, answer) = running.ask("POST /v1/tags", JSON, r#"{"set": {"zone": "b"}}"#);
+    assert_eq!(status, 202, "{answer}");
+    assert!(answer.contains(r#""zone":"b""#), "{answer}");
+    assert_eq!(running.detail("POST /v1/tags", JSON, "{}").0, 422);
+    let asked = running.asked.lock().unwrap().clone();
+    assert_eq!(asked[..2], ["drain true", "drain false"]);
+    assert!(asked[2].contains(r#"("zone", "b")"#), "{asked:?}");
+}
+
+#[test]
+fn roles_are_moved() {
+    let running = serve(State::Member, Writes::Anyone);
+    let to = r#"{"to": "m 2"}"#;
+    let (status, answer) = running.ask("POST /v1/roles/x%2F1/move", JSON, to);
+    assert_eq!((status, answer.contains(r#""role":"x/1""#)), (202, true), "{answer}");
+    let (status, detail) = running.detail("POST /v1/roles/y/move", JSON, to);
+    assert_eq!((status, detail.as_str()), (404, r#"there is no role "y"; roles are: job"#));
+    let (status, detail) = running.detail("POST /v1/roles/x%2F1/move", JSON, r#"{"to": "m3"}"#);
+    assert_eq!((status, detail.starts_with("there is no member \"m3\"")), (404, true), "{detail}");
+    let (status, detail) = running.detail("POST /v1/roles/x%2F1/move", JSON, "{}");
+    assert_eq!((status, detail.ends_with(r#"send {"to": "MEMBER"}"#)), (422, true), "{detail}");
+}
+
+#[test]
+fn reads_are_answered() {
+    let running = serve(State::Member, Writes::Nobody);
+    let (status, view) = running.ask("GET /v1/view", "", "");
+    let view: Value = serde_json::from_str(&view).unwrap();
+    assert_eq!((status, &view["me"], &view["members"][1]["name"]), (200, &json!("m1"), &json!("m 2")));
+    let (status, member) = running.ask("GET /v1/members/m%202", "", "");
+    assert_eq!((status, member.contains("\"name\":\"m 2\"")), (200, true));
+    let (status, config) = running.ask("GET /v1/config", "", "");
+    assert_eq!((status, config.contains("\"member_timeout_ms\":5000")), (200, true));
+    assert_eq!(running.ask("GET /healthz", "", "").0, 200);
+    assert_eq!(running.ask("GET /readyz", "", "").0, 200);
+}
+
+#[test]
+fn an_isolated_member_is_healthy_but_not_ready_and_says_why() {
+    let running = serve(State::Isolated, Writes::Anyone);
+    assert_eq!(running.ask("GET /healthz", "", "").0, 200);
+    let (status, why) = running.detail("GET /readyz", "", "");
+    assert_eq!(status, 503);
+    assert!(why.starts_with("not ready (isolated): "), "{why}");
+}
+
+#[test]
+fn an_unknown_member_is_answered_with_the_known_ones() {
+    let running = serve(State::Member, Writes::Anyone);
+    let (status, detail) = running.detail("GET /v1/members/m3", "", "");
+    assert_eq!((status, detail.as_str()), (404, "there is no member \"m3\"; members are: m1, m 2"));
+    assert_eq!(running.detail("GET /nothing", "", "").0, 404);
+    for path in ["GET /v1/members/%ff", "GET /v1/roles/%ff", "POST /v1/roles/%ff/move"] {
+        let (status, detail) = running.detail(path, JSON, "");
+        assert_eq!((status, detail.contains("percent-encoded")), (400, true), "{detail}");
+    }
+    assert_eq!(running.detail("POST /v1/view", "", "").0, 405);
+}
+
+#[test]
+fn writes_reach_the_member_with_their_reason() {
+    let running = serve(State::Member, Writes::Anyone);
+    let (status, _) = running.ask("POST /v1/members/m%202/suspect", JSON, r#"{"reason":"slow"}"#);
+    assert_eq!(status, 202);
+    let (status, checked) = running.ask("POST /v1/members/m%202/check", JSON, "");
+    assert_eq!((status, checked.as_str()), (200, r#"{"member":"m 2","verdict":"silent"}"#));
+    assert_eq!(
+        running.ask("POST /v1/members/m%202/suspect", JSON, "{}").0,
+        202,
+        "a suspicion needs no reason"
+    );
+    let (status, why) = running.detail("POST /v1/members/m%202/remove", JSON, r#"{"reason":"scrapped"}"#);
+    assert_eq!((status, why.contains("ask another member")), (409, true));
+    assert_eq!(
+        running.detail("POST /v1/leave", "content-type: text/plain\r\n", "").0,
+        415,
+        "a page may send that"
+    );
+    assert_eq!(running.ask("POST /v1/leave", JSON, ""), (200, r#"{"stopped":"left"}"#.to_owned()));
+    assert_eq!(
+        *running.asked.lock().unwrap(),
+        ["suspect: slow", "check", "suspect: ", "remove: scrapped", "leave"]
+    );
+}
+
+#[test]
+fn bad_writes_are_refused_with_what_to_send() {
+    let running = serve(State::Member, Writes::Anyone);
+    let suspect = "POST /v1/members/m%202/suspect";
+    assert_eq!(running.detail(suspect, "", r#"{"reason":"slow"}"#).0, 415);
+    assert_eq!(running.detail(suspect, JSON, "{").0, 400);
+    assert_eq!(running.detail("POST /v1/members/m%202/remove", JSON, "{}").0, 422);
+    assert_eq!(running.detail(suspect, JSON, &format!("{{\"reason\":\"{}\"}}", "x".repeat(600))).0, 422);
+    assert_eq!(running.detail(suspect, JSON, &"x".repeat(BODY_BYTES_MAX + 1)).0, 413);
+    assert_eq!(running.detail("POST /v1/members/m1/remove", JSON, r#"{"reason":"r"}"#).0, 409);
+    assert_eq!(running.detail(suspect, "origin: http://evil.example\r\n", "").0, 403);
+    assert!(running.asked.lock().unwrap().is_empty());
+}
+
+#[test]
+fn a_page_that_has_its_name_point_here_learns_nothing() {
+    let running = serve(State::Member, Writes::Anyone);
+    let mut stream = TcpStream::connect(running.addr).unwrap();
+    write!(stream, "GET /v1/view HTTP/1.1\r\nhost: evil.example\r\nconnection: close\r\n\r\n").unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).unwrap();
+    assert!(answer.starts_with("HTTP/1.1 421") && !answer.contains("m 2"), "{answer}");
+}
+
+#[test]
+fn seeds_are_read_changed_and_given_up() {
+    let running = serve(State::Member, Writes::Anyone);
+    assert!(running.ask("GET /v1/seeds", "", "").1.contains(r#""name":"127.0.0.1:7790""#));
+    let (status, _) = running.ask("POST /v1/seeds", JSON, r#"{"add":"b:1","confirm":["c"]}"#);
+    assert_eq!(status, 202);
+    assert_eq!(running.detail("POST /v1/seeds", JSON, r#"{"add":"b:1","remove":"c:1"}"#).0, 422);
+    assert_eq!(running.detail("POST /v1/seeds", JSON, r#"{"add":"b:0"}"#).0, 422);
+    assert_eq!(running.detail("POST /v1/recover", JSON, r#"{"lost":[]}"#).0, 422);
+    let (status, why) = running.detail("POST /v1/recover", JSON, r#"{"lost":["b:1"]}"#);
+    assert_eq!((status, why.contains("gms seeds add")), (409, true), "{why}");
+    assert_eq!(*running.asked.lock().unwrap(), [r#"Add("b:1") ["c:7790"]"#, r#"recover without ["b:1"]"#]);
+}
+
+#[test]
+fn a_token_guards_writes_but_not_reads() {
+    let running = serve(State::Member, Writes::Bearer("secret".into()));
+    assert_eq!(running.ask("GET /v1/view", "", "").0, 200);
+    assert_eq!(running.detail("POST /v1/leave", "", "").0, 401);
+    assert_eq!(running.detail("POST /v1/leave", "authorization: Bearer secreT\r\n", "").0, 401);
+    assert_eq!(running.ask("POST /v1/leave", &format!("{JSON}authorization: Bearer secret\r\n"), "").0, 200);
+}
+
+#[test]
+fn beyond_loopback_nobody_writes_without_a_token() {
+    let writes = |addr, secret| Access::new(Some(addr), secret).writes;
+    assert_eq!(writes(([127, 0, 0, 1], 1).into(), None), Writes::Anyone);
+    assert_eq!(writes(([10, 0, 0, 1], 1).into(), None), Writes::Nobody);
+    assert_eq!(writes(([0, 0, 0, 0], 1).into(), Some("t".into())), Writes::Bearer("t".into()));
+    let running = serve(State::Member, Writes::Nobody);
+    let (status, detail) = running.detail("POST /v1/leave", "", "");
+    assert_eq!((status, detail.contains("--http-secret")), (403, true));
+}
+
+#[test]
+fn events_resume_after_the_last_one_seen_and_end_with_the_member() {
+    let running = serve(State::Member, Writes::Anyone);
+    let push = |n| running.backlog.push(&paused(n));
+    (1..=3).for_each(push);
+    let mut stream = running.open("GET /v1/events", "last-event-id: 1\r\nconnection: close\r\n");
+    let mut seen = Vec::new();
+    while !String::from_utf8_lossy(&seen).contains("id: 3") {
+        let mut byte = [0];
+        stream.read_exact(&mut byte).unwrap();
+        seen.extend(byte);
+    }
+    push(4);
+    running.backlog.close();
+    let mut rest = String::new();
+    stream.read_to_string(&mut rest).unwrap();
+    let all = String::from_utf8_lossy(&seen).into_owned() + &rest;
+    let ids: Vec<&str> = all.lines().filter_map(|line| line.strip_prefix("id: ")).collect();
+    assert_eq!(ids, ["2", "3", "4"]);
+    assert!(all.contains("event: paused"), "{all}");
+    assert!(all.contains(r#""for_ms":2"#), "{all}");
+}
+
+#[test]
+fn a_malformed_event_id_is_refused() {
+    let running = serve(State::Member, Writes::Anyone);
+    running.backlog.close();
+    for (id, status) in [("abc", 400), ("-1", 400), ("99999999999999999999", 400), ("é", 400), ("", 200)] {
+        assert_eq!(running.ask("GET /v1/events", &format!("last-event-id: {id}\r\n"), "").0, status, "{id}");
+    }
+}
+
+#[test]
+fn a_gap_names_the_member() {
+    let running = serve(State::Member, Writes::Anyone);
+    running.backlog.close();
+    let (_, events) = running.ask("GET /v1/events", "last-event-id: 77\r\n", "");
+    assert!(events.contains(r#""event":"lagged","me":"m1""#), "{events}");
+}
+
+/// Reads until the text is there.
+fn read_until(stream: &mut TcpStream, text: &str) -> String {
+    let mut seen = Vec::new();
+    while !String::from_utf8_lossy(&seen).contains(text) {
+        let mut byte = [0];
+        assert_eq!(stream.read(&mut byte).unwrap(), 1, "it ended after {}", String::from_utf8_lossy(&seen));
+        seen.extend(byte);
+    }
+    String::from_utf8_lossy(&seen).into_owned()
+}
+
+#[test]
+fn whoever_holds_connections_without_asking_keeps_nobody_out_and_no_follower_gives_way() {
+    // No timeout helps here.
+    let limits =
+        Limits { connections: 16, strangers: 16, event_readers: 8, request_takes: Duration::from_secs(600) };
+    let running = serve_within(limits, State::Member, Writes::Anyone);
+    let mut followers: Vec<_> = (0..8).map(|_| running.open("GET /v1/events", "")).collect();
+    for follower in &mut followers {
+        read_until(follower, "text/event-stream");
+    }
+    let mut held = Vec::new();
+    for _ in 0..40 {
+        let mut stream = TcpStream::connect(running.addr).unwrap();
+        stream.write_all(b"GET /healthz HTTP/1.1\r\nhost").unwrap();
+        held.push(stream);
+    }
+    for _ in 0..20 {
+        assert_eq!(running.ask("GET /healthz", "", "").0, 200);
+        assert_eq!(running.ask("GET /v1/view", "", "").0, 200);
+    }
+    running.backlog.push(&paused(1));
+    for follower in &mut followers {
+        read_until(follower, "id: 1");
+    }
+}
+
+#[test]
+fn strangers_push_out_only_each_other() {
+    let limits = Limits { strangers: 1, request_takes: Duration::from_secs(600), ..Limits::default() };
+    let running = serve_within(limits, State::Member, Writes::Bearer("secret".into()));
+    let mut client = running.open("POST /v1/drain", &format!("{JSON}authorization: Bearer secret\r\n"));
+    read_until(&mut client, "}");
+    let mut stranger = running.open("GET /healthz", "");
+    read_until(&mut stranger, "}");
+    assert_eq!(running.ask("GET /healthz", "", "").0, 200);
+    assert_eq!(stranger.read(&mut [0]).unwrap(), 0);
+    client.write_all(b"GET /healthz HTTP/1.1\r\n\r\n").unwrap();
+    read_until(&mut client, "healthy");
+}
+
+#[test]
+fn one_follower_too_many_is_told_so_and_room_comes_back() {
+    let limits = Limits { event_readers: 1, ..Limits::default() };
+    let running = serve_within(limits, State::Member, Writes::Anyone);
+    let mut follower = running.open("GET /v1/events", "");
+    read_until(&mut follower, "text/event-stream");
+    let (status, why) = running.detail("GET /v1/events", "", "");
+    assert_eq!((status, why.starts_with("too many follow")), (503, true));
+    drop(follower);
+    // The server sees the end of a connection in its own time: asking again is the only way to learn of it.
+    for _ in 0..10_000 {
+        let mut stream = running.open("GET /v1/events", "");
+        let mut head = [0; 12];
+        stream.read_exact(&mut head).unwrap();
+        if head == *b"HTTP/1.1 200" {
+            return;
+        }
+    }
+    panic!("the room did not come back");
+}
+
+#[test]
+fn a_head_a_body_and_a_next_request_must_come_in_time() {
+    let limits = Limits { request_takes: Duration::from_millis(50), ..Limits::default() };
+    let running = serve_within(limits, State::Member, Writes::Anyone);
+    let mut half = TcpStream::connect(running.addr).unwrap();
+    half.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    half.write_all(b"GET /healthz HTTP/1.1\r\nhost").unwrap();
+    let mut rest = Vec::new();
+    half.read_to_end(&mut rest).unwrap();
+    assert!(!rest.starts_with(b"HTTP/1.1 200"), "{rest:?}");
+    let mut idle = running.open("GET /healthz", "");
+    rest.clear();
+    idle.read_to_end(&mut rest).unwrap();
+    assert!(rest.starts_with(b"HTTP/1.1 200"), "{rest:?}");
+    let mut bodiless =
+        running.open("POST /v1/members/m%202/suspect", &format!("{JSON}content-length: 9\r\n"));
+    rest.clear();
+    bodiless.read_to_end(&mut rest).unwrap();
+    assert!(rest.starts_with(b"HTTP/1.1 408"), "{rest:?}");
+}
+
+#[test]
+fn the_past_is_told_in_the_wanted_length() {
+    let running = serve(State::Member, Writes::Anyone);
+    (1..=3).for_each(|n| running.backlog.push(&paused(n)));
+    let (status, past) = running.ask("GET /v1/history?events=2", "", "");
+    let events = serde_json::from_str::<gms_api::History>(&past).unwrap().events;
+    let kinds: Vec<_> = events.into_iter().map(|event| event.kind).collect();
+    assert_eq!((status, kinds), (200, vec![paused(2).kind, paused(3).kind]));
+    let (status, detail) = running.detail("GET /v1/history?events=x", "", "");
+    assert_eq!((status, detail.contains("?events=50")), (400, true), "{detail}");
+    let (status, detail) = running.detail("GET /v1/explain/m3", "", "");
+    assert_eq!((status, detail.starts_with("m1 has never seen a member \"m3\"")), (404, true), "{detail}");
+    let (status, story) = running.ask("GET /v1/explain/m%202", "", "");
+    assert_eq!((status, story.contains("m 2 is a member since view 1.")), (200, true), "{story}");
+}
+
+#[test]
+fn every_documented_route_is_served_and_guarded() {
+    let running = serve(State::Member, Writes::Bearer("secret".into()));
+    running.backlog.close();
+    for route in gms_api::routes::ALL {
+        let request = format!(
+            "{} {}",
+            format!("{:?}", route.method).to_uppercase(),
+            route.path.replace("{name}", "m1")
+        );
+        let (status, body) = running.ask(&request, JSON, "");
+        assert!(status != 405 && !body.contains("there is nothing at"), "{request}: {body}");
+        assert_eq!(status == 401, request.starts_with("POST"), "{request}");
+    }
+}
