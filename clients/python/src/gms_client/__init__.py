@@ -1,0 +1,33 @@
+"""Roles, locks and shards from a GMS cluster.
+
+    for turn in Client().role("billing"):
+        while turn.active:
+            bill_next(token=turn.token)
+
+`Client` and `AsyncClient` differ only in how they wait. Under both, a thread follows the client protocol:
+`_candidacy` picks a member, `_claim` renews there, and `_grant` keeps each turn's deadline.
+"""
+
+from ._asyncio import AsyncClient, AsyncEvents, AsyncTurn
+from ._blocking import Client, Events, Turn
+from ._errors import GmsError, LockTimeout, Refused, TurnLost, Unavailable
+from ._events import Event
+from ._view import Member, Role, shard_of
+
+__all__ = [
+    "AsyncClient",
+    "AsyncEvents",
+    "AsyncTurn",
+    "Client",
+    "Event",
+    "Events",
+    "GmsError",
+    "LockTimeout",
+    "Member",
+    "Refused",
+    "Role",
+    "Turn",
+    "TurnLost",
+    "Unavailable",
+    "shard_of",
+]

@@ -1,0 +1,178 @@
+"""The interface for asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import weakref
+from collections.abc import AsyncGenerator, Callable
+from concurrent.futures import Future
+from contextlib import asynccontextmanager, suppress
+
+from . import _view
+from ._base import BaseClient, BaseTurn
+from ._events import Event, Subscription
+from ._system import WAIT_MAX, Notifier
+from ._view import Member, Role
+
+
+class AsyncClient(BaseClient):
+    """`Client` for asyncio. Every call may be cancelled. Renewals go on while the event loop is busy."""
+
+    async def role(
+        self, name: str, *, address: str | None = None, priority: int = 0, preempt_after: float | None = None
+    ) -> AsyncGenerator[AsyncTurn, None]:
+        """Yields each turn in a role, and releases it when the loop's body ends. See `Client.role`."""
+        while not self._is_closed:
+            candidacy = self._ask_for_role(name, address, priority, preempt_after)
+            try:
+                candidacy.start()
+                await _wait(candidacy.changed, candidacy.poll)
+                if grant := candidacy.take():
+                    yield AsyncTurn(grant)
+            finally:
+                await _clean_up(candidacy.finish)
+
+    @asynccontextmanager
+    async def lock(self, name: str, timeout: float | None = None) -> AsyncGenerator[AsyncTurn, None]:
+        """Holds a lock during an `async with` block. See `Client.lock`."""
+        candidacy = self._ask_for("lock", name, timeout)
+        try:
+            candidacy.start()
+            await _wait(candidacy.changed, candidacy.poll)
+            grant = candidacy.take_lock()
+            yield AsyncTurn(grant)
+            grant.raise_if_lost()
+        finally:
+            await _clean_up(candidacy.finish)
+
+    async def shards(
+        self, group: str, count: int, *, address: str | None = None
+    ) -> AsyncGenerator[AsyncTurn, None]:
+        """Yields a turn for each shard. Pass it to a task, which must release it. See `Client.shards`."""
+        candidacy = self._ask_for("shards", group, count=count, address=address)
+        try:
+            candidacy.start()
+            while not self._is_closed:
+                await _wait(candidacy.changed, candidacy.poll)
+                if grant := candidacy.take():
+                    yield AsyncTurn(grant)
+        finally:
+            await _clean_up(candidacy.close)
+
+    async def members(self) -> list[Member]:
+        """Returns the members. Like all lookups, raises `Unavailable` if no member is up to date."""
+        return await asyncio.to_thread(_view.members, self._endpoints)
+
+    async def roles(self) -> list[Role]:
+        """Returns all roles and shards, with or without an owner."""
+        return await asyncio.to_thread(_view.roles, self._endpoints)
+
+    async def owner(self, role: str) -> Role | None:
+        """Returns who has a role, or None if nobody does."""
+        return await asyncio.to_thread(_view.owner, self._endpoints, role)
+
+    async def owner_of(self, group: str, key: str | bytes, count: int | None = None) -> Role | None:
+        """Returns who has the shard of `key`. Without the group's `count`, it has to read all roles."""
+        return await asyncio.to_thread(_view.owner_of, self._endpoints, group, key, count)
+
+    def events(self) -> AsyncEvents:
+        """Returns the events. Use `async with` to wait until the stream has begun."""
+        return AsyncEvents(self._subscribe())
+
+    async def close(self) -> None:
+        """Ends all loops and waits, and makes all turns inactive. See `Client.close`."""
+        await _clean_up(self._close)
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class AsyncTurn(BaseTurn):
+    """The sole right to do a job for a time. As a context manager, it is released at the end."""
+
+    async def wait(self, timeout: float | None = None) -> bool:
+        """Sleeps while the turn is active, for at most `timeout` seconds. Returns whether to stop."""
+        await _wait(self._grant.changed, self._time_left(timeout))
+        return not self.active
+
+    async def release(self) -> None:
+        """Lets the next owner start at once, so stop all work first. Further calls do nothing."""
+        await _clean_up(self._grant.release)
+
+    async def __aenter__(self) -> AsyncTurn:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.release()
+
+
+class AsyncEvents:
+    """`Events` for asyncio. A cancelled wait loses no event."""
+
+    def __init__(self, subscription: Subscription) -> None:
+        self._subscription = subscription
+        weakref.finalize(self, subscription.close)
+        subscription.start()
+
+    def close(self) -> None:
+        """Ends the iteration."""
+        self._subscription.close()
+
+    def __aiter__(self) -> AsyncEvents:
+        return self
+
+    async def __anext__(self) -> Event:
+        await _wait(self._subscription.changed, self._subscription.poll)
+        if event := self._subscription.take():
+            return event
+        raise StopAsyncIteration
+
+    async def __aenter__(self) -> AsyncEvents:
+        await _wait(self._subscription.changed, self._subscription.poll_start)
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+
+async def _wait(notifier: Notifier, time_left: Callable[[], float]) -> None:
+    """`Notifier.wait` for a task."""
+    loop = asyncio.get_running_loop()
+    woken = asyncio.Event()
+
+    def wake() -> None:
+        # The loop may have been closed with this task still pending.
+        with suppress(RuntimeError):
+            loop.call_soon_threadsafe(woken.set)
+
+    with notifier.listening(wake):
+        while (seconds := time_left()) > 0:
+            timer = loop.call_later(min(seconds, WAIT_MAX), woken.set)
+            try:
+                await woken.wait()
+            finally:
+                timer.cancel()
+            woken.clear()
+
+
+async def _clean_up(action: Callable[[], None]) -> None:
+    """Runs `action` on a new thread. In an executor's queue, a cancelled release would never run."""
+    done: Future[None] = Future()
+    done.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            action()
+        finally:
+            done.set_result(None)
+
+    try:
+        threading.Thread(target=run, name="gms release").start()
+    except RuntimeError:
+        # At the limit on threads, blocking the loop is better than holding a lock for ever.
+        run()
+    await asyncio.wrap_future(done)

@@ -1,0 +1,155 @@
+"""What the blocking and the asyncio interface share: everything that does not wait."""
+
+from __future__ import annotations
+
+import math
+import os
+import ssl
+import weakref
+from collections.abc import Callable, Iterable
+from functools import cache
+from typing import TypeVar
+
+from ._candidacy import Candidacy
+from ._endpoint import Endpoint, default_address
+from ._events import Subscription
+from ._failover import Worker
+from ._grant import Grant
+from ._system import now
+from ._text import certificates, read, split_addresses
+
+W = TypeVar("W", bound=Worker)
+
+
+class BaseClient:
+    def __init__(
+        self,
+        at: str | Iterable[str] | None = None,
+        *,
+        secret: str | None = None,
+        tls: ssl.SSLContext | str | os.PathLike[str] | None = None,
+        proof: bool = True,
+        timeout: float = 2.0,
+    ) -> None:
+        """Checks the settings. The client connects when it is first used.
+
+        Args:
+            at: Addresses of members, as a list or separated by commas. Each is `unix:PATH`, `HOST:PORT`
+                or `https://HOST:PORT`. The default is GMS_AT, or else port 7780 on loopback.
+            secret: The members' HTTP password. The default is read from the file in GMS_HTTP_SECRET.
+            tls: A file with the CA's certificate, or a context. The default is GMS_HTTP_CA, or else the
+                system's certificates.
+            proof: Whether turns pass on at once when this process dies. It needs a Unix socket.
+                Turn it off if the work runs in subprocesses or a pool, which may outlive this process.
+            timeout: Seconds to wait for a member's answer before trying the next address.
+        """
+        if at is None:
+            at = os.environ.get("GMS_AT") or default_address()
+        addresses = split_addresses(at) if isinstance(at, str) else [address.strip() for address in at]
+        if not addresses:
+            raise ValueError("the list of addresses is empty")
+        if not 0 < timeout < math.inf:
+            raise ValueError(f"timeout must be a positive number of seconds, not {timeout}")
+        uses_tcp = not all(address.startswith("unix:") for address in addresses)
+        if secret is None and uses_tcp and (path := os.environ.get("GMS_HTTP_SECRET")):
+            secret = read(path)
+        if secret is not None and not ((secret := secret.strip()) and secret.isprintable()):
+            raise ValueError("the secret must be one line of text")
+
+        @cache
+        def context() -> ssl.SSLContext:
+            if isinstance(tls, ssl.SSLContext):
+                return tls
+            ca = tls or os.environ.get("GMS_HTTP_CA") or None
+            try:
+                return ssl.create_default_context(cadata=certificates(read(ca)) if ca else None)
+            except (OSError, ValueError) as error:
+                raise ValueError(f"can't read a CA's certificate from {ca}: {error}") from error
+
+        self._endpoints = [Endpoint(address, secret, context, timeout) for address in addresses]
+        self._proof = proof
+        # Not a WeakSet, which can't be copied while another thread adds to it.
+        self._workers: set[weakref.ref[Worker]] = set()
+        self._is_closed = False
+
+    def _ask_for(self, kind: str, name: str, timeout: float | None = None, **fields: object) -> Candidacy:
+        if timeout is not None and not timeout >= 0:
+            raise ValueError(f"timeout must be None or at least 0, not {timeout}")
+        request = {kind: name, **fields}
+        return self._adopt(
+            Candidacy(self._endpoints, f"{kind} {name!r}", request, timeout, proof=self._proof)
+        )
+
+    def _ask_for_role(
+        self, name: str, address: str | None, priority: int, preempt_after: float | None
+    ) -> Candidacy:
+        if preempt_after is not None and not 0 <= preempt_after < math.inf:
+            raise ValueError(f"preempt_after must be None or at least 0 seconds, not {preempt_after}")
+        millis = None if preempt_after is None else round(preempt_after * 1000)
+        return self._ask_for("role", name, address=address, priority=priority, preempt_after_ms=millis)
+
+    def _subscribe(self) -> Subscription:
+        return self._adopt(Subscription(self._endpoints))
+
+    def _adopt(self, worker: W) -> W:
+        self._workers.add(weakref.ref(worker, self._workers.discard))
+        if self._is_closed:
+            worker.close()
+        return worker
+
+    def _close(self) -> None:
+        self._is_closed = True
+        workers = [worker for reference in self._workers.copy() if (worker := reference())]
+        for worker in workers:
+            worker.stop()
+        for endpoint in self._endpoints:
+            endpoint.close()
+        for worker in workers:
+            worker.close()
+
+
+class BaseTurn:
+    def __init__(self, grant: Grant) -> None:
+        self._grant = grant
+
+    @property
+    def active(self) -> bool:
+        """Whether to start more work. Once false, it stays false.
+
+        It turns false when the turn ends, a handover is asked or the client is closed. If renewals
+        fail, it turns false an eighth of the member timeout before the deadline. A lock stays active
+        when a handover is asked.
+        """
+        return self._grant.active_for() > 0
+
+    @property
+    def remaining(self) -> float:
+        """Seconds until work must have stopped, unless the turn is renewed. Zero once it has ended."""
+        return self._grant.remaining()
+
+    @property
+    def handover_asked(self) -> bool:
+        """Whether the cluster waits for this turn's release. Renewals go on until then."""
+        return self._grant.handover_asked
+
+    @property
+    def token(self) -> int:
+        """The fencing token, which is larger in each later turn. Send it with every write."""
+        return self._grant.token
+
+    @property
+    def role(self) -> str:
+        """The name of the role or lock. A shard's name is `GROUP/NUMBER`."""
+        return self._grant.role
+
+    @property
+    def shard(self) -> int | None:
+        """The shard's number from 0, or None for a role or lock."""
+        return self._grant.shard
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.role!r} token={self.token} active={self.active}>"
+
+    def _time_left(self, timeout: float | None) -> Callable[[], float]:
+        until = math.inf if timeout is None else now() + timeout
+        return lambda: min(self._grant.active_for(), until - now())

@@ -1,0 +1,106 @@
+"""Waiting for turns at whichever member can give them."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+
+from ._claim import Claim
+from ._endpoint import Endpoint, Json
+from ._errors import GmsError, LockTimeout, Refused, Unavailable
+from ._failover import Worker
+from ._grant import Grant
+from ._system import now
+
+# Enough for a working member, and all that a frozen one adds to a timeout.
+_OPENING_WAIT_MAX = 0.5
+
+
+class Candidacy(Worker):
+    """Asks for one turn in a role or lock, or for any number in a group of shards.
+
+    The application waits on `changed` while `poll` is positive, and then calls `take`.
+    """
+
+    def __init__(
+        self, endpoints: Sequence[Endpoint], name: str, request: Json, timeout: float | None, *, proof: bool
+    ) -> None:
+        super().__init__(endpoints, name)
+        self._request = {**request, "try": True} if timeout == 0 else request
+        self._timeout = timeout
+        # The member limits how long a try takes.
+        self._deadline = now() + (timeout or math.inf)
+        self._proof = proof
+        self._claim: Claim | None = None
+        self._is_opening = False
+        self._answer_due = math.inf
+        self._next: Grant | None = None
+
+    def poll(self) -> float:
+        """Looks for a turn, and returns how much longer to wait for one."""
+        time_left = self._time_left(is_ready=False, deadline=self._deadline)
+        self._next = claim.take() if (claim := self._claim) else None
+        if self._next and "shards" not in self._request:
+            # The present claim goes on. If it fails, the busy application must not win another turn.
+            self._is_closed = True
+        return 0 if self._next else time_left
+
+    def take(self) -> Grant | None:
+        """Returns the turn that `poll` found, or None if the client is closed."""
+        if self._next or self._is_closed:
+            return self._next
+        if self._is_opening and now() > self._answer_due:
+            raise self._outage or Unavailable(f"no member answered the request for {self._name}")
+        raise self._outage or LockTimeout(f"did not get {self._name} within {self._timeout:g} s")
+
+    def take_lock(self) -> Grant:
+        if grant := self.take():
+            return grant
+        raise GmsError(f"the client is closed, so it can't take {self._name}")
+
+    def stop(self) -> None:
+        super().stop()
+        if self._has_thread() and (claim := self._claim):
+            claim.ask_to_stop()
+
+    def finish(self) -> None:
+        """Releases the turn of a role or lock, or stops waiting for it."""
+        if self._next:
+            self._next.release()
+        self.close()
+
+    def _use_member(self, endpoint: Endpoint) -> None:
+        self._answer_due = now() + _OPENING_WAIT_MAX
+        self._claim, self._is_opening = None, True
+        try:
+            if not self._is_closed:
+                self._claim = Claim(endpoint, self._request, proof=self._proof)
+            if self._claim and not self._is_closed:
+                self._is_opening = False
+                self._claim.keep(self._handle_renewal)
+        except Refused as refusal:
+            if refusal.code == "held":
+                raise LockTimeout(f"did not get {self._name} at {refusal}") from None
+            raise
+        finally:
+            if self._claim:
+                self._claim.withdraw()
+            self._is_opening = False
+            self.changed.notify()
+
+    def _handle_renewal(self, obstacle: Unavailable | None) -> None:
+        # Another member would say the same about these two, and moving costs the place in the queue.
+        if obstacle and len(self._endpoints) > 1 and obstacle.code not in ("undecided", "schedule_conflict"):
+            raise obstacle
+        self._report(obstacle)
+        self.changed.notify()
+
+    def _leave_member(self) -> None:
+        if self._is_opening:
+            # If the process exited now, it would leave a claim behind that holds others up.
+            self.changed.sleep(self._answer_due - now(), unless=lambda: not self._is_opening)
+        if claim := self._claim:
+            claim.withdraw()
+
+    def _outlasts_outages(self) -> bool:
+        return self._timeout != 0

@@ -1,0 +1,213 @@
+"""A claim at one member, as docs/reference/clients.md describes it."""
+
+from __future__ import annotations
+
+import sys
+import threading
+from collections.abc import Callable
+
+from ._endpoint import Endpoint, Json
+from ._errors import GmsError, Refused, Unavailable
+from ._failover import PAUSE_MIN, log
+from ._grant import Grant
+from ._proof import proof_at
+from ._system import Notifier, now
+
+# Long enough for a free name's offer. Short, because nobody can close a claim before its id arrives.
+_OPEN_WAIT_MS = 50
+# Most locks are released sooner than this, which saves them a poll and a second connection.
+_LOCK_POLL_DELAY = 0.05
+# With a tiny member timeout, a slow answer is still better than none.
+_TIMEOUT_MIN = 0.25
+
+
+class Claim:
+    """Opens a claim. One thread calls `keep`, and any thread may take or release turns, or withdraw."""
+
+    def __init__(self, endpoint: Endpoint, request: Json, *, proof: bool) -> None:
+        self._endpoint = endpoint
+        self._is_lock = "lock" in request
+        self._is_single = "shards" not in request
+        self._state = _open(endpoint, request, proof=proof)
+        self._path = f"/v1/claims/{self._state['id']}"
+        # Guards the fields below. Reentrant, because a signal handler may close the client.
+        self._lock = threading.RLock()
+        # Each role's last turn stays here, so that a late answer can't revive it.
+        self._grants: dict[str, Grant] = {}
+        self._untaken: list[Grant] = []
+        self._in_use: set[Grant] = set()
+        self._is_withdrawn = False
+        self._is_closed = False
+        self._withdrawn = Notifier()
+
+    def keep(self, report: Callable[[Unavailable | None], None]) -> None:
+        """Renews until the claim is over. After each renewal, reports the obstacle to a first turn."""
+        while not self._is_over():
+            try:
+                self._renew()
+                report(self._obstacle())
+                self._release_unused()
+                if not any(map(self._is_offer, self._state["turns"])):
+                    self._wait_for_news()
+            except GmsError as error:
+                if isinstance(error, Refused) and error.status == 410:
+                    for grant in self._grants.values():
+                        grant.end()
+                    return
+                # Only this member can extend running turns, so stay until their time is up.
+                if not self._running() or (isinstance(error, Refused) and error.code):
+                    raise
+                self._sleep(max(PAUSE_MIN, self._interval() / 10))
+
+    def take(self) -> Grant | None:
+        """Hands a turn to the application, which must release it."""
+        with self._lock:
+            grant = next(filter(self._is_usable, self._untaken), None)
+            if grant:
+                self._in_use.add(grant)
+                self._untaken.remove(grant)
+            # Checked last, because a signal handler may have withdrawn the claim meanwhile.
+            return None if self._is_closed else grant
+
+    def ask_to_stop(self) -> None:
+        with self._lock:
+            for grant in self._grants.values():
+                grant.ask_to_stop()
+
+    def withdraw(self, released: Grant | None = None) -> None:
+        """Takes no more turns, and asks all work to stop. Closes the claim once no turn is in use (cl-3)."""
+        with self._lock:
+            self._is_withdrawn = True
+            # In the same step, so that the releasing thread is the one that waits for the member.
+            self._in_use -= {released}
+            self.ask_to_stop()
+            closes = not self._in_use and not self._is_closed
+            self._is_closed |= closes
+        if closes:
+            self._give_back("close", {})
+        self._withdrawn.notify()
+
+    def _release(self, grant: Grant) -> None:
+        # At exit, Python may have stopped another thread while it held the lock.
+        if sys.is_finalizing() or grant not in self._in_use:
+            return
+        with self._lock:
+            goes_on = not (self._is_single or self._is_withdrawn)
+            if goes_on:
+                self._in_use.discard(grant)
+        if goes_on:
+            self._give_back("release", {"turns": [_name(grant)]})
+        else:
+            self.withdraw(grant)
+
+    def _release_unused(self) -> None:
+        """Gives back turns that were lost or asked for before the application took them."""
+        with self._lock:
+            unused = [grant for grant in self._untaken if not self._is_usable(grant)]
+            for grant in unused:
+                self._untaken.remove(grant)
+                grant.end()
+        if unused and not self._is_single:
+            self._give_back("release", {"turns": [_name(grant) for grant in unused]})
+
+    def _give_back(self, verb: str, body: Json) -> None:
+        # A closing client waits for a frozen member once, not once for each claim.
+        if self._endpoint.failed_at > self._endpoint.closed_at:
+            return
+        try:
+            self._request(f"/{verb}", body, wait=self._interval())
+        except GmsError as error:
+            log.info("could not %s a claim, so it will expire: %s", verb, error)
+
+    def _renew(self) -> None:
+        offers = filter(self._is_offer, self._state["turns"])
+        self._ask("/renew", {"turns": [*map(_name, self._running()), *offers]})
+
+    def _wait_for_news(self) -> None:
+        halves = [(grant.remaining() - self._margin()) / 2 for grant in self._running()]
+        renew_at = now() + max(PAUSE_MIN, min([self._interval(), *halves]))
+        if self._is_lock and halves:
+            self._sleep(min(_LOCK_POLL_DELAY, renew_at - now()))
+        wait = renew_at - now()
+        if wait > 0 and not self._is_over():
+            self._ask(f"?after={self._state['version']}&wait_ms={round(wait * 1000)}", None, wait)
+
+    def _ask(self, suffix: str, body: Json | None, wait: float = 0) -> None:
+        """Sends a request that returns the claim, and applies the answer."""
+        sent = now()
+        self._state = self._request(suffix, body, wait)
+        listed = {(turn["role"], turn["token"]): turn for turn in self._state["turns"]}
+        with self._lock:
+            new = [
+                Grant(turn, sent, self._margin(), self._release)
+                for turn in listed.values()
+                if turn.get("valid_for_ms") is not None and self._is_offer(turn)
+            ]
+            for grant in self._running() + new:
+                if turn := listed.get((grant.role, grant.token)):
+                    grant.update(turn, sent)
+                    # Nobody continues the work of a lock, so its holder finishes.
+                    if grant.handover_asked and not self._is_lock:
+                        grant.ask_to_stop()
+                else:
+                    grant.end()
+            self._grants.update((grant.role, grant) for grant in new)
+            self._untaken += new
+
+    def _request(self, suffix: str, body: Json | None, wait: float) -> Json:
+        return self._endpoint.request(self._path + suffix, body, wait + max(self._interval(), _TIMEOUT_MIN))
+
+    def _obstacle(self) -> Unavailable | None:
+        code = self._state.get("obstacle")
+        if self._state["turns"] or not code:
+            return None
+        return Unavailable(f"{self._endpoint.address}: {code}: {self._state.get('obstacle_detail')}", code)
+
+    def _is_offer(self, turn: Json) -> bool:
+        last = self._grants.get(turn["role"])
+        return last is None or (not self._is_single and turn["token"] > last.token)
+
+    def _is_usable(self, grant: Grant) -> bool:
+        return not self._is_withdrawn and grant.active_for() > 0
+
+    def _is_over(self) -> bool:
+        if self._is_single:
+            return self._is_closed or (bool(self._grants) and not self._running())
+        # Renewing some shards would keep this client a candidate for its whole share.
+        return self._is_withdrawn
+
+    def _running(self) -> list[Grant]:
+        return [grant for grant in self._grants.values() if grant.remaining()]
+
+    def _interval(self) -> float:
+        return float(self._state["renew_within_ms"]) / 1000
+
+    def _margin(self) -> float:
+        """How long before its deadline a turn stops being active."""
+        return self._interval() / 2
+
+    def _sleep(self, seconds: float) -> None:
+        self._withdrawn.sleep(seconds, unless=self._is_over)
+
+
+def _open(endpoint: Endpoint, request: Json, *, proof: bool) -> Json:
+    wait = endpoint.member_timeout() / 2 if request.get("try") else _OPEN_WAIT_MS / 1000
+    proof_id = None
+    # A restarted member has forgotten the proof, so the second attempt sends a new one.
+    for _ in range(2):
+        if proof and endpoint.socket_path:
+            proof_id = proof_at(endpoint).id(endpoint, unknown=proof_id)
+        fields = {**request, "wait_ms": _OPEN_WAIT_MS, "proof": proof_id}
+        body = {field: value for field, value in fields.items() if value is not None}
+        try:
+            return endpoint.request("/v1/claims", body, wait + endpoint.timeout)
+        except Refused as refusal:
+            if refusal.status == 404:
+                raise Refused(f"{endpoint.address} serves no clients; is it an older release?", 404) from None
+            if refusal.status != 410:
+                raise
+    raise Unavailable(f"{endpoint.address}: the member dropped the new claim")
+
+
+def _name(grant: Grant) -> Json:
+    return {"role": grant.role, "token": grant.token}

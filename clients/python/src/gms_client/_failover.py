@@ -1,0 +1,133 @@
+"""Choosing among several members, once or for as long as a background thread runs."""
+
+from __future__ import annotations
+
+import logging
+import math
+import random
+import sys
+import threading
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from typing import TypeVar
+
+from ._endpoint import Endpoint
+from ._errors import GmsError, Refused, Unavailable
+from ._system import Notifier, now, process
+
+T = TypeVar("T")
+
+log = logging.getLogger("gms_client")
+
+# A member that failed comes last for this long. Otherwise each call would wait for a frozen one.
+_AVOID_SECONDS = 30.0
+PAUSE_MIN = 0.01
+_PAUSE_MAX = 0.5
+# Drawing from the global generator would disturb an application that seeds it.
+_jitter = random.SystemRandom()
+
+
+def ask_any(endpoints: Sequence[Endpoint], ask: Callable[[Endpoint], T]) -> T:
+    """Returns the result of `ask` from the first member that is available."""
+    failures = []
+    full = None
+    long_ago = now() - _AVOID_SECONDS
+    for endpoint in sorted(endpoints, key=lambda endpoint: max(endpoint.failed_at, long_ago)):
+        try:
+            return ask(endpoint)
+        except Unavailable as failure:
+            failures.append(failure)
+            # Through another member, the work would stay on the host that an operator wants to empty.
+            if failure.code == "draining" and endpoint.socket_path:
+                break
+            endpoint.note_failure(failure)
+        except Refused as refusal:
+            if refusal.code not in ("too_many_claims", "too_many_roles"):
+                raise
+            full = refusal
+        except KeyError as field:
+            raise Refused(f"{endpoint.address}: the answer lacks {field}; is this a member?") from field
+    raise full or Unavailable("; ".join(map(str, failures)), failures[-1].code)
+
+
+def _is_trouble(outage: Unavailable | None) -> bool:
+    """Every member is starting at first, and every free lock is undecided for a moment."""
+    return outage is not None and outage.code not in ("starting", "undecided")
+
+
+class Worker(ABC):
+    """A thread that works with one member after another, until it is closed or refused."""
+
+    def __init__(self, endpoints: Sequence[Endpoint], name: str) -> None:
+        self.changed = Notifier()
+        self._endpoints = endpoints
+        self._name = name
+        self._process = process()
+        self._is_closed = False
+        self._error: Exception | None = None
+        # Why no member serves this worker at present.
+        self._outage: Unavailable | None = None
+
+    def start(self) -> None:
+        threading.Thread(target=self._run, name=f"gms {self._name}", daemon=True).start()
+
+    def stop(self) -> None:
+        """The part of `close` that never waits."""
+        self._is_closed = True
+
+    def close(self) -> None:
+        self.stop()
+        if self._has_thread():
+            self.changed.notify()
+            self._leave_member()
+
+    def _has_thread(self) -> bool:
+        # After a fork or at exit, the thread is gone and may have left its locks held.
+        return self._process == process() and not sys.is_finalizing()
+
+    @abstractmethod
+    def _use_member(self, endpoint: Endpoint) -> None:
+        """Runs on the thread. Returns to start afresh, or raises `Unavailable` to try the next member."""
+
+    @abstractmethod
+    def _leave_member(self) -> None:
+        """Makes `_use_member` return. Runs on the thread that closes the worker."""
+
+    @abstractmethod
+    def _outlasts_outages(self) -> bool:
+        """Whether to keep trying after all members have failed."""
+
+    def _time_left(self, is_ready: bool, deadline: float = math.inf) -> float:
+        """How long the application should still wait for a result. Raises what stopped the thread."""
+        if self._process != process():
+            raise GmsError(f"{self._name} belongs to the parent process: ask the client again after a fork")
+        if is_ready or self._is_closed:
+            return 0
+        if self._error:
+            raise self._error
+        return deadline - now()
+
+    def _report(self, outage: Unavailable | None) -> None:
+        if _is_trouble(outage) and not _is_trouble(self._outage) and not self._is_closed:
+            log.warning("%s waits for a member: %s", self._name, outage)
+        self._outage = outage
+
+    def _run(self) -> None:
+        pause = PAUSE_MIN
+        try:
+            while not self._is_closed:
+                self._try_each_member()
+                pause = min(pause * 2, _PAUSE_MAX) if self._outage else PAUSE_MIN
+                # Jitter spreads out the clients of a restarted member.
+                self.changed.sleep(_jitter.uniform(pause / 2, pause), unless=lambda: self._is_closed)
+        except Exception as error:
+            self._error = error
+            self.changed.notify()
+
+    def _try_each_member(self) -> None:
+        try:
+            ask_any(self._endpoints, lambda endpoint: None if self._is_closed else self._use_member(endpoint))
+        except Unavailable as outage:
+            if not self._outlasts_outages():
+                raise
+            self._report(outage)

@@ -1,0 +1,65 @@
+"""The clock, this process's identity, and waiting for another thread."""
+
+from __future__ import annotations
+
+import os
+import queue
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+
+# Deadlines must pass while the machine sleeps. On Linux, `time.monotonic` stands still then.
+_CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+# Timers stand still too, so waiters read the clock at least this often.
+WAIT_MAX = 1.0
+
+_forks = 0
+
+
+def now() -> float:
+    return time.clock_gettime(_CLOCK)
+
+
+def process() -> tuple[int, int]:
+    """Returns a value that differs in every descendant of this process."""
+    # A pid can be reused, and servers that fork in C may skip Python's hooks.
+    return os.getpid(), _forks
+
+
+def _count_fork() -> None:
+    global _forks
+    _forks += 1
+
+
+os.register_at_fork(after_in_child=_count_fork)
+
+
+class Notifier:
+    """Wakes threads and tasks. It takes no lock, so signal handlers and forked children may use it."""
+
+    def __init__(self) -> None:
+        self._listeners: set[Callable[[], None]] = set()
+
+    def notify(self) -> None:
+        for wake in self._listeners.copy():
+            wake()
+
+    @contextmanager
+    def listening(self, wake: Callable[[], None]) -> Iterator[None]:
+        self._listeners.add(wake)
+        try:
+            yield
+        finally:
+            self._listeners.discard(wake)
+
+    def wait(self, time_left: Callable[[], float]) -> None:
+        """Blocks while `time_left` is positive. Calls it again after each notification."""
+        wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
+        with self.listening(lambda: wakeups.put(None)):
+            while (seconds := time_left()) > 0:
+                with suppress(queue.Empty):
+                    wakeups.get(timeout=min(seconds, WAIT_MAX))
+
+    def sleep(self, seconds: float, unless: Callable[[], bool]) -> None:
+        until = now() + seconds
+        self.wait(lambda: 0 if unless() else until - now())

@@ -1,0 +1,94 @@
+"""Questions about the cluster: its members, and who owns what."""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from urllib.parse import quote
+
+from ._endpoint import Endpoint, Json
+from ._errors import Refused, Unavailable
+from ._failover import ask_any
+
+
+@dataclass(frozen=True)
+class Member:
+    """A member of the cluster."""
+
+    name: str
+    id: str
+    """Changes whenever the member joins."""
+    addr: str
+    """Where other members reach it."""
+    status: str
+    """`alive`, `suspect` or `checking`."""
+    drains: bool
+    tags: Mapping[str, str] = field(hash=False)
+
+
+@dataclass(frozen=True)
+class Role:
+    """A role and its owner a moment ago. Use it to route requests, never to guard work."""
+
+    name: str
+    member: str | None
+    """The member that owns the role, or whose client does."""
+    token: int | None
+    address: str | None
+    """What the owner has published. It appears shortly after the turn begins."""
+
+
+def shard_of(key: str | bytes, count: int) -> int:
+    """Returns the key's shard among `count`: its CRC-32 modulo `count`. Text counts as UTF-8."""
+    if count < 1:
+        raise ValueError(f"the number of shards must be at least 1, not {count}")
+    return zlib.crc32(key.encode() if isinstance(key, str) else key) % count
+
+
+def members(endpoints: Sequence[Endpoint]) -> list[Member]:
+    def ask(endpoint: Endpoint) -> list[Member]:
+        listed = _read(endpoint, "/v1/view")["members"]
+        return [Member(m["name"], m["id"], m["addr"], m["status"], m["drains"], m["tags"]) for m in listed]
+
+    return ask_any(endpoints, ask)
+
+
+def roles(endpoints: Sequence[Endpoint]) -> list[Role]:
+    return ask_any(endpoints, lambda endpoint: list(map(_role, _read(endpoint, "/v1/roles")["roles"])))
+
+
+def owner(endpoints: Sequence[Endpoint], name: str) -> Role | None:
+    def ask(endpoint: Endpoint) -> Role | None:
+        try:
+            role = _role(_read(endpoint, f"/v1/roles/{quote(name, safe='')}"))
+        except Refused as refusal:
+            if refusal.status != 404:
+                raise
+            # A member that is cut off has not heard of new roles, so check that this one is up to date.
+            _read(endpoint, "/v1/view")
+            return None
+        return role if role.member else None
+
+    return ask_any(endpoints, ask)
+
+
+def owner_of(endpoints: Sequence[Endpoint], group: str, key: str | bytes, count: int | None) -> Role | None:
+    if count is not None:
+        return owner(endpoints, f"{group}/{shard_of(key, count)}")
+    pattern = re.compile(re.escape(group) + "/(0|[1-9][0-9]*)")
+    shards = {int(found[1]): role for role in roles(endpoints) if (found := pattern.fullmatch(role.name))}
+    role = shards.get(shard_of(key, max(shards, default=0) + 1))
+    return role if role and role.member else None
+
+
+def _read(endpoint: Endpoint, path: str) -> Json:
+    answer = endpoint.request(path)
+    if answer.get("stale"):
+        raise Unavailable(f"{endpoint.address}: the member is not in contact with a majority")
+    return answer
+
+
+def _role(role: Json) -> Role:
+    return Role(role["role"], role["owner"], role["token"], role.get("published"))

@@ -1,0 +1,114 @@
+"""The recipe in deploy/haproxy, unchanged, with three hosts in network namespaces."""
+
+import os
+import shutil
+import socket
+import subprocess
+import sys
+import unittest
+from contextlib import suppress
+
+from gms_client import Client, Unavailable
+from support import DEADLINE, ROOT, Case, Member, Process, T, eventually, gms
+
+HOSTS = (1, 2, 3)
+# With its own PID namespace, nothing outlives the test.
+UNSHARE = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
+
+# It answers with or without a turn, so only HAProxy decides where connections go.
+SERVICE = """
+import socket, sys, threading
+from gms_client import Client
+
+def lead():
+    for turn in Client().role("web"):
+        turn.wait()
+
+listener = socket.create_server(("", 8080))
+threading.Thread(target=lead).start()
+connections = []
+while True:
+    connections.append(listener.accept()[0])
+    connections[-1].send(sys.argv[1].encode())
+"""
+
+
+class HAProxy(Case):
+    def test_traffic_follows_a_kill_and_a_cut(self):
+        if os.getpid() == 1 and __name__ == "__main__":
+            return self.run_in_namespace()
+        self.need("haproxy", shutil.which("haproxy"))
+        probe = [*UNSHARE, "ip", "link", "add", "type", "veth"]
+        works = shutil.which("unshare") and subprocess.run(probe, capture_output=True).returncode == 0
+        self.need("namespaces", works)
+        done = subprocess.run([*UNSHARE, sys.executable, __file__], capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    def run_in_namespace(self):
+        make_network()
+        gms("keygen", "--out", self.folder / "key")
+        flags = ("--key", self.folder / "key", "--join", "10.0.0.1,10.0.0.2,10.0.0.3")
+        members, services = {}, {}
+        for n in HOSTS:
+            on_host = ("ip", "netns", "exec", f"h{n}")
+            addresses = {"bind": f"10.0.0.{n}:7790", "http": f"10.0.0.{n}:7780"}
+            members[n] = Member(self, str(n), *flags, timeout=T, prefix=on_host, **addresses)
+            services[n] = Process(self, *on_host, sys.executable, "-c", SERVICE, n, GMS_AT=members[n].at)
+        Process(self, "haproxy", "-n", 100, "-db", "-f", ROOT / "deploy/haproxy/haproxy.cfg")
+
+        def served_by_owner(*gone):
+            hosts = [n for n in HOSTS if n not in gone]
+            with suppress(Unavailable), Client(members[n].at for n in hosts) as client:
+                role = client.owner("web")
+                owner = role and int(role.member)
+                return owner in hosts and all(who_answers() == owner for _ in range(6)) and owner
+
+        first = eventually(served_by_owner)
+        services[first].kill()
+        second = eventually(lambda: served_by_owner(first))
+        with connect() as session:
+            self.assertEqual(int(session.recv(1)), second)
+            cut_off(second)
+            third = eventually(lambda: served_by_owner(first, second))
+            with suppress(ConnectionResetError):
+                self.assertEqual(session.recv(1), b"")
+        self.assertEqual(who_answers((f"10.0.0.{second}", 8080)), second, "HAProxy could still reach it")
+        members[third].process.kill()
+        eventually(lambda: who_answers() is None)
+
+
+def connect(address=("127.0.0.1", 8000)):
+    return socket.create_connection(address, DEADLINE)
+
+
+def who_answers(*address):
+    with suppress(OSError, ValueError), connect(*address) as connection:
+        return int(connection.recv(1))
+
+
+def ip(*commands):
+    for command in commands:
+        subprocess.run(["ip", *command.split()], check=True)
+
+
+def make_network():
+    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/run"], check=True)
+    ip("link set lo up", "link add hub up type bridge", "address add 10.0.0.254/24 dev hub")
+    for n in HOSTS:
+        ip(f"netns add h{n}", f"link add v{n} up master hub type veth peer name eth0 netns h{n}")
+        ip(
+            f"-n h{n} address add 10.0.0.{n}/24 dev eth0",
+            f"-n h{n} link set eth0 up",
+            f"-n h{n} link set lo up",
+        )
+
+
+def cut_off(host):
+    """Silently drops packets between this host and the other two, by sending them to an unused MAC."""
+    for other in set(HOSTS) - {host}:
+        for source, target in ((host, other), (other, host)):
+            ip(f"-n h{source} neighbour replace 10.0.0.{target} lladdr 02:00:00:00:00:99 dev eth0")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,137 @@
+"""Roles and shards while nothing fails."""
+
+import time
+
+from gms_client import Refused, Role, shard_of
+from support import Case, T, background, eventually
+
+
+class Roles(Case):
+    def test_each_pass_gets_a_larger_token(self):
+        turns = []
+        for turn in self.client(self.member()).role(self.job):
+            self.assertEqual([t for t in [*turns, turn] if t.active], [turn])
+            turns.append(turn)
+            if len(turns) == 3:
+                break
+        self.assertTrue(turns[0].token < turns[1].token < turns[2].token)
+
+    def test_leaving_the_loop_frees_the_role(self):
+        client = self.client(self.member())
+        for _ in client.role(self.job):
+            self.assertIsNotNone(client.owner(self.job))
+            break
+        self.assertIsNone(client.owner(self.job))
+
+    def test_a_handover_waits_for_slow_work(self):
+        m1, m2 = self.pair(T)
+        turn = self.turn(self.client(m1))
+        successor = background(self.turn, self.client(m2))
+        self.wait_for_candidate(m2)
+        m1.command("roles", "move", self.job, "--to", m2.name)
+        self.assertTrue(turn.wait())
+        self.assertTrue(turn.handover_asked)
+        time.sleep(turn.remaining)
+        self.assertGreater(turn.remaining, 0)
+        self.assertFalse(successor.done())
+        turn.release()
+        self.assertGreater(successor.result().token, turn.token)
+
+    def test_a_higher_priority_preempts(self):
+        m1, m2 = self.pair()
+        turn = self.turn(self.client(m1))
+        better = background(lambda: self.turn(self.client(m2), priority=1, preempt_after=0))
+        self.assertTrue(turn.wait() and turn.handover_asked)
+        turn.release()
+        self.assertGreater(better.result().token, turn.token)
+        self.assertRaises(ValueError, self.turn, self.client(m1), preempt_after=-1)
+
+    def test_others_find_the_published_address(self):
+        m1, m2 = self.pair()
+        turn = self.turn(self.client(m2), "a/b ü?", address="h2:80")
+        other = self.client(m1)
+        eventually(lambda: other.owner("a/b ü?") == Role("a/b ü?", m2.name, turn.token, "h2:80"))
+        self.assertIn((m2.name, m2.addr), [(m.name, m.addr) for m in other.members()])
+
+    def test_a_signal_handler_can_end_the_loop(self):
+        member = self.member()
+        code = """
+            gms = Client(proof=False)
+            signal.signal(signal.SIGTERM, lambda *_: gms.close())
+            print("ready")
+            for turn in gms.role(JOB):
+                print("started")
+                turn.wait()
+            """
+        owner = self.python(member, code)
+        self.assertEqual([owner.line(), owner.line()], ["ready", "started"])
+        waiter = self.python(member, code)
+        waiter.line()
+        for process in (waiter, owner):
+            process.popen.terminate()
+            self.assertEqual(process.popen.wait(), 0)
+        self.assertTrue(self.is_free(self.client(member)))
+
+    def test_a_wrong_name_is_refused(self):
+        client = self.client(self.member())
+        for name in ("", "x" * 65):
+            with self.assertRaises(Refused) as caught:
+                next(client.role(name))
+            self.assertEqual(caught.exception.code, "name")
+
+
+class Shards(Case):
+    def share(self, client, address):
+        """Works on shards in the background, and returns the set of those in work."""
+        mine = set()
+
+        def serve(turn):
+            with turn:
+                self.overlaps += [turn for share in self.shares if turn.shard in share]
+                mine.add(turn.shard)
+                turn.wait()
+                mine.remove(turn.shard)
+
+        self.shares.append(mine)
+        background(lambda: [background(serve, turn) for turn in client.shards(self.job, 12, address=address)])
+        return mine
+
+    def test_clients_share_shards_and_keys_find_them(self):
+        m1, m2 = self.pair()
+        self.shares, self.overlaps = [], []
+        clients = {"a": self.client(m1), "b": self.client(m2), "c": self.client(m2)}
+        shares = {}
+        for address, client in clients.items():
+            shares[address] = self.share(client, address)
+            eventually(lambda: all(len(share) * len(shares) == 12 for share in shares.values()))
+        reader = self.client(m1)
+
+        def is_routed(key, count):
+            owner = reader.owner_of(self.job, key, count)
+            return owner and shard_of(key, 12) in shares.get(owner.address, ())
+
+        eventually(lambda: all(is_routed(key, count) for key in "abcdefgh" for count in (None, 12)))
+        self.assertIsNone(reader.owner_of("post", "a"))
+        clients["a"].close()
+        eventually(lambda: [len(share) for share in shares.values()] == [0, 6, 6])
+        self.assertEqual(self.overlaps, [])
+
+    def test_leaving_the_loop_keeps_shards_in_work(self):
+        client = self.client(self.member())
+        turn = next(client.shards(self.job, 2))
+        self.assertFalse(turn.active)
+        self.assertEqual(client.owner(turn.role).token, turn.token)
+        turn.release()
+        self.assertIsNone(client.owner(turn.role))
+
+    def test_another_count_is_refused(self):
+        client = self.client(self.member())
+        turns = client.shards(self.job, 2)
+        with next(turns), self.assertRaises(Refused) as caught:
+            next(client.shards(self.job, 3))
+        self.assertEqual(caught.exception.code, "shard_count")
+
+    def test_the_hash_is_the_documented_one(self):
+        self.assertEqual(shard_of("acme", 64), 62)
+        self.assertEqual(shard_of(b"123456789", 2**32), 0xCBF43926)
+        self.assertEqual(shard_of("ü", 4096), shard_of(b"\xc3\xbc", 4096))
