@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use gms_api::testing::alone;
 use gms_core::Stats;
 use gms_core::metrics::Metrics;
 use gms_core::transport::DropReason;
 use regex::Regex;
-
-use crate::testing::alone;
 
 const API: &str = "docs/reference/api.md";
 /// The hand-written pages that show commands. The upgrade page is left out, because it names retired flags.
@@ -17,12 +16,17 @@ const PAGES: &[&str] = &[
     "SECURITY.md",
     "docs/geode.md",
     "docs/guarantees.md",
+    "docs/guide/clients.md",
     "docs/guide/deploy.md",
     "docs/guide/embedding.md",
     "docs/guide/exactly-one.md",
+    "docs/guide/locks.md",
     "docs/guide/monitoring.md",
     "docs/guide/runbooks.md",
+    "docs/guide/schedules.md",
     "docs/guide/security.md",
+    "docs/reference/http.md",
+    "docs/reference/input.md",
     "docs/reference/simulator.md",
     "docs/testing.md",
 ];
@@ -59,31 +63,29 @@ fn flags_of(command: &clap::Command) -> BTreeSet<String> {
 }
 
 #[test]
-fn every_event_is_documented() {
-    let mut events = found(r#"=>\s*\{?\s*\(\s*"([a-z_]+)","#, &read("gms-cli/src/event_json.rs"));
-    events.remove("unknown");
-    events.insert("started".into());
-    assert!(events.len() > 25, "{events:?}");
-    assert_eq!(table(API, "Events"), events, "{API} (left), the program (right)");
-}
-
-#[test]
-fn every_request_is_documented() {
-    let routes = Regex::new(r#"route\(\s*"([^"]+)",\s*(get|post)\("#).unwrap();
-    let source = read("gms-cli/src/serve/mod.rs");
-    let routes = routes.captures_iter(&source);
-    let routes: BTreeSet<String> = routes.map(|it| format!("{} {}", it[2].to_uppercase(), &it[1])).collect();
-    assert!(routes.len() > 20, "{routes:?}");
-    assert_eq!(table(API, "HTTP"), routes, "{API} (left), the program (right)");
-}
-
-#[test]
 fn every_metric_is_documented_as_its_help_says() {
     let metrics = Metrics::of(&Stats::default(), &alone()).0;
     let rows: Vec<String> = metrics.iter().map(|it| format!("| `{}` | {} |", it.name, it.help)).collect();
     let page = read(API);
     let documented: Vec<&str> = page.lines().filter(|line| line.starts_with("| `gms_")).collect();
     assert_eq!(documented, rows, "the table of {API} should be:\n{}", rows.join("\n"));
+}
+
+#[test]
+fn the_documented_limits_are_those_of_the_readers() {
+    use gms_text::limits::{KEYS, LINE, SETTINGS, STATE, TEXT, TLS, display};
+    let page = read("docs/reference/input.md");
+    for (input, limit) in [
+        ("--key", KEYS),
+        ("--token-file", STATE),
+        ("--tls-cert", TLS),
+        ("gms.toml", SETTINGS),
+        ("--http-secret", TEXT),
+        ("--history-file", LINE),
+    ] {
+        let row = page.lines().find(|line| line.starts_with(&format!("| `{input}`"))).unwrap();
+        assert!(row.contains(&format!(" {}", display(limit))), "{row}");
+    }
 }
 
 #[test]
@@ -121,11 +123,12 @@ fn documented_commands_and_flags_exist() {
 #[test]
 fn the_command_lines_in_examples_parse() {
     let blocks: String = found(r"(?s)```(?:sh|text)\n(.*?)```", &pages()).into_iter().collect();
-    let lines = found(r"(?m)^(?:\$ )?(gms [^#>|\n]+)", &blocks);
+    let lines = found(r"(?m)^(?:\$ )?(gms [^#>|&\n]+)", &blocks);
     assert!(lines.len() > 25, "{lines:?}");
     let word = Regex::new(r#""[^"]*"|\S+"#).unwrap();
     for line in &lines {
-        let words = word.find_iter(line).map(|it| it.as_str().trim_matches('"'));
+        let line = line.replace("$GMS_AT", "unix:/run/gms/gms.sock");
+        let words = word.find_iter(&line).map(|it| it.as_str().trim_matches('"'));
         if let Err(error) = crate::args::command().try_get_matches_from(words) {
             panic!("{line}\n{error}");
         }

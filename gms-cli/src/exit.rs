@@ -2,6 +2,8 @@
 
 use std::process::ExitCode;
 
+use gms_core::config::ConfigError;
+
 /// The exit codes of `gms`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Code {
@@ -23,8 +25,18 @@ pub(crate) enum Code {
     NoMajority,
     /// `gms status`: no answer.
     NoAnswer,
+    /// `gms lock`: no member could give the lock. `EX_UNAVAILABLE` of `sysexits.h`.
+    Unavailable,
+    /// `gms lock`: the lock was lost while the program ran. `EX_TEMPFAIL`.
+    LockLost,
+    /// `gms lock`: the program can't be started, as shells say it.
+    NotRunnable,
+    /// `gms lock`: the program does not exist.
+    NotFound,
     /// A simulation was interrupted: as shells say it of SIGINT.
     Interrupted,
+    /// `gms lead --exit`: the program's own code.
+    OfProgram(u8),
 }
 
 impl Code {
@@ -38,7 +50,12 @@ impl Code {
             Self::Excluded => 4,
             // 5 is reserved: scripts for an earlier release read it as "the majority is lost".
             Self::Isolated => 6,
+            Self::Unavailable => 69,
+            Self::LockLost => 75,
+            Self::NotRunnable => 126,
+            Self::NotFound => 127,
             Self::Interrupted => 130,
+            Self::OfProgram(code) => code,
         }
     }
 }
@@ -73,5 +90,13 @@ impl Failure {
     /// The reader of the output went away: nothing is said, since nobody listens.
     pub(crate) const fn closed_output() -> Self {
         Self { code: Code::Fault, sentence: String::new() }
+    }
+}
+
+/// What is out of bounds, with the name of its flag.
+pub(crate) fn config_sentence(error: &ConfigError) -> String {
+    match error {
+        ConfigError::ClusterName(_) => error.to_string(),
+        _ => format!("--{error}"),
     }
 }

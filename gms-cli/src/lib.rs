@@ -2,42 +2,30 @@
 //!
 //! A crate of a binary: nothing here is meant as a library for others.
 
-mod archive;
 mod args;
-mod certs;
-mod client;
-mod config;
-mod demo;
-mod diagram;
+mod commands;
+mod daemon;
 #[cfg(test)]
 mod documented;
-mod event_json;
 mod exit;
 mod files;
-mod keygen;
-mod lead;
-mod names;
+mod health;
+mod network;
 mod output;
+mod printable;
+mod process_one;
+mod remote;
 mod render;
-mod run;
-mod serve;
+mod schedule;
 mod signals;
-mod simulate;
-mod sink;
-mod status_json;
-#[cfg(any(test, feature = "fuzzing"))]
-mod testing;
-mod tls;
+mod tools;
 mod trace;
 
 use std::process::ExitCode;
 
-#[cfg(any(test, feature = "fuzzing"))]
-#[doc(hidden)]
-pub use serve::fuzzing;
-
 use crate::args::{Cli, Command, Misread};
-use crate::exit::{Code, Failure};
+use crate::daemon::{lead, run};
+use crate::tools::{demo, diagram, simulate};
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
@@ -46,59 +34,50 @@ pub fn main() -> ExitCode {
     }
     let cli = match Cli::read() {
         Ok(cli) => cli,
-        Err(Misread::Args(error)) => return output::usage(&error),
+        Err(Misread::Args(error)) => return output::usage(error),
         Err(Misread::File(failure)) => return output::failure(&failure),
     };
+    process_one::exit_at_signals(&cli.command);
     let result = match cli.command {
         Command::Demo(args) => demo::command(&args),
         Command::Run(args) => run::command(*args),
         Command::Doctor(args) => run::doctor(&args.run),
-        Command::Status(args) => client::status(&args),
-        Command::Top(args) => client::top(&args),
-        Command::Wait(args) => client::wait(&args),
-        Command::Why(args) => client::why(&args),
-        Command::History(args) => client::history(&args),
-        Command::Members(args) => client::members(&args),
-        Command::View(args) => client::view(&args),
-        Command::Seeds(args) => client::seeds(&args),
-        Command::Recover(args) => client::recover(&args),
-        Command::Lead(args) => run::lead(*args),
+        Command::Status(args) => commands::status::command(&args),
+        Command::Top(args) => commands::top::command(&args),
+        Command::Wait(args) => commands::wait::command(&args),
+        Command::Why(args) => commands::why::command(&args),
+        Command::History(args) => commands::history::command(&args),
+        Command::Members(args) => commands::members::command(&args),
+        Command::View(args) => commands::view::command(&args),
+        Command::Seeds(args) => commands::seeds::command(&args),
+        Command::Recover(args) => commands::recover::command(&args),
+        Command::Lead(args) => match &args.at {
+            Some(at) => lead::client::lead(&args, at),
+            None => run::lead(*args),
+        },
+        Command::Lock(args) => lead::client::lock(&args),
         Command::Guard(args) => lead::guard(&args),
-        Command::Roles(args) => client::roles(&args),
-        Command::Tag(args) => client::tag(&args),
-        Command::Drain(args) => client::drain(&args),
-        Command::Undrain(args) => client::undrain(&args),
-        Command::Events(args) => client::events(&args),
-        Command::Leave(args) => client::leave(&args),
-        Command::Suspect(args) => client::suspect(&args),
-        Command::Check(args) => client::check(&args),
-        Command::Remove(args) => client::remove(&args),
+        Command::Roles(args) => commands::roles::command(&args),
+        Command::Tag(args) => commands::tag::command(&args),
+        Command::Drain(args) => commands::drain::command(&args),
+        Command::Undrain(args) => commands::undrain::command(&args),
+        Command::Events(args) => commands::events::command(&args),
+        Command::Leave(args) => commands::leave::command(&args),
+        Command::Suspect(args) => commands::suspect::command(&args),
+        Command::Check(args) => commands::check::command(&args),
+        Command::Remove(args) => commands::remove::command(&args),
         Command::Simulate(args) => simulate::command(&args),
         Command::Diagram(args) => diagram::command(&args),
-        Command::Keygen(args) => keygen::command(&args),
-        Command::Key(args) => client::key(&args),
-        Command::Versions(args) => client::versions(&args),
-        Command::Certs(args) => certs::command(&args),
-        Command::Config(args) => config::config(&args),
-        Command::Completions(args) => completions(args.shell),
-        Command::Man(args) => manual(&args.folder),
+        Command::Keygen(args) => commands::keygen::command(&args),
+        Command::Key(args) => commands::key::command(&args),
+        Command::Versions(args) => commands::versions::command(&args),
+        Command::Certs(args) => commands::certs::command(&args),
+        Command::Config(args) => commands::config::command(&args),
+        Command::Completions(args) => commands::completions::command(args.shell),
+        Command::Man(args) => commands::man::command(&args.folder),
     };
     match result {
         Ok(code) => code.into(),
         Err(failure) => output::failure(&args::environment::blame(failure)),
     }
-}
-
-fn completions(shell: clap_complete::Shell) -> Result<Code, Failure> {
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut args::command(), "gms", &mut script);
-    output::stdout(&script)?;
-    Ok(Code::Success)
-}
-
-fn manual(folder: &std::path::Path) -> Result<Code, Failure> {
-    clap_mangen::generate_to(args::command(), folder).map_err(|error| {
-        Failure::fault(format!("{} can't be written ({error}): name a folder that exists", folder.display()))
-    })?;
-    Ok(Code::Success)
 }

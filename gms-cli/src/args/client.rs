@@ -11,8 +11,8 @@ use super::values;
 /// The member to talk to.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct At {
-    /// HTTP address of the member to ask
-    #[arg(long, env = "GMS_AT", value_name = "HOST:PORT", default_value = "127.0.0.1:7780", value_parser = values::at)]
+    /// HTTP address or unix:PATH of the member to ask; commas separate fallbacks
+    #[arg(long, env = "GMS_AT", value_name = "HOST:PORT", default_value = crate::network::default_http(), value_parser = values::at)]
     pub(crate) at: String,
     /// How long to wait for its answer
     #[arg(long, env = "GMS_TIMEOUT", value_name = "TIME", default_value = "10s", value_parser = values::duration)]

@@ -10,8 +10,8 @@ Examples:
   gms config check gms.toml
   gms config show
 
-`gms run` and `gms lead` read gms.toml in the working directory, or the file
-named by --config. Variables win over the file, and flags over both.";
+`gms run`, `gms lead` and `gms lock` read gms.toml in the working directory, or
+the file named by --config. Variables win over the file, and flags over both.";
 
 /// Arguments of `gms config`.
 #[derive(Args, Debug)]
@@ -24,10 +24,16 @@ pub(crate) struct ConfigArgs {
 /// What to do with a configuration file.
 #[derive(Subcommand, Debug)]
 pub(crate) enum ConfigCommand {
-    /// Check a file
+    /// Check a file, and the files that it names
     #[command(after_help = "Example:\n  gms config check /etc/gms.toml")]
-    Check(ConfigFileArgs),
-    /// Show every setting of `gms run`, and where its value comes from
+    Check {
+        #[command(flatten)]
+        which: ConfigFileArgs,
+        /// Don't open the keys and other files that it names, because they are on another host
+        #[arg(long)]
+        skip_files: bool,
+    },
+    /// Show every setting, and where its value comes from
     #[command(after_help = "Example:\n  gms config show")]
     Show(ConfigFileArgs),
     /// Print a file with every setting and its default

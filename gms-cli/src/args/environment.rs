@@ -10,7 +10,7 @@ use clap::{Arg, Command};
 use crate::exit::Failure;
 
 /// `command` without the environment variables that are empty at the moment.
-pub(super) fn without_empty_variables(command: Command) -> Command {
+pub(crate) fn without_empty_variables(command: Command) -> Command {
     without(command, &|variable| std::env::var_os(variable).is_some_and(|value| value.is_empty()))
 }
 

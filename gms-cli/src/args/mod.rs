@@ -7,13 +7,17 @@ mod diagram;
 mod doctor;
 pub(crate) mod environment;
 pub(crate) mod file;
+mod job;
 mod keys;
 mod lead;
+pub(crate) mod lists;
+mod lock;
 mod retired;
 mod roles;
 mod run;
 mod seeds;
 mod sentinel;
+pub(crate) mod settings;
 mod simulate;
 mod status;
 mod tasks;
@@ -24,18 +28,19 @@ mod versions;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 pub(crate) use client::{
-    At, CheckArgs, EventsArgs, LeaveArgs, MembersArgs, RemoveArgs, Secret, StatusFilter, SuspectArgs,
-    ViewArgs,
+    At, CheckArgs, EventsArgs, LeaveArgs, Listing, MembersArgs, RemoveArgs, Secret, SuspectArgs, ViewArgs,
 };
 pub(crate) use config::{ConfigArgs, ConfigCommand, ConfigFileArgs};
 pub(crate) use demo::{DemoArgs, Fault};
 pub(crate) use diagram::DiagramArgs;
 pub(crate) use doctor::DoctorArgs;
+pub(crate) use job::HealthArgs;
 pub(crate) use keys::{KeyArgs, KeyCommand, KeygenArgs};
 pub(crate) use lead::{GuardArgs, LeadArgs};
+pub(crate) use lock::LockArgs;
 pub(crate) use roles::{DrainArgs, RolesArgs, RolesCommand, TagArgs, TagCommand};
 pub(crate) use run::{LogFormat, OutsideArgs, ProfileName, RunArgs};
-pub(crate) use seeds::{RecoverArgs, SeedsArgs, SeedsCommand};
+pub(crate) use seeds::{RecoverArgs, SeedsArgs, SeedsCommand, SetSeedsArgs};
 pub(crate) use sentinel::SentinelArgs;
 pub(crate) use simulate::{FaultArgs, SimulateArgs, WorldArgs};
 pub(crate) use status::{HistoryArgs, StatusArgs, TopArgs, WaitArgs, WhyArgs};
@@ -44,6 +49,7 @@ pub(crate) use values::{HttpAddr, Moment};
 pub(crate) use versions::{VersionsArgs, VersionsCommand};
 
 use crate::exit::Failure;
+use crate::output;
 
 /// The whole command line.
 #[derive(Parser, Debug)]
@@ -59,12 +65,25 @@ impl Cli {
     pub(crate) fn read() -> Result<Self, Misread> {
         let args: Vec<_> = std::env::args_os().collect();
         let command = environment::without_empty_variables(retired::accept(command()));
-        let mut command = file::configured(command, &args).map_err(Misread::File)?;
+        let (mut command, mut warnings) = file::configured(command, &args).map_err(Misread::File)?;
         let mut matches = command
-            .try_get_matches_from_mut(args)
+            .try_get_matches_from_mut(&args)
+            .map_err(|error| lists::suggest_quotes(error, &args))
             .map_err(|error| Misread::Args(environment::blame_usage(error, &command)))?;
-        retired::warn(&matches);
-        Self::from_arg_matches_mut(&mut matches).map_err(|error| Misread::Args(error.format(&mut command)))
+        lead::refuse_idle_flags(&mut command, &matches).map_err(Misread::Args)?;
+        warnings.extend(retired::warnings(&matches));
+        let mut cli = Self::from_arg_matches_mut(&mut matches)
+            .map_err(|error| Misread::Args(error.format(&mut command)))?;
+        warnings.extend(lists::split(&mut cli.command));
+        let member = cli.command.member_mut().map(|run| &*run);
+        warnings.extend(member.into_iter().flat_map(settings::without_effect));
+        let logs_json = member.is_some_and(|run| run.outside.log_format == LogFormat::Json);
+        warnings.iter().map(String::as_str).for_each(if logs_json {
+            output::warn_as_json
+        } else {
+            output::warn
+        });
+        Ok(cli)
     }
 }
 
@@ -103,7 +122,7 @@ Exit codes:
   6    members, view: the member is cut off from the majority
   130  simulate: interrupted
 
-gms status has its own exit codes: see gms status --help.";
+gms status and gms lock have their own exit codes: see their --help.";
 
 /// The command line as it is parsed and shown.
 pub(crate) fn command() -> clap::Command {
@@ -137,9 +156,9 @@ pub(crate) enum Command {
     Top(TopArgs),
     /// Wait until the cluster is ready, in scripts
     Wait(WaitArgs),
-    /// Explain what happened to a member
+    /// Explain what happened to a job or a member
     Why(WhyArgs),
-    /// List who came and went, and why
+    /// List who came and went and where jobs moved, and why
     History(HistoryArgs),
     /// List the members of the cluster
     Members(MembersArgs),
@@ -153,10 +172,14 @@ pub(crate) enum Command {
     ///
     /// If its host or its process fails, another one starts the program.
     Lead(Box<LeadArgs>),
+    /// Run a program once, while no other host runs it
+    ///
+    /// It waits for the lock, runs the program and releases the lock, as flock does on one host.
+    Lock(LockArgs),
     /// The part of `gms lead` that ends the program in time
     #[command(hide = true)]
     Guard(GuardArgs),
-    /// Show which member does which job, or move a job
+    /// Show how each job is doing, or move or forget one
     Roles(RolesArgs),
     /// Change the tags of a member
     Tag(TagArgs),
@@ -194,6 +217,18 @@ pub(crate) enum Command {
     Completions(CompletionsArgs),
     /// Write the manual pages
     Man(ManArgs),
+}
+
+impl Command {
+    /// The flags of a member, if this command has them.
+    fn member_mut(&mut self) -> Option<&mut RunArgs> {
+        match self {
+            Self::Run(args) => Some(args),
+            Self::Doctor(args) => Some(&mut args.run),
+            Self::Lead(args) => Some(&mut args.run),
+            _ => None,
+        }
+    }
 }
 
 const COMPLETIONS_EXAMPLES: &str = "\

@@ -1,20 +1,15 @@
 //! Flags of earlier releases that have no effect any more. They still parse, so that old service files start.
 
-use std::io::Write as _;
-
 use clap::builder::{FalseyValueParser, Resettable};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use serde_json::json;
-
-use super::LogFormat;
 
 const FOLLOWS_TIMEOUT: &str = "it follows from --member-timeout";
 const WAITS: &str = "a member waits for the majority, and `gms lead` stops its program meanwhile";
 
 /// Each flag, and what replaced it.
 pub(super) const RETIRED: [(&str, &str); 11] = [
-    ("batch-window", "GMS chooses the window itself; --member-timeout sets the timing"),
+    ("batch-window", "the coordinator proposes at once; --member-timeout sets the timing"),
     ("check-timeout", FOLLOWS_TIMEOUT),
     ("final-check-timeout", FOLLOWS_TIMEOUT),
     ("verifiers", "the coordinator chooses the verifiers itself"),
@@ -36,10 +31,10 @@ pub(super) fn accept(command: Command) -> Command {
     })
 }
 
-/// Prints one warning for each retired flag or variable in use.
-pub(super) fn warn(matches: &ArgMatches) {
-    let Some((_, matches)) = matches.subcommand() else { return };
-    let logs_json = matches!(matches.try_get_one("log_format"), Ok(Some(LogFormat::Json)));
+/// One warning for each retired flag or variable in use.
+pub(super) fn warnings(matches: &ArgMatches) -> Vec<String> {
+    let Some((_, matches)) = matches.subcommand() else { return Vec::new() };
+    let mut warnings = Vec::new();
     for (flag, replacement) in RETIRED {
         // clap panics when asked for a flag that this command lacks.
         let source = matches.ids().find(|id| *id == flag).and_then(|_| matches.value_source(flag));
@@ -48,15 +43,9 @@ pub(super) fn warn(matches: &ArgMatches) {
             Some(ValueSource::EnvVariable) => variable(flag),
             _ => continue,
         };
-        let message = format!("{name} has no effect any more: {replacement}");
-        // The log has not started yet, but its reader expects one format on stderr.
-        let line = if logs_json {
-            json!({ "level": "WARN", "fields": { "message": message } }).to_string()
-        } else {
-            format!("gms: warning: {message}")
-        };
-        drop(writeln!(std::io::stderr(), "{line}"));
+        warnings.push(format!("{name} has no effect any more: {replacement}"));
     }
+    warnings
 }
 
 fn arg(flag: &'static str) -> Arg {

@@ -1,6 +1,6 @@
 //! Flags of the commands about roles, and about what a member says of itself.
 
-use clap::builder::BoolishValueParser;
+use clap::builder::{BoolishValueParser, NonEmptyStringValueParser};
 use clap::{Args, Subcommand};
 
 use super::client::{At, Secret};
@@ -11,6 +11,7 @@ Examples:
   gms roles
   gms roles --json
   gms roles move backup --to orders-2
+  gms roles forget backup
 
 A role is a job that exactly one member does at a time. `gms lead` runs a
 program for a role.";
@@ -35,6 +36,13 @@ Example:
 The present owner finishes its work first. gms roles shows when the role has
 moved.";
 
+const FORGET_EXAMPLES: &str = "\
+Example:
+  gms roles forget backup
+
+The cluster keeps reporting a scheduled job, and one whose last host failed,
+until you forget it. Stop the job on all hosts first.";
+
 /// What to do with roles.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum RolesCommand {
@@ -47,6 +55,17 @@ pub(crate) enum RolesCommand {
         /// Name or id of the member that gets it
         #[arg(long, value_name = "MEMBER")]
         to: String,
+        #[command(flatten)]
+        at: At,
+        #[command(flatten)]
+        secret: Secret,
+    },
+    /// Drop a job that no host runs any more
+    #[command(after_help = FORGET_EXAMPLES)]
+    Forget {
+        /// The role
+        #[arg(value_name = "ROLE", value_parser = NonEmptyStringValueParser::new())]
+        role: String,
         #[command(flatten)]
         at: At,
         #[command(flatten)]

@@ -2,15 +2,18 @@
 //!
 //! `-h` shows the flags without `hide_short_help`: about ten, all under the heading `Options`.
 
+use std::ffi::OsStr;
 use std::net::SocketAddr;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::BoolishValueParser;
+use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser as _};
 use clap::{Args, ValueEnum};
 use gms_core::Advertise;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
 
+use super::lists;
 use super::sentinel::SentinelArgs;
 use super::transport::{QuicArgs, TransportName};
 use super::values::{self, HttpAddr};
@@ -62,7 +65,7 @@ pub(crate) struct RunArgs {
     ///
     /// Give every member the same list of three or five seeds. A majority of them starts the cluster and
     /// keeps it running. Separate seeds by commas, or repeat the flag.
-    #[arg(long, env = "GMS_JOIN", value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = values::seed)]
+    #[arg(long, env = "GMS_JOIN", value_name = "HOST:PORT,…", value_parser = lists::seeds)]
     pub(crate) join: Vec<String>,
     /// Name of this member, unique in the cluster [default: host name]
     #[arg(long, env = "GMS_NAME", value_name = "NAME")]
@@ -74,7 +77,8 @@ pub(crate) struct RunArgs {
     pub(crate) cluster: String,
     /// Address to listen on [default: 0.0.0.0:7790, or 127.0.0.1:7790 without a key]
     ///
-    /// Port 0 picks a free port. The port serves UDP and TCP.
+    /// Port 0 picks a free port. The port serves UDP and TCP. Where the seeds may need IPv6, the default
+    /// is `[::]:7790`, which serves IPv4 too.
     #[arg(long, env = "GMS_BIND", value_name = "IP:PORT", value_parser = values::bind)]
     pub(crate) bind: Option<SocketAddr>,
     /// File with the key of the cluster (`gms keygen` makes one)
@@ -97,7 +101,8 @@ pub(crate) struct RunArgs {
     pub(crate) insecure: bool,
     /// Address that other members use to reach this one
     ///
-    /// By default it is the address of the interface that routes to the first seed.
+    /// By default it is the address of the interface that routes to the first seed. The member then follows
+    /// when that address changes.
     #[arg(
         long,
         env = "GMS_ADVERTISE",
@@ -112,6 +117,20 @@ pub(crate) struct RunArgs {
     /// All members of a cluster must use the same.
     #[arg(long, env = "GMS_TRANSPORT", value_name = "NAME", default_value = "udp", hide_short_help = true)]
     pub(crate) transport: TransportName,
+    /// Use real-time priority and locked memory [default: only with --profile fast]
+    ///
+    /// A busy host then can't delay this member's heartbeats. If the system refuses, the member warns and
+    /// runs on. Programs that it starts inherit neither. `--realtime=false` wins over the profile.
+    #[arg(
+        long,
+        env = "GMS_REALTIME",
+        value_name = "BOOL",
+        value_parser = values::switch,
+        num_args = 0..=1,
+        default_missing_value = "true",
+        hide_short_help = true
+    )]
+    pub(crate) realtime: Option<bool>,
     #[command(flatten)]
     pub(crate) timing: TimingArgs,
     #[command(flatten)]
@@ -122,6 +141,13 @@ pub(crate) struct RunArgs {
     pub(crate) quic: QuicArgs,
     #[command(flatten)]
     pub(crate) sentinel: SentinelArgs,
+}
+
+impl RunArgs {
+    /// Whether the member asks for real-time priority and locked memory.
+    pub(crate) fn wants_realtime(&self) -> bool {
+        self.realtime.unwrap_or_else(|| self.timing.profile == Some(ProfileName::Fast))
+    }
 }
 
 /// Timing. It belongs to the cluster: a joiner adopts it, and is refused if it asks for something else.
@@ -140,7 +166,7 @@ pub(crate) struct TimingArgs {
     /// Time between heartbeats [default: member timeout / 5]
     #[arg(long, env = "GMS_HEARTBEAT_INTERVAL", value_name = "TIME", value_parser = values::duration, hide_short_help = true)]
     pub(crate) heartbeat_interval: Option<Duration>,
-    /// How long to wait before a refused connection is tried again, to be sure [default: 10ms]
+    /// How long to wait before a refused connection is tried again, without proof of death [default: 10ms]
     #[arg(long, env = "GMS_REFUSED_GRACE", value_name = "TIME", value_parser = values::duration, hide_short_help = true)]
     pub(crate) refused_grace: Option<Duration>,
     /// Who receives heartbeats: auto, all, or a number from 1 to 32 [default: auto]
@@ -177,7 +203,7 @@ pub(crate) struct MemberArgs {
     /// Tag that other members can see, such as zone=eu-1
     ///
     /// Separate tags by commas, or repeat the flag.
-    #[arg(long, env = "GMS_TAG", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = values::tag, hide_short_help = true)]
+    #[arg(long, env = "GMS_TAG", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = lists::tag, hide_short_help = true)]
     pub(crate) tag: Vec<(String, String)>,
     /// File that keeps the largest token
     ///
@@ -185,6 +211,12 @@ pub(crate) struct MemberArgs {
     /// with their clocks set back.
     #[arg(long, env = "GMS_TOKEN_FILE", value_name = "FILE", hide_short_help = true)]
     pub(crate) token_file: Option<PathBuf>,
+    /// Directory that keeps the cluster's seed list
+    ///
+    /// The list in it wins over `--join`, so `gms seeds set` needs no restarts. Give each member its own,
+    /// on a disk that outlasts a reboot.
+    #[arg(long, env = "GMS_STATE_DIR", value_name = "DIR", hide_short_help = true)]
+    pub(crate) state_dir: Option<PathBuf>,
 }
 
 /// How people and programs watch and control this member.
@@ -195,8 +227,17 @@ pub(crate) struct OutsideArgs {
     ///
     /// Commands such as `gms members` and health checks use it. On an address other than loopback, it
     /// accepts commands that change something only with `--http-secret`.
-    #[arg(long, env = "GMS_HTTP", value_name = "IP:PORT", default_value = "127.0.0.1:7780", help_heading = None)]
+    #[arg(long, env = "GMS_HTTP", value_name = "IP:PORT", default_value = crate::network::default_http(), help_heading = None)]
     pub(crate) http: HttpAddr,
+    /// Unix socket that serves the programs of this host
+    ///
+    /// They take roles and locks through it: `gms lock NAME --at unix:PATH`. Anyone who may write to the
+    /// socket can also control this member, without `--http-secret`.
+    #[arg(long, env = "GMS_SOCKET", value_name = "PATH", value_parser = PathBufValueParser::new().try_map(socket_path), hide_short_help = true)]
+    pub(crate) socket: Option<PathBuf>,
+    /// Permissions of that socket, as for chmod
+    #[arg(long, env = "GMS_SOCKET_MODE", value_name = "MODE", default_value = "660", value_parser = values::mode, hide_short_help = true)]
+    pub(crate) socket_mode: u32,
     /// Print events as JSON, one per line
     #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new(), help_heading = None)]
     pub(crate) json: bool,
@@ -237,14 +278,30 @@ pub(crate) struct OutsideArgs {
     /// below 17 MB.
     #[arg(long, env = "GMS_HISTORY_FILE", value_name = "FILE", hide_short_help = true)]
     pub(crate) history_file: Option<PathBuf>,
+    /// Tell systemd that the service is ready as soon as its ports are open
+    ///
+    /// By default it is ready once the member may act, so a host without a majority does not finish booting.
+    #[arg(long, env = "GMS_NOTIFY_EARLY", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) notify_early: bool,
     /// End at once when stdin closes or the parent process ends
     #[arg(long, hide = true)]
     pub(crate) exit_with_stdin: bool,
 }
 
+/// Takes the socket also as `--at` spells it.
+fn socket_path(path: PathBuf) -> Result<PathBuf, &'static str> {
+    match path.as_os_str().as_bytes().strip_prefix(b"unix:") {
+        Some([]) => Err("the path is missing: write one such as /run/gms/gms.sock"),
+        Some(rest) => Ok(OsStr::from_bytes(rest).into()),
+        None => Ok(path),
+    }
+}
+
 /// Presets of the member timeout.
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ProfileName {
+    /// A quiet LAN: member timeout 100ms, and --realtime
+    Fast,
     /// One machine: member timeout 1s
     Local,
     /// One data center: member timeout 5s
@@ -256,11 +313,12 @@ pub(crate) enum ProfileName {
 impl ProfileName {
     /// The member timeout that it stands for.
     pub(crate) const fn member_timeout(self) -> Duration {
-        Duration::from_secs(match self {
-            Self::Local => 1,
-            Self::Lan => 5,
-            Self::Wan => 15,
-        })
+        match self {
+            Self::Fast => Duration::from_millis(100),
+            Self::Local => Duration::from_secs(1),
+            Self::Lan => Duration::from_secs(5),
+            Self::Wan => Duration::from_secs(15),
+        }
     }
 }
 

@@ -4,11 +4,12 @@ use clap::builder::BoolishValueParser;
 use clap::{Args, Subcommand};
 
 use super::client::{At, Secret};
-use super::values;
+use super::{lists, values};
 
 const SEEDS_EXAMPLES: &str = "\
 Examples:
   gms seeds
+  gms seeds set 10.0.0.1,10.0.0.2,10.0.0.3
   gms seeds add 10.0.0.4:7790
   gms seeds remove 10.0.0.1:7790";
 
@@ -25,6 +26,12 @@ pub(crate) struct SeedsArgs {
     pub(crate) at: At,
 }
 
+const SET_EXAMPLES: &str = "\
+Example:
+  gms seeds set 10.0.0.1,10.0.0.2,10.0.0.3
+
+--timeout applies to each step. If the command is interrupted, run it again.";
+
 const ADD_EXAMPLES: &str = "\
 Example:
   gms seeds add 10.0.0.4:7790";
@@ -36,6 +43,12 @@ Example:
 /// What to do with the seeds.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum SeedsCommand {
+    /// Change the seeds to this list, without restarts
+    ///
+    /// Every member needs `--state-dir`. Start the new seeds first, with the cluster's present `--join`.
+    /// Jobs keep running where they are.
+    #[command(after_help = SET_EXAMPLES)]
+    Set(SetSeedsArgs),
     /// Add a seed
     ///
     /// Start the new seed first, with the new list in `--join`. Afterwards restart the other members with
@@ -49,6 +62,21 @@ pub(crate) enum SeedsCommand {
     Remove(ChangeArgs),
 }
 
+/// Arguments of `gms seeds set`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct SetSeedsArgs {
+    /// The whole new list
+    #[arg(value_name = "HOST:PORT,…", required = true, value_parser = lists::seeds)]
+    pub(crate) seeds: Vec<String>,
+    /// Seeds that are not running, but are off for good or have a state directory
+    #[arg(long, value_name = "HOST:PORT,…", value_parser = lists::seeds)]
+    pub(crate) confirm: Vec<String>,
+    #[command(flatten)]
+    pub(crate) at: At,
+    #[command(flatten)]
+    pub(crate) secret: Secret,
+}
+
 /// Arguments of `gms seeds add` and `gms seeds remove`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ChangeArgs {
@@ -56,7 +84,7 @@ pub(crate) struct ChangeArgs {
     #[arg(value_name = "HOST:PORT", value_parser = values::seed)]
     pub(crate) seed: String,
     /// Seeds that are not running, but have the current list in `--join`
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = values::seed)]
+    #[arg(long, value_name = "HOST:PORT,…", value_parser = lists::seeds)]
     pub(crate) confirm: Vec<String>,
     #[command(flatten)]
     pub(crate) at: At,
@@ -81,7 +109,7 @@ pub(crate) struct RecoverArgs {
     /// Every seed that is off for good
     ///
     /// Never name a seed that may still run behind a broken network: there would be two clusters.
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = values::seed)]
+    #[arg(long, value_name = "HOST:PORT,…", value_parser = lists::seeds)]
     pub(crate) lost: Vec<String>,
     #[command(flatten)]
     pub(crate) at: At,

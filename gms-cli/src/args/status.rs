@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use clap::builder::BoolishValueParser;
+use clap::builder::{BoolishValueParser, NonEmptyStringValueParser};
 
 use super::client::At;
 use super::values;
@@ -17,7 +17,7 @@ Examples:
 
 Exit codes:
   0  Healthy
-  1  Something is lost, but everything works
+  1  The cluster is starting, or a job or member needs attention
   2  No majority: the member you ask can't act for the cluster
   3  No answer";
 
@@ -71,7 +71,7 @@ pub(crate) struct WaitArgs {
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = values::duration)]
     pub(crate) timeout: Duration,
     /// HTTP address of the member to ask
-    #[arg(long, env = "GMS_AT", value_name = "HOST:PORT", default_value = "127.0.0.1:7780", value_parser = values::at)]
+    #[arg(long, env = "GMS_AT", value_name = "HOST:PORT", default_value = crate::network::default_http(), value_parser = values::at)]
     pub(crate) at: String,
     /// Certificate of the CA that signed its certificate (PEM), for `--at https://HOST:PORT`
     #[arg(long, env = "GMS_HTTP_CA", value_name = "FILE", hide_short_help = true)]
@@ -80,6 +80,7 @@ pub(crate) struct WaitArgs {
 
 const WHY_EXAMPLES: &str = "\
 Examples:
+  gms why backup
   gms why orders-3
   gms why orders-3 --at 10.0.0.1:7780
 
@@ -89,9 +90,12 @@ Each member tells what it saw. Ask orders-3 itself about its pauses.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = WHY_EXAMPLES)]
 pub(crate) struct WhyArgs {
-    /// Name or id of the member, which may be gone
-    #[arg(value_name = "MEMBER")]
+    /// Name or id of a member, or else of a job; either may be gone
+    #[arg(value_name = "MEMBER", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) member: String,
+    /// Explain the job, even if a member has the same name
+    #[arg(long)]
+    pub(crate) role: bool,
     /// Print JSON
     #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new())]
     pub(crate) json: bool,
@@ -114,6 +118,9 @@ pub(crate) struct HistoryArgs {
     /// Number of changes to show
     #[arg(long, value_name = "N", default_value = "20")]
     pub(crate) last: usize,
+    /// Show every view, as --json does: also successful runs, and new candidates, tags or seeds
+    #[arg(long)]
+    pub(crate) all: bool,
     /// Print JSON
     #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new())]
     pub(crate) json: bool,

@@ -8,7 +8,7 @@ use clap::Command;
 pub(super) const TASKS: [(&str, &[&str]); 7] = [
     ("Try it", &["demo", "simulate"]),
     ("Set up", &["keygen", "certs", "config", "doctor", "completions", "man"]),
-    ("Run", &["run", "lead", "wait"]),
+    ("Run", &["run", "lead", "lock", "wait"]),
     ("Watch", &["status", "top", "members", "view", "events"]),
     ("Investigate", &["why", "history", "check", "diagram"]),
     ("Manage jobs and members", &["roles", "drain", "undrain", "tag", "leave", "suspect", "remove"]),

@@ -119,11 +119,15 @@ fn each_variable_is_named_after_its_flag() {
 }
 
 #[test]
-fn every_flag_of_run_has_a_variable() {
+fn every_setting_has_a_variable() {
     let commands = commands();
-    let (_, run) = commands.iter().find(|(name, _)| name == "gms run").unwrap();
-    let without = run.get_arguments().filter(|arg| arg.get_env().is_none() && !arg.is_hide_set());
-    assert_eq!(without.map(|arg| arg.get_id().as_str()).collect::<Vec<_>>(), ["help"]);
+    for (wanted, others) in
+        [("gms run", &["help"][..]), ("gms lead", &["at", "help"]), ("gms lock", &["command", "help"])]
+    {
+        let (_, command) = commands.iter().find(|(name, _)| name == wanted).unwrap();
+        let without = command.get_arguments().filter(|arg| arg.get_env().is_none() && !arg.is_hide_set());
+        assert_eq!(without.filter_map(clap::Arg::get_long).collect::<Vec<_>>(), others, "{wanted}");
+    }
 }
 
 #[test]
@@ -141,7 +145,7 @@ fn refusal(args: &[&str]) -> String {
 fn bad_values_are_refused_with_what_to_write_instead() {
     for (args, hint) in [
         (["gms", "run", "--member-timeout", "5"], "5s, 250ms"),
-        (["gms", "run", "--join", "no where"], "HOST:PORT"),
+        (["gms", "run", "--join", "no/where"], "HOST:PORT"),
         (["gms", "run", "--bind", "7790"], "IP:PORT"),
         (["gms", "run", "--tag", "zone"], "KEY=VALUE"),
         (["gms", "run", "--advertise", "0.0.0.0"], "IP or IP:PORT"),
@@ -157,11 +161,36 @@ fn bad_values_are_refused_with_what_to_write_instead() {
 
 #[test]
 fn seeds_may_be_repeated_and_separated_by_commas() {
-    let cli =
+    let mut cli =
         Cli::try_parse_from(["gms", "run", "--join", "a:1,b:2", "--join", "C", "--tag", "k=v=w"]).unwrap();
+    assert!(lists::split(&mut cli.command).is_empty());
     let Command::Run(args) = cli.command else { panic!("run was asked for") };
     assert_eq!(args.join, ["a:1", "b:2", "c:7790"]);
     assert_eq!(args.member.tag, [("k".to_owned(), "v=w".to_owned())]);
+}
+
+#[test]
+fn only_tags_are_split_by_clap() {
+    for (name, command) in commands() {
+        for arg in command.get_arguments().filter(|arg| arg.get_value_delimiter().is_some()) {
+            assert_eq!(arg.get_id(), "tag", "{name}: parse this list in lists.rs");
+        }
+    }
+}
+
+#[test]
+fn seed_commands_split_their_lists() {
+    for line in [
+        "gms recover --lost",
+        "gms seeds add c --confirm",
+        "gms seeds remove c --confirm",
+        "gms doctor --join",
+        "gms certs member m --host",
+    ] {
+        let mut cli = Cli::try_parse_from(line.split(' ').chain(["a:1; b:2,"])).unwrap();
+        lists::split(&mut cli.command);
+        assert!(format!("{cli:?}").contains(r#"["a:1", "b:2"]"#), "{cli:?}");
+    }
 }
 
 #[test]
@@ -172,4 +201,11 @@ fn heartbeats_go_to_all_or_to_few_or_as_the_size_wants_it() {
         let Command::Run(args) = cli.command else { panic!("run was asked for") };
         assert_eq!(args.timing.heartbeat_recipients, Some(expected));
     }
+}
+
+#[test]
+fn released_log_targets_still_select_their_lines() {
+    let filter = values::log("error,gms_cli::run::transport=info,gms_cli::serve=info").unwrap();
+    let targets = ["gms_cli::daemon::run::transport", "gms::http", "gms_cli::daemon::lead"];
+    assert_eq!(targets.map(|target| filter.would_enable(target, &tracing::Level::INFO)), [true, true, false]);
 }

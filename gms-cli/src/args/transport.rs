@@ -82,7 +82,7 @@ pub(crate) enum CertsCommand {
         #[arg(long, env = "GMS_CLUSTER", value_name = "NAME", default_value = "default")]
         cluster: String,
         /// Host names and IP addresses of the member, to use the certificate for `--http-cert`, too
-        #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
+        #[arg(long = "host", value_name = "HOST")]
         hosts: Vec<String>,
         /// Directory with ca.pem and ca.key
         #[arg(long, value_name = "DIR", default_value = ".")]

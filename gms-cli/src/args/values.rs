@@ -7,12 +7,19 @@ use std::time::Duration;
 use gms_core::Advertise;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
 use gms_core::member::is_name;
+use gms_core::roles::ADDRESS_BYTES_MAX;
 use gms_core::seeds::{SeedError, SeedName};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
 /// Parses `5s`, `250ms`, `1m 30s`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|_| String::from("not a duration: write it like 5s, 250ms or 1m"))
+}
+
+/// Parses a duration, or a number of seconds as `flock` takes it.
+pub(crate) fn seconds_or_duration(text: &str) -> Result<Duration, String> {
+    let seconds = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    seconds.map_or_else(|| duration(text), Ok)
 }
 
 /// A shorter pause is normal on a busy machine.
@@ -79,6 +86,7 @@ pub(crate) fn crash_detection(text: &str) -> Result<CrashDetection, String> {
 
 /// Parses `info` or `gms=debug,warn`. A word that is no level would otherwise name a target, and silence all others.
 pub(crate) fn log(text: &str) -> Result<Targets, String> {
+    let text = gms_text::list(text).collect::<Vec<_>>().join(",");
     for part in text.split(',') {
         let level = part.rsplit_once('=').map_or(part, |(_, level)| level);
         if level.is_empty() || level.parse::<LevelFilter>().is_err() {
@@ -87,7 +95,20 @@ pub(crate) fn log(text: &str) -> Result<Targets, String> {
             ));
         }
     }
-    text.parse().map_err(|error| format!("{error}: write a level, such as info, or TARGET=LEVEL,…"))
+    let asked: Targets =
+        text.parse().map_err(|error| format!("{error}: write a level, such as info, or TARGET=LEVEL,…"))?;
+    let moved = asked.iter().filter_map(|(target, level)| Some((moved_target(target)?, level)));
+    Ok(asked.clone().with_targets(moved))
+}
+
+/// Today's name of a log target of release 5488347.
+fn moved_target(target: &str) -> Option<String> {
+    let module = target.strip_prefix("gms_cli::")?;
+    match module.split("::").next()? {
+        "run" | "lead" => Some(format!("gms_cli::daemon::{module}")),
+        "serve" => Some(String::from("gms::http")),
+        _ => None,
+    }
 }
 
 /// A time that a user names.
@@ -123,6 +144,15 @@ pub(crate) fn role(text: &str) -> Result<String, String> {
         Ok(text.to_owned())
     } else {
         Err(String::from("a role has 1 to 64 bytes and no control characters"))
+    }
+}
+
+/// Parses the address that a role's owner publishes.
+pub(crate) fn published(text: &str) -> Result<String, String> {
+    if (1..=ADDRESS_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control) {
+        Ok(text.to_owned())
+    } else {
+        Err(format!("an address has 1 to {ADDRESS_BYTES_MAX} bytes and no control characters"))
     }
 }
 
@@ -177,16 +207,43 @@ impl FromStr for HttpAddr {
     }
 }
 
-/// Parses `HOST:PORT` of a running member's HTTP interface. `https://` in front stays there.
+/// Parses the permissions of a file.
+pub(crate) fn mode(text: &str) -> Result<u32, String> {
+    let mode = u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777);
+    mode.ok_or_else(|| String::from("not a mode: write three octal digits, such as 660"))
+}
+
+/// Parses the addresses of running members, and joins them with commas.
 pub(crate) fn at(text: &str) -> Result<String, String> {
+    let one = |text: &str| match text.strip_prefix("unix:") {
+        Some(path) if !path.is_empty() => Ok(text.to_owned()),
+        _ => http_address(text),
+    };
+    // An empty list becomes one empty address, which is refused.
+    Ok(gms_text::addresses(text).join(",").split(',').map(one).collect::<Result<Vec<_>, _>>()?.join(","))
+}
+
+/// Parses `HOST:PORT` of a running member's HTTP interface. `https://` in front stays there, and so does a path.
+fn http_address(text: &str) -> Result<String, String> {
     let bare = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
-    let port = bare
-        .trim_start_matches("https://")
+    let address = bare.trim_start_matches("https://");
+    let port = address
+        .split_once('/')
+        .map_or(address, |(host, _)| host)
         .rsplit_once(':')
         .filter(|(host, _)| !host.is_empty())
         .and_then(|(_, port)| port.parse::<u16>().ok());
     match port {
         Some(port) if port > 0 => Ok(bare.to_owned()),
-        _ => Err(String::from("not an address: write HOST:PORT, such as 127.0.0.1:7780")),
+        _ => Err(String::from("not an address: write HOST:PORT, such as 127.0.0.1:7780, or unix:PATH")),
+    }
+}
+
+/// A setting that is on or off.
+pub(super) fn switch(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Ok(true),
+        "false" | "no" | "off" | "0" => Ok(false),
+        _ => Err("write true or false".to_owned()),
     }
 }

@@ -1,19 +1,45 @@
-//! Text for people: events as lines, members and views as tables. It is made from the JSON that
+//! Text for people: events as lines, members and views as tables. It is made from the types that
 //! programs read, so that both say the same.
 
 mod event;
+mod jobs;
+pub(crate) mod label;
 mod past;
 mod step;
 mod table;
 pub(crate) mod words;
 
-pub(crate) use event::{event_line, event_sentence, event_tone};
-pub(crate) use past::{health_text, history_text, story_text};
+use std::borrow::Borrow;
+
+use anstyle::{AnsiColor, Style};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+pub(crate) use event::{event_line, event_tone};
+pub(crate) use jobs::{role_rows, roles_table};
+pub(crate) use past::{health_text, history_text, job_story_text, story_text};
 pub(crate) use step::step_sentence;
 pub(crate) use table::{
-    aligned, keys_table, member_status, members_table, role_name, role_owner, roles_table, seeds_table,
-    stale_note, versions_table, view_text,
+    aligned, keys_table, member_status, members_table, seeds_table, stale_note, tags_text, versions_table,
+    view_text,
 };
+
+/// The value as JSON for programs, or as `text` makes it for people from its escaped strings.
+pub(crate) fn show<T: Serialize + ToOwned<Owned: DeserializeOwned> + ?Sized>(
+    value: &T,
+    as_json: bool,
+    text: impl FnOnce(&T, Paint) -> String,
+) -> String {
+    if as_json {
+        return json(value);
+    }
+    let escaped = crate::printable::copy(value);
+    text(escaped.as_ref().map_or(value, Borrow::borrow), Paint(crate::output::colour()))
+}
+
+pub(crate) fn json<T: Serialize + ?Sized>(value: &T) -> String {
+    gms_text::escape(&serde_json::to_string(value).expect("all keys are text")).into_owned()
+}
 
 /// Colours of text, or none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,28 +65,28 @@ impl Paint {
         }
     }
 
-    fn wrap(self, code: &str, text: &str) -> String {
-        if self.0 { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
+    fn wrap(self, style: Style, text: &str) -> String {
+        if self.0 { format!("{style}{text}{style:#}") } else { text.to_owned() }
     }
 
     /// Errors.
     pub(crate) fn bad(self, text: &str) -> String {
-        self.wrap("31", text)
+        self.wrap(AnsiColor::Red.on_default(), text)
     }
 
     /// Warnings.
     pub(crate) fn warn(self, text: &str) -> String {
-        self.wrap("33", text)
+        self.wrap(AnsiColor::Yellow.on_default(), text)
     }
 
     /// Good news.
     pub(crate) fn good(self, text: &str) -> String {
-        self.wrap("32", text)
+        self.wrap(AnsiColor::Green.on_default(), text)
     }
 
     /// Less important text.
     pub(crate) fn dim(self, text: &str) -> String {
-        self.wrap("2", text)
+        self.wrap(Style::new().dimmed(), text)
     }
 }
 

@@ -1,12 +1,13 @@
 //! Readable text, to the character.
 
-use serde_json::{Map, Value, json};
+use gms_api::Event;
+use gms_api::testing::sample;
+use serde_json::{Value, json};
 
 use super::*;
 
 fn sentence(event: Value) -> String {
-    let Value::Object(event) = event else { panic!("events are objects") };
-    event_sentence(&event)
+    sample::<Event>(event).sentence()
 }
 
 #[test]
@@ -78,15 +79,14 @@ fn a_terminal_obeys_no_joiner() {
     let refused =
         json!({ "event": "joiner_refused", "member": "\u{1b}[2Jx", "addr": "10.0.0.1:1", "reason": "no" });
     let said = sentence(refused);
-    assert!(said.contains("\u{fffd}[2Jx") && !said.contains('\u{1b}'), "{said:?}");
+    assert!(said.contains("\\u001b[2Jx") && !said.contains('\u{1b}'), "{said:?}");
 }
 
 #[test]
 fn a_line_begins_with_the_time_of_log_lines() {
-    let event: Map<String, Value> = serde_json::from_str(
+    let event = sample(serde_json::from_str(
         r#"{"at":"2026-01-02T03:04:05.123456Z","event":"joined","view":1,"coordinator":"a","members":["a"]}"#,
-    )
-    .unwrap();
+).unwrap());
     let line = event_line(&event, Paint(false));
     assert_eq!(line, "2026-01-02T03:04:05.123456Z joined in view 1: a (coordinator a)");
     assert!(event_line(&event, Paint(true)).contains("\x1b[32m"));
@@ -106,14 +106,14 @@ fn the_table_of_members_has_a_row_each() {
 NAME      STATUS   ROLE    ADDRESS         SEED  JOINED  SILENT  WATCHED BY  RTT     LOSS IN/OUT
 a         alive    member  127.0.0.1:7790  yes   view 2  12 ms   -           180 µs  0.0% / 1.5%
 orders-2  suspect  member  127.0.0.1:7790  yes   view 2  12 ms   -           180 µs  0.0% / 1.5%";
-    assert_eq!(members_table(&[&a, &b], Paint(false)), expected);
+    assert_eq!(members_table(&[a, b].map(sample), Paint(false)), expected);
 }
 
 #[test]
 fn tags_are_shown_where_somebody_has_some() {
     let (a, mut b) = (member("a", "alive"), member("b", "alive"));
     b["tags"] = json!({ "zone": "eu-1", "version": "2" });
-    let table = members_table(&[&a, &b], Paint(false));
+    let table = members_table(&[a, b].map(sample), Paint(false));
     let last: Vec<&str> = table.lines().map(|line| line.rsplit("  ").next().unwrap()).collect();
     assert_eq!(last, ["TAGS", "-", "zone=eu-1 version=2"], "{table}");
 }
@@ -134,10 +134,10 @@ asked        a: isolated
 seeds        1 of 3 reachable, 2 needed, 0 may be lost
 
 NAME  STATUS  ROLE  ADDRESS  SEED  JOINED  SILENT  WATCHED BY  RTT  LOSS IN/OUT";
-    assert_eq!(view_text(&status, &[], Paint(false)), expected);
+    assert_eq!(view_text(&sample(status.clone()), Paint(false)), expected);
     let mut alone = status;
     alone["connected_for_ms"] = json!(null);
-    let text = view_text(&alone, &[], Paint(false));
+    let text = view_text(&sample(alone), Paint(false));
     assert!(text.contains("asked        a: isolated, a majority by itself"), "{text}");
 }
 
@@ -152,14 +152,38 @@ orders-1  0.2.0  1 to 2
 b         0.1.0  1
 
 The cluster uses wire version 1.";
-    assert_eq!(versions_table(&versions, Paint(false)), expected);
+    assert_eq!(versions_table(&sample(versions), Paint(false)), expected);
 }
 
 #[test]
 fn members_that_drain_are_marked() {
     let member = |name: &str, drains: bool| json!({ "name": name, "status": "alive", "drains": drains });
     let (one, other) = (member("a", false), member("b", true));
-    let table = members_table(&[&one, &other], Paint(false));
+    let table = members_table(&[one, other].map(sample), Paint(false));
     let words: Vec<&str> = table.lines().skip(1).filter_map(|line| line.split_whitespace().nth(1)).collect();
     assert_eq!(words, ["alive", "draining"]);
+}
+
+#[test]
+fn wide_characters_keep_columns_aligned() {
+    let rows = [["東京", "x"], ["e\u{301}", "y"]].map(|row| row.map(String::from));
+    assert_eq!(aligned(&rows), ["東京  x", "e\u{301}     y"]);
+}
+
+#[test]
+fn roles_show_how_their_jobs_are_doing() {
+    let roles = sample(json!({ "roles": [
+        { "role": "backup", "state": "owned", "owner": "a", "token": 7, "job": {
+            "state": "scheduled", "since": "2026-01-01T00:00:00Z", "last_result": "ok",
+            "next_run": "2026-01-05T03:00:00Z",
+            "candidates": [{ "name": "a", "priority": 5 }, { "name": "b", "obstacle": "unhealthy" }] } },
+        { "role": "mail", "state": "free", "job": { "state": "orphaned", "next_run": "2026-01-04T19:50:00Z" } },
+        { "role": "old", "state": "owned", "owner": "b", "token": 9, "since_view": 4, "candidates": ["b"] },
+    ] }));
+    let expected = "\
+ROLE    OWNER     SINCE   STATE      RESTARTS  LAST RESULT  NEXT RUN  TOKEN  CANDIDATES
+backup  a         3d ago  scheduled  0         ok           in 7h05m  7      a (priority 5), b (unhealthy)
+mail    (nobody)  -       orphaned   0         -            5m late   -      -
+old     b         view 4  owned      -         -            -         9      b";
+    assert_eq!(roles_table(&roles, "2026-01-04T19:55:00Z".parse().unwrap(), Paint(false)), expected);
 }

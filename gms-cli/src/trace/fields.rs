@@ -1,5 +1,7 @@
 //! The fields of each message in a trace: small facts, never whole views.
 
+use gms_api::Millis;
+use gms_api::convert::{Names, variant_name};
 use gms_core::member::MemberId;
 use gms_core::protocol::message::{
     Answers, Ballot, ChangeRequest, ClusterInfo, DatagramBody, Decided, FrameBody, Installation, Refusal,
@@ -10,8 +12,8 @@ use gms_core::seeds::{SeedChange, SeedName};
 use gms_core::view::{Change, Expelled};
 use serde_json::{Value, json};
 
-use crate::event_json::{Object, millis, variant_name};
-use crate::names::Names;
+/// A line, whose fields keep their order.
+pub(super) type Object = serde_json::Map<String, Value>;
 
 /// Puts the fields of a datagram.
 pub(super) fn datagram_fields(object: &mut Object, body: &DatagramBody, names: &Names) {
@@ -51,7 +53,7 @@ pub(super) fn frame_fields(object: &mut Object, body: &FrameBody, names: &Names)
             json!({ "base": base.0, "member": names.of(member), "check": hex(check.0) })
         }
         FrameBody::NotYet { base, member, check, left } => json!({
-            "base": base.0, "member": names.of(member), "check": hex(check.0), "left_ms": millis(*left),
+            "base": base.0, "member": names.of(member), "check": hex(check.0), "left_ms": Millis::from(*left),
         }),
         FrameBody::FindCoordinator { cluster_name, .. } => json!({ "cluster": cluster_name }),
         FrameBody::Coordinator(info) => cluster(info, names),
@@ -161,7 +163,7 @@ fn install(installation: &Installation, names: &Names) -> Value {
         },
         Installation::Whole { view, rest } => {
             let members: Vec<_> = view.members().iter().map(|m| m.member.name.clone()).collect();
-            json!({ "makes": view.number(), "whole": true, "rest_ms": millis(*rest), "members": members })
+            json!({ "makes": view.number(), "whole": true, "rest_ms": Millis::from(*rest), "members": members })
         }
     }
 }

@@ -1,9 +1,7 @@
 //! Reads traces back.
 
+use gms_api::{EventKind, Verifier};
 use serde::Deserialize;
-use serde_json::Value;
-
-use crate::event_json::Object;
 
 /// One line of a trace; what a kind of line does not have is empty.
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
@@ -29,35 +27,61 @@ pub(crate) struct Line {
     pub(crate) peer_addr: Option<String>,
     /// The message's number.
     pub(crate) number: u64,
-    /// Everything else.
-    #[serde(flatten)]
-    pub(crate) rest: Object,
+    /// What an event says, if it has all the fields of this release.
+    #[serde(skip)]
+    pub(crate) sentence: Option<String>,
+
+    // The fields of particular steps, messages and events. docs/reference/api.md explains them.
+    pub(crate) wall: String,
+    pub(crate) addr: String,
+    pub(crate) check_addr: String,
+    pub(crate) answers: String,
+    pub(crate) member: String,
+    pub(crate) by: String,
+    pub(crate) reason: String,
+    pub(crate) why: String,
+    pub(crate) finding: String,
+    pub(crate) outcome: String,
+    pub(crate) verdict: String,
+    pub(crate) event: String,
+    pub(crate) members: Vec<String>,
+    pub(crate) joined: Vec<String>,
+    pub(crate) left: Vec<String>,
+    pub(crate) crashed: Vec<String>,
+    pub(crate) expelled: Vec<String>,
+    pub(crate) view: Option<u64>,
+    pub(crate) base: Option<u64>,
+    pub(crate) makes: Option<u64>,
+    pub(crate) installed: Option<u64>,
+    pub(crate) held: Option<u64>,
+    pub(crate) count: Option<u64>,
+    pub(crate) for_ms: Option<u64>,
+    pub(crate) left_ms: f64,
+    pub(crate) evidence: Option<Evidence>,
+}
+
+/// The part of an event's evidence that the demo shows.
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Evidence {
+    pub(crate) verifiers: Vec<Verifier>,
 }
 
 impl Line {
-    /// A field that is text.
-    pub(crate) fn text(&self, key: &str) -> &str {
-        self.rest.get(key).and_then(Value::as_str).unwrap_or_default()
-    }
-
-    /// A field that is a whole number.
-    pub(crate) fn count(&self, key: &str) -> Option<u64> {
-        self.rest.get(key).and_then(Value::as_u64)
-    }
-
-    /// A field that is a list of texts.
-    pub(crate) fn list(&self, key: &str) -> Vec<&str> {
-        let items = self.rest.get(key).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        items.iter().filter_map(Value::as_str).collect()
-    }
-
     /// Whether this is the periodic heartbeat that answers nothing.
     pub(crate) fn is_periodic(&self) -> bool {
-        self.message == "Heartbeat" && self.text("answers") == "nothing"
+        self.message == "Heartbeat" && self.answers == "nothing"
     }
 }
 
 /// One line, or `None` where it is none: a killed process may leave half a line behind.
-pub(crate) fn parse(line: &str) -> Option<Line> {
-    serde_json::from_str(line).ok()
+pub(crate) fn parse(text: &str) -> Option<Line> {
+    let escaped = crate::printable::json(text);
+    let text = escaped.as_deref().unwrap_or(text);
+    let mut line: Line = serde_json::from_str(text).ok()?;
+    if line.step == "event" {
+        let fields: serde_json::Map<_, _> = serde_json::from_str(text).ok()?;
+        line.sentence = EventKind::try_from(&fields).ok().map(|event| event.sentence());
+    }
+    Some(line)
 }

@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
+use gms_api::convert::Names;
 use gms_core::Timestamp;
 use gms_core::event::Event;
 use gms_core::evidence::{ProbeOutcome, Reason};
@@ -16,10 +17,9 @@ use gms_core::protocol::output::{CheckTarget, Destination};
 use gms_core::trace::{StepKind, TraceSink as _, TraceStep};
 use gms_core::view::ViewId;
 use gms_core::wire::WireVersion;
+use gms_http::daemon::LineSink;
 
 use super::*;
-use crate::names::Names;
-use crate::sink::LineSink;
 
 #[derive(Clone, Default)]
 struct Page(Arc<Mutex<Vec<u8>>>);
@@ -148,5 +148,5 @@ fn steps_are_written_as_documented() {
 fn half_a_line_is_no_line() {
     assert_eq!(parse(r#"{"at_ns":5,"me":"m1","step":"se"#), None);
     let line = parse(r#"{"at_ns":5,"me":"m1","step":"sent","peer":null,"held":3,"new":[]}"#).unwrap();
-    assert_eq!((line.at_ns, line.peer.as_deref(), line.count("held")), (5, None, Some(3)));
+    assert_eq!((line.at_ns, line.peer.as_deref(), line.held), (5, None, Some(3)));
 }

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
 
+use gms_api::convert::{Names, event_kind, stamp, variant_name};
 use gms_core::event::Event;
 use gms_core::evidence::ProbeOutcome;
 use gms_core::member::{Member, MemberId, ShortId};
@@ -11,12 +12,10 @@ use gms_core::protocol::input::SendFailure;
 use gms_core::protocol::message::{CheckAnswer, Datagram, Frame, FrameBody, Head};
 use gms_core::protocol::output::{CheckTarget, Destination};
 use gms_core::trace::{StepKind, TraceSink, TraceStep};
+use gms_http::daemon::{LineSink, Lines};
 use serde_json::Value;
 
-use super::fields::{datagram_fields, frame_fields};
-use crate::event_json::{Object, name_and_fields, stamp, variant_name};
-use crate::names::Names;
-use crate::sink::{LineSink, Lines};
+use super::fields::{Object, datagram_fields, frame_fields};
 
 /// Lines that wait for the disk; a few hundred bytes each.
 const QUEUE_LINES: usize = 16_384;
@@ -183,11 +182,7 @@ impl<L: Lines> JsonTrace<L> {
 
     fn event(&self, step: &TraceStep<'_>, event: &Event) -> Object {
         let mut object = begin(step, "event");
-        let (name, fields) = name_and_fields(event, &self.names);
-        put(&mut object, "event", name);
-        if let Value::Object(fields) = fields {
-            object.extend(fields);
-        }
+        object.extend(Object::from(&event_kind(event, &self.names)));
         object
     }
 }

@@ -33,7 +33,7 @@ fn an_address_moves_to_the_other_host() {
         return skip(NAME, "the program arping is missing: install iputils-arping");
     }
     let lab = Lab::new(3).expect("a network");
-    let mut members = Members(lab.hosts().map(|host| start(&lab, host)).collect());
+    let mut members = Members(lab.hosts().map(|host| start(&lab, host, "1s", &[])).collect());
     let first = until_one_has_it(&lab, None);
     // The witness has talked to the address, and sends to the first host until it hears otherwise.
     let neighbour = ["neigh", "replace", ADDRESS, "lladdr", &mac(first), "dev", "eth0", "nud", "reachable"];
@@ -46,7 +46,68 @@ fn an_address_moves_to_the_other_host() {
     }
 }
 
-fn start(lab: &Lab, host: usize) -> Child {
+#[test]
+fn the_address_follows_nginx() {
+    const NAME: &str = "the_address_follows_nginx";
+    let Some(_turn) = turn(NAME) else { return };
+    if ["arping", "nginx", "curl"].iter().any(|program| Command::new(program).arg("-V").output().is_err()) {
+        return skip(NAME, "a program is missing: install iputils-arping, nginx and curl");
+    }
+    let (mut lab, dir) = (Lab::new(3).expect("a network"), tempfile::tempdir().expect("a folder"));
+    let [first, _second] = [1, 2].map(|host| nginx(&lab, host, dir.path()));
+    let check = ["--health-cmd", "curl -fsS --noproxy '*' localhost/health", "--health-interval", "200ms"];
+    // After a cut, the script has a tenth of the member timeout to drop the address.
+    let member = |host| {
+        start(
+            &lab,
+            host,
+            "3s",
+            &[&check[..], &["--preempt-after", "200ms", &format!("--priority=-{host}")]].concat(),
+        )
+    };
+    let _members = Members(lab.hosts().map(member).collect());
+    until_served_by(&lab, 1);
+    drop(first);
+    until_served_by(&lab, 2);
+    let _first = nginx(&lab, 1, dir.path());
+    until_served_by(&lab, 1);
+    lab.cut(&[1], &[2, WITNESS]).expect("the network changes");
+    until_served_by(&lab, 2);
+    lab.heal().expect("the network changes");
+    until_served_by(&lab, 1);
+}
+
+/// Starts a server that answers with the number of its host.
+fn nginx(lab: &Lab, host: usize, dir: &Path) -> Members {
+    let file = dir.join(format!("{host}.conf"));
+    let server = format!("http {{ access_log off; server {{ listen 80; return 200 {host}; }} }}");
+    let config =
+        format!("daemon off; master_process off; pid {host}.pid; error_log stderr; events {{}} {server}");
+    std::fs::write(&file, config).expect("the folder is writable");
+    let server = lab.command_on(host, Path::new("nginx")).arg("-p").arg(dir).arg("-c").arg(file).spawn();
+    Members(vec![server.expect("nginx starts")])
+}
+
+/// Waits until the witness reaches `host` at the address. It asks the hosts themselves whether both have it, because
+/// the witness can't see across a cut.
+fn until_served_by(lab: &Lab, host: usize) {
+    let has_it = |host| {
+        let shown = lab.command_on(host, Path::new("ip")).args(["address", "show", "to", ADDRESS]).output();
+        !shown.expect("ip starts").stdout.is_empty()
+    };
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        if has_it(host) {
+            assert!(!(has_it(3 - host) && has_it(host)), "two hosts have the address");
+            if run(lab, "curl", &["-sm1", "--noproxy", "*", ADDRESS]).0 == host.to_string() {
+                return;
+            }
+        }
+        assert!(Instant::now() < deadline, "host {host} does not serve the address");
+    }
+}
+
+fn start(lab: &Lab, host: usize, t: &str, flags: &[&str]) -> Child {
     let address = |host| format!("{}:7790", Lab::ip_of(host));
     let seeds = lab.hosts().map(address).collect::<Vec<_>>().join(",");
     let mut command = lab.command_on(host, Path::new(env!("CARGO_BIN_EXE_gms")));
@@ -60,11 +121,11 @@ fn start(lab: &Lab, host: usize) -> Child {
         "--join",
         &seeds,
         "--member-timeout",
-        "1s",
+        t,
     ]);
     if host != WITNESS {
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/floating-ip.sh");
-        command.args(["--", script, &format!("{ADDRESS}/24"), "eth0"]);
+        command.args(flags).args(["--", script, &format!("{ADDRESS}/24"), "eth0"]);
     }
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("gms starts")
 }

@@ -5,6 +5,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "the tests wait by the real clock")]
 
+mod addresses;
 mod cluster;
 mod floating_ip;
 

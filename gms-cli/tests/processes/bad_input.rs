@@ -58,7 +58,11 @@ fn errors_name_the_variable_that_is_wrong() {
 
 #[test]
 fn top_needs_a_terminal() {
-    for (at, url) in [("10.0.0.1:80", "http://10.0.0.1:80/"), ("https://a:443", "https://a:443/")] {
+    for (at, url) in [
+        ("10.0.0.1:80", "http://10.0.0.1:80/"),
+        ("https://a:443", "https://a:443/"),
+        ("http://127.0.0.1:1/gms", "http://127.0.0.1:1/gms"),
+    ] {
         let (code, said) = outcome(&["top", "--at", at]);
         assert!(code == 2 && said.contains("gms status --watch"), "{said}");
         assert!(said.contains(&format!("open {url} in")), "{said}");

@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use crate::jobs::{host, seed};
 use crate::support::{DEADLINE, Guard, cluster};
 
 /// A browser that ends with its test.
@@ -116,4 +117,40 @@ fn the_page_shows_a_death_without_a_reload() {
     browser.wait_text("members", "!text.includes('m3')");
     browser.wait_text("views", "text.includes('crashed: m3')");
     browser.wait_text("verdict", "text.startsWith('Degraded: nobody runs at ')");
+
+    members[1].signal(Signal::STOP);
+    browser.wait_text("verdict", "text.includes('no contact with a majority')");
+    let green = "document.querySelectorAll('#members .alive, #marks .alive').length";
+    browser.wait_text("members", &format!("text.includes('m2silent') && {green} === 2"));
+    members[0].signal(Signal::KILL);
+    browser.wait_text("verdict", &format!("text.includes('does not answer') && {green} === 0"));
+}
+
+#[test]
+fn the_page_opens_with_jobs_and_their_owners() {
+    let Some(browser) = Browser::start() else { return };
+    let seed = seed("seed", &[]);
+    let hosts = [host("h1", &seed), host("h2", &seed)];
+    browser.open(&format!("http://{}/", seed.http));
+    browser.wait_text(
+        "roles",
+        "text.startsWith('webrunningh1') && document.querySelector('tbody').id === 'roles'",
+    );
+    assert_eq!(seed.http("POST /v1/roles/web/move", r#"{"to": "h2"}"#).0, 202);
+    browser.wait_text("timeline", "text.startsWith('webh1h2')");
+    for list in ["moves", "views", "events"] {
+        browser.wait_text(list, "text.includes('web moved from h1 to h2, because an operator moved it')");
+    }
+    hosts.iter().for_each(|host| host.signal(Signal::KILL));
+    browser.wait_text("verdict", "text.startsWith('Degraded: web has no owner')");
+    browser.wait_text("timeline", "text.includes('nobody')");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_page_works_below_a_path() {
+    let Some(browser) = Browser::start() else { return };
+    let (_gms, at) = crate::embedded::mounted(gms_http::Options::new()).await;
+    browser.open(&format!("http://{at}"));
+    browser.wait_text("verdict", "text.startsWith('Healthy.')");
+    browser.wait_text("events", "text.includes('view 1')");
 }

@@ -39,3 +39,29 @@ fn a_missing_seed_is_no_problem_but_another_transport_is() {
     assert_eq!(told[0], ("problem".into(), "speaks another transport".into()));
     assert_ne!(told[1].0, "problem", "{told:?}");
 }
+
+#[test]
+fn what_the_cluster_would_refuse_is_found() {
+    for transport in ["udp", "quic"] {
+        let members = cluster_with(1, &["--transport", transport]);
+        let (join, first) = (seeds(&members), &members[0]);
+        let problems = |bind: &str, more: &[&str]| {
+            let flags =
+                ["doctor", "--transport", transport, "--http", "off", "--bind", bind, "--join", &join];
+            let output = run(&[&flags, more].concat());
+            let report = String::from_utf8(output.stdout).unwrap();
+            let problems: String = report.lines().filter_map(|line| line.strip_prefix("problem  ")).collect();
+            assert_eq!(output.status.code(), Some(i32::from(!problems.is_empty())), "{report}");
+            problems
+        };
+        let (name, addr) = (first.name.as_str(), first.addr.as_str());
+        for (flags, expected) in [
+            (["--name", name], format!("name: {name:?} is taken by the member at {addr}")),
+            (["--seat", addr], format!("seat: {addr} is held by {name:?} at {addr}")),
+            (["--profile", "lan"], "timing: --member-timeout is 500ms in the cluster, and 5s here".into()),
+        ] {
+            assert_eq!(problems(&free_addr(), &flags), expected);
+        }
+        assert_eq!(problems(addr, &["--name", name, "--member-timeout", "500ms"]), "", "its own settings");
+    }
+}

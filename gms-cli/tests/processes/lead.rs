@@ -1,7 +1,17 @@
 //! `gms lead`: a program on exactly one of three members.
 
+mod at;
+mod claims;
+mod container;
 mod faults;
-mod scene;
+mod health;
+mod host;
+mod lock;
+mod realtime;
+pub(crate) mod scene;
+mod schedules;
+mod standby;
+mod supervised;
 mod users;
 mod watched;
 
@@ -98,11 +108,11 @@ fn the_pause_grows_from_turn_to_turn() {
     let mut member = Guard(command.spawn().unwrap());
     let mut turns = 0;
     let lines = BufReader::new(member.0.stderr.take().unwrap()).lines().map_while(Result::ok);
-    let two_turns = lines.take_while(|line| {
+    let three_turns = lines.take_while(|line| {
         turns += u32::from(line.contains("this member runs the program"));
-        turns < 3
+        turns < 4
     });
-    let said: Vec<String> = two_turns.collect();
+    let said: Vec<String> = three_turns.collect();
     assert!(said.iter().any(|line| line.contains("started again in 400ms")), "{said:#?}");
 }
 
@@ -154,14 +164,16 @@ fn pid(text: &str) -> Pid {
     Pid::from_raw(text.parse().unwrap()).unwrap()
 }
 
-/// The only child besides the sentinel.
+/// The only child besides the sentinel and hooks.
 fn only_child(parent: Pid) -> Option<Pid> {
-    children(parent).into_iter().find(|child| !is_sentinel(*child))
+    let words = |child: &Pid| std::fs::read(format!("/proc/{child}/cmdline")).unwrap_or_default();
+    children(parent).into_iter().find(|child| words(child).starts_with(b"gms\0guard\0"))
 }
 
 fn children(parent: Pid) -> Vec<Pid> {
     let tasks = std::fs::read_dir(format!("/proc/{parent}/task")).unwrap().map_while(Result::ok);
-    let children = tasks.map(|task| std::fs::read_to_string(task.path().join("children")).unwrap());
+    let children =
+        tasks.map(|task| std::fs::read_to_string(task.path().join("children")).unwrap_or_default());
     children.collect::<String>().split_whitespace().map(pid).collect()
 }
 

@@ -11,9 +11,13 @@ mod cluster;
 mod demo;
 mod doctor;
 mod durable;
+mod embedded;
+mod input;
+mod jobs;
 mod keys;
 mod lead;
 mod proof;
+#[cfg(target_os = "linux")]
 mod quic;
 mod released;
 mod roles;
@@ -21,6 +25,8 @@ mod seeds;
 #[cfg(target_os = "linux")]
 mod sentinel;
 mod service;
+mod set_seeds;
 mod simulate;
 mod status;
 mod support;
+mod wrong_answers;

@@ -3,6 +3,7 @@
 use rustix::process::Signal;
 use serde_json::Value;
 
+use crate::jobs::expect;
 use crate::support::{Member, cluster, cluster_with, outcome, run, seeds};
 
 fn ask(args: &[&str]) -> (i32, String) {
@@ -14,8 +15,9 @@ fn ask(args: &[&str]) -> (i32, String) {
 fn a_killed_member_is_missed_and_explained() {
     let mut members = cluster(3);
     let at = members[0].http.clone();
-    let (code, text) = ask(&["status", "--at", &at]);
-    assert!(code == 0 && text.starts_with("healthy\n"), "{text}");
+    // On a busy machine, datagrams that are read late count as lost for a while.
+    let text = expect(&at, "status", 0, "healthy");
+    assert!(text.starts_with("healthy\n"), "{text}");
     members[2].signal(Signal::KILL);
     members[0].wait_gone("crashed", "m3");
     let (code, text) = ask(&["status", "--at", &at]);

@@ -2,7 +2,7 @@
 
 use rustix::process::{Signal, kill_process};
 
-use super::scene::{Scene, WORK, expect_end, works};
+use super::scene::{Files as _, Scene, WORK, expect_end, works};
 use super::wait_until;
 
 #[test]

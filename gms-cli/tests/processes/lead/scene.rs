@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -58,22 +59,6 @@ impl Scene {
         self.members.push(Guard(command.spawn().unwrap()));
     }
 
-    pub(super) fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.dir.path().join(file)).unwrap_or_default()
-    }
-
-    pub(super) fn wait_for(&self, file: &str, text: &str) {
-        wait_until(&format!("{file} says {text:?}"), || self.read(file).contains(text));
-    }
-
-    /// Waits for a start of the program, counted from 0. Returns its process and its token.
-    pub(super) fn program(&self, nth: usize) -> (Pid, u64) {
-        wait_until("the program starts", || self.read("starts").lines().count() > nth);
-        let starts = self.read("starts");
-        let (process, token) = starts.lines().nth(nth).unwrap().split_once(' ').unwrap();
-        (pid(process), token.parse().unwrap())
-    }
-
     /// The first member, its outer and its inner guardian.
     pub(super) fn line(&self) -> [Pid; 3] {
         let member = Pid::from_child(&self.members[0].0);
@@ -94,6 +79,33 @@ impl Scene {
     }
 }
 
+/// The folder in which programs note what they do.
+pub(super) trait Files {
+    fn dir(&self) -> &Path;
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.dir().join(file)).unwrap_or_default()
+    }
+
+    fn wait_for(&self, file: &str, text: &str) {
+        wait_until(&format!("{file} says {text:?}"), || self.read(file).contains(text));
+    }
+
+    /// Waits for a start of the program, counted from 0. Returns its process and its token.
+    fn program(&self, nth: usize) -> (Pid, u64) {
+        wait_until("the program starts", || self.read("starts").lines().count() > nth);
+        let starts = self.read("starts");
+        let (process, token) = starts.lines().nth(nth).unwrap().split_once(' ').unwrap();
+        (pid(process), token.parse().unwrap())
+    }
+}
+
+impl Files for Scene {
+    fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+}
+
 impl Drop for Scene {
     fn drop(&mut self) {
         if std::thread::panicking() {
@@ -107,7 +119,7 @@ pub(super) fn expect_end(program: Pid) {
 }
 
 /// Whether this command works here. If not, it says what is skipped.
-pub(super) fn works(words: &[&str], needed_for: &str) -> bool {
+pub(crate) fn works(words: &[&str], needed_for: &str) -> bool {
     let works = Command::new("env").args(words).output().is_ok_and(|output| output.status.success());
     if !works {
         say(&format!("skipped {needed_for}, because `{}` fails here", words.join(" ")));

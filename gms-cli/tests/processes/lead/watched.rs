@@ -4,7 +4,7 @@ use std::fs;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::scene::{Scene, WORK};
+use super::scene::{Files as _, Scene, WORK};
 use super::{is_running, wait_until};
 
 #[test]

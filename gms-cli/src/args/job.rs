@@ -1,0 +1,67 @@
+//! Flags of `gms lead` that say when its program runs, and on which host.
+
+use std::time::Duration;
+
+use clap::builder::BoolishValueParser;
+use clap::{Args, value_parser};
+use jiff::tz::TimeZone;
+
+use super::values;
+use crate::schedule::{self, Expression};
+
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Schedule")]
+pub(crate) struct ScheduleArgs {
+    /// Run the program at these times, such as "0 3 * * *"
+    ///
+    /// Write the five fields of a crontab, @hourly, @daily, @weekly, @monthly, @yearly or "@every 10s".
+    /// Give all hosts the same schedule. One of them runs each scheduled time.
+    #[arg(long, env = "GMS_SCHEDULE", value_name = "WHEN", value_parser = Expression::parse, help_heading = None)]
+    pub(crate) schedule: Option<Expression>,
+    /// Time zone of the schedule, such as Europe/Berlin
+    #[arg(long, env = "GMS_TIME_ZONE", value_name = "ZONE", default_value = "UTC", value_parser = schedule::time_zone, hide_short_help = true)]
+    pub(crate) time_zone: TimeZone,
+    /// Stop a run that takes longer than this [default: never]
+    #[arg(long, env = "GMS_RUN_TIMEOUT", value_name = "TIME", value_parser = some_time, hide_short_help = true)]
+    pub(crate) run_timeout: Option<Duration>,
+    /// Don't repeat a scheduled run whose host failed
+    ///
+    /// By default the next owner starts it again, up to three attempts in all.
+    #[arg(long, env = "GMS_NO_RETRY", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) no_retry: bool,
+}
+
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Health check")]
+pub(crate) struct HealthArgs {
+    /// Shell command that must succeed for this host to have the role
+    ///
+    /// It also runs while this host waits, so check what the program needs, not the program itself.
+    #[arg(long, env = "GMS_HEALTH_CMD", value_name = "COMMAND", value_parser = shell_command, hide_short_help = true)]
+    pub(crate) health_cmd: Option<String>,
+    /// Time from the start of one check to the next
+    #[arg(long, env = "GMS_HEALTH_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = some_time, hide_short_help = true)]
+    pub(crate) health_interval: Duration,
+    /// A check that takes longer is killed, and has failed
+    #[arg(long, env = "GMS_HEALTH_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = some_time, hide_short_help = true)]
+    pub(crate) health_timeout: Duration,
+    /// Number of failed checks in a row that make this host unhealthy
+    #[arg(long, env = "GMS_HEALTH_FALL", value_name = "N", default_value = "1", value_parser = value_parser!(u32).range(1..), hide_short_help = true)]
+    pub(crate) health_fall: u32,
+    /// Number of passed checks in a row that make it healthy again
+    #[arg(long, env = "GMS_HEALTH_RISE", value_name = "N", default_value = "2", value_parser = value_parser!(u32).range(1..), hide_short_help = true)]
+    pub(crate) health_rise: u32,
+}
+
+fn some_time(text: &str) -> Result<Duration, String> {
+    let time = values::duration(text)?;
+    if time < Duration::from_millis(1) { Err("choose at least 1ms".into()) } else { Ok(time) }
+}
+
+fn shell_command(text: &str) -> Result<String, String> {
+    if text.trim().is_empty() {
+        Err("an empty check would always pass: write a command".into())
+    } else {
+        Ok(text.into())
+    }
+}

@@ -1,0 +1,219 @@
+//! Reads `gms.toml`, and finds the mistakes in it.
+
+use std::any::TypeId;
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::Path;
+
+use clap::builder::{OsStr, Resettable};
+use clap::{Arg, ArgAction, Command};
+use gms_text::{excerpt, limits};
+use toml::{Spanned, Value};
+
+use super::RunArgs;
+use super::file::{CONFIGURED, known};
+use crate::exit::Failure;
+
+/// Flags that take a whole list as their one value.
+const LISTS_IN_ONE_VALUE: [&str; 2] = ["at", "log"];
+
+/// What a file sets, with the names of the flags.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(crate) struct Settings {
+    values: BTreeMap<String, Vec<String>>,
+    /// What can't be meant that way. Releases started with such files, so a member only warns.
+    pub(crate) mistakes: Vec<String>,
+}
+
+impl Settings {
+    /// Reads `file`. One file serves all commands, so it may have the keys of any.
+    ///
+    /// # Errors
+    ///
+    /// The file can't be read, is no TOML, or has a key or a value that the flags don't know.
+    pub(crate) fn read(file: &Path) -> Result<Self, Failure> {
+        let name = file.display();
+        let text = crate::files::read_text(file).map_err(|error| {
+            Failure::usage(format!("{name} can't be read ({error}): name a readable file"))
+        })?;
+        let mut settings = Self::parse(&text)
+            .map_err(|(line, wrong)| Failure::usage(format!("{name}, line {line}: {}", excerpt(&wrong))))?;
+        settings.mistakes.iter_mut().for_each(|mistake| *mistake = format!("{name}, {}", excerpt(mistake)));
+        Ok(settings)
+    }
+
+    fn parse(text: &str) -> Result<Self, (usize, String)> {
+        check_size(text)?;
+        let line = |offset| text[..text.floor_char_boundary(offset)].matches('\n').count() + 1;
+        let keys: BTreeMap<Spanned<String>, Value> = toml::from_str(text).map_err(|error| {
+            let line = line(error.span().map_or(0, |span| span.start));
+            let hint = text.lines().nth(line - 1).and_then(lookalike).unwrap_or_default();
+            (line, format!("{}{hint}", error.message()))
+        })?;
+        let (all, mut settings) = (all_flags(), Self::default());
+        for (key, value) in keys {
+            let (line, key) = (line(key.span().start), key.into_inner());
+            let flag = key.replace('_', "-");
+            let arg = known(&all)
+                .find(|arg| arg.get_long() == Some(&flag))
+                .ok_or_else(|| (line, unknown(&key, &all)))?;
+            let values = values(&value).ok_or_else(|| {
+                (
+                    line,
+                    format!("{key} takes a text in quotes, a whole number, true, false, or a list of them"),
+                )
+            })?;
+            check(arg, &values).map_err(|wrong| (line, wrong))?;
+            if let Some(kind) = wrong_kind(arg, &value) {
+                let read = values.join(",");
+                settings.mistakes.push(format!(
+                    "line {line}: {key} is {kind}, and is read as {read:?}: write one value in quotes"
+                ));
+            }
+            if settings.values.insert(flag.clone(), values).is_some() {
+                settings.mistakes.push(format!(
+                    "line {line}: {key} overrides {flag}, which is the same setting: remove one"
+                ));
+            }
+        }
+        Ok(settings)
+    }
+
+    /// Whether the file sets this flag.
+    pub(crate) fn has(&self, flag: &str) -> bool {
+        self.values.contains_key(flag)
+    }
+
+    /// `command` with these settings as the defaults of its flags.
+    pub(crate) fn apply(&self, command: Command) -> Command {
+        command.mut_args(|arg| match arg.get_long().and_then(|flag| self.values.get(flag)) {
+            Some(values) => with_default(arg, values),
+            None => arg,
+        })
+    }
+}
+
+/// `gms run`, with the flags that a file may set for the other commands.
+pub(crate) fn all_flags() -> Command {
+    let root = super::command();
+    let mut commands = CONFIGURED.iter().filter_map(|name| root.find_subcommand(name));
+    let run = commands.next().expect("run comes first").clone();
+    commands.flat_map(known).fold(run, |all, arg| {
+        let is_there = all.get_arguments().any(|other| other.get_long() == arg.get_long());
+        if is_there { all } else { all.arg(detached(arg)) }
+    })
+}
+
+/// Settings that have no effect. clap refuses them on the command line, but not in a file.
+pub(crate) fn without_effect(args: &RunArgs) -> Vec<String> {
+    let tls = [&args.quic.tls_cert, &args.quic.tls_key, &args.quic.tls_ca].into_iter().flatten().count();
+    let rules = [
+        (
+            matches!(tls, 1 | 2),
+            "certificates are not checked unless tls_cert, tls_key and tls_ca are all set: add the rest",
+        ),
+        (
+            args.outside.http_cert.is_some() != args.outside.http_key.is_some(),
+            "HTTPS is off unless http_cert and http_key are both set: add the other",
+        ),
+        (
+            args.insecure && (args.key.is_some() || tls == 3),
+            "insecure has no effect beside a key or certificates: remove it",
+        ),
+    ];
+    rules.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
+}
+
+/// Web pages and word processors put in characters that look right, which the parser can't explain.
+fn lookalike(line: &str) -> Option<&'static str> {
+    line.chars().find_map(|c| match c {
+        '“' | '”' | '„' | '‘' | '’' => Some(": replace the curly quotes with straight ones"),
+        '\u{a0}' | '\u{200b}' | '\u{3000}' => Some(": type the line again, because it has a non-ASCII space"),
+        _ => None,
+    })
+}
+
+fn check_size(text: &str) -> Result<(), (usize, String)> {
+    let mut size = 0;
+    for (at, line) in text.lines().enumerate() {
+        size += 1 + if line.trim_start().starts_with('#') { 0 } else { line.len() as u64 };
+        if size > limits::SETTINGS {
+            let limit = limits::display(limits::SETTINGS);
+            return Err((
+                at + 1,
+                format!("the settings are larger than {limit}: name a file such as `gms config init` prints"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// What the value is, if the flag accepts it only because every value becomes text.
+fn wrong_kind(arg: &Arg, value: &Value) -> Option<&'static str> {
+    let is_list = matches!(arg.get_action(), ArgAction::Append)
+        || arg.get_long().is_some_and(|flag| LISTS_IN_ONE_VALUE.contains(&flag));
+    match value {
+        Value::Array(_) if !is_list => Some("a list"),
+        Value::Boolean(_) if arg.get_value_parser().type_id() != TypeId::of::<bool>() => Some("a boolean"),
+        _ => None,
+    }
+}
+
+/// The flag without its rules about other flags, whose absence clap takes for a bug.
+fn detached(arg: &Arg) -> Arg {
+    arg.clone()
+        .conflicts_with(Resettable::Reset)
+        .requires(Resettable::Reset)
+        .overrides_with(Resettable::Reset)
+}
+
+fn unknown(key: &str, run: &Command) -> String {
+    // The comparison takes long for a long key.
+    let key = &excerpt(key);
+    let names = known(run).filter_map(|arg| arg.get_long()).map(|flag| flag.replace('-', "_"));
+    let nearest = names
+        .max_by(|one, other| strsim::jaro_winkler(key, one).total_cmp(&strsim::jaro_winkler(key, other)));
+    let nearest = nearest.unwrap_or_default();
+    format!("there is no setting {key:?}: did you mean {nearest}? `gms config init` shows all")
+}
+
+fn values(value: &Value) -> Option<Vec<String>> {
+    Some(match value {
+        Value::String(text) => vec![text.clone()],
+        Value::Integer(number) => vec![number.to_string()],
+        Value::Boolean(is_set) => vec![is_set.to_string()],
+        Value::Array(items) => {
+            let items: Option<Vec<_>> = items.iter().map(values).collect();
+            items?.concat()
+        }
+        Value::Float(_) | Value::Datetime(_) | Value::Table(_) => return None,
+    })
+}
+
+/// Has clap parse the values, so that it says the same as on the command line.
+fn check(arg: &Arg, values: &[String]) -> Result<(), String> {
+    let arg = detached(arg).env(Resettable::Reset);
+    let lone = Command::new("gms").no_binary_name(true).arg(with_default(arg, values));
+    lone.try_get_matches_from::<_, &str>([]).map(drop).map_err(sentence)
+}
+
+/// What clap says is wrong, in one line.
+pub(crate) fn sentence(mut error: clap::Error) -> String {
+    crate::output::escape_arguments(&mut error);
+    let text = error.to_string();
+    // What follows the first empty line is about the command line.
+    let lines = text.trim_start_matches("error: ").lines().take_while(|line| !line.is_empty());
+    lines.fold(String::new(), |mut all, line| {
+        let _ = write!(all, "{}{}", if all.is_empty() { "" } else { " " }, line.trim());
+        all
+    })
+}
+
+fn with_default(arg: Arg, values: &[String]) -> Arg {
+    let takes_one = !matches!(arg.get_action(), ArgAction::Append);
+    let values = if takes_one { vec![values.join(",")] } else { values.to_vec() };
+    arg.default_values(values.into_iter().map(OsStr::from))
+}
+
+#[cfg(test)]
+mod tests;

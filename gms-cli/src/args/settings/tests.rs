@@ -1,0 +1,53 @@
+use clap::FromArgMatches as _;
+
+use super::*;
+use crate::args::{Cli, Command as Asked, command};
+
+fn run(text: &str, args: &[&str]) -> Box<RunArgs> {
+    let settings = Settings::parse(text).unwrap();
+    let command = command().mut_subcommand("run", |run| settings.apply(run));
+    let matches = command.try_get_matches_from([&["gms", "run"], args].concat()).unwrap();
+    let Asked::Run(args) = Cli::from_arg_matches(&matches).unwrap().command else {
+        panic!("run was asked for")
+    };
+    args
+}
+
+#[test]
+fn a_file_sets_what_no_flag_sets() {
+    let text =
+        "join = [\"a:1\", \"b\"]\nmember_timeout = \"2s\"\nno_rejoin = true\ntag = \"zone=eu,rack=7\"\n";
+    let args = run(text, &["--member-timeout", "3s"]);
+    assert_eq!(args.join, ["a:1", "b:7790"]);
+    assert_eq!(args.timing.member_timeout, Some(std::time::Duration::from_secs(3)));
+    assert!(args.member.no_rejoin);
+    assert_eq!(args.member.tag.len(), 2);
+}
+
+#[test]
+fn a_file_may_set_flags_that_exclude_others() {
+    assert_eq!(run("key = \"gms.key\"", &[]).key, Some("gms.key".into()));
+}
+
+#[test]
+fn a_flag_replaces_the_list_of_a_file() {
+    assert_eq!(run("join = [\"a:1\", \"b:1\"]", &["--join", "c:1"]).join, ["c:1"]);
+}
+
+#[test]
+fn a_wrong_file_is_explained_with_its_line() {
+    for (text, line, hint) in [
+        ("name = \"a\"\nmember_timeot = \"5s\"", 2, "did you mean member_timeout?"),
+        ("\nmember_timeout = 5", 2, "write it like 5s"),
+        ("transport = \"tcp\"", 1, "possible values: udp, quic"),
+        ("join = { a = 1 }", 1, "takes a text"),
+        ("name = \"a\"\nname = \"b\"", 2, "duplicate key"),
+        ("name =\u{a0}'a'", 1, "non-ASCII space"),
+        ("name = “a”", 1, "curly quotes"),
+        ("config = \"other.toml\"", 1, "there is no setting"),
+    ] {
+        let (at, wrong) = Settings::parse(text).unwrap_err();
+        assert_eq!(at, line, "{text}: {wrong}");
+        assert!(wrong.contains(hint), "{text}: {wrong}");
+    }
+}

@@ -1,0 +1,156 @@
+//! `gms config`: checks, explains and writes configuration files.
+
+mod named_files;
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use clap::builder::Resettable;
+use clap::parser::ValueSource;
+use clap::{Arg, Command, FromArgMatches as _};
+use gms_text::{escape, excerpt};
+
+use crate::args::environment::{blame_usage, without_empty_variables};
+use crate::args::file::{USUAL_FILE, known, usual_file};
+use crate::args::lists::split_member;
+use crate::args::settings::{Settings, all_flags, sentence, without_effect};
+use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs};
+use crate::daemon::run::{check_access, check_bounds};
+use crate::exit::{Code, Failure};
+use crate::output;
+
+/// `gms config`
+pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
+    let run = all_flags();
+    match &args.command {
+        ConfigCommand::Check { which: ConfigFileArgs { file }, skip_files } => {
+            let file = file.clone().unwrap_or_else(|| PathBuf::from(USUAL_FILE));
+            check(&file, *skip_files)?;
+            output::line(&format!("{} is correct", file.display()))?;
+        }
+        ConfigCommand::Show(ConfigFileArgs { file }) => {
+            output::stdout(show(run, file.clone().or_else(usual_file).as_deref())?.as_bytes())?;
+        }
+        ConfigCommand::Init => output::stdout(template(&run).as_bytes())?,
+    }
+    Ok(Code::Success)
+}
+
+/// Refuses a file with any mistake, even one that a member only warns about.
+fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
+    let settings = Settings::read(file)?;
+    let in_file = |wrong: &str| format!("{}: {}", file.display(), excerpt(wrong));
+    // The file may be for a service, which has other variables.
+    let all = settings.apply(all_flags()).mut_args(|arg| arg.env(Resettable::Reset));
+    let refused = |error| Failure::usage(in_file(&sentence(error)));
+    let matches = all.try_get_matches_from(["run"]).map_err(refused)?;
+    let mut args = RunArgs::from_arg_matches(&matches).map_err(refused)?;
+    split_member(&mut args).iter().for_each(|doubt| output::warn(&in_file(doubt)));
+    // A flag or a variable may still supply the key, so this is no mistake.
+    check_access(&args)
+        .unwrap_or_else(|failure| output::warn(&format!("{}: {}", file.display(), failure.sentence)));
+    let mut wrong = without_effect(&args);
+    wrong.extend(check_bounds(&args).err().map(|failure| failure.sentence));
+    if !skip_files {
+        wrong.extend(named_files::check(&args, matches.get_one("http_ca")));
+    }
+    let mut mistakes = settings.mistakes;
+    mistakes.extend(wrong.iter().map(|it| in_file(it)));
+    if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
+}
+
+/// Each setting with its value, and who set it.
+fn show(run: Command, file: Option<&Path>) -> Result<String, Failure> {
+    let settings = file.map_or_else(|| Ok(Settings::default()), Settings::read)?;
+    settings.mistakes.iter().for_each(|mistake| output::warn(mistake));
+    let matches = settings.apply(without_empty_variables(run.clone())).try_get_matches_from(["run"]);
+    let matches = matches.map_err(|error| Failure::usage(sentence(blame_usage(error, &run))))?;
+    let mut text = String::new();
+    for arg in known(&run) {
+        let (id, flag) = (arg.get_id().as_str(), arg.get_long().unwrap_or_default());
+        let values: Vec<_> =
+            matches.get_raw(id).into_iter().flatten().map(|value| value.to_string_lossy()).collect();
+        let value = if values.is_empty() { default_in_help(arg) } else { values.join(",") };
+        let from = match (matches.value_source(id), file) {
+            (Some(ValueSource::EnvVariable), _) => {
+                arg.get_env().unwrap_or_default().to_string_lossy().into_owned()
+            }
+            (_, Some(file)) if settings.has(flag) => file.display().to_string(),
+            _ => String::from("default"),
+        };
+        let _ = writeln!(text, "{:<22} {:<46} {}", flag.replace('-', "_"), escape(&value), escape(&from));
+    }
+    Ok(text)
+}
+
+/// What a flag without a fixed value does: its help says so at the end, as in `[default: host name]`.
+fn default_in_help(arg: &Arg) -> String {
+    let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    let default = help.split_once("[default: ").and_then(|(_, end)| end.strip_suffix(']'));
+    default.unwrap_or("-").to_owned()
+}
+
+/// A file in which every setting is explained and switched off.
+fn template(run: &Command) -> String {
+    let mut text = String::from(
+        "# Settings of `gms run`, `gms lead` and `gms lock`. Remove the # in front of those you need.\n\
+         # Variables (GMS_NAME) win over this file, and flags (--name) over both.\n",
+    );
+    for arg in known(run) {
+        let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+        let default = arg.get_default_values().first().map(|value| value.to_string_lossy().into_owned());
+        let example = match (default, arg.get_value_names()) {
+            _ if !arg.get_action().takes_values() => String::from("false"),
+            (Some(default), _) => format!("{default:?}"),
+            (None, Some([name, ..])) => format!("{:?}", name.as_str()),
+            (None, _) => String::from("\"\""),
+        };
+        let _ = write!(
+            text,
+            "\n# {help}\n# {} = {example}\n",
+            arg.get_long().unwrap_or_default().replace('-', "_")
+        );
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A template that is switched on line by line must be a file, or its user is lost at once.
+    #[test]
+    fn the_template_has_each_setting_with_a_key_that_is_known() {
+        let run = all_flags();
+        let text = template(&run);
+        for arg in known(&run) {
+            let key = arg.get_long().unwrap().replace('-', "_");
+            assert!(text.contains(&format!("\n# {key} = ")), "{key}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_run_would_refuse_is_wrong() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "member_timeout = \"1ms\"").unwrap();
+        let refused = check(file.path(), true).unwrap_err();
+        assert!(refused.sentence.contains("--member-timeout is 1ms"), "{refused}");
+        std::fs::write(file.path(), "member_timeout = \"1s\"\nkey = \"/on/another/machine\"").unwrap();
+        check(file.path(), true).unwrap();
+    }
+
+    #[test]
+    fn settings_are_shown_with_where_they_come_from() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "member_timeout = \"2s\"").unwrap();
+        let text = show(all_flags(), Some(file.path())).unwrap();
+        let line = |key: &str| text.lines().find(|line| line.starts_with(key)).unwrap().to_owned();
+        assert!(
+            line("member_timeout").contains("2s")
+                && line("member_timeout").ends_with(file.path().to_str().unwrap())
+        );
+        assert!(line("cluster").ends_with("default"), "{text}");
+        assert!(line("name").contains("host name"), "{text}");
+        assert_eq!(text.lines().count(), known(&all_flags()).count(), "every setting is shown: {text}");
+    }
+}

@@ -1,0 +1,73 @@
+//! `gms events`: follows a member's events, and resumes after a broken connection.
+
+use std::time::Duration;
+
+use gms_api::Event;
+use gms_api::client::{Blocking, Client, ErrorKind, Events};
+
+use crate::args::EventsArgs;
+use crate::exit::{Code, Failure};
+use crate::render::{event_line, show};
+use crate::{output, remote};
+
+/// First and longest wait before a broken connection is tried again.
+const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+
+pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
+    let member = remote::reader(&args.at)?;
+    let print = |event: &Event| output::line(&show(event, args.json, event_line));
+    if let Some(last) = args.last {
+        member.ask(async |client| client.history(0, last).await)?.events.iter().try_for_each(print)?;
+        return Ok(Code::Success);
+    }
+    follow(&member, None, &|news| match news {
+        News::Told(event) => print(event),
+        News::Broke => {
+            output::complain(&format!("the connection to {} broke; trying again", args.at.at));
+            Ok(())
+        }
+    })?;
+    Ok(Code::Success)
+}
+
+/// What a follower hears.
+pub(super) enum News<'a> {
+    Told(&'a Event),
+    /// The connection broke, and is tried again.
+    Broke,
+}
+
+/// Hands on the events after the id `last`, or from now on, until the member stops.
+///
+/// Only the first connection has to succeed: a member that goes away later may come back.
+pub(super) fn follow(
+    member: &Blocking,
+    last: Option<&str>,
+    hear: &dyn Fn(News<'_>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    member.ask(async |client| {
+        let mut events = client.events(last).await?;
+        loop {
+            match events.next().await {
+                Ok(Some(event)) => hear(News::Told(&event))?,
+                Ok(None) => return Ok(()),
+                Err(error) if matches!(error.kind, ErrorKind::Unexpected(_)) => return Err(error.into()),
+                Err(_) => {
+                    hear(News::Broke)?;
+                    events = reconnect(client, events.last_id()).await;
+                }
+            }
+        }
+    })
+}
+
+async fn reconnect(client: &Client, last: Option<&str>) -> Events {
+    let (mut wait, longest) = RETRY;
+    loop {
+        tokio::time::sleep(wait).await;
+        match client.events(last).await {
+            Ok(events) => return events,
+            Err(_) => wait = (wait * 2).min(longest),
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! `gms recover`: continues without a majority of seeds that is lost for good.
+
+use gms_api::client::Client;
+use gms_api::{AnswerKind, Seed, Seeds};
+
+use super::seeds::names;
+use crate::args::RecoverArgs;
+use crate::exit::{Code, Failure};
+use crate::render::{Paint, seeds_table};
+use crate::{output, printable, remote};
+
+pub(crate) fn command(args: &RecoverArgs) -> Result<Code, Failure> {
+    let member = remote::writer(&args.at, &args.secret)?;
+    let before = member.ask(Client::seeds)?;
+    let before = printable::copy(&before).unwrap_or(before);
+    if args.lost.is_empty() {
+        output::line(&seeds_table(&before, Paint(output::colour())))?;
+        output::line(&preview(&before))?;
+        return Ok(Code::Success);
+    }
+    member.ask(async |client| client.recover(&args.lost).await)?;
+    let left: Vec<String> = names(&before).into_iter().filter(|name| !args.lost.contains(name)).collect();
+    output::line(&format!(
+        "The members that are left start a new cluster with the seeds {list}. Follow it with `gms events`.\n\n\
+         Now change --join to {list} at every member.\n\
+         Never start these with the old list again, or they may start a second cluster: {}",
+        args.lost.join(", "),
+        list = left.join(","),
+    ))?;
+    Ok(Code::Success)
+}
+
+/// What `--lost` would have to name, and what follows.
+fn preview(seeds: &Seeds) -> String {
+    let (rows, needed) = (&seeds.seeds, seeds.needed);
+    let is_silent = |seed: &&Seed| {
+        matches!(seed.kind(), Some(AnswerKind::Silent | AnswerKind::Refused | AnswerKind::Unresolved))
+    };
+    let silent: Vec<&str> = rows.iter().filter(is_silent).map(|seed| seed.name.as_str()).collect();
+    if rows.len() - silent.len() >= needed {
+        return String::from(
+            "\nA majority of the seeds is up: there is nothing to recover. If some have just died, ask again in a few seconds.",
+        );
+    }
+    if silent.len() == rows.len() {
+        return String::from(
+            "\nNo seed is up. Start a process under the name of one of them, and the cluster recovers by itself.",
+        );
+    }
+    let silent = silent.join(",");
+    format!(
+        "\nNothing was changed. If these seeds are off for good, and can't come back behind a broken network, run:\n  \
+         gms recover --lost {silent}"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use gms_api::testing::sample;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_seed_with_another_key_is_not_lost() {
+        let advice = |third| {
+            let seeds =
+                json!([{ "name": "a", "reachable": true }, { "name": "b", "answer_kind": "silent" }, third]);
+            preview(&sample(json!({ "needed": 2, "seeds": seeds })))
+        };
+        assert!(advice(json!({ "name": "c", "answer_kind": "refused" })).ends_with("--lost b,c"));
+        // Release 5488347 sends only the sentence.
+        let sentence = "does not have the same cluster key as this member";
+        for running in
+            [json!({ "answer": sentence, "answer_kind": "other_key" }), json!({ "answer": sentence })]
+        {
+            assert!(advice(running).contains("nothing to recover"));
+        }
+    }
+}

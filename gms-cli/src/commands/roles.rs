@@ -1,0 +1,45 @@
+//! `gms roles`: lists the roles, and moves or forgets one.
+
+use gms_api::client::{Client, Error, ErrorKind};
+use gms_core::roles::label;
+
+use crate::args::{RolesArgs, RolesCommand};
+use crate::exit::{Code, Failure};
+use crate::render::{roles_table, show};
+use crate::{output, remote};
+
+pub(crate) fn command(args: &RolesArgs) -> Result<Code, Failure> {
+    match &args.command {
+        Some(RolesCommand::Move { role, to, at, secret }) => {
+            let answer = remote::writer(at, secret)?.ask(async |client| client.move_role(role, to).await)?;
+            let (owner, role) = (answer.owner.as_deref().unwrap_or("its owner"), label(role));
+            output::one_line(&format!(
+                "{owner} finishes its work on {role}, then {to} gets it (see gms roles)"
+            ))?;
+        }
+        Some(RolesCommand::Forget { role, at, secret }) => {
+            remote::writer(at, secret)?
+                .ask(async |client| client.forget_role(role).await)
+                .map_err(job_failure)?;
+            output::one_line(&format!("the cluster has forgotten {}", label(role)))?;
+        }
+        None => {
+            let roles = remote::reader(&args.at)?.ask(Client::roles)?;
+            output::line(&show(&roles, args.json, |roles, paint| {
+                roles_table(roles, jiff::Timestamp::now(), paint)
+            }))?;
+        }
+    }
+    Ok(Code::Success)
+}
+
+/// Explains the failure of a route that old members lack. A new member's 404 has a code.
+pub(super) fn job_failure(error: Error) -> Failure {
+    match &error.kind {
+        ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => {
+            let at = &error.address;
+            Failure::fault(format!("the member at {at} is too old to remember jobs: upgrade it"))
+        }
+        _ => error.into(),
+    }
+}

@@ -1,0 +1,138 @@
+//! `gms seeds`: lists the seeds, or changes the list.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use gms_api::client::{Blocking, Client, Error, ErrorKind};
+use gms_api::{Seeds, SeedsRequest, State};
+use gms_core::clock;
+use gms_core::seeds::{SEEDS_MAX, SeedError};
+
+use crate::args::{SeedsArgs, SeedsCommand, SetSeedsArgs};
+use crate::exit::{Code, Failure};
+use crate::render::{seeds_table, show};
+use crate::{output, remote};
+
+/// How often a change that is under way is looked at.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+pub(crate) fn command(args: &SeedsArgs) -> Result<Code, Failure> {
+    let change = match &args.command {
+        Some(SeedsCommand::Add(change) | SeedsCommand::Remove(change)) => change,
+        Some(SeedsCommand::Set(wanted)) => return set(wanted),
+        None => {
+            let seeds = remote::reader(&args.at)?.ask(Client::seeds)?;
+            output::line(&show(&seeds, args.json, seeds_table))?;
+            return Ok(Code::Success);
+        }
+    };
+    let adds = matches!(args.command, Some(SeedsCommand::Add(_)));
+    let mut request = SeedsRequest::default();
+    request.add = adds.then(|| change.seed.clone());
+    request.remove = (!adds).then(|| change.seed.clone());
+    request.confirm.clone_from(&change.confirm);
+    let member = remote::writer(&change.at, &change.secret)?;
+    member.ask(async |client| client.change_seeds(request).await)?;
+    let is_listed = |seeds: &Seeds| names(seeds).contains(&change.seed);
+    let seeds = until(&member, change.at.timeout, |seeds| is_listed(seeds) == adds)?;
+    output::line(&show(&seeds, false, seeds_table))?;
+    output::line(&show(&seeds, false, |seeds, _| what_next(seeds)))?;
+    Ok(Code::Success)
+}
+
+fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
+    let wanted: BTreeSet<String> = args.seeds.iter().cloned().collect();
+    if wanted.len() > SEEDS_MAX {
+        return Err(Failure::usage(SeedError::TooMany(wanted.len()).to_string()));
+    }
+    let member = remote::writer(&args.at, &args.secret)?;
+    // Without contact, a member may show an older list or that of its --join.
+    let to_change = |seeds: &Seeds| {
+        matches!(seeds.state, State::Member | State::Resting)
+            .then(|| &wanted ^ &BTreeSet::from_iter(names(seeds)))
+    };
+    let mut open = to_change(&member.ask(Client::seeds)?);
+    let mut deadline = clock::now() + args.at.timeout;
+    loop {
+        let step = member
+            .ask(async |client| client.step_seeds(&args.seeds, &args.confirm).await)
+            .map_err(explain)?;
+        if !step.done {
+            std::thread::sleep(LOOK_EVERY);
+        }
+        let seeds = member.ask(Client::seeds)?;
+        let stop = |why: &str| {
+            let list = names(&seeds).join(",");
+            Failure::fault(format!(
+                "{why}\n  The seeds are {list}. To go on from there, run this command again."
+            ))
+        };
+        let Some(left) = to_change(&seeds) else {
+            if clock::now() > deadline {
+                return Err(Failure::fault(
+                    "this member is joining, isolated or leaving: see `gms status`, or run this command on another member",
+                ));
+            }
+            continue;
+        };
+        let before = open.replace(left.clone()).unwrap_or_else(|| left.clone());
+        // Two operators with different lists would undo each other's steps for ever.
+        if !left.is_subset(&before) {
+            return Err(stop("somebody else is changing the seeds too: agree on one list"));
+        }
+        for seed in before.difference(&left) {
+            output::line(&format!("{} {seed}", if wanted.contains(seed) { "added" } else { "removed" }))?;
+            deadline = clock::now() + args.at.timeout;
+        }
+        if step.done {
+            output::line(&show(&seeds, false, seeds_table))?;
+            output::line(&show(&seeds, false, |seeds, _| what_next(seeds)))?;
+            return Ok(Code::Success);
+        }
+        if clock::now() > deadline {
+            return Err(stop(&step.detail));
+        }
+    }
+}
+
+fn explain(error: Error) -> Failure {
+    match &error.kind {
+        ErrorKind::Refused(problem) if problem.status == 404 => Failure::fault(format!(
+            "the member at {} is of an older release: upgrade it, or change one seed at a time with `gms seeds add` and \
+             `gms seeds remove`",
+            error.address
+        )),
+        _ => error.into(),
+    }
+}
+
+fn what_next(seeds: &Seeds) -> String {
+    let list = names(seeds).join(",");
+    if seeds.outdated.is_empty() {
+        format!(
+            "\nNo restart is needed. In case a host loses its state directory, give all of them --join {list}"
+        )
+    } else {
+        format!("\nNow restart the members, one by one, with --join {list}")
+    }
+}
+
+pub(super) fn names(seeds: &Seeds) -> Vec<String> {
+    seeds.seeds.iter().map(|seed| seed.name.clone()).collect()
+}
+
+fn until(member: &Blocking, patience: Duration, done: impl Fn(&Seeds) -> bool) -> Result<Seeds, Failure> {
+    let deadline = clock::now() + patience;
+    loop {
+        let seeds = member.ask(Client::seeds)?;
+        if done(&seeds) {
+            return Ok(seeds);
+        }
+        if clock::now() > deadline {
+            return Err(Failure::fault(
+                "the change was not decided in time: see `gms seeds` and `gms events`, then try again",
+            ));
+        }
+        std::thread::sleep(LOOK_EVERY);
+    }
+}

@@ -1,0 +1,223 @@
+//! Draws the screen of `gms top`: text first, so that it says the same without colours.
+
+use gms_api::{Event, Member, MemberStatus, Roles, View};
+use ratatui::Frame;
+use ratatui::style::{Color, Modifier, Style};
+use ratatui::text::Line;
+use unicode_width::UnicodeWidthStr as _;
+
+use super::screen::{LISTS, Screen};
+use crate::health::{Grade, Problem};
+use crate::render::{Tone, aligned, event_tone, member_status, role_rows};
+
+/// Lines of each list that are shown before the chosen one gets the rest: its title, two rows and a gap.
+const LIST_LINES_MIN: usize = 4;
+/// Longest name that is shown whole.
+const NAME_COLUMNS_MAX: usize = 20;
+/// The columns of `gms roles` that fit a terminal: all but the token and the candidates.
+const ROLE_COLUMNS: usize = 7;
+
+const HELP: &str = "\
+gms top shows the cluster as one member sees it.
+
+  up, down        Scroll the list marked with >
+  PgUp, PgDn      Scroll by ten rows
+  Home, End       Go to the first or the last row
+  left, right     Choose another list: roles, members or events
+  q, Ctrl-C       Quit
+  ?               Show this help; any key closes it
+
+Members stand in ring order, and each one watches the next. SILENT is the time
+since the member was last heard. LOSS shows packets lost from it and to it.
+
+Events are in UTC, the newest first. `gms events` prints them with their dates.
+`gms why NAME` tells what happened to a job or a member.";
+
+/// A line and how it sounds.
+type Row = (String, Tone);
+
+/// Draws everything.
+pub(super) fn draw(screen: &mut Screen, frame: &mut Frame<'_>) {
+    let area = frame.area();
+    let (width, height) = (usize::from(area.width), usize::from(area.height));
+    let rows = if screen.shows_help {
+        HELP.lines().map(|line| (line.to_owned(), Tone::Plain)).collect()
+    } else {
+        rows(screen, width, height)
+    };
+    for (row, (text, tone)) in area.rows().zip(rows) {
+        frame.render_widget(Line::styled(text, style(tone, screen.has_colour)), row);
+    }
+}
+
+fn style(tone: Tone, has_colour: bool) -> Style {
+    let colour = match tone {
+        Tone::Good => Color::Green,
+        Tone::Warn => Color::Yellow,
+        Tone::Bad => Color::Red,
+        Tone::Plain => return Style::new(),
+    };
+    if has_colour { Style::new().fg(colour) } else { Style::new().add_modifier(Modifier::BOLD) }
+}
+
+/// The whole screen, line by line.
+fn rows(screen: &mut Screen, width: usize, height: usize) -> Vec<Row> {
+    let mut rows = head(screen, width, height);
+    let lists = [roles(&screen.state.roles), members(&screen.state.view), events(screen, width)];
+    let room = height.saturating_sub(rows.len() + 1);
+    let lines = share(room, lists.each_ref().map(|list| list.len() + 1), screen.chosen);
+    let mut foot = String::from("q quit   arrows scroll, choose a list   ? help");
+    for (n, mut list) in lists.into_iter().enumerate() {
+        let Some(shown) = lines[n].checked_sub(2) else { continue };
+        let (title, _) = list.remove(0);
+        let first = &mut screen.first[n];
+        *first = (*first).min(list.len().saturating_sub(shown));
+        if n == screen.chosen && shown < list.len() {
+            let last = *first + shown;
+            foot.push_str(&format!("   {} {}-{last} of {}", LISTS[n], *first + 1, list.len()));
+        }
+        let mark = if n == screen.chosen { ">" } else { " " };
+        rows.push((format!("{mark} {title}"), Tone::Plain));
+        rows.extend(list.drain(..).skip(*first).take(shown).map(|(text, tone)| (format!("  {text}"), tone)));
+        rows.push((String::new(), Tone::Plain));
+    }
+    rows.resize(height.saturating_sub(1), (String::new(), Tone::Plain));
+    rows.push((foot, Tone::Plain));
+    rows
+}
+
+/// How many of `room` lines each list gets: a few each, then the chosen one what it wants, then the others.
+fn share(room: usize, wanted: [usize; LISTS.len()], chosen: usize) -> [usize; LISTS.len()] {
+    let mut left = room;
+    let mut lines = [0; LISTS.len()];
+    let order = || std::iter::once(chosen).chain((0..LISTS.len()).filter(move |n| *n != chosen));
+    for most in [LIST_LINES_MIN, usize::MAX] {
+        for n in order() {
+            let more = (wanted[n].min(most) - lines[n].min(wanted[n])).min(left);
+            lines[n] += more;
+            left -= more;
+        }
+    }
+    lines
+}
+
+/// How the cluster is, and what to do.
+fn head(screen: &Screen, width: usize, height: usize) -> Vec<Row> {
+    let health = &screen.state.health;
+    let (word, tone) = match health.health {
+        Grade::Healthy => ("healthy", Tone::Good),
+        Grade::Starting => ("starting", Tone::Warn),
+        Grade::Degraded => ("degraded", Tone::Warn),
+        Grade::NoMajority => ("no majority", Tone::Bad),
+    };
+    let (coordinator, quorum) = (health.coordinator.as_deref().unwrap_or("-"), &health.quorum);
+    let cluster = format!(
+        "{word}: cluster {}, view {}, {} members, coordinator {coordinator}",
+        health.cluster, health.view, health.members
+    );
+    let seeds = format!(
+        "{} of {} seeds in contact, {} needed; asked {} at {}",
+        quorum.reachable, quorum.seeds, quorum.needed, health.asked, screen.at
+    );
+    let mut rows = vec![(cluster, tone), (seeds, Tone::Plain)];
+    if let Some(why) = &screen.silent {
+        rows[0] = (format!("NO ANSWER from {}. What follows is old.", screen.at), Tone::Bad);
+        rows.extend(wrapped(&format!("Trying again: {why}"), width, "", Tone::Bad));
+    } else {
+        rows.extend(problems(&health.problems, width, height / 4));
+    }
+    rows.push((String::new(), Tone::Plain));
+    rows
+}
+
+/// The first problems, with what to do about them. Others are counted if there are more than `most` lines.
+fn problems(problems: &[Problem], width: usize, most: usize) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (n, problem) in problems.iter().enumerate() {
+        let mut more = wrapped(&problem.what, width, "", Tone::Warn);
+        more.extend(wrapped(&format!("→ {}", problem.next), width, "  ", Tone::Plain));
+        if n > 0 && rows.len() + more.len() > most {
+            rows.push((format!("{} more: see gms status", problems.len() - n), Tone::Warn));
+            break;
+        }
+        rows.extend(more);
+    }
+    rows
+}
+
+/// The members in ring order, under a title.
+fn members(view: &View) -> Vec<Row> {
+    let members = &view.members;
+    // A member that is cut off can't judge others.
+    let is_unknown = |it: &Member| view.stale == Some(true) && it.name != view.me;
+    let percent = |loss: f64| format!("{:.0}%", loss * 100.0);
+    let mut cells = vec![
+        ["MEMBER", "STATUS", "ROLE", "SEED", "SILENT", "RTT", "LOSS IN/OUT", "WATCHES"].map(String::from),
+    ];
+    cells.extend(members.iter().map(|member| {
+        let watched = members.iter().find(|other| other.watched_by.as_ref() == Some(&member.name));
+        [
+            short(&member.name),
+            if is_unknown(member) { "unknown" } else { member_status(member) }.into(),
+            member.role.to_string(),
+            if member.seed.is_some() { "yes" } else { "-" }.into(),
+            format!("{} ms", member.silent_for_ms),
+            member.rtt_us.map_or_else(|| "-".into(), |us| format!("{us} µs")),
+            format!("{} / {}", percent(member.loss_in), percent(member.loss_out)),
+            watched.map_or_else(|| "-".into(), |it| short(&it.name)),
+        ]
+    }));
+    let tones = members.iter().map(|member| match member.status {
+        MemberStatus::Alive => Tone::Plain,
+        MemberStatus::Checking => Tone::Warn,
+        _ => Tone::Bad,
+    });
+    aligned(&cells).into_iter().zip(std::iter::once(Tone::Plain).chain(tones)).collect()
+}
+
+/// A name that leaves room for the other columns.
+fn short(name: &str) -> String {
+    match name.char_indices().nth(NAME_COLUMNS_MAX) {
+        Some(_) => name.chars().take(NAME_COLUMNS_MAX - 1).chain(['…']).collect(),
+        None => name.to_owned(),
+    }
+}
+
+/// The roles with their owners, under a title.
+fn roles(roles: &Roles) -> Vec<Row> {
+    let none = if roles.stale == Some(true) { "ROLES: unknown" } else { "ROLES: nobody wants one" };
+    let roles = &roles.roles;
+    if roles.is_empty() {
+        return vec![(String::from(none), Tone::Plain)];
+    }
+    role_rows::<ROLE_COLUMNS>(roles, jiff::Timestamp::now())
+}
+
+/// What happened, under a title.
+fn events(screen: &Screen, width: usize) -> Vec<Row> {
+    let told = |event: &Event| {
+        // The time of day in `2026-01-31T14:05:30.123456Z`.
+        let at = event.at.get(11..19).unwrap_or_default();
+        let text = format!("{at}  {}", event.sentence());
+        // The two columns are those before each row.
+        wrapped(&text, width.saturating_sub(2), "          ", event_tone(event))
+    };
+    let title = (String::from("EVENTS"), Tone::Plain);
+    std::iter::once(title).chain(screen.events.iter().flat_map(told)).collect()
+}
+
+/// The text in lines that fit; all but the first begin with `indent`.
+fn wrapped(text: &str, width: usize, indent: &str, tone: Tone) -> Vec<Row> {
+    let mut rows: Vec<Row> = Vec::new();
+    let mut line = String::new();
+    for word in text.split(' ') {
+        if !line.trim().is_empty() && line.width() + 1 + word.width() > width {
+            rows.push((std::mem::replace(&mut line, format!("{indent}{word}")), tone));
+        } else {
+            line.push_str(if line.is_empty() && rows.is_empty() { "" } else { " " });
+            line.push_str(word);
+        }
+    }
+    rows.push((line, tone));
+    rows
+}

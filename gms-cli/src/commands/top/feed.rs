@@ -1,0 +1,133 @@
+//! What `gms top` hears: of the member, of its events, and of the keyboard. Each has a thread.
+
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use gms_api::client::Blocking;
+use gms_api::{Roles, View};
+use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
+
+use super::super::events::{self, follow};
+use super::super::status;
+use crate::args::At;
+use crate::exit::Failure;
+use crate::health::Health;
+use crate::remote;
+
+/// How often the member is asked when nothing happens: silences and loss change without an event.
+const QUIET: Duration = Duration::from_secs(1);
+
+/// Something new to show.
+#[derive(Debug)]
+pub(super) enum News {
+    /// What the member answered.
+    State(Box<State>),
+    /// It does not answer, with a sentence that says why.
+    Silent(String),
+    /// It told an event.
+    Event(Box<gms_api::Event>),
+    /// A key was pressed.
+    Key(KeyCode),
+    /// The terminal has another size.
+    Resized,
+    /// The user wants to quit.
+    Quit,
+}
+
+/// What a member says of its cluster.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) struct State {
+    /// As `GET /v1/view` answers.
+    pub(super) view: View,
+    /// As `gms status --json` prints it.
+    pub(super) health: Health,
+    /// As `GET /v1/roles` answers.
+    pub(super) roles: Roles,
+}
+
+/// Asks the member for everything.
+pub(super) fn ask(client: &Blocking) -> Result<State, Failure> {
+    let (view, roles, health) = status::ask(client)?;
+    Ok(State { view, health, roles })
+}
+
+/// The threads. They run until the process ends.
+#[derive(Debug)]
+pub(super) struct Feeds(Vec<JoinHandle<()>>);
+
+impl Feeds {
+    /// Starts them.
+    pub(super) fn start(at: &At, news: &Sender<News>) -> Result<Self, Failure> {
+        let (asker, follower) = (remote::reader(at)?, remote::reader(at)?);
+        let (happened, changes) = mpsc::channel();
+        let [to_ask, to_follow, to_read] = [(); 3].map(|()| news.clone());
+        Ok(Self(vec![
+            thread::spawn(move || ask_often(&asker, &changes, &to_ask)),
+            thread::spawn(move || follow_events(&follower, &happened, &to_follow)),
+            thread::spawn(move || read_keys(&to_read)),
+        ]))
+    }
+
+    /// Whether all of them still run.
+    pub(super) fn are_running(&self) -> bool {
+        !self.0.iter().any(JoinHandle::is_finished)
+    }
+}
+
+fn ask_often(client: &Blocking, changes: &Receiver<()>, news: &Sender<News>) {
+    loop {
+        let answer = ask(client)
+            .map_or_else(|failure| News::Silent(failure.sentence), |state| News::State(state.into()));
+        if news.send(answer).is_err() {
+            return;
+        }
+        // An event is a reason to ask at once.
+        let _ = changes.recv_timeout(QUIET);
+        changes.try_iter().for_each(drop);
+    }
+}
+
+fn follow_events(client: &Blocking, happened: &Sender<()>, news: &Sender<News>) {
+    let closed = |_| Failure::closed_output();
+    loop {
+        // From its first event on. A member that stopped may start again, with events of its own.
+        let ended = follow(client, Some("0"), &|heard| {
+            if let events::News::Told(event) = heard {
+                news.send(News::Event(event.clone().into())).map_err(closed)?;
+                let _ = happened.send(());
+            }
+            Ok(())
+        });
+        if ended == Err(Failure::closed_output()) {
+            return;
+        }
+        thread::sleep(QUIET);
+    }
+}
+
+fn read_keys(news: &Sender<News>) {
+    loop {
+        let read = match event::read() {
+            Ok(Event::Key(key)) if key.kind == KeyEventKind::Release => continue,
+            // Without its signal: the terminal is in raw mode.
+            Ok(Event::Key(key))
+                if key.code == KeyCode::Char('c') && key.modifiers.contains(KeyModifiers::CONTROL) =>
+            {
+                News::Quit
+            }
+            Ok(Event::Key(key)) => News::Key(key.code),
+            Ok(Event::Resize(..)) => News::Resized,
+            Ok(_) => continue,
+            // The terminal is gone.
+            Err(_) => {
+                drop(news.send(News::Quit));
+                thread::sleep(QUIET);
+                continue;
+            }
+        };
+        if news.send(read).is_err() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! The screen, to the character.
+
+use gms_api::testing::sample;
+use ratatui::Terminal;
+use ratatui::backend::TestBackend;
+use ratatui::crossterm::event::KeyCode;
+use ratatui::style::Color;
+use serde_json::{Value, json};
+
+use super::feed::State;
+use super::*;
+use crate::health::Health;
+
+fn member(name: &str, watched_by: &str, status: &str) -> Value {
+    json!({
+        "name": name, "status": status, "drains": false, "role": if name == "a" { "coordinator" } else { "member" },
+        "seed": "s:1", "watched_by": watched_by, "silent_for_ms": 216, "rtt_us": 1417, "loss_in": 0.0, "loss_out": 0.02,
+    })
+}
+
+fn state(members: &[Value]) -> State {
+    let view = sample(json!({
+        "cluster": "orders", "me": "a", "state": "member", "view": 7, "coordinator": "a", "members": members,
+        "quorum": { "seeds": 3, "needed": 2, "reachable": 3, "may_lose": 1 }, "timing": { "member_timeout_ms": 5000 },
+    }));
+    State {
+        health: Health::of(
+            &view,
+            &sample(json!({})),
+            &sample(json!({})),
+            &sample(json!({})),
+            jiff::Timestamp::UNIX_EPOCH,
+        ),
+        view,
+        roles: sample(json!({ "roles": [
+            { "role": "backup", "owner": "b", "state": "owned", "moves_to": "a" },
+            { "role": "mail", "owner": null, "state": "free" },
+        ] })),
+    }
+}
+
+fn troubled() -> Screen {
+    let members = [member("a", "c", "alive"), member("b", "a", "checking"), member("c", "b", "alive")];
+    let mut screen = Screen::new("127.0.0.1:7780".into(), state(&members), false);
+    for event in [
+        json!({ "at": "2026-01-02T03:04:05.000000Z", "event": "view_installed", "view": 7, "members": ["a", "b", "c"], "coordinator": "a" }),
+        json!({ "at": "2026-01-02T03:05:06.000000Z", "event": "member_suspected", "member": "b", "by": "a",
+            "reason": "silent", "silent_for_ms": 6250 }),
+    ] {
+        assert!(screen.take(News::Event(Box::new(sample(event)))).is_continue());
+    }
+    screen
+}
+
+/// A cluster too large for the screen.
+fn large(members: usize) -> Screen {
+    let members: Vec<Value> = (0..members).map(|n| member(&format!("m{n}"), "x", "alive")).collect();
+    Screen::new("127.0.0.1:7780".into(), state(&members), false)
+}
+
+fn terminal(width: u16, height: u16) -> Terminal<TestBackend> {
+    Terminal::new(TestBackend::new(width, height)).unwrap()
+}
+
+fn drawn(screen: &mut Screen, width: u16, height: u16) -> Vec<String> {
+    let mut terminal = terminal(width, height);
+    terminal.draw(|frame| draw::draw(screen, frame)).unwrap();
+    let cells: Vec<&str> = terminal.backend().buffer().content().iter().map(|cell| cell.symbol()).collect();
+    cells.chunks(width.into()).map(|row| row.concat().trim_end().to_owned()).collect()
+}
+
+#[test]
+fn everything_fits_a_terminal_of_80_by_24() {
+    let expected = "\
+degraded: cluster orders, view 7, 3 members, coordinator a
+3 of 3 seeds in contact, 2 needed; asked a at 127.0.0.1:7780
+b may have failed: it is being checked, after 216 ms of silence.
+→ gms why b
+
+> ROLE    OWNER           SINCE  STATE  RESTARTS  LAST RESULT  NEXT RUN
+  backup  b (moves to a)  -      owned  -         -            -
+  mail    (nobody)        -      free   -         -            -
+
+  MEMBER  STATUS    ROLE         SEED  SILENT  RTT      LOSS IN/OUT  WATCHES
+  a       alive     coordinator  yes   216 ms  1417 µs  0% / 2%      b
+  b       checking  member       yes   216 ms  1417 µs  0% / 2%      c
+  c       alive     member       yes   216 ms  1417 µs  0% / 2%      a
+
+  EVENTS
+  03:05:06  a suspects b: silent for 6250 ms
+  03:04:05  view 7: a, b, c (coordinator a)
+
+
+
+
+
+
+q quit   arrows scroll, choose a list   ? help";
+    assert_eq!(drawn(&mut troubled(), 80, 24).join("\n"), expected);
+}
+
+#[test]
+fn a_hundred_members_scroll() {
+    let mut screen = large(100);
+    for key in [KeyCode::Right, KeyCode::End, KeyCode::Up] {
+        assert!(screen.take(News::Key(key)).is_continue());
+        drawn(&mut screen, 80, 24);
+    }
+    let rows = drawn(&mut screen, 80, 24);
+    assert!(rows[8].starts_with("  m87 ") && rows[19].starts_with("  m98 "), "{rows:#?}");
+    assert_eq!(rows[23], "q quit   arrows scroll, choose a list   ? help   members 88-99 of 100");
+}
+
+#[test]
+fn a_member_that_went_away_is_named() {
+    let mut screen = troubled();
+    assert!(screen.take(News::Silent("connection refused".into())).is_continue());
+    let rows = drawn(&mut screen, 80, 24);
+    assert_eq!(rows[0], "NO ANSWER from 127.0.0.1:7780. What follows is old.");
+    assert_eq!(rows[2], "Trying again: connection refused");
+    assert!(screen.take(News::State(large(3).state.into())).is_continue());
+    assert!(drawn(&mut screen, 80, 24)[0].starts_with("healthy"));
+}
+
+#[test]
+fn any_size_of_terminal_can_be_drawn() {
+    for (width, height) in [(1, 1), (2, 3), (10, 5), (40, 12), (300, 100)] {
+        for chosen in 0..3 {
+            let mut screen = Screen { chosen, ..troubled() };
+            assert_eq!(drawn(&mut screen, width, height).len(), usize::from(height));
+        }
+    }
+}
+
+#[test]
+fn colours_are_used_only_if_allowed() {
+    for has_colour in [true, false] {
+        let mut terminal = terminal(80, 24);
+        let mut screen = Screen { has_colour, ..troubled() };
+        terminal.draw(|frame| draw::draw(&mut screen, frame)).unwrap();
+        let is_coloured = |cell: &ratatui::buffer::Cell| cell.fg != Color::Reset;
+        assert_eq!(terminal.backend().buffer().content().iter().any(is_coloured), has_colour);
+    }
+}
+
+#[test]
+fn keys_open_help_and_quit() {
+    let mut screen = troubled();
+    assert!(screen.take(News::Key(KeyCode::Char('?'))).is_continue());
+    assert!(drawn(&mut screen, 80, 24)[0].starts_with("gms top shows"));
+    assert!(screen.take(News::Key(KeyCode::Down)).is_continue());
+    assert!(drawn(&mut screen, 80, 24)[0].starts_with("degraded"));
+    assert!(screen.take(News::Key(KeyCode::Char('q'))).is_break());
+}
+
+#[test]
+fn an_isolated_member_calls_no_peer_alive() {
+    let mut screen = troubled();
+    screen.state.view.stale = Some(true);
+    let text = drawn(&mut screen, 80, 24).join("\n");
+    assert!(text.contains("a       alive") && text.contains("c       unknown"), "{text}");
+}

@@ -1,0 +1,60 @@
+//! `gms wait`: holds a script until the cluster is there.
+
+use std::time::Duration;
+
+use gms_api::client::Client;
+use gms_api::{State, View};
+use gms_core::clock;
+
+use crate::args::{At, WaitArgs};
+use crate::exit::{Code, Failure};
+use crate::remote;
+
+/// How often the member is asked.
+const PERIOD: Duration = Duration::from_millis(100);
+
+/// `gms wait`
+pub(crate) fn command(args: &WaitArgs) -> Result<Code, Failure> {
+    let end = clock::now() + args.timeout;
+    loop {
+        let left = end.since(clock::now());
+        let at = At { at: args.at.clone(), timeout: left.max(PERIOD), http_ca: args.http_ca.clone() };
+        let missing = match remote::first_reader(&at)?.ask(Client::view) {
+            Ok(view) => missing(&view, args.members, args.ready),
+            Err(error) => Some(Failure::from(error).sentence),
+        };
+        let Some(missing) = missing else { return Ok(Code::Success) };
+        if clock::now() + PERIOD >= end {
+            let timeout = humantime::format_duration(args.timeout);
+            return Err(Failure::fault(format!("not ready after {timeout}: {missing}")));
+        }
+        std::thread::sleep(PERIOD);
+    }
+}
+
+/// What is not as it should be yet.
+fn missing(view: &View, members: Option<usize>, ready: bool) -> Option<String> {
+    let count = view.members.len();
+    if let Some(wanted) = members.filter(|wanted| count < *wanted) {
+        return Some(format!("the cluster has {count} of {wanted} members (see gms members)"));
+    }
+    let is_ready = view.state == State::Member || !(ready || members.is_none());
+    (!is_ready).then(|| format!("{} is {} (see gms status)", view.me, view.state))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn what_is_missing_is_said() {
+        let view =
+            |state: &str| gms_api::testing::sample(json!({ "me": "a", "state": state, "members": [{}, {}] }));
+        assert_eq!(missing(&view("member"), None, false), None);
+        assert_eq!(missing(&view("resting"), Some(2), false), None);
+        assert_eq!(missing(&view("resting"), Some(2), true).unwrap(), "a is resting (see gms status)");
+        assert_eq!(missing(&view("resting"), None, false).unwrap(), "a is resting (see gms status)");
+        assert!(missing(&view("member"), Some(3), true).unwrap().starts_with("the cluster has 2 of 3"));
+    }
+}

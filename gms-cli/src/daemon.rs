@@ -1,0 +1,7 @@
+//! The commands that run a member: `gms run`, and `gms lead` with the program that it supervises.
+
+pub(crate) mod executable;
+pub(crate) mod lead;
+mod logging;
+mod realtime;
+pub(crate) mod run;

@@ -1,0 +1,50 @@
+//! The inner guardian's word that the program and all its descendants have ended.
+//!
+//! The exits of the guardians say the same, but the next owner would wait for the kernel to tear both down in turn.
+
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+
+use rustix::event::{EventfdFlags, eventfd};
+use tokio::io::AsyncReadExt as _;
+use tokio::net::unix::pipe::Receiver;
+
+/// A counter that the member and both guardians share: 0, and then the exit code plus 1.
+#[derive(Debug)]
+pub(super) struct AllClear(Receiver);
+
+impl AllClear {
+    pub(super) fn new() -> io::Result<Self> {
+        Self::from_descriptor(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?)
+    }
+
+    pub(super) fn from_descriptor(counter: OwnedFd) -> io::Result<Self> {
+        // It reads as a pipe does.
+        Receiver::from_owned_fd_unchecked(counter).map(Self)
+    }
+
+    pub(super) fn give(&self, code: i32) {
+        // After an error, the guardian's exit tells the others.
+        let _ = rustix::io::write(self, &(u64::from(code.cast_unsigned()) + 1).to_ne_bytes());
+    }
+
+    /// Takes it without waiting. The runtime may not know yet what has arrived.
+    pub(super) fn was_given(&self) -> bool {
+        rustix::io::read(self, &mut [0; 8]).is_ok()
+    }
+
+    /// Waits for it, and returns the exit code. Only one process gets it: the member, or the outer guardian without one.
+    pub(super) async fn take(&mut self) -> i32 {
+        let mut count = [0; 8];
+        match self.0.read_exact(&mut count).await {
+            Ok(_) => u32::try_from(u64::from_ne_bytes(count) - 1).map_or(-1, u32::cast_signed),
+            Err(_) => std::future::pending().await,
+        }
+    }
+}
+
+impl AsFd for AllClear {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}

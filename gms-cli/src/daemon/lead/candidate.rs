@@ -1,0 +1,106 @@
+//! Where the supervisor's turns come from: this process's own member, or another one.
+
+use std::time::Duration;
+
+use gms_core::roles::{Entry, Progress};
+use gms_core::{Gms, Role, Token};
+
+use super::client::{Claimant, Loan};
+
+pub(super) enum Candidate<'a> {
+    Member(&'a Gms, Role),
+    Client(&'a mut Claimant),
+}
+
+pub(super) enum Turn {
+    /// With the member timeout.
+    Own(gms_core::Turn, Duration),
+    Lent(Loan),
+}
+
+impl Candidate<'_> {
+    /// Waits for the next turn. Call it only when the last one is dropped and its work has stopped.
+    pub(super) async fn next(&mut self, name: &str) -> Option<Turn> {
+        match self {
+            Self::Member(gms, role) => {
+                let turn = role.next().await?;
+                tracing::info!(role = name, token = turn.token().0, "this member runs the program");
+                let t = gms.view().map_or(Duration::from_secs(5), |view| view.timing().member_timeout);
+                Some(Turn::Own(turn, t))
+            }
+            Self::Client(claimant) => {
+                let loan = claimant.next().await?;
+                tracing::info!(role = name, token = loan.token, "this client runs the program");
+                Some(Turn::Lent(loan))
+            }
+        }
+    }
+}
+
+impl Turn {
+    pub(super) fn token(&self) -> u64 {
+        match self {
+            Self::Own(turn, _) => turn.token().0,
+            Self::Lent(loan) => loan.token,
+        }
+    }
+
+    pub(super) fn member_timeout(&self) -> Duration {
+        match self {
+            Self::Own(_, t) => *t,
+            Self::Lent(loan) => loan.member_timeout,
+        }
+    }
+
+    pub(super) fn remaining(&self) -> Duration {
+        match self {
+            Self::Own(turn, _) => turn.remaining(),
+            Self::Lent(loan) => loan.remaining(),
+        }
+    }
+
+    /// Waits until the turn has ended or should be handed over.
+    pub(super) async fn should_stop(&self) {
+        match self {
+            Self::Own(turn, _) => turn.handover_asked().await,
+            Self::Lent(loan) => loan.should_stop().await,
+        }
+    }
+
+    pub(super) async fn ended(&self) {
+        match self {
+            Self::Own(turn, _) => turn.ended().await,
+            Self::Lent(loan) => loan.ended().await,
+        }
+    }
+
+    /// The schedule's progress, or `None` once the turn has ended.
+    pub(super) fn progress(&self) -> Option<Progress> {
+        match self {
+            Self::Own(turn, _) => turn.progress(),
+            Self::Lent(loan) => loan.progress(),
+        }
+    }
+
+    /// Waits until the progress has another version, or the turn has ended.
+    pub(super) async fn progress_changed(&self, seen: Token) {
+        match self {
+            Self::Own(turn, _) => turn.progress_changed(seen).await,
+            Self::Lent(loan) => loan.progress_changed(seen).await,
+        }
+    }
+
+    pub(super) async fn propose(&self, entry: Entry) {
+        match self {
+            Self::Own(turn, _) => turn.propose(entry),
+            Self::Lent(loan) => loan.propose(entry).await,
+        }
+    }
+
+    /// Waits until the cluster knows that the turn is over. A client's member stays, and sees to that.
+    pub(super) async fn release(self) {
+        if let Self::Own(turn, _) = self {
+            turn.release().await;
+        }
+    }
+}

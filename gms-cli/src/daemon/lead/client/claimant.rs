@@ -1,0 +1,216 @@
+//! Waits for a turn at one member after another.
+
+use std::collections::BTreeSet;
+use std::os::fd::AsFd as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gms_api::client::Client;
+use gms_api::{Claim, ClaimRequest, TurnId};
+use gms_core::{Timestamp, clock};
+use tokio::time::sleep;
+
+use super::loan::{Loan, member_timeout};
+use super::session::Session;
+use super::setback::{Kind, Setback};
+use crate::args::{At, Secret};
+use crate::daemon::lead::condition::Condition;
+use crate::daemon::lead::{Job, Watches};
+use crate::exit::Failure;
+use crate::remote;
+
+/// Pause after all addresses were tried.
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
+
+pub(crate) struct Claimant {
+    members: Vec<Member>,
+    request: ClaimRequest,
+    /// The guardians hold the connections of proofs through this.
+    watches: Arc<Watches>,
+    condition: Arc<Condition>,
+    open: Option<Session>,
+    /// How long a lock waits for any member to take its claim. A role waits for ever.
+    patience: Duration,
+    /// When it began to look for one.
+    searches_since: Option<Timestamp>,
+    /// Why the last wait has brought no turn so far.
+    pub(super) setback: Setback,
+    /// When a member that has this client in its queue should have answered again.
+    answer_due: Timestamp,
+    /// The warnings since a member last had no obstacle.
+    warned: BTreeSet<String>,
+}
+
+struct Member {
+    client: Client,
+    is_local: bool,
+    proof: Option<String>,
+}
+
+impl Claimant {
+    pub(super) fn new(at: &At, secret: &Secret, request: ClaimRequest, job: &Job) -> Result<Self, Failure> {
+        let clients = remote::client(at, secret)?.split();
+        // A frozen member must leave time for the others.
+        let share = at.timeout / u32::try_from(clients.len()).unwrap_or(u32::MAX);
+        let members = clients.into_iter().zip(at.at.split(',')).map(|(client, address)| Member {
+            client: client.with_timeout(share),
+            is_local: address.starts_with("unix:"),
+            proof: None,
+        });
+        Ok(Self {
+            members: members.collect(),
+            patience: if request.lock.is_some() { at.timeout } else { Duration::MAX },
+            request,
+            watches: Arc::clone(&job.watches),
+            condition: Arc::clone(&job.condition),
+            open: None,
+            searches_since: None,
+            setback: Setback::new(Kind::Unavailable, format!("no member at {} answered in time", at.at)),
+            answer_due: Timestamp::FAR_FUTURE,
+            warned: BTreeSet::new(),
+        })
+    }
+
+    /// Gives the last turn up, and waits for the next. After `None`, `setback` has the reason.
+    pub(crate) async fn next(&mut self) -> Option<Loan> {
+        if let Some(loan) = self.queue_again().await {
+            return Some(loan);
+        }
+        loop {
+            for place in 0..self.members.len() {
+                self.close().await;
+                match self.wait_at(place).await {
+                    Ok(loan) => return Some(loan),
+                    Err(setback) => self.note(setback),
+                }
+                if matches!(self.setback.kind, Kind::Held | Kind::Refused) {
+                    return None;
+                }
+                if self.stays_at(place) {
+                    break;
+                }
+            }
+            self.close().await;
+            let tries_again = match self.setback.kind {
+                Kind::Starting | Kind::Lapsed => true,
+                Kind::Full => false,
+                _ => !self.request.is_try,
+            };
+            if !tries_again
+                || self.searches_since.is_some_and(|began| clock::now().since(began) >= self.patience)
+            {
+                return None;
+            }
+            sleep(ROUND_PAUSE).await;
+        }
+    }
+
+    /// Ends a wait whose time has run out. What a member said before it fell silent is no longer the reason.
+    pub(super) fn time_out(&mut self) {
+        if self.setback.kind == Kind::Held && clock::now() > self.answer_due {
+            self.setback = Setback::new(Kind::Unavailable, "the member stopped answering: see gms status");
+        }
+    }
+
+    /// Says that the work has stopped.
+    pub(super) async fn close(&mut self) {
+        if let Some(session) = &self.open {
+            session.close().await;
+        }
+        self.open = None;
+    }
+
+    /// Waits with the claim of a role's last turn. After `None`, a new claim is needed.
+    async fn queue_again(&mut self) -> Option<Loan> {
+        let session = self.open.as_mut().filter(|_| self.request.role.is_some())?;
+        let place = session.place;
+        match session.release().await {
+            Ok(claim) => self.wait_with(claim, place).await.ok(),
+            Err(error) => {
+                // Closing the claim would wait for the same member again.
+                self.open.take_if(|_| matches!(error.kind, gms_api::client::ErrorKind::TimedOut(_)));
+                None
+            }
+        }
+    }
+
+    async fn wait_at(&mut self, place: usize) -> Result<Loan, Setback> {
+        self.searches_since.get_or_insert_with(clock::now);
+        let report = self.request.role.is_some().then(|| self.condition.report());
+        self.request.report = report.clone().map(Into::into);
+        let claim = self.open_at(place).await?;
+        self.searches_since = None;
+        self.open = Some(Session::new(place, &self.members[place].client, &claim, &self.condition, report));
+        self.wait_with(claim, place).await
+    }
+
+    async fn wait_with(&mut self, mut claim: Claim, place: usize) -> Result<Loan, Setback> {
+        let t = member_timeout(&claim);
+        let member = self.members[place].client.clone().with_timeout(t);
+        loop {
+            self.answer_due = clock::now() + t / 2;
+            self.note(Setback::of_claim(&claim));
+            if claim.turns.is_empty() {
+                if !self.stays_at(place) {
+                    return Err(self.setback.clone());
+                }
+                claim = member.claim(&claim.id, claim.version, t / 4).await?;
+            }
+            let offers = claim.turns.iter().map(|turn| TurnId::new(&turn.role, turn.token)).collect();
+            let sent = clock::now();
+            claim = member.renew(&claim.id, offers).await?;
+            if let Some(loan) = Loan::take(&member, &claim, sent) {
+                if let Some((session, role)) = self.open.as_mut().zip(self.request.role.as_ref()) {
+                    session.turn = Some(TurnId::new(role, loan.token));
+                }
+                return Ok(loan);
+            }
+        }
+    }
+
+    async fn open_at(&mut self, place: usize) -> Result<Claim, Setback> {
+        let member = &mut self.members[place];
+        if member.is_local && member.proof.is_none() {
+            match member.client.open_proof().await {
+                // Without the guardians' copy, the death of this process alone would count as proof.
+                //= docs/protocol.md#cl-4
+                Ok((proof, connection)) => {
+                    member.proof = self.watches.keep(connection.as_fd()).ok().map(|()| proof.id)
+                }
+                Err(error) if matches!(error.kind, gms_api::client::ErrorKind::TimedOut(_)) => {
+                    return Err(error.into());
+                }
+                Err(error) => tracing::debug!(%error, "this client claims without a proof"),
+            }
+        }
+        let mut request = self.request.clone();
+        // Only the answer tells how long the member may hold a request.
+        (request.proof, request.wait_ms) = (member.proof.clone(), Some(0));
+        let opened = member.client.open_claim(request).await.map_err(Setback::from);
+        if opened.as_ref().is_err_and(|setback| setback.kind == Kind::Lapsed) {
+            member.proof = None;
+        }
+        opened
+    }
+
+    /// Whether the last setback is no reason to try the next address.
+    fn stays_at(&self, place: usize) -> bool {
+        match self.setback.kind {
+            Kind::Held | Kind::Undecided | Kind::Conflict => true,
+            // An operator who drains this host wants no work here, whichever member lends the turn.
+            Kind::Draining | Kind::Lapsed if self.members[place].is_local => true,
+            _ => self.members.len() == 1,
+        }
+    }
+
+    fn note(&mut self, setback: Setback) {
+        let is_trouble = matches!(setback.kind, Kind::Unavailable | Kind::Draining | Kind::Conflict)
+            && !self.request.is_try;
+        if is_trouble && self.warned.insert(setback.sentence.clone()) {
+            tracing::warn!("still waiting: {}", setback.sentence);
+        } else if setback.kind == Kind::Held {
+            self.warned.clear();
+        }
+        self.setback = setback;
+    }
+}

@@ -1,0 +1,73 @@
+//! How this host and its program are doing, and the report that tells the cluster.
+
+use std::sync::OnceLock;
+
+use gms_core::Reporter;
+use gms_core::roles::{Report, Unfit};
+use tokio::sync::watch;
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Facts {
+    /// Why the health check keeps this host from the role.
+    pub(super) unhealthy: Option<String>,
+    /// Whether it waits before it starts the program again.
+    pub(super) pausing: bool,
+    pub(super) failing: bool,
+    /// Whether a signal has suspended a process of the program.
+    pub(super) suspended: bool,
+    /// Whether the last run left its work to a background process.
+    pub(super) daemonized: bool,
+    pub(super) restarts: u32,
+    pub(super) last_exit: Option<i32>,
+}
+
+impl Facts {
+    fn report(&self) -> Report {
+        let mut report = Report::default();
+        (report.unfit, report.detail) = match &self.unhealthy {
+            Some(why) => (Some(Unfit::Unhealthy), Some(why.clone())),
+            None => (
+                self.pausing.then_some(Unfit::Pausing),
+                self.daemonized.then(|| "the program put itself into the background".into()),
+            ),
+        };
+        (report.restarts, report.last_exit) = (self.restarts, self.last_exit);
+        (report.failing, report.stopped) = (self.failing, self.suspended);
+        report
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Condition {
+    facts: watch::Sender<Facts>,
+    /// Set if this process is the member. A client follows [`Self::changes`] instead.
+    pub(super) reporter: OnceLock<Reporter>,
+}
+
+impl Condition {
+    pub(super) fn update(&self, change: impl FnOnce(&mut Facts)) {
+        self.facts.send_if_modified(|facts| {
+            let before = facts.clone();
+            change(facts);
+            let has_changed = *facts != before;
+            // Under the lock, so that the member has the reason before the supervisor gives the turn up.
+            if let Some(reporter) = self.reporter.get().filter(|_| has_changed) {
+                reporter.report(facts.report());
+            }
+            has_changed
+        });
+    }
+
+    pub(super) fn report(&self) -> Report {
+        self.facts.borrow().report()
+    }
+
+    pub(super) fn changes(&self) -> watch::Receiver<Facts> {
+        self.facts.subscribe()
+    }
+
+    /// Waits until this host must not have the role.
+    pub(super) async fn unfit(&self) {
+        let _ = self.changes().wait_for(|facts| facts.unhealthy.is_some() || facts.pausing).await;
+    }
+}

@@ -1,0 +1,108 @@
+//! What `/proc` says of processes.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::{fs, io};
+
+use rustix::io::Errno;
+use rustix::process::{Pid, getpid, test_kill_process};
+
+/// Some fields of `proc_pid_stat(5)`.
+pub(super) struct Stat {
+    is_zombie: bool,
+    pub(super) is_suspended: bool,
+    parent: u64,
+    /// It reads 0 if the group began outside this container, where `getpgid` of `rustix` would panic.
+    pub(super) group: u64,
+    pub(super) has_terminal: bool,
+    pub(super) is_in_foreground: bool,
+    threads: u64,
+    /// Hundredths of a second from the boot to its start.
+    pub(super) started: u64,
+}
+
+impl Stat {
+    pub(super) fn of(pid: Pid) -> Option<Self> {
+        // The name may have any bytes.
+        let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
+        let [parent, group, threads, started] = [1, 2, 17, 19].map(|place| fields.get(place)?.parse().ok());
+        let is_zombie = fields.first() == Some(&"Z");
+        let has_terminal = *fields.get(4)? != "0";
+        Some(Self {
+            is_zombie,
+            is_suspended: fields.first() == Some(&"T"),
+            has_terminal,
+            is_in_foreground: fields.get(5) == fields.get(2),
+            parent: parent?,
+            group: group?,
+            threads: threads?,
+            started: started?,
+        })
+    }
+}
+
+/// Whether it has ended for certain, even if nobody has waited for it.
+pub(super) fn has_ended(pid: Pid) -> bool {
+    match Stat::of(pid) {
+        // The state is that of its first thread.
+        Some(stat) => stat.is_zombie && stat.threads <= 1,
+        // `/proc` may hide the processes of other users.
+        None => test_kill_process(pid) == Err(Errno::SRCH),
+    }
+}
+
+/// Those of `signals` that this process does not ignore. Catching the others would undo `nohup` for the program.
+pub(super) fn not_ignored(signals: &[i32]) -> Vec<i32> {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask =
+        status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    signals.iter().copied().filter(|signal| mask.unwrap_or(0) & (1 << (signal - 1)) == 0).collect()
+}
+
+/// Where the children of a process are listed.
+pub(super) enum Children {
+    /// The kernel has a list for each thread.
+    ByThread,
+    /// The kernel was built without `CONFIG_PROC_CHILDREN`, so all processes were asked for their parent.
+    ByParent(BTreeMap<u64, Vec<Pid>>),
+}
+
+impl Children {
+    pub(super) fn look() -> io::Result<Self> {
+        let me = getpid().to_string();
+        if fs::read_link("/proc/self")? != Path::new(&me) {
+            return Err(io::Error::other("/proc belongs to another PID namespace"));
+        }
+        if fs::File::open(format!("/proc/{me}/task/{me}/children")).is_ok() {
+            return Ok(Self::ByThread);
+        }
+        let mut by_parent = BTreeMap::<_, Vec<_>>::new();
+        for entry in fs::read_dir("/proc")? {
+            if let Some(pid) = entry?.file_name().to_str().and_then(parse_pid)
+                && let Some(stat) = Stat::of(pid)
+            {
+                by_parent.entry(stat.parent).or_default().push(pid);
+            }
+        }
+        Ok(Self::ByParent(by_parent))
+    }
+
+    /// The processes that `pid` has started or adopted. Ask once for each.
+    pub(super) fn take(&mut self, pid: Pid) -> Vec<Pid> {
+        match self {
+            Self::ByParent(all) => all.remove(&pid.as_raw_pid().unsigned_abs().into()).unwrap_or_default(),
+            Self::ByThread => {
+                let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+                let lists =
+                    threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok());
+                lists.collect::<Vec<_>>().join(" ").split_ascii_whitespace().filter_map(parse_pid).collect()
+            }
+        }
+    }
+}
+
+fn parse_pid(text: &str) -> Option<Pid> {
+    Pid::from_raw(text.parse().ok()?)
+}

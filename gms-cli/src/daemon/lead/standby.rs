@@ -1,0 +1,121 @@
+//! Starts the guardians before the turn begins, so that a takeover costs one `exec` instead of four.
+
+use std::convert::Infallible;
+use std::io;
+use std::os::fd::AsFd;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use tokio::process::{Child, Command};
+use tokio::time::{sleep, timeout};
+
+use super::all_clear::AllClear;
+use super::gate::Gate;
+use super::link::{Permission, ToGuardian};
+use super::tree::Tree;
+use super::{Job, guardian};
+
+/// Exit code of a Rust program that panicked.
+const PANICKED: i32 = 101;
+/// Guardians start so long after the last run. Its handover needs the processor first.
+const START_AFTER: Duration = Duration::from_millis(20);
+/// Pause before guardians are replaced that ended without a run.
+const RESTART_AFTER: Duration = Duration::from_secs(1);
+/// Guardians that take longer to end are frozen, and would keep the member's port.
+const EXIT_MAX: Duration = Duration::from_secs(1);
+
+/// Both guardians of one run, and below them the process that becomes the program.
+pub(super) struct Guardians {
+    pub(super) outer: Child,
+    pub(super) tree: Tree,
+    /// One for each guardian.
+    pub(super) links: [ToGuardian; 2],
+    pub(super) all_clear: AllClear,
+}
+
+impl Guardians {
+    fn start(job: &Job) -> io::Result<(Self, Gate)> {
+        let (links, all_clear) = ([ToGuardian::new()?, ToGuardian::new()?], AllClear::new()?);
+        links.iter().try_for_each(|link| link.permit(Permission::STANDBY))?;
+        let (gate, far_gate) = Gate::new(&job.caller)?;
+        let [inner, outer] = links.each_ref().map(ToGuardian::far_end);
+        // Guardians close them in this order. A watcher that sees its connection end must find the port closed.
+        let held: Vec<_> = job.sockets.iter().map(AsFd::as_fd).chain([job.watches.as_fd()]).collect();
+        let tree = if job.caller.is_client || job.caller.group.is_some() {
+            Tree::of_any_group()
+        } else {
+            Tree::of_member()
+        };
+        let mut command =
+            guardian::next_in_line(&job.program, &[far_gate.as_fd(), inner, outer], &all_clear, &held)?;
+        for variable in job.withheld {
+            command.env_remove(variable);
+        }
+        let realtime = job.realtime.then_some((guardian::REALTIME, "1"));
+        let linger = (!job.linger.is_zero()).then(|| (guardian::LINGER, job.linger.as_millis().to_string()));
+        let outer = Command::from(command).env("GMS_ROLE", &job.role).envs(realtime).envs(linger).spawn()?;
+        Ok((Self { outer, tree, links, all_clear }, gate))
+    }
+
+    /// Kills what is left, if the outer guardian ended with `status` before it saw the end of the others.
+    pub(super) async fn clean_up(&mut self, status: &io::Result<ExitStatus>) {
+        if !status.as_ref().is_ok_and(|status| status.code().is_some_and(|code| code != PANICKED)) {
+            self.tree.end().await;
+        }
+    }
+}
+
+/// The guardians of the next run, or those of the last one until they have ended.
+#[derive(Default)]
+pub(super) struct Standby {
+    guardians: Option<Guardians>,
+    /// `None` once a run has taken it.
+    gate: Option<Gate>,
+}
+
+impl Standby {
+    /// Keeps guardians ready for as long as it is polled.
+    pub(super) async fn keep_ready(&mut self, job: &Job) -> Infallible {
+        sleep(START_AFTER).await;
+        loop {
+            // The run tries again, and reports the error.
+            if self.prepare(job).await.is_ok()
+                && let Some(guardians) = &mut self.guardians
+            {
+                let _ = guardians.outer.wait().await;
+            }
+            self.dismiss().await;
+            sleep(RESTART_AFTER).await;
+        }
+    }
+
+    /// Waits until only the gate holds the program back. Starts guardians unless unused ones are alive.
+    pub(super) async fn prepare(&mut self, job: &Job) -> io::Result<()> {
+        let is_alive = self.guardians.as_mut().is_some_and(|all| matches!(all.outer.try_wait(), Ok(None)));
+        if let Some(gate) = self.gate.as_mut().filter(|_| is_alive) {
+            return gate.reached().await;
+        }
+        self.dismiss().await;
+        let (guardians, gate) = Guardians::start(job)?;
+        self.guardians = Some(guardians);
+        self.gate.insert(gate).reached().await
+    }
+
+    /// Hands what [`Self::prepare`] has started to one run.
+    pub(super) fn take(&mut self) -> Option<(&mut Guardians, Gate)> {
+        self.guardians.as_mut().zip(self.gate.take())
+    }
+
+    /// Ends guardians whose program has ended or never started.
+    pub(super) async fn dismiss(&mut self) {
+        let is_unused = self.gate.take().is_some();
+        if let Some(guardians) = &mut self.guardians {
+            if is_unused {
+                guardians.tree = Tree::of_standby();
+            }
+            let status = timeout(EXIT_MAX, guardians.outer.wait()).await;
+            guardians.clean_up(&status.unwrap_or_else(|elapsed| Err(elapsed.into()))).await;
+        }
+        self.guardians = None;
+    }
+}

@@ -1,0 +1,111 @@
+//! Keeps a busy host from delaying the member: real-time priority and locked memory, an idea from Corosync.
+//!
+//! Only the threads that keep the lease or stop the program get the priority. The kernel passes neither the priority
+//! nor the lock on to a child process.
+
+use std::time::Duration;
+use std::{fs, io};
+
+use gms_sentinel::set_realtime_priority;
+use rustix::mm::{MlockAllFlags, mlockall};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// Above all normal processes, and below the kernel's interrupt threads (50), which deliver the packets.
+///
+/// A thread waits up to 100 ms behind a busy one of equal priority. So the one that a flood can keep busy comes last.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Priority {
+    Transport = 7,
+    Protocol = 8,
+    Supervisor = 9,
+    Guardian = 10,
+}
+
+/// A member has the first, and one of the others.
+const MEMBER_THREADS: [(&str, Priority); 3] =
+    [("gms-driver", Priority::Protocol), ("gms-udp", Priority::Transport), ("gms-quic", Priority::Transport)];
+/// How many milliseconds a new thread may take to name itself.
+const NAMING_MS_MAX: u32 = 1000;
+
+/// What the system does not allow.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Denied {
+    #[error("no real-time priority ({0}), so a busy host can cause needless takeovers")]
+    Priority(io::Error),
+    #[error("memory is not locked ({0}), so paging can cause needless takeovers")]
+    Memory(io::Error),
+}
+
+impl Denied {
+    pub(crate) fn remedy(&self) -> String {
+        match self {
+            Self::Priority(_) => {
+                format!(
+                    "set LimitRTPRIO={} in the systemd unit, or grant CAP_SYS_NICE",
+                    Priority::Guardian as u8
+                )
+            }
+            Self::Memory(_) => {
+                "set LimitMEMLOCK=infinity in the systemd unit, or grant CAP_IPC_LOCK".to_owned()
+            }
+        }
+    }
+
+    pub(crate) fn warn(self) {
+        tracing::warn!("{self}: {}", self.remedy());
+    }
+}
+
+pub(crate) fn raise_this_thread(priority: Priority) -> Result<(), Denied> {
+    set_realtime_priority(0, priority as u8).map_err(Denied::Priority)
+}
+
+/// Raises the threads of a member that has started.
+pub(crate) async fn raise_member() -> Result<(), Denied> {
+    for _ in 0..NAMING_MS_MAX {
+        let threads = member_threads().map_err(Denied::Priority)?;
+        if threads.len() >= 2 {
+            return threads
+                .into_iter()
+                .try_for_each(|(id, priority)| {
+                    // The highest comes first: under a lower limit, the member would run ahead of its guardians.
+                    set_realtime_priority(id, Priority::Guardian as u8)?;
+                    set_realtime_priority(id, priority as u8)
+                })
+                .map_err(Denied::Priority);
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    Err(Denied::Priority(io::Error::other("/proc does not show the member's threads")))
+}
+
+fn member_threads() -> io::Result<Vec<(i32, Priority)>> {
+    let id_if_wanted = |thread: fs::DirEntry| {
+        let status = fs::read_to_string(thread.path().join("status")).ok()?;
+        let field = |name| status.lines().find(|line| line.starts_with(name))?.rsplit('\t').next();
+        let (_, priority) = MEMBER_THREADS.into_iter().find(|(name, _)| field("Name:") == Some(*name))?;
+        // `/proc` may belong to an outer PID namespace. The last id is the one in ours.
+        Some((field("NSpid:").or_else(|| field("Pid:"))?.parse().ok()?, priority))
+    };
+    Ok(fs::read_dir("/proc/self/task")?.flatten().filter_map(id_if_wanted).collect())
+}
+
+/// Locks each page from its first use. Locking them ahead would fill every thread's whole stack.
+pub(crate) fn lock_used_memory() -> Result<(), Denied> {
+    lock(MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)
+}
+
+/// Also loads all code, since that for a takeover has never run before it is needed. Call it before threads start.
+pub(crate) fn lock_all_memory() -> Result<(), Denied> {
+    lock(MlockAllFlags::CURRENT)?;
+    lock(MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)
+}
+
+fn lock(flags: MlockAllFlags) -> Result<(), Denied> {
+    let limit = getrlimit(Resource::Memlock);
+    // Under a finite limit, some later allocation would fail and end the process. With a limit of 0, the call
+    // succeeds only if no limit binds this process.
+    let all_or_nothing = Rlimit { current: limit.current.map(|_| 0), ..limit };
+    let locked = setrlimit(Resource::Memlock, all_or_nothing).and_then(|()| mlockall(flags));
+    setrlimit(Resource::Memlock, limit).and(locked).map_err(|error| Denied::Memory(error.into()))
+}

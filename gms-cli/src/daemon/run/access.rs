@@ -1,0 +1,125 @@
+//! Who may join: holders of a key or a certificate, or anyone who reaches the port, if the user says so.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use gms_api::EventKind;
+use gms_core::event::{Event, Misfit, SeedAnswer, StopReason};
+use gms_core::seeds::SeedName;
+use gms_udp::{Keys, Protection};
+
+use crate::args::{RunArgs, TransportName};
+use crate::exit::Failure;
+
+/// What makes a member safe to reach.
+const fn remedy(transport: TransportName) -> &'static str {
+    match transport {
+        TransportName::Udp => {
+            "add --key FILE (`gms keygen --out FILE` makes one), or --insecure if only trusted machines reach it"
+        }
+        TransportName::Quic => {
+            "add --tls-cert, --tls-key and --tls-ca (see `gms certs`), or --insecure if only trusted machines reach it"
+        }
+    }
+}
+
+/// Whether anyone who reaches the port may join.
+pub(super) fn is_open(args: &RunArgs) -> bool {
+    let quic = &args.quic;
+    // `gms.toml` can name only some of the files. QUIC then checks no certificates.
+    args.key.is_none() && (quic.tls_cert.is_none() || quic.tls_key.is_none() || quic.tls_ca.is_none())
+}
+
+/// Refuses a member that others could reach, or should reach, without a key.
+pub(crate) fn validate(args: &RunArgs) -> Result<(), Failure> {
+    if !is_open(args) || args.insecure {
+        return Ok(());
+    }
+    if args.transport == TransportName::Quic && args.quic.tls_cert.is_some() {
+        return Err(Failure::usage(
+            "anyone could join, because tls_cert needs both tls_key and tls_ca: set all three",
+        ));
+    }
+    let remedy = remedy(args.transport);
+    match args.bind {
+        Some(addr) if !addr.ip().to_canonical().is_loopback() => {
+            Err(Failure::usage(format!("anyone who reaches --bind {addr} could join: {remedy}")))
+        }
+        Some(_) => Ok(()),
+        None => match args.join.iter().find(|seed| !is_here(seed)) {
+            Some(seed) => Err(Failure::usage(format!(
+                "without a key or a certificate, this member listens on this host only, and --join names another one ({seed}): {remedy}"
+            ))),
+            None => Ok(()),
+        },
+    }
+}
+
+/// Whether a seed's name says that it is on this host.
+fn is_here(seed: &str) -> bool {
+    let host = seed.rsplit_once(':').map_or(seed, |(host, _)| host);
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    ip.map_or(host == "localhost", |ip| ip.to_canonical().is_loopback())
+}
+
+/// The key that this member uses.
+#[derive(Clone)]
+pub(super) struct OwnKey {
+    /// Its file.
+    pub(super) file: Option<PathBuf>,
+    /// The keys in use; none over QUIC.
+    pub(super) keys: Option<Keys>,
+}
+
+impl fmt::Display for OwnKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(file) = &self.file else { return f.write_str("this member has no key") };
+        let file = file.display();
+        let own = self.keys.as_ref().map(|keys| keys.status().own).unwrap_or_default();
+        match own.first() {
+            Some(Protection::Key(key)) => write!(f, "this member uses key {key} from {file}")?,
+            _ => write!(f, "this member sends without a key, as {file} says")?,
+        }
+        let others: Vec<String> = own.iter().skip(1).map(ToString::to_string).collect();
+        if others.is_empty() { Ok(()) } else { write!(f, ", and accepts {}", others.join(", ")) }
+    }
+}
+
+impl OwnKey {
+    /// Names this member's key in the event that it waits because a seed has another one.
+    pub(super) fn advise(&self, event: &Event, described: &mut EventKind) {
+        if let (Event::Waiting { seeds, .. }, EventKind::Waiting { advice, .. }) = (event, described)
+            && any_has_another_key(seeds)
+        {
+            advice.push_str(&format!("; {self}"));
+        }
+    }
+}
+
+/// Whether a member ended because a seed has another key.
+pub(super) fn is_end_about_keys(reason: &StopReason) -> bool {
+    matches!(reason, StopReason::JoinFailed(failure) if any_has_another_key(&failure.seeds))
+}
+
+fn any_has_another_key(seeds: &[(SeedName, SeedAnswer)]) -> bool {
+    seeds.iter().any(|(_, answer)| *answer == SeedAnswer::Misfit(Misfit::Key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seeds_on_this_host_are_known_by_their_names() {
+        for (seed, here) in [
+            ("127.0.0.1:7790", true),
+            ("[::1]:7790", true),
+            ("localhost:7790", true),
+            ("10.0.0.1:7790", false),
+            ("orders-1:7790", false),
+        ] {
+            assert_eq!(is_here(seed), here, "{seed}");
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! Asks processes who they are, as joiners do. Asking alone joins nothing.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use gms_core::member::MemberId;
+use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
+use gms_core::protocol::message::{
+    Asked, ClusterInfo, DATAGRAM_BYTES_MAX, Datagram, DatagramBody, Frame, FrameBody, Head, Installation,
+    Zeros,
+};
+use gms_core::seeds::{SeedError, SeedList, SeedName};
+use gms_core::transport::{Destination, Incoming, Outgoing, SendFailure, Transport};
+use gms_core::view::{View, ViewId};
+use gms_core::{Timestamp, clock};
+
+/// How long answers may take: twice the longest round trip on earth, and a few lost packets.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// How often a datagram is sent again.
+const AGAIN: Duration = Duration::from_millis(300);
+/// Zeros of the small question. It must be as long as its answer, or nobody answers.
+const SMALL_PADDING: usize = 250;
+/// What is left out of the largest question for its own fields.
+const LENGTHS: usize = 4;
+/// The low bits of a question's time say which one it is.
+const TAG_BITS: u32 = 8;
+
+/// What came back from an address.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Heard {
+    /// What the process there says about itself.
+    pub(super) info: Option<ClusterInfo>,
+    /// How far its clock is ahead, in microseconds, give or take half a round trip.
+    pub(super) clock_ahead_us: i64,
+    /// Whether it answered a small datagram.
+    pub(super) small: bool,
+    /// Whether it answered one of the largest size.
+    pub(super) large: bool,
+    /// Whether it answered on a connection.
+    pub(super) stream: bool,
+    /// Why there was no connection.
+    pub(super) failure: Option<SendFailure>,
+}
+
+impl Heard {
+    /// Whether nothing came back, not even a refusal.
+    pub(super) const fn is_silent(&self) -> bool {
+        self.info.is_none() && !self.is_refused()
+    }
+
+    const fn is_refused(&self) -> bool {
+        matches!(self.failure, Some(SendFailure::Refused | SendFailure::Misfit(_)))
+    }
+
+    const fn is_complete(&self) -> bool {
+        self.is_refused() || self.small && self.large && self.stream
+    }
+}
+
+/// The question, apart from its time.
+#[derive(Debug)]
+pub(super) struct Question {
+    cluster_name: String,
+    asker: MemberId,
+    /// The seeds that this member is given.
+    pub(super) seeds: SeedList,
+}
+
+/// The ways in which a process is asked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Small,
+    Large,
+    Stream,
+}
+
+impl Question {
+    /// A question about this cluster. Malformed seeds were refused with the flags.
+    pub(super) fn new(cluster: &str, join: &[String]) -> Result<Self, SeedError> {
+        let seeds = SeedList::new(join.iter().filter_map(|seed| SeedName::parse(seed).ok()))?;
+        let mut id = [0; 16];
+        fastrand::Rng::with_seed(clock::now().as_nanos() ^ u64::from(std::process::id())).fill(&mut id);
+        Ok(Self { cluster_name: cluster.to_owned(), asker: MemberId::from_bytes(id), seeds })
+    }
+
+    fn head(&self) -> Head {
+        Head { sender: self.asker.short(), ..Head::default() }
+    }
+
+    /// The datagram for the address with this number.
+    fn datagram(&self, way: Way, number: usize) -> Bytes {
+        let sized = |padding| {
+            let body = DatagramBody::FindCoordinator {
+                cluster_name: self.cluster_name.clone(),
+                asker: self.asker,
+                asked: asked(way, number),
+                seeds: self.seeds.clone(),
+                padding: Zeros(padding),
+            };
+            let mut bytes = Vec::new();
+            // Only what is too large can't be encoded, and the padding sees to that.
+            drop(encode_datagram(&Datagram { head: self.head(), body }, &mut bytes));
+            bytes
+        };
+        match way {
+            Way::Large => sized(DATAGRAM_BYTES_MAX - sized(0).len() - LENGTHS).into(),
+            _ => sized(SMALL_PADDING).into(),
+        }
+    }
+
+    fn frame(&self, number: usize) -> Bytes {
+        let body = FrameBody::FindCoordinator {
+            cluster_name: self.cluster_name.clone(),
+            asker: self.asker,
+            asked: asked(Way::Stream, number),
+            seeds: self.seeds.clone(),
+        };
+        let mut bytes = Vec::new();
+        drop(encode_frame(&Frame { head: self.head(), body }, &mut bytes));
+        bytes.into()
+    }
+}
+
+fn asked(way: Way, number: usize) -> Asked {
+    let tag = (number as u64) << 2 | way as u64;
+    Asked(clock::now().as_nanos() >> TAG_BITS << TAG_BITS | tag)
+}
+
+/// Asks at all addresses, and returns what each answered.
+pub(super) async fn ask(transport: &dyn Transport, question: &Question, to: &[SocketAddr]) -> Vec<Heard> {
+    let mut heard = vec![Heard::default(); to.len()];
+    let mut frames: FuturesUnordered<_> = (0..to.len())
+        .map(|n| async move {
+            let sent = transport.send_frame(Destination::Address(to[n]), question.frame(n), PATIENCE).await;
+            (n, sent.err())
+        })
+        .collect();
+    let mut again = tokio::time::interval(AGAIN);
+    let end = tokio::time::sleep(PATIENCE);
+    tokio::pin!(end);
+    let mut incoming = Vec::new();
+    while !heard.iter().all(Heard::is_complete) {
+        tokio::select! {
+            Some((n, failure)) = frames.next() => heard[n].failure = failure.or(heard[n].failure),
+            _ = again.tick() => {
+                let datagram = |way| move |n: usize| Outgoing { to: to[n], bytes: question.datagram(way, n) };
+                let both = (0..to.len()).map(datagram(Way::Small)).chain((0..to.len()).map(datagram(Way::Large)));
+                // A datagram that can't be sent gets no answer, and the report says that.
+                drop(transport.send(&mut both.collect()).await);
+            }
+            received = transport.receive(&mut incoming) => {
+                if received.is_err() {
+                    break;
+                }
+                incoming.drain(..).for_each(|it| note(&mut heard, to, it));
+            }
+            () = &mut end => break,
+        }
+    }
+    heard
+}
+
+/// Asks the member that has answered `info` for its view. Earlier releases don't answer.
+pub(super) async fn ask_for_view(
+    transport: &dyn Transport,
+    question: &Question,
+    at: SocketAddr,
+    info: &ClusterInfo,
+) -> Option<View> {
+    let cluster = info.membership.as_ref()?.cluster.tag();
+    let head = Head { cluster, recipient: info.sender.short(), ..question.head() };
+    let mut request = Vec::new();
+    encode_frame(&Frame { head, body: FrameBody::ViewRequest { held: ViewId::NONE } }, &mut request).ok()?;
+    let view_in = |incoming| {
+        let Incoming::Frame { bytes, .. } = incoming else { return None };
+        match decode_frame(&bytes).ok()?.body {
+            FrameBody::Install(Installation::Whole { view, .. }) if view.is_plausible() => Some(*view),
+            _ => None,
+        }
+    };
+    let answer = async {
+        transport.send_frame(Destination::Address(at), request.into(), PATIENCE).await.ok()?;
+        loop {
+            let mut incoming = Vec::new();
+            transport.receive(&mut incoming).await.ok()?;
+            if let Some(view) = incoming.into_iter().find_map(view_in) {
+                return Some(view);
+            }
+        }
+    };
+    tokio::time::timeout(PATIENCE, answer).await.ok()?
+}
+
+fn note(heard: &mut [Heard], to: &[SocketAddr], incoming: Incoming) {
+    let info = match &incoming {
+        Incoming::Misfit { at, misfit } => {
+            let asked_there = heard.iter_mut().zip(to).filter(|(_, to)| *to == at);
+            return asked_there.for_each(|(heard, _)| heard.failure = Some(SendFailure::Misfit(*misfit)));
+        }
+        Incoming::Datagram { bytes, .. } => match decode_datagram(bytes) {
+            Ok(Datagram { body: DatagramBody::Coordinator(info), .. }) => *info,
+            _ => return,
+        },
+        Incoming::Frame { bytes, .. } => match decode_frame(bytes) {
+            Ok(Frame { body: FrameBody::Coordinator(info), .. }) => info,
+            _ => return,
+        },
+        _ => return,
+    };
+    let tag = info.asked.0 & ((1 << TAG_BITS) - 1);
+    let Some(heard) = heard.get_mut((tag >> 2) as usize) else { return };
+    let took = clock::now().since(Timestamp::from_nanos(info.asked.0));
+    let now = jiff::Timestamp::now().as_microsecond();
+    let there = i64::try_from(info.unix_us).unwrap_or(now);
+    heard.clock_ahead_us = there - now + i64::try_from(took.as_micros() / 2).unwrap_or_default();
+    match tag & 3 {
+        tag if tag == Way::Small as u64 => heard.small = true,
+        tag if tag == Way::Large as u64 => heard.large = true,
+        _ => heard.stream = true,
+    }
+    heard.info = Some(info);
+}

@@ -1,0 +1,82 @@
+//! Whether the running cluster would take this member: its name, its seat and its timing.
+
+use std::net::SocketAddr;
+
+use gms_core::member::Member;
+use gms_core::protocol::message::ClusterInfo;
+use gms_core::view::View;
+
+use super::ask::Heard;
+use super::here::Here;
+use super::seeds::Seed;
+use super::{Finding, Grade, settings};
+use crate::args::RunArgs;
+use crate::exit::Failure;
+
+/// The member to ask for the view: of those in contact, the one with the newest.
+pub(super) fn witness(
+    args: &RunArgs,
+    asked: &[SocketAddr],
+    heard: &[Heard],
+) -> Option<(SocketAddr, ClusterInfo)> {
+    let connected = asked.iter().zip(heard).filter(|(_, heard)| heard.stream);
+    connected
+        .filter_map(|(at, heard)| Some((*at, heard.info.clone()?)))
+        .filter(|(_, info)| info.cluster_name == args.cluster)
+        .filter(|(_, info)| info.membership.as_ref().is_some_and(|membership| !membership.isolated))
+        .max_by_key(|(_, info)| info.token)
+}
+
+/// What to say if that member shows no view.
+pub(super) fn unseen(at: SocketAddr) -> Finding {
+    let what = format!("{at} did not show its view, so name, seat and timing were not checked");
+    Finding::new(Grade::Note, "cluster", what, "upgrade that member, or try again")
+}
+
+/// Compares the settings with `view`. `running` is the answer of the member on this host.
+pub(super) fn judge(
+    here: Here<'_>,
+    running: Option<&ClusterInfo>,
+    seeds: &[Seed],
+    view: &View,
+) -> Result<Vec<Finding>, Failure> {
+    // A member at this address is this one, or its last run, which a start replaces.
+    let is_another = |member: &&Member| {
+        running.is_none_or(|info| info.sender != member.id) && !here.is_at(member.endpoint.addr)
+    };
+    let mut findings = Vec::new();
+    let name = settings::name(here.args)?;
+    if let Some(namesake) = view.by_name(&name).filter(is_another) {
+        let what = format!("{name:?} is taken by the member at {}", namesake.endpoint.addr);
+        findings.push(Finding::new(
+            Grade::Problem,
+            "name",
+            what,
+            "choose another --name, or stop that member",
+        ));
+    }
+    for seed in seeds.iter().filter(|seed| seed.is_here) {
+        let holds = |member: &&Member| member.seat.as_ref().is_some_and(|seat| seat.as_str() == seed.name);
+        if let Some(holder) = view.holders().flatten().find(holds).filter(is_another) {
+            let what = format!("{} is held by {:?} at {}", seed.name, holder.name, holder.endpoint.addr);
+            let next = "stop that member, or correct --seat or what the seed's name resolves to";
+            findings.push(Finding::new(Grade::Problem, "seat", what, next));
+        }
+    }
+    if let Some(conflict) = settings::timing(here.args).conflict(view.timing()) {
+        let what = format!(
+            "--{} is {} in the cluster, and {} here",
+            conflict.knob, conflict.cluster, conflict.joiner
+        );
+        findings.push(Finding::new(
+            Grade::Problem,
+            "timing",
+            what,
+            "leave it out, or set the cluster's value",
+        ));
+    }
+    if findings.is_empty() {
+        findings.push(Finding::ok("cluster", "this member's name, seat and timing fit"));
+    }
+    Ok(findings)
+}

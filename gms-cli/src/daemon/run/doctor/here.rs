@@ -1,0 +1,82 @@
+//! This host: the member's port, and the member that may already run there.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use gms_core::protocol::message::ClusterInfo;
+use gms_core::transport::SendFailure;
+
+use super::ask::Heard;
+use super::{Finding, Grade, http, misfit};
+use crate::args::RunArgs;
+use crate::exit::Failure;
+use crate::network;
+
+/// The member's settings, and where they make it listen.
+#[derive(Clone, Copy)]
+pub(super) struct Here<'a> {
+    pub(super) args: &'a RunArgs,
+    pub(super) bind: SocketAddr,
+}
+
+impl Here<'_> {
+    /// Where this host reaches the member.
+    pub(super) fn reachable(self) -> SocketAddr {
+        match self.bind.ip() {
+            IpAddr::V4(ip) if ip.is_unspecified() => (Ipv4Addr::LOCALHOST, self.bind.port()).into(),
+            ip if ip.is_unspecified() => (network::loopback(), self.bind.port()).into(),
+            _ => self.bind,
+        }
+    }
+
+    /// Whether `addr` leads to the member.
+    pub(super) fn is_at(self, addr: SocketAddr) -> bool {
+        let (ip, port) = (self.bind.ip(), self.bind.port());
+        let advertised = self.args.advertise.map(|it| SocketAddr::new(it.ip, it.port.unwrap_or(port)));
+        // Many hosts resolve their own name to loopback.
+        let is_this_host = addr.ip() == ip
+            || addr.ip().is_loopback() && !ip.is_loopback()
+            || ip.is_unspecified() && self.speaks(addr) && network::is_own(addr.ip());
+        advertised == Some(addr) || addr.port() == port && is_this_host
+    }
+
+    /// Whether the member's socket speaks the family of `addr`.
+    pub(super) fn speaks(self, addr: SocketAddr) -> bool {
+        self.bind.ip() == Ipv6Addr::UNSPECIFIED || self.bind.is_ipv4() == addr.is_ipv4()
+    }
+
+    /// Whether the member can have its port.
+    pub(super) fn port(self, taken: Option<Failure>, heard: &Heard) -> Finding {
+        let Self { args, bind } = self;
+        match (taken, &heard.info, heard.failure) {
+            (Some(_), Some(info), _) => {
+                Finding::ok("port", format!("a member of cluster {} runs at {bind}", info.cluster_name))
+            }
+            (Some(_), None, Some(SendFailure::Misfit(misfit))) => {
+                let (what, next) = misfit::explain(args, misfit);
+                Finding::new(Grade::Problem, "port", format!("the process at {bind} {what}"), next)
+            }
+            (Some(failure), None, _) => Finding::failure("port", failure),
+            (None, ..) => match http::options(&args.outside).and_then(|_| http::listen(&args.outside)) {
+                Ok(_) => Finding::ok("port", format!("{bind} is free")),
+                Err(failure) => Finding::failure("port", failure),
+            },
+        }
+    }
+
+    /// How the member that runs here is doing.
+    pub(super) fn member(self, info: &ClusterInfo) -> Finding {
+        let next = if self.args.join.is_empty() {
+            "add its --join to check the seeds"
+        } else {
+            "see what each seed answers"
+        };
+        match &info.membership {
+            Some(membership) if membership.isolated => {
+                let what = "is isolated: it has no contact with a majority of the seeds";
+                Finding::new(Grade::Problem, "member", what, next)
+            }
+            Some(membership) => Finding::ok("member", format!("is in view {}", membership.view.0)),
+            None => Finding::new(Grade::Note, "member", "is in no cluster yet", next),
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! What this machine gives a member: buffers, descriptors, and files that are secret.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use gms_core::config::MEMBERS_MAX;
+
+use super::{Finding, Grade};
+use crate::args::RunArgs;
+use crate::daemon::realtime;
+use crate::daemon::run::open_files::{self, PER_MEMBER, WANTED};
+
+/// What a member asks for, so that it loses nothing while it is paused.
+const BUFFER_BYTES: u64 = 4 << 20;
+/// With fewer descriptors, even a small cluster can run out.
+const DESCRIPTORS_MIN: u64 = 1024;
+
+/// Looks at everything.
+pub(super) fn look(args: &RunArgs) -> Vec<Finding> {
+    let limit = std::fs::read_to_string("/proc/sys/net/core/rmem_max");
+    let buffer = limit.ok().and_then(|text| text.trim().parse().ok()).map(buffer);
+    let descriptors = descriptors(open_files::raise());
+    let files = [(&args.key, "key"), (&args.quic.tls_key, "TLS key")];
+    let secrets = files.into_iter().filter_map(|(file, about)| secret(about, file.as_deref()?));
+    let realtime = args.wants_realtime().then(try_realtime).into_iter().flatten();
+    secrets.chain(buffer).chain([descriptors]).chain(realtime).collect()
+}
+
+/// Limits, capabilities and cgroups all have a say, so only an attempt tells.
+fn try_realtime() -> [Finding; 2] {
+    let attempts = [
+        ("priority", realtime::raise_this_thread(realtime::Priority::Guardian)),
+        ("locked memory", realtime::lock_used_memory()),
+    ];
+    attempts.map(|(about, attempt)| match attempt {
+        Ok(()) => Finding::ok(about, "allowed for --realtime".to_owned()),
+        Err(denied) => Finding::new(Grade::Warning, about, denied.to_string(), denied.remedy()),
+    })
+}
+
+fn buffer(rmem_max: u64) -> Finding {
+    if rmem_max >= BUFFER_BYTES {
+        return Finding::ok("receive buffer", format!("{} KiB", BUFFER_BYTES / 1024));
+    }
+    let what = format!("{} KiB, which is enough for about 50 members", rmem_max / 1024);
+    let next = format!("in larger clusters, run: sysctl -w net.core.rmem_max={BUFFER_BYTES}");
+    Finding::new(Grade::Note, "receive buffer", what, next)
+}
+
+fn descriptors(limit: u64) -> Finding {
+    let members = limit / PER_MEMBER;
+    if members >= MEMBERS_MAX as u64 {
+        return Finding::ok("open files", format!("at most {limit}"));
+    }
+    let next = format!("run `ulimit -n {WANTED}` as root first, or set LimitNOFILE= in the systemd unit");
+    let grade = if limit >= DESCRIPTORS_MIN { Grade::Note } else { Grade::Warning };
+    Finding::new(
+        grade,
+        "open files",
+        format!("at most {limit}, which is enough for about {members} members"),
+        next,
+    )
+}
+
+/// Who can read a secret. That it can be read by this process was checked when the port was opened.
+fn secret(about: &str, file: &Path) -> Option<Finding> {
+    let mode = std::fs::metadata(file).ok()?.permissions().mode() & 0o777;
+    let name = file.display();
+    if mode & 0o004 == 0 {
+        return Some(Finding::ok(about, format!("{name} is secret (mode {mode:03o})")));
+    }
+    let what = format!("every user of this machine can read {name} (mode {mode:03o})");
+    Some(Finding::new(Grade::Warning, about, what, format!("chmod 600 {name}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_limits_are_told_with_a_remedy() {
+        assert_eq!(buffer(8 << 20).grade, Grade::Ok);
+        assert_eq!(buffer(212_992).grade, Grade::Note);
+        assert_eq!(descriptors(4096).grade, Grade::Ok);
+        assert_eq!(descriptors(1024).grade, Grade::Note);
+        assert_eq!(descriptors(256).grade, Grade::Warning);
+    }
+
+    #[test]
+    fn a_key_that_all_can_read_is_a_warning() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (mode, grade) in [(0o600, Grade::Ok), (0o644, Grade::Warning)] {
+            std::fs::set_permissions(file.path(), std::fs::Permissions::from_mode(mode)).unwrap();
+            assert_eq!(secret("key", file.path()).unwrap().grade, grade);
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! `gms doctor`: finds what keeps members apart, before one starts or while it runs.
+
+mod ask;
+mod cluster;
+mod here;
+mod machine;
+mod misfit;
+mod seeds;
+mod takeover;
+
+use std::net::SocketAddr;
+
+use gms_core::transport::Transport;
+use serde_json::{Value, json};
+use tokio::signal::unix::SignalKind;
+
+use super::transport::Opened;
+use super::{access, binding, http, settings};
+use crate::args::RunArgs;
+use crate::args::environment::blame;
+use crate::exit::{Code, Failure};
+use crate::output;
+use crate::render::{Paint, Tone};
+
+use ask::{Question, ask, ask_for_view};
+use here::Here;
+
+/// How bad a finding is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+enum Grade {
+    /// As it should be.
+    Ok,
+    /// Good to know; nothing is wrong.
+    Note,
+    /// It works, but not always.
+    Warning,
+    /// It keeps this member from its cluster.
+    Problem,
+}
+
+/// What a check came to.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Finding {
+    grade: Grade,
+    /// What was looked at.
+    about: String,
+    what: String,
+    /// What to do, if anything.
+    next: Option<String>,
+}
+
+impl Finding {
+    fn ok(about: impl Into<String>, what: impl Into<String>) -> Self {
+        Self { grade: Grade::Ok, about: about.into(), what: what.into(), next: None }
+    }
+
+    fn new(grade: Grade, about: impl Into<String>, what: impl Into<String>, next: impl Into<String>) -> Self {
+        Self { grade, about: about.into(), what: what.into(), next: Some(next.into()) }
+    }
+
+    /// A sentence that also says what to do.
+    fn failure(about: impl Into<String>, failure: Failure) -> Self {
+        Self { grade: Grade::Problem, about: about.into(), what: blame(failure).sentence, next: None }
+    }
+
+    fn json(&self) -> Value {
+        let grade: &str = self.grade.into();
+        json!({ "result": grade, "check": self.about, "text": self.what, "next": self.next })
+    }
+
+    fn text(&self, paint: Paint) -> String {
+        let (tone, grade) = match self.grade {
+            Grade::Ok => (Tone::Good, "ok     "),
+            Grade::Note => (Tone::Plain, "note   "),
+            Grade::Warning => (Tone::Warn, "warning"),
+            Grade::Problem => (Tone::Bad, "problem"),
+        };
+        let next = self.next.as_ref().map(|next| format!("\n         → {next}"));
+        format!(
+            "{}  {}: {}{}",
+            paint.tone(tone, grade),
+            self.about,
+            gms_text::escape(&self.what),
+            next.unwrap_or_default()
+        )
+    }
+}
+
+/// `gms doctor`
+pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
+    let mut findings = Vec::new();
+    let looked = settings::validate(args).and_then(|()| {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = runtime.map_err(|error| {
+            Failure::fault(format!("no threads can be started ({error}): raise this process's limits"))
+        })?;
+        let looked = runtime.block_on(look_around(&settings::with_stored_seeds(args)?));
+        // A name server that hangs may not hold the end.
+        runtime.shutdown_background();
+        looked
+    });
+    match looked {
+        Ok(looked) => findings.extend(looked),
+        Err(failure) => findings.push(Finding::failure("settings", failure)),
+    }
+    findings.extend(machine::look(args));
+    let is_fine = findings.iter().all(|it| it.grade != Grade::Problem);
+    if args.outside.json {
+        let checks: Vec<Value> = findings.iter().map(Finding::json).collect();
+        output::line(&json!({ "ok": is_fine, "checks": checks }).to_string())?;
+    } else {
+        let paint = Paint(output::colour());
+        findings.iter().try_for_each(|finding| output::line(&finding.text(paint)))?;
+    }
+    Ok(if is_fine { Code::Success } else { Code::Fault })
+}
+
+/// Everything that needs the network.
+async fn look_around(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
+    let question =
+        Question::new(&args.cluster, &args.join).map_err(|error| Failure::usage(error.to_string()))?;
+    let here = Here { args, bind: binding::choose(args).await };
+    let taken = match open(args, here.bind).await {
+        Ok(transport) => {
+            transport.close().await;
+            None
+        }
+        Err(failure) => Some(failure),
+    };
+    // Questions leave from another port: members may take a process that speaks from this one for a replacement.
+    let mut elsewhere = here.bind;
+    elsewhere.set_port(0);
+    let transport = open(args, elsewhere).await?;
+    let seeds = seeds::resolve(here).await;
+    let mut addresses: Vec<_> = seeds.iter().filter_map(seeds::Seed::address).collect();
+    let others = addresses.len();
+    // A name that is this member's only by --seat may lead to another process, which holds that seat.
+    let claimed = seeds.iter().filter(|seed| seed.is_here).filter_map(|seed| seed.found.first().copied());
+    addresses.extend(claimed.filter(|addr| !here.is_at(*addr)));
+    addresses.push(here.reachable());
+    let mut heard = ask(&*transport, &question, &addresses).await;
+    let witness = cluster::witness(args, &addresses, &heard);
+    let own_port = heard.pop().unwrap_or_default();
+    heard.truncate(others);
+    let mut findings = vec![here.port(taken, &own_port)];
+    let running = own_port.info.as_ref();
+    findings.extend(running.map(|info| here.member(info)));
+    let takeover = takeover::look(&*transport, &addresses, &heard).await;
+    findings.extend(if seeds.is_empty() {
+        vec![seeds::none(running)]
+    } else {
+        seeds::judge(args, &question, &seeds, heard)
+    });
+    if let Some((at, info)) = witness {
+        findings.extend(match ask_for_view(&*transport, &question, at, &info).await {
+            Some(view) => cluster::judge(here, running, &seeds, &view)?,
+            None => vec![cluster::unseen(at)],
+        });
+    }
+    transport.close().await;
+    findings.extend(takeover);
+    Ok(findings)
+}
+
+async fn open(args: &RunArgs, bind: SocketAddr) -> Result<Box<dyn Transport>, Failure> {
+    let hangup = super::catch(SignalKind::hangup())?;
+    Ok(Opened::open(args, bind, hangup).await?.into_transport())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,204 @@
+//! The seeds: where their names lead, and what they answer.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use gms_core::protocol::message::ClusterInfo;
+use gms_core::transport::SendFailure;
+
+use super::ask::{Heard, Question};
+use super::here::Here;
+use super::{Finding, Grade, misfit};
+use crate::args::{RunArgs, TransportName};
+use crate::network;
+
+/// How long a name may take to resolve.
+const LOOKUP: Duration = Duration::from_secs(3);
+/// Largest difference of two clocks that nobody needs to know of.
+const CLOCKS_DIFFER_US: u64 = 1_000_000;
+
+/// A seed, and where it is.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Seed {
+    pub(super) name: String,
+    /// Of the family that members use.
+    pub(super) found: Vec<SocketAddr>,
+    /// Whether it is this host, with the port of this member.
+    pub(super) is_here: bool,
+    /// Why nothing can be sent there.
+    pub(super) obstacle: Option<Finding>,
+}
+
+impl Seed {
+    /// Where it is asked, unless it is this member itself.
+    pub(super) fn address(&self) -> Option<SocketAddr> {
+        self.found.first().copied().filter(|_| !self.is_here && self.obstacle.is_none())
+    }
+}
+
+/// Looks all names up.
+pub(super) async fn resolve(here: Here<'_>) -> Vec<Seed> {
+    let names = &here.args.join;
+    let found = join_all(names.iter().map(|name| network::look_up(name, LOOKUP))).await;
+    names.iter().zip(found).map(|(name, found)| locate(here, name, found)).collect()
+}
+
+fn locate(here: Here<'_>, name: &str, mut found: Vec<SocketAddr>) -> Seed {
+    if here.args.bind.is_none() {
+        // The member prefers IPv4 then.
+        found.sort_by_key(SocketAddr::is_ipv6);
+    }
+    let best = found.iter().copied().min_by_key(|addr| (!here.speaks(*addr), !network::has_route(addr.ip())));
+    found.retain(|addr| best.is_some_and(|best| best.is_ipv4() == addr.is_ipv4()));
+    found.sort_unstable();
+    found.dedup();
+    let is_here =
+        here.args.member.seat.as_deref() == Some(name) || found.iter().any(|addr| here.is_at(*addr));
+    let obstacle = best.filter(|_| !is_here).and_then(|addr| obstacle(here, name, addr));
+    Seed { name: name.to_owned(), found, is_here, obstacle }
+}
+
+fn obstacle(here: Here<'_>, name: &str, addr: SocketAddr) -> Option<Finding> {
+    let problem =
+        |what: String, next: String| Finding::new(Grade::Problem, format!("seed {name}"), what, next);
+    let family = if addr.is_ipv4() { "IPv4" } else { "IPv6" };
+    if !network::has_route(addr.ip()) {
+        let next = format!("give this host an {family} address and a route, or correct --join");
+        return Some(problem(format!("this host has no route to {}", addr.ip()), next));
+    }
+    if here.bind.ip().is_loopback() && !addr.ip().is_loopback() && !network::is_own(addr.ip()) {
+        let what = format!("is on another host, and this member listens only on {}", here.bind);
+        return Some(problem(what, "leave --bind out, or name an address that others reach".into()));
+    }
+    let what = format!("has only {family}, and this member listens on {}", here.bind);
+    (!here.speaks(addr)).then(|| problem(what, format!("use --bind [::]:{}", here.bind.port())))
+}
+
+/// What to say without `--join`. `running` is the answer of the member on this host.
+pub(super) fn none(running: Option<&ClusterInfo>) -> Finding {
+    if let Some(info) = running.filter(|info| info.seeds.len() > 1 || info.seat.is_none()) {
+        let what = format!("the running member has {}, which were not checked", info.seeds);
+        return Finding::new(Grade::Note, "seeds", what, "give gms doctor the member's --join");
+    }
+    let next = "give all members the same --join, unless this one is to stay alone";
+    Finding::new(Grade::Note, "seeds", "without --join, this member is a cluster of its own", next)
+}
+
+/// What to think of each seed, and of all together. `heard` has an entry for each that was asked.
+pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: Vec<Heard>) -> Vec<Finding> {
+    let silent = heard.iter().filter(|heard| heard.is_silent()).count();
+    let mut heard = heard.into_iter();
+    let mut findings = Vec::new();
+    let mut up = 0;
+    for seed in seeds {
+        let heard = seed.address().and_then(|_| heard.next());
+        let answer = heard.map(|heard| (heard.info.is_some(), answer(args, question, &seed.name, &heard)));
+        let is_one_of_us = |(is_up, finding): &(bool, Finding)| *is_up && finding.grade != Grade::Problem;
+        up += usize::from(seed.is_here || answer.as_ref().is_some_and(is_one_of_us));
+        findings.extend(name(seed));
+        findings.extend(seed.obstacle.clone());
+        findings.extend(answer.map(|(_, finding)| finding));
+    }
+    let needed = seeds.len() / 2 + 1;
+    let counted = if seeds.iter().any(|seed| seed.is_here) { ", counting this host" } else { "" };
+    let what = format!("{up} of {} seeds are up{counted}", seeds.len());
+    if up >= needed {
+        findings.push(Finding::ok("majority", what));
+    } else if seeds.len() - silent < needed {
+        // In a cluster that is only starting, the hosts without a member refuse connections.
+        let what = format!("{silent} of {} seeds are down or cut off from this host", seeds.len());
+        let next = "start their machines, or repair the network or the firewall between them";
+        findings.push(Finding::new(Grade::Problem, "majority", what, next));
+    } else if findings.iter().all(|finding| finding.grade != Grade::Problem) {
+        let next = format!("the cluster works as soon as {needed} are up");
+        findings.push(Finding::new(Grade::Note, "majority", what, next));
+    }
+    findings
+}
+
+/// Where a name leads, if there is something to say about it.
+fn name(seed: &Seed) -> Option<Finding> {
+    let about = format!("seed {}", seed.name);
+    match seed.found.as_slice() {
+        [] => Some(Finding::new(
+            Grade::Problem,
+            about,
+            "its name does not resolve",
+            "correct --join, or add the name to DNS or /etc/hosts",
+        )),
+        [_] if seed.is_here => Some(Finding::ok(about, "is this host")),
+        [_] => None,
+        [first, ..] => Some(Finding::new(
+            Grade::Warning,
+            about,
+            format!("its name leads to {} addresses, and a seed is one process", seed.found.len()),
+            format!("name one host in --join, such as {first}"),
+        )),
+    }
+}
+
+/// What a seed answered.
+fn answer(args: &RunArgs, question: &Question, name: &str, heard: &Heard) -> Finding {
+    let about = format!("seed {name}");
+    let problem = |what: String, next: String| Finding::new(Grade::Problem, about.clone(), what, next);
+    let port = name.rsplit_once(':').map_or("7790", |(_, port)| port);
+    let protocols = if args.transport == TransportName::Udp { "UDP and TCP" } else { "UDP" };
+    if let Some(SendFailure::Misfit(misfit)) = heard.failure {
+        let (what, next) = misfit::explain(args, misfit);
+        return problem(what, next.into());
+    }
+    let Some(info) = &heard.info else {
+        return if heard.failure == Some(SendFailure::Refused) {
+            Finding::new(
+                Grade::Note,
+                about,
+                "no member runs there yet",
+                format!("start the member at {name}"),
+            )
+        } else {
+            let next = format!("start its machine, or open port {port} for {protocols} between the two");
+            Finding::new(Grade::Warning, about, "does not answer", next)
+        };
+    };
+    if info.cluster_name != args.cluster {
+        let what = format!("belongs to the cluster {}", info.cluster_name);
+        return problem(what, String::from("give both the same --cluster, or name another seed"));
+    }
+    if !info.seeds.is_near(&question.seeds) {
+        let what = format!("was started with other seeds: {}", info.seeds);
+        return problem(what, String::from("give all members the same --join"));
+    }
+    let closed = |works: &str, fails: &str| {
+        let what = format!("answers over {works}, but not over {fails}");
+        problem(what, format!("open port {port} for {fails} between the two"))
+    };
+    match (heard.small, heard.large, heard.stream) {
+        (false, false, true) if args.transport == TransportName::Udp => return closed("TCP", "UDP"),
+        (true, _, false) if args.transport == TransportName::Udp => return closed("UDP", "TCP"),
+        (true, false, _) => {
+            return problem(
+                String::from("small packets arrive, but large ones get lost"),
+                String::from("raise the MTU on the way to 1280 or more; tunnels and VPNs often lower it"),
+            );
+        }
+        _ => {}
+    }
+    if heard.clock_ahead_us.unsigned_abs() > CLOCKS_DIFFER_US {
+        let seconds = heard.clock_ahead_us.unsigned_abs() / 1_000_000;
+        let what = format!("answers, but its clock differs from this one by {seconds} s");
+        return Finding::new(Grade::Warning, about, what, "synchronise the clocks, with chrony for example");
+    }
+    Finding::ok(
+        about,
+        match &info.membership {
+            Some(membership) if membership.isolated => {
+                format!("answers over {protocols}; its cluster has no majority at the moment")
+            }
+            Some(membership) => {
+                format!("answers over {protocols}; its cluster is in view {}", membership.view.0)
+            }
+            None => format!("answers over {protocols}; it is in no cluster yet"),
+        },
+    )
+}

@@ -1,0 +1,131 @@
+//! Opens the HTTP interface of the member.
+
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
+use std::os::unix::net::UnixListener;
+
+use gms_api::Config;
+use gms_api::convert::variant_name;
+use gms_core::member::Member;
+use gms_http::daemon::{Extras, KeySource, Recorder, Serving, serve_recorded};
+use gms_http::{Error, Options};
+use gms_udp::Keys;
+
+use crate::args::{HttpAddr, OutsideArgs, RunArgs};
+use crate::exit::Failure;
+use crate::files::read_secret;
+use crate::network;
+
+/// An open port that nobody serves yet.
+pub(super) struct Port {
+    listener: TcpListener,
+    /// Where it is.
+    pub(super) addr: SocketAddr,
+}
+
+/// Reads the secret and the certificate.
+pub(super) fn options(args: &OutsideArgs) -> Result<Options, Failure> {
+    let mut options = Options::new();
+    if let Some(file) = &args.http_secret {
+        options = options.secret(&read_secret(file)?)?;
+    }
+    if let (Some(cert), Some(key)) = (&args.http_cert, &args.http_key) {
+        options = options.tls(cert, key)?;
+    }
+    Ok(options)
+}
+
+/// Opens the port before the member starts, so that a busy one ends everything before it began.
+pub(super) fn listen(args: &OutsideArgs) -> Result<Option<Port>, Failure> {
+    let HttpAddr::At(addr) = args.http else { return Ok(None) };
+    let listener = TcpListener::bind(network::supported(addr))
+        .and_then(|listener| Ok((listener.local_addr()?, listener)));
+    match listener {
+        Ok((addr, listener)) => Ok(Some(Port { listener, addr })),
+        Err(error) => Err(Failure::fault(match error.kind() {
+            ErrorKind::AddrInUse => {
+                format!(
+                    "--http {addr} is in use: choose another port, 0 to pick one, or off for no HTTP interface"
+                )
+            }
+            ErrorKind::AddrNotAvailable => {
+                format!(
+                    "--http {addr} is no address of this machine: choose one that is, such as {}",
+                    network::default_http()
+                )
+            }
+            _ => format!("--http {addr} can't be opened ({error}): choose another address, or off"),
+        })),
+    }
+}
+
+/// Serves the member on the open port and socket.
+pub(super) fn serve(
+    port: Option<Port>,
+    socket: Option<UnixListener>,
+    recorder: &Recorder,
+    options: Options,
+    config: Config,
+    keys: Option<Keys>,
+) -> Result<Vec<Serving>, Failure> {
+    let extras = Extras { config: Some(config), keys: keys.map(|keys| Box::new(UdpKeys(keys)) as _) };
+    Ok(serve_recorded(recorder, port.map(|port| port.listener), socket, options, extras)?)
+}
+
+/// The flags as `GET /v1/config` shows them.
+pub(super) fn config(args: &RunArgs, bind: SocketAddr, me: &Member) -> Config {
+    let file = |path: &Option<std::path::PathBuf>| path.as_ref().map(|path| path.display().to_string());
+    let mut config = Config::default();
+    config.cluster = args.cluster.clone();
+    config.name = me.name.clone();
+    config.bind = bind.to_string();
+    config.addr = me.endpoint.addr.to_string();
+    config.join = args.join.clone();
+    config.transport = variant_name(args.transport).into();
+    config.insecure = args.insecure;
+    config.seat = args.member.seat.clone();
+    config.tags = args.member.tag.iter().cloned().collect();
+    config.join_timeout_ms = args.member.join_timeout.map(Into::into);
+    config.leave_timeout_ms = args.member.leave_timeout.map(Into::into);
+    config.rejoin = !args.member.no_rejoin;
+    if let HttpAddr::At(addr) = args.outside.http {
+        config.http = Some(addr.to_string());
+    }
+    config.socket = file(&args.outside.socket);
+    config.key = file(&args.key);
+    config.tls_cert = file(&args.quic.tls_cert);
+    config.tls_ca = file(&args.quic.tls_ca);
+    config.token_file = file(&args.member.token_file);
+    config.state_dir = file(&args.member.state_dir);
+    config.http_secret = file(&args.outside.http_secret);
+    config.http_token = file(&args.outside.http_secret);
+    config.http_cert = file(&args.outside.http_cert);
+    config.on_event = file(&args.outside.on_event);
+    config.trace = file(&args.outside.trace);
+    config.history_file = file(&args.outside.history_file);
+    config
+}
+
+#[derive(Debug)]
+struct UdpKeys(Keys);
+
+impl KeySource for UdpKeys {
+    fn own(&self) -> Vec<String> {
+        self.0.status().own.iter().map(ToString::to_string).collect()
+    }
+
+    fn heard(&self) -> Vec<(SocketAddr, String)> {
+        self.0.status().heard.iter().map(|(addr, key)| (*addr, key.to_string())).collect()
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Certificate(..) => Self::usage(format!("--http-cert {error}")),
+            Error::Key(..) => Self::usage(format!("--http-key {error}")),
+            Error::History(..) => Self::fault(format!("--history-file {error}")),
+            _ => Self::fault(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,351 @@
+//! `gms run`: one member until it is told to end.
+
+mod access;
+mod binding;
+mod doctor;
+mod http;
+mod leaving;
+mod on_event;
+mod open_files;
+mod parent;
+mod pump;
+mod sentinel;
+mod service;
+mod settings;
+mod socket;
+mod transport;
+
+use std::net::SocketAddr;
+use std::os::unix::net::UnixListener;
+use std::path::Path;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gms_core::event::{Event, StopReason};
+use gms_core::{Builder, EventStream, Gms, clock};
+use gms_http::daemon::{LineSink, Recorder, Serving};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::Mutex;
+
+use crate::args::{LeadArgs, RunArgs};
+use crate::daemon::lead::{Job, Lead, Watches};
+use crate::daemon::logging;
+use crate::exit::{Code, Failure};
+use crate::trace::JsonTrace;
+
+pub(crate) use access::validate as check_access;
+pub(crate) use doctor::doctor;
+pub(crate) use settings::check_bounds;
+
+use super::realtime::{self, Denied};
+use access::OwnKey;
+use leaving::{Leaving, Wish};
+use pump::Pump;
+use transport::Opened;
+
+/// How long queued lines may take to be written at the end.
+const FLUSH: Duration = Duration::from_millis(500);
+
+/// `gms run`
+pub(crate) fn command(args: RunArgs) -> Result<Code, Failure> {
+    // More than `gms lead` takes, whose program inherits the limit.
+    open_files::raise_to(open_files::WITH_CLIENTS);
+    start(args, None)
+}
+
+/// `gms lead`, as a member.
+pub(crate) fn lead(args: LeadArgs) -> Result<Code, Failure> {
+    if args.run.join.is_empty() && !args.alone {
+        return Err(Failure::usage(
+            "without --join every host would run the program: name the seeds, or add --alone if there is only this host",
+        ));
+    }
+    let job = Job::of_lead(&args)?;
+    start(args.run, Some(job))
+}
+
+fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
+    open_files::raise();
+    let ballast = vec![1_u8; args.sentinel.ballast];
+    let locked = if args.wants_realtime() { realtime::lock_all_memory() } else { Ok(()) };
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().map_err(
+            |error| {
+                Failure::fault(format!("no threads can be started ({error}): raise this process's limits"))
+            },
+        )?;
+    // Before anything else: whoever started this process may send a signal at once.
+    let entered = runtime.enter();
+    let hangup = catch(SignalKind::hangup())?;
+    let signals = Signals::catch()?;
+    drop(entered);
+    if args.outside.exit_with_stdin {
+        parent::end_with_it();
+    }
+    settings::validate(&args)?;
+    let log = logging::start(&args.outside.log, args.outside.log_format)?;
+    locked.unwrap_or_else(Denied::warn);
+    sentinel::start(&args.sentinel);
+    let result = runtime.block_on(run(args, job, signals, hangup));
+    drop(std::hint::black_box(ballast));
+    // Nothing that still hangs, such as a program of --on-event, may hold the end.
+    runtime.shutdown_timeout(FLUSH);
+    log.flush(FLUSH);
+    result
+}
+
+/// What is opened before the member starts.
+struct Prepared {
+    http: Option<http::Port>,
+    socket: Option<(UnixListener, socket::SocketFile)>,
+    bind: SocketAddr,
+    transport: Opened,
+    builder: Builder,
+    trace: Option<LineSink>,
+    options: gms_http::Options,
+}
+
+/// Opens everything. That may take for ever: files that are named may be pipes, or on a file system that hangs.
+async fn prepare(args: &RunArgs, hangup: Signal, watches: Option<Arc<Watches>>) -> Result<Prepared, Failure> {
+    let mut options = http::options(&args.outside)?;
+    let http = http::listen(&args.outside)?;
+    if let Some(file) = &args.outside.history_file {
+        options = options.history_file(file)?;
+    }
+    let bind = binding::choose(&settings::with_stored_seeds(args)?).await;
+    let transport = Opened::open_sharing(args, bind, hangup, watches).await?;
+    let socket =
+        args.outside.socket.as_ref().map(|path| socket::open(path, args.outside.socket_mode)).transpose()?;
+    let mut builder = settings::builder(args)?;
+    let mut trace = None;
+    if let Some(file) = &args.outside.trace {
+        let (sink, lines) = open_trace(file)?;
+        builder = builder.trace(Box::new(sink));
+        trace = Some(lines);
+    }
+    Ok(Prepared { http, socket, bind, transport, builder, trace, options })
+}
+
+/// What `prepare` gives, unless `told` to end before.
+async fn unless_told<T: Send + 'static>(
+    prepare: impl Future<Output = Result<T, Failure>> + Send + 'static,
+    told: impl Future<Output = ()>,
+) -> Result<T, Failure> {
+    let handle = tokio::runtime::Handle::current();
+    let (go_on, given_up) = tokio::sync::oneshot::channel::<()>();
+    let mut preparing = pin!(transport::off_the_runtime(move || {
+        handle.block_on(async {
+            tokio::select! {
+                prepared = prepare => prepared,
+                _ = given_up => Err(Failure::fault("given up")),
+            }
+        })
+    }));
+    tokio::select! {
+        prepared = &mut preparing => {
+            return prepared.unwrap_or_else(|| Err(Failure::fault("what the member needs could not be opened")));
+        }
+        () = told => drop(go_on),
+    }
+    // What waits for a free address must end before the runtime does. A file that hangs may hang on.
+    let _ = tokio::time::timeout(FLUSH, preparing).await;
+    Err(Failure::fault("told to end before the member had started"))
+}
+
+async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Signal) -> Result<Code, Failure> {
+    let opening = args.clone();
+    let watches = job.as_ref().map(|job| Arc::clone(&job.watches));
+    let prepare = async move { prepare(&opening, hangup, watches).await };
+    let Prepared { http, socket, bind, mut transport, builder, trace, options } =
+        unless_told(prepare, signals.next()).await?;
+    let sockets = transport.take_spare_sockets();
+    let keys = transport.keys();
+    let own_key = OwnKey { file: args.key.clone(), keys: keys.clone() };
+    // A member alone joins at once, and must not seem to join before its start.
+    let started_at = clock::wall();
+    let (gms, events) =
+        transport.start(builder).await.map_err(|error| Failure::usage(settings::start_sentence(&error)))?;
+    if args.wants_realtime() {
+        realtime::raise_member().await.unwrap_or_else(Denied::warn);
+    }
+    if let Some(hang_timeout) = args.sentinel.hang_timeout {
+        sentinel::report(gms.clone(), hang_timeout);
+    }
+    let recorder = Recorder::new(&gms, &options);
+    let started =
+        recorder.started(started_at, http.as_ref().map(|port| port.addr), args.outside.socket.as_deref());
+    let config = http::config(&args, bind, &gms.me());
+    let (socket, socket_file) = socket.unzip();
+    let servers = http::serve(http, socket, &recorder, options, config, keys)?;
+    let pump = Pump::start(&args.outside, recorder, &started, own_key.clone(), job.is_some())?;
+    if args.outside.notify_early {
+        service::tell_ready(&started);
+    }
+    service::keep_awake(gms.clone());
+    let job = job.map(|job| job.holding(sockets));
+    let lead = job.map(|job| Lead::start(&gms, job)).transpose()?.map(|lead| Arc::new(Mutex::new(lead)));
+    let ended = follow(&gms, events, pump, &mut signals, lead.as_ref()).await;
+    drop(socket_file);
+    // Joining a thread blocks; nothing else runs here any more.
+    servers.into_iter().for_each(Serving::stop);
+    if let Some(trace) = trace {
+        trace.flush(FLUSH);
+    }
+    if let Some(lead) = lead.filter(|_| ended.is_some())
+        && let Some(code) = lead.lock().await.stop().await
+    {
+        return Ok(Code::OfProgram(code.try_into().unwrap_or(u8::MAX)));
+    }
+    match ended {
+        Some(reason) => end(&reason, &own_key),
+        None => Err(Failure::fault(
+            "ended at once at the second signal: the others find this member gone or silent",
+        )),
+    }
+}
+
+fn open_trace(file: &Path) -> Result<(JsonTrace, LineSink), Failure> {
+    let opened = std::fs::File::create(file).and_then(JsonTrace::to_file);
+    opened.map_err(|error| {
+        Failure::fault(format!(
+            "--trace {} can't be written ({error}): name a file in a writable place",
+            file.display()
+        ))
+    })
+}
+
+/// The signals that tell a member to leave.
+struct Signals {
+    term: Signal,
+    int: Signal,
+}
+
+impl Signals {
+    fn catch() -> Result<Self, Failure> {
+        Ok(Self { term: catch(SignalKind::terminate())?, int: catch(SignalKind::interrupt())? })
+    }
+
+    async fn next(&mut self) {
+        tokio::select! {
+            _ = self.term.recv() => {}
+            _ = self.int.recv() => {}
+        }
+    }
+}
+
+fn catch(kind: SignalKind) -> Result<Signal, Failure> {
+    signal(kind).map_err(|error| {
+        Failure::fault(format!("signals can't be caught ({error}): raise the limits of this process"))
+    })
+}
+
+/// Passes events on until the member stopped; `None` when a second signal ended it.
+async fn follow(
+    gms: &Gms,
+    mut events: EventStream,
+    mut pump: Pump,
+    signals: &mut Signals,
+    lead: Option<&Arc<Mutex<Lead>>>,
+) -> Option<StopReason> {
+    let mut leaving = Leaving::default();
+    loop {
+        tokio::select! {
+            event = events.next_stamped() => match event {
+                Some(event) => {
+                    let is_last = matches!(event.event, Event::Stopped { .. });
+                    pump.tell(&event);
+                    if is_last {
+                        // A further signal has nothing to end.
+                        return Some(finish(gms, pump).await);
+                    }
+                }
+                None => return Some(finish(gms, pump).await),
+            },
+            () = signals.next() => {
+                match leaving.signalled(clock::now()) {
+                    Wish::Leave => {
+                        tracing::info!("leaving; another signal, 1 s from now or later, quits at once");
+                        let (gms, lead) = (gms.clone(), lead.cloned());
+                        tokio::spawn(async move {
+                            if let Some(lead) = lead {
+                                lead.lock().await.stop().await;
+                            }
+                            leave(&gms).await;
+                        });
+                    }
+                    Wish::Nothing => {}
+                    Wish::Quit => {
+                        gms.abort();
+                        pump.close(Duration::ZERO).await;
+                        return None;
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Asks clients to hand over first. Otherwise their roles would wait until their time has run out.
+async fn leave(gms: &Gms) {
+    let me = Some(gms.me().id);
+    let lends = gms.view().is_some_and(|view| {
+        view.roles().iter().any(|role| role.member() == me && view.is_client_turn(&role.name))
+    });
+    if lends {
+        gms_http::daemon::hand_over(gms).await;
+    }
+    gms.leave().await;
+}
+
+async fn finish(gms: &Gms, pump: Pump) -> StopReason {
+    let reason = gms.stopped().await;
+    pump.close(FLUSH).await;
+    reason
+}
+
+fn end(reason: &StopReason, own_key: &OwnKey) -> Result<Code, Failure> {
+    let code = match reason {
+        StopReason::Left => return Ok(Code::Success),
+        StopReason::JoinFailed(_) | StopReason::SharedSeedName(_) => Code::NotJoined,
+        StopReason::Excluded | StopReason::LetGo => Code::Excluded,
+        _ => Code::Fault,
+    };
+    let mut sentence = reason.to_string();
+    if access::is_end_about_keys(reason) {
+        sentence.push_str(&format!("\n  {own_key}"));
+    }
+    Err(Failure { code, sentence })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn who_is_told_to_end_waits_for_no_file() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let (free, hang) = mpsc::channel::<()>();
+        let prepare = async move { hang.recv().map_err(|_| Failure::fault("freed")) };
+        let told = runtime.block_on(unless_told(prepare, async {})).unwrap_err();
+        assert!(told.sentence.starts_with("told to end before the member had started"), "{told}");
+        drop(free);
+        let opened = runtime.block_on(unless_told(async { Ok(7) }, std::future::pending()));
+        assert_eq!(opened.unwrap(), 7);
+    }
+
+    /// What sleeps when its runtime ends panics.
+    #[test]
+    fn nothing_sleeps_on_after_the_end_was_told() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let (sleeps, is_over) = mpsc::channel::<()>();
+        let prepare = async move {
+            let _sleeps = sleeps;
+            std::future::pending::<Result<(), Failure>>().await
+        };
+        runtime.block_on(unless_told(prepare, async {})).unwrap_err();
+        assert_eq!(is_over.try_recv(), Err(mpsc::TryRecvError::Disconnected));
+    }
+}

@@ -1,0 +1,86 @@
+//! Passes events on: to stdout, to the history that HTTP readers follow, to the program of `--on-event`. None of them
+//! is waited for.
+
+use std::io;
+use std::time::Duration;
+
+use gms_api::Event;
+use gms_core::StampedEvent;
+use gms_http::daemon::{LineSink, Lines as _, Recorder};
+
+use super::access::OwnKey;
+use super::on_event::OnEvent;
+use super::service;
+use crate::args::OutsideArgs;
+use crate::exit::Failure;
+use crate::render::{event_line, json, show};
+
+/// Lines that wait for stdout.
+const QUEUE_LINES: usize = 1024;
+
+/// Where events go.
+pub(super) struct Pump {
+    json: bool,
+    stdout: LineSink,
+    recorder: Recorder,
+    on_event: Option<OnEvent>,
+    own_key: OwnKey,
+}
+
+impl Pump {
+    /// Starts the far ends and tells `started`.
+    /// Where a program of the user's has stdout, events go to stderr.
+    pub(super) fn start(
+        args: &OutsideArgs,
+        recorder: Recorder,
+        started: &Event,
+        own_key: OwnKey,
+        has_program: bool,
+    ) -> Result<Self, Failure> {
+        let lost: fn(u64) -> String = if args.json {
+            |missed| format!("{{\"event\":\"lagged\",\"missed\":{missed}}}\n")
+        } else {
+            |missed| format!("{missed} events are missing here: stdout was not read in time\n")
+        };
+        let out: Box<dyn io::Write + Send> =
+            if has_program { Box::new(io::stderr()) } else { Box::new(io::stdout()) };
+        let stdout = LineSink::spawn("gms-stdout", QUEUE_LINES, out, lost).map_err(|error| {
+            Failure::fault(format!("no thread can be started ({error}): raise this process's limits"))
+        })?;
+        let mut pump = Self {
+            json: args.json,
+            stdout,
+            recorder,
+            on_event: args.on_event.clone().map(OnEvent::start),
+            own_key,
+        };
+        pump.print(started);
+        Ok(pump)
+    }
+
+    /// Passes one event on.
+    pub(super) fn tell(&mut self, stamped: &StampedEvent) {
+        let mut event = self.recorder.describe(stamped);
+        self.own_key.advise(&stamped.event, &mut event.kind);
+        // First, so that a script which reacts to the printed line finds the event over HTTP.
+        self.recorder.record(&event);
+        self.print(&event);
+        service::tell(&event);
+    }
+
+    fn print(&mut self, event: &Event) {
+        if let Some(on_event) = &mut self.on_event {
+            on_event.push(json(event));
+        }
+        self.stdout.push(show(event, self.json, event_line).into_bytes());
+    }
+
+    /// Ends readers, and waits for what is queued, at most for `timeout`.
+    pub(super) async fn close(self, timeout: Duration) {
+        self.recorder.close(timeout);
+        if let Some(on_event) = self.on_event {
+            on_event.close(timeout).await;
+        }
+        self.stdout.flush(timeout);
+    }
+}

@@ -1,0 +1,115 @@
+//! From flags to the member's configuration.
+
+use std::time::Duration;
+
+use gms_core::config::TimingOverrides;
+use gms_core::{Builder, Gms, StartError};
+
+use super::access;
+use crate::args::{ProfileName, RunArgs, TransportName};
+use crate::exit::{Failure, config_sentence};
+
+/// Refuses what is out of bounds, before anything is opened.
+pub(super) fn validate(args: &RunArgs) -> Result<(), Failure> {
+    check_bounds(args)?;
+    access::validate(args)?;
+    if args.transport == TransportName::Udp && args.quic.tls_cert.is_some() {
+        return Err(Failure::usage(
+            "--tls-cert needs --transport quic: over udp, members have a key (--key) instead of certificates; add that flag, \
+             or leave the certificates out",
+        ));
+    }
+    let hook = args.outside.on_event.as_deref().map_or(Ok(()), crate::daemon::executable::check);
+    hook.map_err(|why| Failure::usage(format!("--on-event {why}")))
+}
+
+/// Refuses what is out of bounds or contradictory on any machine.
+pub(crate) fn check_bounds(args: &RunArgs) -> Result<(), Failure> {
+    if args.sentinel.no_sentinel && args.sentinel.hang_timeout.is_some() {
+        return Err(Failure::usage("--hang-timeout needs the sentinel: leave --no-sentinel out"));
+    }
+    if args.key.is_some() && args.transport == TransportName::Quic {
+        return Err(Failure::usage(
+            "--key needs --transport udp: over quic, members have certificates (see `gms certs`)",
+        ));
+    }
+    builder(args)?.check().map_err(|error| Failure::usage(start_sentence(&error)))
+}
+
+/// Why the member can't start; settings have the names of their flags.
+pub(super) fn start_sentence(error: &StartError) -> String {
+    match error {
+        StartError::Config(error) => config_sentence(error),
+        _ => error.to_string(),
+    }
+}
+
+/// The member that these flags describe.
+pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
+    let mut builder = Gms::builder(args.cluster.clone())
+        .name(name(args)?)
+        .join(args.join.clone())
+        // Other members with the default may listen on IPv4 alone.
+        .prefer_ipv4(args.bind.is_none())
+        .timing(timing(args))
+        .rejoin(!args.member.no_rejoin);
+    if let Some(timeout) = args.member.leave_timeout {
+        builder = builder.leave_timeout(timeout);
+    }
+    if let Some(timeout) = args.member.join_timeout {
+        builder = builder.join_timeout(timeout);
+    }
+    if let Some(seat) = &args.member.seat {
+        builder = builder.seat(seat.clone());
+    }
+    if let Some(file) = &args.member.token_file {
+        builder = builder.token_file(file);
+    }
+    if let Some(dir) = &args.member.state_dir {
+        builder = builder.state_dir(dir);
+    }
+    if let Some(addr) = args.advertise {
+        builder = builder.advertise(addr);
+    }
+    for (key, value) in &args.member.tag {
+        builder = builder.tag(key.clone(), value.clone());
+    }
+    Ok(builder)
+}
+
+/// The flags with the seeds that a member would use: those in its state directory, if there are any.
+pub(super) fn with_stored_seeds(args: &RunArgs) -> Result<RunArgs, Failure> {
+    let mut args = args.clone();
+    if let Some(seeds) = builder(&args)?.stored_seeds().map_err(|error| Failure::usage(error.to_string()))? {
+        args.join = seeds.names().iter().map(ToString::to_string).collect();
+    }
+    Ok(args)
+}
+
+pub(super) fn name(args: &RunArgs) -> Result<String, Failure> {
+    if let Some(name) = &args.name {
+        return Ok(name.clone());
+    }
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    if host.is_empty() {
+        Err(Failure::usage("this host has no name: give the member one with --name"))
+    } else {
+        Ok(host)
+    }
+}
+
+/// T, where the flags say it.
+pub(super) fn member_timeout(args: &RunArgs) -> Option<Duration> {
+    args.timing.member_timeout.or_else(|| args.timing.profile.map(ProfileName::member_timeout))
+}
+
+pub(super) fn timing(args: &RunArgs) -> TimingOverrides {
+    let timing = &args.timing;
+    TimingOverrides {
+        member_timeout: member_timeout(args),
+        heartbeat_interval: timing.heartbeat_interval,
+        refused_grace: timing.refused_grace,
+        heartbeat_recipients: timing.heartbeat_recipients,
+        crash_detection: timing.crash_detection,
+    }
+}

@@ -1,0 +1,66 @@
+//! The Unix socket on which a member serves the programs of its host.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::Mode;
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, bind, listen, socket_with};
+use rustix::process::umask;
+
+use crate::exit::Failure;
+
+/// The socket's file. Dropping this removes it.
+pub(super) struct SocketFile {
+    path: PathBuf,
+    inode: u64,
+}
+
+impl Drop for SocketFile {
+    fn drop(&mut self) {
+        // The next member may have replaced it already.
+        if self.path.symlink_metadata().is_ok_and(|file| file.ino() == self.inode) {
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+pub(super) fn open(path: &Path, mode: u32) -> Result<(UnixListener, SocketFile), Failure> {
+    try_open(path, mode).map_err(|error| {
+        let why = match error.kind() {
+            ErrorKind::AddrInUse if is_socket(path) => {
+                "is in use: stop the other member, or choose another path"
+            }
+            ErrorKind::AddrInUse => "exists and is not a socket: choose another path",
+            ErrorKind::InvalidFilename => "is too long for a socket: use at most 107 bytes",
+            _ => &format!("can't be opened ({error}): choose a path in a writable folder"),
+        };
+        Failure::fault(format!("--socket {} {why}", path.display()))
+    })
+}
+
+fn try_open(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
+    let address = SocketAddrUnix::new(path)?;
+    path.parent().map(fs::create_dir_all).transpose()?;
+    // A killed member leaves its file behind.
+    if is_socket(path)
+        && UnixStream::connect(path).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+    {
+        fs::remove_file(path)?;
+    }
+    let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    // A client that met the file with a narrower mode would give up. No other thread creates files yet.
+    let usual = umask(Mode::from_raw_mode(!mode & 0o777));
+    let bound = bind(&socket, &address);
+    umask(usual);
+    bound?;
+    let file = SocketFile { path: path.into(), inode: path.symlink_metadata()?.ino() };
+    listen(&socket, i32::MAX)?;
+    Ok((socket.into(), file))
+}
+
+fn is_socket(path: &Path) -> bool {
+    path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket())
+}

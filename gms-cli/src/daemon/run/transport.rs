@@ -1,0 +1,218 @@
+//! What carries the messages: opened as the flags say, handed to the member, given new keys and certificates at SIGHUP.
+
+use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use gms_core::{Builder, EventStream, Gms, StartError, Transport};
+use gms_quic::{BindError, Certificates, Identity, QuicTransport, TlsError, TlsFiles, TlsPart};
+use gms_udp::{Keys, Protection, UdpTransport};
+use tokio::signal::unix::Signal;
+
+use super::access;
+use crate::args::{RunArgs, TransportName};
+use crate::daemon::lead::Watches;
+use crate::exit::Failure;
+
+/// A transport that is open.
+pub(super) enum Opened {
+    /// UDP and TCP.
+    Udp(UdpTransport),
+    /// QUIC.
+    Quic(QuicTransport),
+}
+
+impl Opened {
+    /// Opens what the flags name.
+    pub(super) async fn open(args: &RunArgs, bind: SocketAddr, hangup: Signal) -> Result<Self, Failure> {
+        Self::open_sharing(args, bind, hangup, None).await
+    }
+
+    /// The same, and gives `watches` every connection through which another member watches this one.
+    pub(super) async fn open_sharing(
+        args: &RunArgs,
+        bind: SocketAddr,
+        hangup: Signal,
+        watches: Option<Arc<Watches>>,
+    ) -> Result<Self, Failure> {
+        let bind = bind.to_string();
+        match args.transport {
+            TransportName::Udp => {
+                let mut builder = UdpTransport::builder().spare_sockets(true);
+                if let Some(file) = &args.key {
+                    builder = builder.keys(crate::files::read_keys(file)?);
+                }
+                if let Some(watches) = watches {
+                    builder = builder.share_watches(move |connection| watches.keep(connection));
+                }
+                let bound = builder.bind(&bind).await.map_err(|error| fault("--bind", &error))?;
+                let keys = bound.keys();
+                if let Some(file) = &args.key {
+                    tell(file, &keys);
+                }
+                reload_at(hangup, args.key.clone().map(|file| Secrets::Keys(file, keys)));
+                Ok(Self::Udp(bound))
+            }
+            TransportName::Quic => {
+                let mut builder =
+                    QuicTransport::builder(&args.cluster).identity(identity(args)).spare_sockets(true);
+                if let Some(timeout) = super::settings::member_timeout(args) {
+                    builder = builder.member_timeout(timeout);
+                }
+                if let Some(watches) = watches {
+                    builder = builder.share_watches(move |connection| watches.keep(connection));
+                }
+                match builder.bind(&bind).await {
+                    Ok(transport) => {
+                        let is_closed = !access::is_open(args);
+                        reload_at(hangup, is_closed.then(|| Secrets::Certificates(transport.certificates())));
+                        Ok(Self::Quic(transport))
+                    }
+                    Err(BindError::Tls(error)) => Err(Failure::usage(unfit(&error))),
+                    Err(error) => Err(fault("--bind", &error)),
+                }
+            }
+        }
+    }
+
+    /// Its keys, over a transport that has some.
+    pub(super) fn keys(&self) -> Option<Keys> {
+        match self {
+            Self::Udp(transport) => Some(transport.keys()),
+            Self::Quic(_) => None,
+        }
+    }
+
+    /// Duplicates of its sockets. Nobody takes this process for gone while they are open.
+    pub(super) fn take_spare_sockets(&mut self) -> Vec<OwnedFd> {
+        match self {
+            Self::Udp(transport) => transport.take_spare_sockets(),
+            Self::Quic(transport) => transport.take_spare_sockets(),
+        }
+    }
+
+    /// The transport alone, without a member.
+    pub(super) fn into_transport(self) -> Box<dyn Transport> {
+        match self {
+            Self::Udp(transport) => Box::new(transport),
+            Self::Quic(transport) => Box::new(transport),
+        }
+    }
+
+    /// Starts the member over it.
+    pub(super) async fn start(self, builder: Builder) -> Result<(Gms, EventStream), StartError> {
+        match self {
+            Self::Udp(transport) => builder.start(transport).await,
+            Self::Quic(transport) => builder.start(transport).await,
+        }
+    }
+}
+
+fn fault(flag: &str, error: &dyn std::fmt::Display) -> Failure {
+    Failure::fault(format!("{flag}: {error}"))
+}
+
+/// What is wrong with certificates, under the name of the flag that named the culprit.
+fn unfit(error: &TlsError) -> String {
+    let TlsError::File { part, file, fault } = error else { return error.to_string() };
+    let flag = match part {
+        TlsPart::Cert => "--tls-cert",
+        TlsPart::Key => "--tls-key",
+        TlsPart::Ca => "--tls-ca",
+    };
+    format!("{flag} {}: {fault}", file.display())
+}
+
+fn identity(args: &RunArgs) -> Identity {
+    match (&args.quic.tls_cert, &args.quic.tls_key, &args.quic.tls_ca) {
+        (Some(cert), Some(key), Some(ca)) => {
+            Identity::Files(TlsFiles { cert: cert.clone(), key: key.clone(), ca: ca.clone() })
+        }
+        _ => Identity::SelfSigned,
+    }
+}
+
+/// What is read again at SIGHUP.
+#[derive(Clone)]
+enum Secrets {
+    Certificates(Certificates),
+    Keys(PathBuf, Keys),
+}
+
+impl Secrets {
+    /// Reads them; says what became of it.
+    fn reload(&self) -> Result<(), String> {
+        match self {
+            Self::Certificates(certificates) => {
+                certificates
+                    .reload()
+                    .map_err(|error| format!("{}; the certificates in use stay", unfit(&error)))?;
+                tracing::info!("certificates were read again; connections made from here on use them");
+            }
+            Self::Keys(file, keys) => {
+                let read = crate::files::read_keys(file)
+                    .map_err(|error| format!("{}; the keys in use stay", error.sentence))?;
+                keys.replace(read);
+                tell(file, keys);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Says which keys are in use.
+fn tell(file: &Path, keys: &Keys) {
+    let own = access::OwnKey { file: Some(file.to_owned()), keys: Some(keys.clone()) };
+    tracing::info!("{own}");
+    if keys.status().own.contains(&Protection::Insecure) {
+        tracing::warn!(
+            "members without a key are accepted until the line `insecure` is removed from {}",
+            file.display()
+        );
+    }
+}
+
+/// Reads keys or certificates again at each SIGHUP, or says that there are none.
+fn reload_at(mut hangup: Signal, secrets: Option<Secrets>) {
+    tokio::spawn(async move {
+        while hangup.recv().await.is_some() {
+            let Some(secrets) = secrets.clone() else {
+                tracing::info!("SIGHUP: there is no key or certificate to read again; the member goes on");
+                continue;
+            };
+            match off_the_runtime(move || secrets.reload()).await {
+                None => tracing::error!("reading keys or certificates broke off; those in use stay"),
+                Some(Ok(())) => {}
+                Some(Err(error)) => tracing::error!("{error}"),
+            }
+        }
+    });
+}
+
+/// What `read` gives, while all else goes on: a file system that hangs must not keep the member from its signals.
+pub(super) async fn off_the_runtime<T: Send + 'static>(
+    read: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    tokio::task::spawn_blocking(read).await.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn files_that_hang_hold_nothing_up() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let (free, hang) = mpsc::channel();
+        let read = runtime.block_on(async {
+            let reading = off_the_runtime(move || hang.recv_timeout(Duration::from_secs(60)));
+            let other = async { free.send(()).unwrap() };
+            tokio::join!(reading, other).0
+        });
+        assert_eq!(read, Some(Ok(())));
+    }
+}

@@ -1,0 +1,158 @@
+use gms_api::testing::sample;
+use serde_json::{Value, json};
+
+use super::*;
+
+const NOW: &str = "2026-01-02T04:00:00Z";
+
+fn view(state: &str) -> Value {
+    let member = |name: &str| json!({ "name": name, "status": "alive", "loss_in": 0.0, "loss_out": 0.1 });
+    json!({
+        "cluster": "orders", "me": "a", "state": state, "view": 7, "coordinator": "a", "version": "1",
+        "quorum": { "seeds": 3, "needed": 2, "reachable": 3, "may_lose": 1 }, "rest_left_ms": 0,
+        "members": [member("a"), member("b"), member("c")],
+    })
+}
+
+fn seeds() -> Value {
+    let seed = |name: &str| json!({ "name": name, "member": name, "reachable": true, "answer": null });
+    json!({ "seeds": [seed("a"), seed("b"), seed("c")], "outdated": [] })
+}
+
+fn judged(view: &Value, seeds: &Value, history: &Value) -> (Code, Vec<String>) {
+    let health = Health::of(
+        &sample(view.clone()),
+        &sample(seeds.clone()),
+        &sample(json!({})),
+        &sample(history.clone()),
+        NOW.parse().unwrap(),
+    );
+    let problems = health.problems.into_iter().map(|it| format!("{} -> {}", it.what, it.next));
+    (health.health.code(), problems.collect())
+}
+
+#[test]
+fn a_cluster_without_problems_is_healthy() {
+    assert_eq!(judged(&view("member"), &seeds(), &json!({})), (Code::Success, vec![]));
+}
+
+#[test]
+fn missing_seeds_and_bad_links_degrade_it() {
+    let (mut view, mut seeds) = (view("member"), seeds());
+    view["quorum"]["may_lose"] = json!(0);
+    view["members"][1]["loss_in"] = json!(0.25);
+    view["members"][2]["status"] = json!("checking");
+    view["members"][2]["silent_for_ms"] = json!(6000);
+    seeds["seeds"][2] =
+        json!({ "name": "c:1", "member": null, "reachable": false, "answer": "refused the connection" });
+    seeds["outdated"] = json!(["b"]);
+    let expected = [
+        "Seed c:1 refused the connection. No further seed may fail. -> start the member at c:1, or repair its network",
+        "Packets get lost: 25 % from b, 10 % to b. -> look at the network between a and b",
+        "c may have failed: it is being checked, after 6000 ms of silence. -> gms why c",
+        "b was started with another --join list than the cluster has. -> gms seeds shows the right list: restart the member with it",
+    ];
+    let (code, problems) = judged(&view, &seeds, &json!({}));
+    assert_eq!((code, problems), (Code::Degraded, expected.map(String::from).to_vec()));
+}
+
+#[test]
+fn a_majority_that_has_just_died_is_missed_before_the_lease_ends() {
+    let mut view = view("member");
+    view["quorum"]["reachable"] = json!(1);
+    let (code, problems) = judged(&view, &seeds(), &json!({}));
+    assert_eq!((code, problems.len()), (Code::NoMajority, 1));
+    assert!(problems[0].starts_with("a has just lost the majority of the seeds"), "{problems:?}");
+}
+
+#[test]
+fn a_member_that_only_answers_is_not_healthy() {
+    let mut view = view("member");
+    view["timing"] = json!({ "member_timeout_ms": 1000 });
+    view["members"][2]["silent_for_ms"] = json!(1900);
+    assert_eq!(judged(&view, &seeds(), &json!({})).0, Code::Success);
+    view["members"][2]["silent_for_ms"] = json!(15_130);
+    let (code, problems) = judged(&view, &seeds(), &json!({}));
+    assert_eq!(code, Code::Degraded);
+    assert!(
+        problems[0].starts_with("c answers when it is asked, but has sent nothing for 15 s."),
+        "{problems:?}"
+    );
+    view["quorum"]["reachable"] = json!(1);
+    let (_, problems) = judged(&view, &seeds(), &json!({}));
+    assert!(!problems.concat().contains("c answers"), "{problems:?}");
+}
+
+#[test]
+fn a_silent_seed_may_have_another_key() {
+    let mut seeds = seeds();
+    seeds["seeds"][2] = json!({ "name": "c:1", "reachable": false, "answer": "does not answer" });
+    let (_, problems) = judged(&view("member"), &seeds, &json!({}));
+    assert!(problems[0].ends_with("-> start the member at c:1, repair its network, or correct its --key"));
+}
+
+#[test]
+fn a_failed_member_is_missed_for_an_hour() {
+    let crash = |at: &str, name: &str| json!({ "at": at, "crashed": [name] });
+    let history = json!({ "views": [
+        crash("2026-01-02T02:59:59Z", "long-ago"),
+        crash("2026-01-02T03:15:00Z", "d"),
+        crash("2026-01-02T03:45:00Z", "d"),
+        crash("2026-01-02T03:46:00Z", "c"),
+        crash("2026-01-02T03:47:00Z", "e"),
+        { "at": "2026-01-02T03:50:00Z", "joined": ["e"] },
+        { "at": "2026-01-02T03:51:00Z", "left": ["e"] },
+    ]});
+    let (code, problems) = judged(&view("member"), &seeds(), &history);
+    assert_eq!(problems, ["d failed 15 min ago and has not come back. -> gms why d"]);
+    assert_eq!(code, Code::Degraded);
+}
+
+#[test]
+fn who_can_not_act_has_no_majority() {
+    for (state, code) in [
+        ("isolated", Code::NoMajority),
+        ("joining", Code::NoMajority),
+        ("excluded", Code::NoMajority),
+        ("hibernating", Code::NoMajority),
+        ("resting", Code::Degraded),
+        ("leaving", Code::Degraded),
+    ] {
+        let (judged, problems) = judged(&view(state), &seeds(), &json!({}));
+        assert_eq!((judged, problems.len()), (code, 1), "{state}: {problems:?}");
+    }
+}
+
+#[test]
+fn members_that_drain_are_named_and_healthy() {
+    let mut view = view("member");
+    view["members"][1]["drains"] = json!(true);
+    let health = with_roles(view, seeds(), json!([]));
+    assert_eq!((health.health.code(), &json!(health)["draining"]), (Code::Success, &json!(["b"])));
+}
+
+fn with_roles(view: Value, seeds: Value, roles: Value) -> Health {
+    let roles = sample(json!({ "roles": roles }));
+    Health::of(&sample(view), &sample(seeds), &roles, &sample(json!({})), NOW.parse().unwrap())
+}
+
+#[test]
+fn a_new_cluster_is_starting_unless_misconfigured() {
+    let mut seeds = seeds();
+    seeds["seeds"][2]["reachable"] = json!(false);
+    let job = json!([{ "job": { "problems": [{ "kind": "job_starting" }] } }]);
+    let grade = |state, seeds: &Value| with_roles(view(state), seeds.clone(), job.clone()).health;
+    assert_eq!(grade("resting", &seeds), Grade::Starting);
+    assert_eq!(grade("member", &self::seeds()), Grade::Starting);
+    assert_eq!(grade("member", &seeds), Grade::Degraded);
+    seeds["seeds"][2]["misfit"] = json!(true);
+    assert_eq!(grade("resting", &seeds), Grade::Degraded);
+}
+
+#[test]
+fn old_members_show_jobs_without_an_owner() {
+    let role = |name, state| json!({ "role": name, "state": state });
+    let roles = json!([role("a", "owned"), role("b", "free"), { "state": "free", "lock": true }]);
+    let problems = with_roles(view("member"), seeds(), roles).problems;
+    assert_eq!(problems, [Problem { what: "b has no owner.".into(), next: "gms roles".into() }]);
+}

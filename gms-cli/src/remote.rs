@@ -1,0 +1,95 @@
+//! The member that a command asks: a client from the flags, and errors that name the flags.
+
+use std::io::ErrorKind::{ConnectionRefused, PermissionDenied};
+
+use gms_api::client::{Blocking, Client, Error, ErrorKind};
+
+use crate::args::{At, Secret};
+use crate::exit::Failure;
+use crate::files;
+
+/// A client for commands that only read.
+pub(crate) fn reader(at: &At) -> Result<Blocking, Failure> {
+    writer(at, &Secret { http_secret: None })
+}
+
+/// The same for the first address alone, where another member's answer would mislead.
+pub(crate) fn first_reader(at: &At) -> Result<Blocking, Failure> {
+    reader(&At { at: at.at.split(',').take(1).collect(), ..at.clone() })
+}
+
+/// A client for commands that change something.
+pub(crate) fn writer(at: &At, secret: &Secret) -> Result<Blocking, Failure> {
+    Blocking::new(client(at, secret)?).map_err(|error| {
+        Failure::fault(format!("no runtime can be started ({error}): look at the limits of this process"))
+    })
+}
+
+/// The same for a command with its own runtime.
+pub(crate) fn client(at: &At, secret: &Secret) -> Result<Client, Failure> {
+    let mut client = Client::new(&at.at).with_timeout(at.timeout);
+    // The users of a socket need no secret, and may be unable to read the member's.
+    let uses_tcp = at.at.split(',').any(|address| !address.starts_with("unix:"));
+    if let Some(file) = secret.http_secret.as_ref().filter(|_| uses_tcp) {
+        client = client.with_secret(files::read_secret(file)?);
+    }
+    if at.at.split(',').any(|address| address.starts_with("https://")) {
+        client = with_ca(client, at)?;
+    }
+    Ok(client)
+}
+
+fn with_ca(client: Client, at: &At) -> Result<Client, Failure> {
+    let Some(file) = &at.http_ca else {
+        let why = format!("--at {} needs --http-ca FILE, with the CA that signed its certificate", at.at);
+        return Err(Failure::usage(why));
+    };
+    let wrong = |why: &str| Failure::usage(format!("--http-ca {} {why}", file.display()));
+    let pem = files::read_text(file)
+        .map_err(|error| wrong(&format!("can't be read ({error}): name a readable PEM file")))?;
+    client.with_ca(pem.as_bytes()).map_err(|_| wrong("holds no certificate: name a PEM file with one"))
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let at = &error.address;
+        Self::fault(match &error.kind {
+            ErrorKind::Refused(problem) => gms_text::escape(&problem.detail).into_owned(),
+            ErrorKind::Unreachable(why) if why.kind() == PermissionDenied && at.starts_with("unix:") => {
+                format!(
+                    "this user may not use {at}: join the socket's group, or start the member with another --socket-mode"
+                )
+            }
+            ErrorKind::Unreachable(why) => format!(
+                "no member answers at {at} ({}): start one with gms run, or name the address of a running one with --at",
+                if why.kind() == ConnectionRefused { "connection refused".into() } else { why.to_string() }
+            ),
+            ErrorKind::Untrusted(why) => format!(
+                "{at} can't be trusted ({why}): name the CA of its certificate with --http-ca, and ask for a name that \
+                 the certificate contains"
+            ),
+            ErrorKind::TimedOut(time) => format!(
+                "the member at {at} did not answer within {}: it may be stopped or overloaded; look at it, or wait \
+                 longer with --timeout",
+                humantime::format_duration(*time)
+            ),
+            ErrorKind::Broken(why) if at.starts_with("unix:") => {
+                format!("{at} broke the connection ({why}): check that the member still runs")
+            }
+            ErrorKind::Broken(why) => format!(
+                "{at} broke the connection ({why}): it must be the member's --http address, not its --bind, and begin \
+                 with https:// if the member has --http-cert"
+            ),
+            ErrorKind::Truncated => {
+                format!("the answer from {at} broke off: check that the member still runs, and try again")
+            }
+            ErrorKind::Unexpected(why) if at.starts_with("unix:") => {
+                format!("what answers at {at} is no gms member ({why}): name a member's --socket with --at")
+            }
+            ErrorKind::Unexpected(why) => format!(
+                "what answers at {at} is no gms member ({why}): name a member's --http address with --at"
+            ),
+            _ => error.to_string(),
+        })
+    }
+}

@@ -1,0 +1,93 @@
+//! Jobs and locks as a table.
+
+use gms_api::{Candidate, JobState, Role, RoleState, Roles};
+use gms_core::roles::label;
+use jiff::Timestamp;
+
+use super::{Paint, Tone, aligned, stale_note};
+
+const HEADINGS: [&str; 9] =
+    ["ROLE", "OWNER", "SINCE", "STATE", "RESTARTS", "LAST RESULT", "NEXT RUN", "TOKEN", "CANDIDATES"];
+
+/// The table of `gms roles`.
+pub(crate) fn roles_table(roles: &Roles, now: Timestamp, paint: Paint) -> String {
+    if roles.roles.is_empty() && roles.stale != Some(true) {
+        return String::from("no member wants a role");
+    }
+    let rows = role_rows::<{ HEADINGS.len() }>(&roles.roles, now);
+    let mut out = paint.dim(&rows[0].0);
+    out.extend(rows[1..].iter().map(|(line, tone)| format!("\n{}", paint.tone(*tone, line))));
+    out + &stale_note(roles.stale, paint)
+}
+
+/// The headings and a line for each role, with the first `N` columns.
+pub(crate) fn role_rows<const N: usize>(roles: &[Role], now: Timestamp) -> Vec<(String, Tone)> {
+    let all = std::iter::once(HEADINGS.map(String::from)).chain(roles.iter().map(|role| cells(role, now)));
+    let rows: Vec<[String; N]> = all.map(|row| std::array::from_fn(|n| row[n].clone())).collect();
+    aligned(&rows).into_iter().zip(std::iter::once(Tone::Plain).chain(roles.iter().map(tone))).collect()
+}
+
+fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {
+    let job = role.job.as_ref();
+    let seconds_ago = |at: &String| Some(now.duration_since(at.parse().ok()?).as_secs());
+    let since = job.and_then(|job| seconds_ago(job.since.as_ref()?)).map(|ago| format!("{} ago", span(ago)));
+    let next = job.and_then(|job| seconds_ago(job.next_run.as_ref()?));
+    let candidates = match job.filter(|job| !job.candidates.is_empty()) {
+        Some(job) => job.candidates.iter().map(candidate).collect(),
+        None => role.candidates.clone(),
+    };
+    [
+        Some(label(&role.role).into_owned()),
+        Some(owner(role)),
+        since.or_else(|| (role.since_view > 0).then(|| format!("view {}", role.since_view))),
+        Some(role.condition().into()),
+        job.map(|job| job.restarts.to_string()),
+        job.and_then(|job| job.last_result.clone()),
+        next.map(|ago| if ago > 0 { format!("{} late", span(ago)) } else { format!("in {}", span(-ago)) }),
+        role.token.map(|token| token.to_string()),
+        (!candidates.is_empty()).then(|| candidates.join(", ")),
+    ]
+    .map(|cell| cell.unwrap_or_else(|| "-".into()))
+}
+
+/// Who has the role, and who gets it next.
+fn owner(role: &Role) -> String {
+    match (&role.state, &role.owner, &role.moves_to) {
+        (RoleState::Owned, Some(owner), Some(next)) => format!("{owner} (moves to {next})"),
+        (RoleState::Owned, Some(owner), None) => owner.clone(),
+        (RoleState::Stale, ..) => {
+            format!("(unknown, was {})", role.last_owner.as_deref().unwrap_or("nobody"))
+        }
+        (RoleState::Blocked, ..) => String::from("(waits until the last one has stopped)"),
+        (RoleState::Free, ..) => String::from("(nobody)"),
+        (other, ..) => format!("({other})"),
+    }
+}
+
+fn candidate(Candidate { name, priority, obstacle, .. }: &Candidate) -> String {
+    let priority = (*priority != 0).then(|| format!("priority {priority}"));
+    let notes: Vec<_> = priority.into_iter().chain(obstacle.iter().map(|it| it.replace('_', " "))).collect();
+    if notes.is_empty() { name.clone() } else { format!("{name} ({})", notes.join(", ")) }
+}
+
+fn tone(role: &Role) -> Tone {
+    match &role.job {
+        Some(job) if job.problems.is_empty() => Tone::Plain,
+        Some(job) => match job.state {
+            JobState::Running | JobState::Scheduled | JobState::Starting | JobState::Moving => Tone::Warn,
+            _ => Tone::Bad,
+        },
+        None if role.owner.is_some() => Tone::Plain,
+        None => Tone::Warn,
+    }
+}
+
+/// Seconds in short. Another host's clock may be ahead, which counts as zero.
+fn span(seconds: i64) -> String {
+    match seconds {
+        ..60 => format!("{}s", seconds.max(0)),
+        60..3600 => format!("{}m", seconds / 60),
+        3600..172_800 => format!("{}h{:02}m", seconds / 3600, seconds / 60 % 60),
+        _ => format!("{}d", seconds / 86_400),
+    }
+}

@@ -1,0 +1,151 @@
+//! When a job runs: the five fields of `crontab(5)`, its nicknames, or `@every`.
+//!
+//! Times are Unix milliseconds, as in the view.
+
+use std::time::Duration;
+
+use croner::Cron;
+use croner::parser::{CronParser, FixedTimeRule};
+use gms_core::roles::{SCHEDULE_BYTES_MAX, key_hash};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
+
+/// The name of each field, and its values.
+const FIELDS: [(&str, &str); 5] = [
+    ("minute", "0 to 59"),
+    ("hour", "0 to 23"),
+    ("day of month", "1 to 31"),
+    ("month", "1 to 12 or jan to dec"),
+    ("day of week", "0 to 7 or sun to sat"),
+];
+const PERIOD_MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
+
+/// The value of `--schedule`.
+#[derive(Clone, Debug)]
+pub(crate) enum Expression {
+    /// Counted from 1970, so that all hosts get the same times.
+    Every(Duration),
+    Cron(Box<Cron>),
+}
+
+impl Expression {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        if let Some(period) = text.trim().strip_prefix("@every") {
+            return Self::every(period.trim());
+        }
+        let text = text.trim().to_ascii_lowercase();
+        Self::cron(match text.as_str() {
+            "@yearly" | "@annually" => "0 0 1 1 *",
+            "@monthly" => "0 0 1 * *",
+            "@weekly" => "0 0 * * 0",
+            "@daily" | "@midnight" => "0 0 * * *",
+            "@hourly" => "0 * * * *",
+            other if other.starts_with('@') => {
+                return Err("write @hourly, @daily, @weekly, @monthly, @yearly or \"@every 10s\"".into());
+            }
+            fields => fields,
+        })
+    }
+
+    fn every(period: &str) -> Result<Self, String> {
+        let fits =
+            |period: &Duration| !period.is_zero() && period.subsec_nanos() == 0 && *period <= PERIOD_MAX;
+        let period = humantime::parse_duration(period).ok().filter(fits);
+        period
+            .map(Self::Every)
+            .ok_or_else(|| "@every takes whole seconds from 1s to 366d, as in \"@every 10s\"".into())
+    }
+
+    fn cron(text: &str) -> Result<Self, String> {
+        let fields: Vec<&str> = text.split_whitespace().collect();
+        let [minute, hour, day, month, weekday] = fields[..] else {
+            return Err(format!(
+                "a schedule has 5 fields, not {}: write \"MINUTE HOUR DAY MONTH WEEKDAY\", such as \"0 3 * * *\"",
+                fields.len()
+            ));
+        };
+        // croner's errors don't name the field.
+        for (place, (name, values)) in FIELDS.into_iter().enumerate() {
+            let mut alone = ["*"; 5];
+            alone[place] = fields[place];
+            if CronParser::new().parse(&alone.join(" ")).is_err() {
+                return Err(format!(
+                    "the {name} field can't be {:?}: it takes {values}, as in *, 1,3, 1-5 or */2",
+                    fields[place]
+                ));
+            }
+        }
+        // cron looks only at the first character, so it treats `*/2` like `*` in both rules. croner's defaults differ.
+        let has_star = |pair: [&str; 2]| pair.iter().any(|field| field.starts_with('*'));
+        let on_clock_change =
+            if has_star([minute, hour]) { FixedTimeRule::NoWildcard } else { FixedTimeRule::All };
+        let parser =
+            CronParser::builder().dom_and_dow(has_star([day, weekday])).fixed_time_rule(on_clock_change);
+        let cron = parser.build().parse(&fields.join(" ")).map_err(|error| error.to_string())?;
+        if cron
+            .find_next_occurrence(&ZonedDateTime::new(Timestamp::UNIX_EPOCH, TimeZone::UTC), false)
+            .is_err()
+        {
+            return Err(format!("it never fires: change the day of month ({day}) or the month ({month})"));
+        }
+        Ok(Self::Cron(Box::new(cron)))
+    }
+}
+
+/// Parses the value of `--time-zone`.
+pub(crate) fn time_zone(name: &str) -> Result<TimeZone, String> {
+    if ["UTC", "Etc/UTC"].iter().any(|utc| name.eq_ignore_ascii_case(utc)) {
+        return Ok(TimeZone::UTC);
+    }
+    // `localtime` would look the same on hosts that disagree.
+    let zone =
+        TimeZone::get(name).ok().filter(|zone| zone.iana_name().is_some_and(|name| name != "localtime"));
+    zone.ok_or_else(|| {
+        "unknown time zone: write a name such as Europe/Berlin, and check that tzdata is installed".into()
+    })
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Schedule {
+    pub(crate) expression: Expression,
+    pub(crate) zone: TimeZone,
+}
+
+impl Schedule {
+    /// The first scheduled time that is later than `ms`.
+    pub(crate) fn slot_after(&self, ms: u64) -> Option<u64> {
+        let second = match &self.expression {
+            Expression::Every(period) => (ms / 1000 + 1).checked_next_multiple_of(period.as_secs())?,
+            Expression::Cron(cron) => {
+                let next = cron.find_next_occurrence(&self.local(ms - ms % 1000), false).ok()?;
+                next.timestamp().as_second().try_into().ok()?
+            }
+        };
+        second.checked_mul(1000)
+    }
+
+    pub(crate) fn local(&self, ms: u64) -> ZonedDateTime {
+        ZonedDateTime::new(timestamp(ms), self.zone.clone())
+    }
+
+    /// What candidates compare to find out whether they have the same schedule.
+    pub(crate) fn text(&self) -> String {
+        let text = match &self.expression {
+            Expression::Every(period) => format!("@every {}", humantime::format_duration(*period)),
+            Expression::Cron(cron) => format!("{cron} {}", self.zone.iana_name().unwrap_or("UTC")),
+        };
+        if text.len() <= SCHEDULE_BYTES_MAX {
+            return text;
+        }
+        let end = format!("... ({:08x})", key_hash(&text));
+        format!("{}{end}", &text[..text.floor_char_boundary(SCHEDULE_BYTES_MAX - end.len())])
+    }
+}
+
+/// It is displayed in RFC 3339.
+pub(crate) fn timestamp(ms: u64) -> Timestamp {
+    ms.try_into().ok().and_then(|ms| Timestamp::from_millisecond(ms).ok()).unwrap_or(Timestamp::MAX)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,115 @@
+use super::*;
+
+fn utc(text: &str) -> Schedule {
+    Schedule { expression: Expression::parse(text).unwrap(), zone: TimeZone::UTC }
+}
+
+/// The rules of Europe/Berlin, without the need for tzdata.
+fn berlin(text: &str) -> Schedule {
+    Schedule { zone: TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap(), ..utc(text) }
+}
+
+fn ms(time: &str) -> u64 {
+    time.parse::<Timestamp>().unwrap().as_millisecond().unsigned_abs()
+}
+
+fn next_three(schedule: &Schedule, after: &str, format: &str) -> String {
+    let slots = std::iter::successors(Some(ms(after)), |slot| schedule.slot_after(*slot)).skip(1).take(3);
+    slots.map(|slot| schedule.local(slot).strftime(format).to_string()).collect::<Vec<_>>().join(", ")
+}
+
+#[test]
+fn days_mean_what_crontab_says() {
+    for (texts, expected) in [
+        (&["5 4 * * sun", "5 4 * * 0", "5 4 * * 7", "@weekly"][..], "Sun 01-03, Sun 01-10, Sun 01-17"),
+        (&["0 22 * * 1-5", "0 22 * * Mon-FRI"], "Fri 01-01, Mon 01-04, Tue 01-05"),
+        (&["0 1 * * 6-7", "0 1 * * sat,sun"], "Sat 01-02, Sun 01-03, Sat 01-09"),
+        // Either day field is enough, unless one starts with a star.
+        (&["30 4 2,15 * 5"], "Fri 01-01, Sat 01-02, Fri 01-08"),
+        (&["0 0 */2 * sun"], "Sun 01-03, Sun 01-17, Sun 01-31"),
+        (&["0 0 1-7 * */7"], "Sun 01-03, Sun 02-07, Sun 03-07"),
+        (&["0 0 30 feb mon"], "Mon 02-01, Mon 02-08, Mon 02-15"),
+        (&["0 0 31 * *"], "Sun 01-31, Wed 03-31, Mon 05-31"),
+        (&["0 0 29 2 *"], "Tue 02-29, Sun 02-29, Fri 02-29"),
+        (&["@daily", "@midnight"], "Sat 01-02, Sun 01-03, Mon 01-04"),
+        (&["@monthly"], "Mon 02-01, Mon 03-01, Thu 04-01"),
+        (&["@yearly", "@annually"], "Sat 01-01, Mon 01-01, Tue 01-01"),
+    ] {
+        for text in texts {
+            assert_eq!(next_three(&utc(text), "2027-01-01T00:00Z", "%a %m-%d"), expected, "{text}");
+        }
+    }
+}
+
+#[test]
+fn times_do_not_depend_on_the_start() {
+    for (text, expected) in [
+        ("23 0-23/2 * * *", "00:23:00, 02:23:00, 04:23:00"),
+        ("*/35 * * * *", "00:35:00, 01:00:00, 01:35:00"),
+        ("@hourly", "01:00:00, 02:00:00, 03:00:00"),
+        ("@every 10s", "00:00:10, 00:00:20, 00:00:30"),
+        ("@every 1h30m", "01:30:00, 03:00:00, 04:30:00"),
+    ] {
+        for start in ["2027-01-01T00:00Z", "2027-01-01T00:00:09.999Z"] {
+            assert_eq!(next_three(&utc(text), start, "%T%.f"), expected, "{text}");
+        }
+    }
+}
+
+#[test]
+fn fixed_times_run_once_when_clocks_change() {
+    let (spring, autumn) = ("2027-03-28T01:00+01", "2027-10-31T01:00+02");
+    for (text, night, expected) in [
+        ("30 2 * * *", spring, "28 03:00+0200, 29 02:30+0200, 30 02:30+0200"),
+        ("30 2 * * *", autumn, "31 02:30+0200, 01 02:30+0100, 02 02:30+0100"),
+        ("0 3 * * *", spring, "28 03:00+0200, 29 03:00+0200, 30 03:00+0200"),
+        ("0 3 * * *", autumn, "31 03:00+0100, 01 03:00+0100, 02 03:00+0100"),
+        ("30 2,14 * * *", spring, "28 03:00+0200, 28 14:30+0200, 29 02:30+0200"),
+        ("30 2,14 * * *", autumn, "31 02:30+0200, 31 14:30+0100, 01 02:30+0100"),
+        ("30 * * * *", spring, "28 01:30+0100, 28 03:30+0200, 28 04:30+0200"),
+        ("30 * * * *", autumn, "31 01:30+0200, 31 02:30+0200, 31 02:30+0100"),
+    ] {
+        let schedule = berlin(text);
+        assert_eq!(next_three(&schedule, night, "%d %R%z"), expected, "{text}");
+        // A host that takes over during the night must find the same times.
+        for now in (0..18).map(|step| ms(night) + step * 600_000) {
+            let mut slots = std::iter::successors(Some(ms(night)), |slot| schedule.slot_after(*slot));
+            assert_eq!(schedule.slot_after(now), slots.find(|slot| *slot > now), "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_bad_expression_names_its_mistake() {
+    for (text, mistake) in [
+        ("60 3 * * *", "the minute field"),
+        ("*/0 3 * * *", "the minute field"),
+        ("0 24 * * *", "the hour field"),
+        ("0 22-2 * * *", "the hour field"),
+        ("0 3 0 * *", "the day of month field"),
+        ("0 3 * mär *", "the month field"),
+        ("0 3 * * 8", "the day of week field"),
+        ("0 0 3 * * *", "5 fields, not 6"),
+        ("", "5 fields, not 0"),
+        ("0 0 30 2 *", "never fires"),
+        ("@reboot", "write @hourly"),
+        ("@every", "whole seconds"),
+        ("@every 0s", "whole seconds"),
+        ("@every 1500ms", "whole seconds"),
+        ("@every 9000y", "whole seconds"),
+    ] {
+        let said = Expression::parse(text).unwrap_err();
+        assert!(said.contains(mistake), "{text}: {said}");
+    }
+    for zone in ["Europe/Berlim", "localtime", "Etc/Unknown", ""] {
+        time_zone(zone).unwrap_err();
+    }
+}
+
+#[test]
+fn equal_schedules_have_equal_texts() {
+    assert_eq!(["@weekly", " 0  0 * *\tSun"].map(|text| utc(text).text()), ["0 0 * * 0 UTC"; 2]);
+    assert_eq!(["@every 60s", "@every 1m"].map(|text| utc(text).text()), ["@every 1m"; 2]);
+    let [one, other] = [1, 2].map(|hour| utc(&format!("{}0 {hour} * * *", "59,".repeat(60))).text());
+    assert!(one != other && one.len() == SCHEDULE_BYTES_MAX, "{one}");
+}

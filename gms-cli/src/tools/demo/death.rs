@@ -1,0 +1,235 @@
+//! One round: a steady cluster, a fault, the survivors' new view, and the time it took.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gms_core::{Timestamp, clock};
+use rustix::process::Signal;
+
+use super::cluster::{Cluster, Seen, SeenView};
+use super::notice::Scene;
+use super::plan::Plan;
+use crate::args::Fault;
+use crate::exit::Failure;
+use crate::tools::diagram::{Mark, Sequence, Window, lanes};
+use crate::trace::Line;
+
+/// Beyond the protocol's own bounds, what a loaded machine may add before the demo gives up.
+const PATIENCE: Duration = Duration::from_secs(20);
+/// How long the last lines of a trace may take to reach the disk.
+const TRACES_TAKE_MAX: Duration = Duration::from_secs(5);
+/// What a diagram shows beyond the last survivor's view.
+const AFTERMATH: Duration = Duration::from_millis(20);
+
+/// What one round came to.
+pub(super) struct Death {
+    /// Who died.
+    pub(super) victims: Vec<String>,
+    /// Who was first in office before.
+    pub(super) coordinator: String,
+    /// The survivors' view.
+    pub(super) view: Option<SeenView>,
+    /// From the fault to each survivor's view without the victims.
+    pub(super) took: Vec<(String, Duration)>,
+    /// Views from the fault to that one.
+    pub(super) views: u64,
+    /// From the continuation of stopped victims until each knew that it is out, and was in again.
+    pub(super) back: Vec<(String, Option<Duration>, Option<Duration>)>,
+    /// How the survivors noticed, as lines of the story.
+    pub(super) noticed: Vec<String>,
+    /// The messages.
+    pub(super) sequence: Sequence,
+    /// The fault.
+    pub(super) fault: Fault,
+    /// What went wrong.
+    pub(super) problem: Option<String>,
+}
+
+/// Plays the plan.
+pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure> {
+    let longest = plan.member_timeout * 10 + PATIENCE;
+    cluster.start(plan)?;
+    cluster.story.started(plan)?;
+    cluster.wait("one view of all members", longest, |seen| {
+        agreed(seen, |_| true).is_some_and(|v| v.members.len() == plan.members)
+    })?;
+    // Everybody has heard everybody once: a steady cluster.
+    cluster.watch(plan.member_timeout * 2 / 5)?;
+    let before = agreed(&cluster.seen, |_| true)
+        .ok_or_else(|| Failure::fault("the cluster was not steady before the fault"))?;
+    cluster.seen.values_mut().for_each(Seen::start_round);
+    cluster.story.agreed(&before.members)?;
+    let coordinator = before.coordinator.clone();
+    let victims = plan.choose(&coordinator, &before.members);
+    cluster.story.failed(plan.fault, &victims)?;
+    let fault_at = strike(plan, cluster, &victims)?;
+    let survives = |name: &String| !victims.contains(name);
+    cluster.wait("all survivors to install one view without the victims", longest, |seen| {
+        agreed(seen, survives).is_some_and(|v| v.members.iter().all(survives))
+            && (plan.fault == Fault::Stop || victims.iter().all(|v| seen[v].ended))
+    })?;
+    cluster.watch(plan.member_timeout / 5 + Duration::from_millis(100))?;
+    let view = agreed(&cluster.seen, survives);
+    let problem = problem(&cluster.seen, &victims, &before);
+    let mut continued_at = None;
+    if plan.fault == Fault::Stop {
+        continued_at = Some(revive(cluster, &victims, longest, plan.members)?);
+    }
+    let mut death = Death {
+        coordinator,
+        took: Vec::new(),
+        views: view.as_ref().map_or(0, |view| view.number.saturating_sub(before.number)),
+        view,
+        back: Vec::new(),
+        noticed: Vec::new(),
+        sequence: Sequence { lanes: Vec::new(), rows: Vec::new() },
+        fault: plan.fault,
+        problem,
+        victims,
+    };
+    let deadline = clock::now() + TRACES_TAKE_MAX;
+    loop {
+        cluster.transcript.finish()?;
+        measure(&mut death, cluster.transcript.traces(), &before.members, fault_at, continued_at);
+        // Members write their traces a moment after they report an event.
+        if death.is_measured(before.members.len()) || clock::now() > deadline {
+            break;
+        }
+        cluster.watch(Duration::from_millis(20))?;
+    }
+    let scene = Scene {
+        traces: cluster.transcript.traces(),
+        victims: &death.victims,
+        fault_ns: fault_at.as_nanos(),
+        member_timeout: plan.member_timeout,
+    };
+    death.noticed = scene.sentences(&death.took);
+    Ok(death)
+}
+
+/// The view of the members for which `of` holds, if all of them have the same.
+fn agreed(seen: &BTreeMap<String, Seen>, of: impl Fn(&String) -> bool) -> Option<SeenView> {
+    let mut views = seen.iter().filter(|(name, _)| of(name)).map(|(_, s)| s.view.as_ref());
+    let first = views.next()??;
+    views.all(|view| view == Some(first)).then(|| first.clone())
+}
+
+fn strike(plan: &Plan, cluster: &mut Cluster, victims: &[String]) -> Result<Timestamp, Failure> {
+    let (signal, word) = match plan.fault {
+        Fault::Kill => (Signal::KILL, "is killed (SIGKILL)"),
+        Fault::Abort => (Signal::ABORT, "aborts (SIGABRT)"),
+        Fault::Hang | Fault::Stop => (Signal::STOP, "is stopped (SIGSTOP)"),
+        Fault::Leave => (Signal::TERM, "is asked to leave (SIGTERM)"),
+    };
+    let at = clock::now();
+    cluster.transcript.listen(at);
+    for victim in victims {
+        cluster.member(victim)?.signal(signal)?;
+    }
+    for victim in victims {
+        cluster.transcript.mark(at, victim, word);
+    }
+    Ok(at)
+}
+
+fn revive(
+    cluster: &mut Cluster,
+    victims: &[String],
+    longest: Duration,
+    members: usize,
+) -> Result<Timestamp, Failure> {
+    let at = clock::now();
+    for victim in victims {
+        cluster.member(victim)?.signal(Signal::CONT)?;
+        cluster.transcript.mark(at, victim, "is continued (SIGCONT)");
+    }
+    cluster.wait("the continued members to learn that they are out, and to join again", longest, |seen| {
+        victims.iter().all(|v| seen[v].excluded && seen[v].rejoined)
+            && agreed(seen, |_| true).is_some_and(|view| view.members.len() == members)
+    })?;
+    Ok(at)
+}
+
+/// What is not as it must be once the survivors have their view.
+fn problem(seen: &BTreeMap<String, Seen>, victims: &[String], before: &SeenView) -> Option<String> {
+    for (name, seen) in seen.iter().filter(|(name, _)| !victims.contains(name)) {
+        if let Some(other) = seen.removed.iter().find(|removed| !victims.contains(removed)) {
+            return Some(format!("{name} saw {other} removed, to which nothing had happened"));
+        }
+        let missing = before.members.len() - victims.len();
+        if seen.view.as_ref().is_none_or(|view| view.members.len() != missing) {
+            return Some(format!("{name} does not have the view of the {missing} survivors"));
+        }
+        if seen.ended {
+            return Some(format!("{name} ended, to which nothing had happened"));
+        }
+    }
+    None
+}
+
+/// Takes times and the diagram from the traces.
+fn measure(
+    death: &mut Death,
+    traces: &BTreeMap<String, Vec<Line>>,
+    members: &[String],
+    fault_at: Timestamp,
+    continued_at: Option<Timestamp>,
+) {
+    let event_at = |name: &String, since: Timestamp, is: &dyn Fn(&Line) -> bool| {
+        let mut lines = traces.get(name)?.iter().filter(|l| l.step == "event" && l.at_ns >= since.as_nanos());
+        lines.find(|line| is(line)).map(|line| Duration::from_nanos(line.at_ns - since.as_nanos()))
+    };
+    let without = |line: &Line| {
+        line.event == "view_installed" && line.members.iter().all(|m| death.victims.iter().all(|v| v != m))
+    };
+    let survivors = members.iter().filter(|name| !death.victims.contains(name));
+    death.took =
+        survivors.filter_map(|name| Some((name.clone(), event_at(name, fault_at, &without)?))).collect();
+    if let Some(at) = continued_at {
+        let named = |word: &'static str| move |line: &Line| line.event == word;
+        death.back = death
+            .victims
+            .iter()
+            .map(|v| (v.clone(), event_at(v, at, &named("excluded")), event_at(v, at, &named("rejoined"))))
+            .collect();
+    }
+    let last = death.last().unwrap_or_default();
+    let to = fault_at + last + AFTERMATH;
+    let window = Window { from_ns: fault_at.as_nanos(), to_ns: to.as_nanos(), zero_ns: fault_at.as_nanos() };
+    let lanes = lanes(members, &death.victims);
+    let lines: Vec<Vec<Line>> =
+        lanes.iter().map(|name| traces.get(name).cloned().unwrap_or_default()).collect();
+    let text = match death.fault {
+        Fault::Kill => "killed (SIGKILL)",
+        Fault::Abort => "aborted (SIGABRT)",
+        Fault::Hang | Fault::Stop => "stopped (SIGSTOP)",
+        Fault::Leave => "asked to leave (SIGTERM)",
+    };
+    let mark = |lane: &String| Mark { at_ns: fault_at.as_nanos(), lane: lane.clone(), text: text.to_owned() };
+    let marks: Vec<Mark> = death.victims.iter().map(mark).collect();
+    death.sequence = Sequence::build(&lanes, &lines, window, &marks);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn only_removals_after_the_fault_are_a_problem() {
+        let view = |members: &[&str]| SeenView {
+            number: 1,
+            digest: String::new(),
+            coordinator: "m1".into(),
+            members: members.iter().copied().map(String::from).collect(),
+        };
+        let removed = BTreeSet::from(["m2".to_owned()]);
+        let m1 = Seen { view: Some(view(&["m1", "m2"])), removed, ..Seen::default() };
+        let mut seen = BTreeMap::from([("m1".to_owned(), m1)]);
+        let (victims, before) = (["m3".to_owned()], view(&["m1", "m2", "m3"]));
+        assert!(problem(&seen, &victims, &before).is_some());
+        seen.values_mut().for_each(Seen::start_round);
+        assert_eq!(problem(&seen, &victims, &before), None);
+    }
+}

@@ -1,0 +1,171 @@
+//! How each survivor noticed the fault, read from the traces.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::render::words::{names, time};
+use crate::trace::Line;
+
+/// The first sign that a survivor had.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Sign {
+    /// The connection to the victim broke.
+    Broken,
+    /// Nothing listens at the victim's port.
+    Refused,
+    /// The victim did not answer.
+    Silent,
+    /// The victim said that it is leaving.
+    Goodbye,
+    /// Another member said so.
+    Told(String),
+}
+
+/// Who noticed what, and when.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Notice {
+    at: Duration,
+    who: Vec<String>,
+    of: Vec<String>,
+    sign: Sign,
+}
+
+/// Traces of all members, with the victims and the moment of the fault.
+pub(super) struct Scene<'a> {
+    /// By member.
+    pub(super) traces: &'a BTreeMap<String, Vec<Line>>,
+    /// Who failed.
+    pub(super) victims: &'a [String],
+    /// When, by the boot clock.
+    pub(super) fault_ns: u64,
+    /// Silence after which members become suspicious.
+    pub(super) member_timeout: Duration,
+}
+
+impl Scene<'_> {
+    /// A line for each way in which survivors noticed, and one for the last check, in order of time.
+    pub(super) fn sentences(&self, took: &[(String, Duration)]) -> Vec<String> {
+        let mut notices: Vec<Notice> = Vec::new();
+        let mut found: Vec<Notice> = took.iter().filter_map(|(who, until)| self.first(who, *until)).collect();
+        found.sort_by_key(|notice| notice.at);
+        for notice in found {
+            match notices.iter_mut().find(|other| other.is_like(&notice)) {
+                Some(other) => other.join(notice),
+                None => notices.push(notice),
+            }
+        }
+        let check = took.iter().filter_map(|(who, until)| self.last_check(who, *until)).max();
+        let noticed = notices.iter().map(|notice| (notice.at, notice.sentence(self.member_timeout)));
+        let mut all: Vec<(Duration, String)> = noticed.chain(check).collect();
+        all.sort();
+        all.iter().map(|(at, text)| said(*at, text)).collect()
+    }
+
+    /// The lines of `who` from the fault until it dropped the victims, with the time since the fault.
+    fn lines(&self, who: &str, until: Duration) -> impl Iterator<Item = (Duration, &Line)> {
+        let lines = self.traces.get(who).map_or(&[][..], Vec::as_slice).iter();
+        lines
+            .filter(|line| line.at_ns >= self.fault_ns)
+            .map(|line| (Duration::from_nanos(line.at_ns - self.fault_ns), line))
+            .take_while(move |(at, _)| *at <= until)
+    }
+
+    fn first(&self, who: &str, until: Duration) -> Option<Notice> {
+        self.lines(who, until).find_map(|(at, line)| {
+            let (victim, sign) = self.sign(line)?;
+            Some(Notice { at, who: vec![who.to_owned()], of: vec![victim], sign })
+        })
+    }
+
+    /// What a line says about a victim, if anything.
+    fn sign(&self, line: &Line) -> Option<(String, Sign)> {
+        let victim = |name: &str| self.victims.iter().find(|victim| *victim == name).cloned();
+        let peer = || line.peer.as_deref().and_then(victim);
+        match (line.step.as_str(), line.message.as_str()) {
+            ("watch_ended", _) => Some((self.at_address(line)?, Sign::Broken)),
+            ("unreachable", _) => Some((self.at_address(line)?, Sign::Refused)),
+            ("probe_done", _) if matches!(line.outcome.as_str(), "refused" | "reset") => {
+                Some((peer()?, Sign::Refused))
+            }
+            ("received", "Leave") => Some((peer()?, Sign::Goodbye)),
+            ("received", "SuspectMembers") => {
+                let named = line.members.iter().map(String::as_str).find_map(victim)?;
+                Some((named, Sign::Told(line.peer.clone()?)))
+            }
+            ("received", "VerifyRequest") => {
+                Some((victim(line.member.as_str())?, Sign::Told(line.peer.clone()?)))
+            }
+            ("event", _) if matches!(line.event.as_str(), "member_suspected" | "final_check_started") => {
+                (line.reason == "silent").then_some((victim(line.member.as_str())?, Sign::Silent))
+            }
+            _ => None,
+        }
+    }
+
+    /// The victim at the line's address.
+    fn at_address(&self, line: &Line) -> Option<String> {
+        let addr = line.peer_addr.as_deref()?;
+        let is_at = |own: &Line| {
+            own.step == "incarnation" && [own.addr.as_str(), own.check_addr.as_str()].contains(&addr)
+        };
+        self.victims
+            .iter()
+            .find(|victim| self.traces.get(*victim).is_some_and(|t| t.iter().any(is_at)))
+            .cloned()
+    }
+
+    /// The last look at a victim before it was dropped.
+    fn last_check(&self, who: &str, until: Duration) -> Option<(Duration, String)> {
+        let failed = |line: &Line| line.event == "final_check_failed";
+        let (at, line) = self.lines(who, until).filter(|(_, line)| failed(line)).last()?;
+        let verifiers = line.evidence.iter().flat_map(|evidence| &evidence.verifiers);
+        let is_gone = line.verdict == "gone";
+        // One that is still looking confirms nothing; one that hears nothing has nothing to report.
+        let others = verifiers.filter(|verifier| !is_gone || verifier.finding.is_some());
+        let mut checkers = vec![who.to_owned()];
+        checkers.extend(others.map(|verifier| verifier.by.clone()));
+        let outcome = if is_gone { "connection refused" } else { "no answer" };
+        Some((at, format!("{} double-checked: {outcome}", names(&checkers))))
+    }
+}
+
+impl Notice {
+    fn is_like(&self, other: &Self) -> bool {
+        match (&self.sign, &other.sign) {
+            (Sign::Told(_), Sign::Told(_)) => true,
+            (sign, other) => sign == other,
+        }
+    }
+
+    fn join(&mut self, other: Self) {
+        self.who.extend(other.who);
+        self.of.extend(other.of);
+        if self.sign != other.sign {
+            self.sign = Sign::Told(String::from("others"));
+        }
+    }
+
+    fn sentence(&self, member_timeout: Duration) -> String {
+        let who = names(&self.who);
+        let first = &self.of[0];
+        let victim = if self.of.iter().all(|of| of == first) { first } else { "a victim" };
+        match &self.sign {
+            Sign::Broken => format!("{who} lost the connection to {victim}"),
+            Sign::Refused => format!("{who} could not reach {victim}: connection refused"),
+            Sign::Silent => {
+                let timeout = humantime::format_duration(member_timeout);
+                format!("{who} had heard nothing from {victim} for more than {timeout}")
+            }
+            Sign::Goodbye => format!("{victim} told {who} that it is leaving"),
+            Sign::Told(by) => format!("{who} heard about it from {by}"),
+        }
+    }
+}
+
+/// A line of the story: when, since the fault, and what.
+pub(super) fn said(at: Duration, what: &str) -> String {
+    format!("{:>10}  {what}", format!("+{}", time(at)))
+}
+
+#[cfg(test)]
+mod tests;

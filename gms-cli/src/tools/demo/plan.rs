@@ -1,0 +1,126 @@
+//! What the demo is going to do, and whether that makes sense.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use gms_core::config::TimingOverrides;
+use gms_core::protocol::quorum;
+
+use crate::args::{DemoArgs, Fault, TransportName};
+use crate::exit::{Failure, config_sentence};
+use crate::files::read_keys;
+
+/// Seeds that the demo has at most, as a real cluster would.
+const SEEDS_MAX: usize = 5;
+
+/// What the demo is going to do.
+#[derive(Clone, Debug)]
+pub(super) struct Plan {
+    /// How many members.
+    pub(super) members: usize,
+    /// T.
+    pub(super) member_timeout: Duration,
+    /// What carries the messages.
+    pub(super) transport: TransportName,
+    /// The key file of all members.
+    pub(super) key: Option<PathBuf>,
+    /// What happens to the victims.
+    pub(super) fault: Fault,
+    /// How much memory each member holds.
+    pub(super) ballast: usize,
+    /// Whether members run without a sentinel.
+    pub(super) no_sentinel: bool,
+    /// How many victims.
+    pub(super) victims: usize,
+    /// Whether the coordinator is the first of them.
+    pub(super) coordinator: bool,
+}
+
+impl Plan {
+    /// The plan of these arguments.
+    ///
+    /// # Errors
+    ///
+    /// What the survivors could not decide on, or nobody would survive, or T out of bounds, or a bad key.
+    pub(super) fn of(args: &DemoArgs) -> Result<Self, Failure> {
+        let plan = Self {
+            members: args.members.into(),
+            member_timeout: args.member_timeout,
+            transport: args.transport,
+            key: key_file(args)?,
+            fault: args.fault,
+            ballast: args.ballast,
+            no_sentinel: args.no_sentinel,
+            victims: args.victims.into(),
+            coordinator: args.coordinator,
+        };
+        let timing =
+            TimingOverrides { member_timeout: Some(plan.member_timeout), ..TimingOverrides::default() };
+        timing.resolve().map_err(|error| Failure::usage(config_sentence(&error)))?;
+        if plan.fault == Fault::Hang && plan.no_sentinel {
+            return Err(Failure::usage(
+                "--fault hang needs the sentinel, which kills the victim: leave --no-sentinel out, or use --fault stop",
+            ));
+        }
+        if plan.victims >= plan.members {
+            return Err(Failure::usage(format!(
+                "--victims {} of --members {} leaves nobody: name fewer victims or more members",
+                plan.victims, plan.members
+            )));
+        }
+        if plan.fault != Fault::Leave && !plan.survivors_decide() {
+            return Err(Failure::usage(format!(
+                "--victims {}{} of --members {} leaves no majority, so nothing could be decided: name fewer victims or more \
+                 members",
+                plan.victims,
+                if plan.coordinator { " with --coordinator" } else { "" },
+                plan.members
+            )));
+        }
+        Ok(plan)
+    }
+
+    /// How many members are seeds, the first ones: an odd number, since an even one survives no more.
+    pub(super) fn seeds(&self) -> usize {
+        (self.members.min(SEEDS_MAX) - 1) / 2 * 2 + 1
+    }
+
+    /// Seeds are taken last, so only as many of them as must be, and the coordinator.
+    fn survivors_decide(&self) -> bool {
+        let [coordinator, others] = [usize::from(self.coordinator), self.members - self.seeds()];
+        let lost = coordinator + (self.victims - coordinator).saturating_sub(others);
+        quorum::is_majority(self.seeds() - lost, self.seeds())
+    }
+
+    /// The victims among `members`, which stand in view order: neighbours in the middle, and the coordinator before them if it
+    /// is one.
+    pub(super) fn choose(&self, coordinator: &str, members: &[String]) -> Vec<String> {
+        let is_seed = |name: &String| (0..self.seeds()).any(|n| *name == member_name(n));
+        let others = members.iter().filter(|name| *name != coordinator);
+        let (seeds, rest): (Vec<_>, Vec<_>) = others.partition(|name| is_seed(name));
+        let count = self.victims - usize::from(self.coordinator);
+        let spare = match rest.len() {
+            _ if self.coordinator => 0,
+            0 => seeds.len() - count,
+            others => others.saturating_sub(count),
+        };
+        let middle = rest.into_iter().chain(seeds).skip(spare / 2).take(count).cloned();
+        self.coordinator.then(|| coordinator.to_owned()).into_iter().chain(middle).collect()
+    }
+}
+
+/// The key file as members can name it, who work in a folder of their own.
+fn key_file(args: &DemoArgs) -> Result<Option<PathBuf>, Failure> {
+    let Some(file) = &args.key else { return Ok(None) };
+    if args.transport == TransportName::Quic {
+        return Err(Failure::usage("--key needs --transport udp: leave one of them out"));
+    }
+    read_keys(file)?;
+    let absolute = std::path::absolute(file);
+    absolute.map(Some).map_err(|error| Failure::usage(format!("--key {}: {error}", file.display())))
+}
+
+/// The name of member `n`.
+pub(super) fn member_name(n: usize) -> String {
+    format!("m{}", n + 1)
+}

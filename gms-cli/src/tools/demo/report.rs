@@ -1,0 +1,82 @@
+//! What a round came to: as text, and as JSON.
+
+use std::time::Duration;
+
+use gms_api::Millis;
+use serde_json::{Value, json};
+
+use super::death::Death;
+use crate::args::Fault;
+use crate::render::words::{names, time};
+
+impl Death {
+    /// From the fault to the last survivor's view.
+    pub(super) fn last(&self) -> Option<Duration> {
+        self.took.iter().map(|(_, took)| *took).max()
+    }
+
+    /// Whether the times of all members are known.
+    pub(super) fn is_measured(&self, members: usize) -> bool {
+        self.took.len() + self.victims.len() == members
+            && self.back.iter().all(|(_, _, rejoined)| rejoined.is_some())
+    }
+
+    /// From waking the victims until the last of them was a member again.
+    pub(super) fn last_back(&self) -> Option<Duration> {
+        self.back.iter().filter_map(|(_, _, rejoined)| *rejoined).max()
+    }
+
+    /// One line, for one round of many.
+    pub(super) fn line(&self) -> String {
+        let fault = match self.fault {
+            Fault::Kill => "killed",
+            Fault::Abort => "aborted",
+            Fault::Hang | Fault::Stop => "frozen",
+            Fault::Leave => "left",
+        };
+        let last = self.last().map_or_else(|| String::from("?"), time);
+        let back =
+            self.last_back().map_or_else(String::new, |back| format!(", back {} after waking", time(back)));
+        format!("{} {fault}, dropped by every survivor within {last}{back}", names(&self.victims))
+    }
+
+    /// The time of each survivor, and the view that all have.
+    pub(super) fn figures(&self) -> String {
+        let mut out = format!("Time until each survivor dropped {}:\n", names(&self.victims));
+        for (name, took) in &self.took {
+            out.push_str(&format!("  {name:<8} {:>8}\n", time(*took)));
+        }
+        if let Some(view) = &self.view {
+            let changes = if self.views == 1 { "change" } else { "changes" };
+            out.push_str(&format!(
+                "All of them have view {} (digest {}), after {} {changes} of the list.\n",
+                view.number, view.digest, self.views
+            ));
+        }
+        out
+    }
+
+    /// The round for programs.
+    pub(super) fn json(&self) -> Value {
+        let survivors: Vec<Value> = self
+            .took
+            .iter()
+            .map(|(name, took)| json!({ "name": name, "took_ms": Millis::from(*took) }))
+            .collect();
+        let back: Vec<Value> = self
+            .back
+            .iter()
+            .map(|(name, out, again)| json!({ "name": name, "excluded_ms": out.map(Millis::from), "rejoined_ms": again.map(Millis::from) }))
+            .collect();
+        json!({
+            "victims": self.victims,
+            "coordinator": self.coordinator,
+            "view": self.view.as_ref().map(|v| v.number),
+            "digest": self.view.as_ref().map(|v| v.digest.clone()),
+            "views": self.views,
+            "survivors": survivors,
+            "last_ms": self.last().map(Millis::from),
+            "continued": back,
+        })
+    }
+}

@@ -1,0 +1,134 @@
+//! Reads the traces of several members, and puts them on one clock.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead};
+use std::path::{Path, PathBuf};
+
+use gms_text::{Lines, Skipped};
+use jiff::Timestamp;
+
+use crate::exit::Failure;
+use crate::trace::{Line, parse};
+
+/// A file that begins with more unreadable lines is something else, and may be endless.
+const BAD_START_LINES_MAX: u64 = 10;
+/// Times and views up to this leave room for a diagram's sums.
+const NUMBER_MAX: u64 = i64::MAX as u64;
+/// A lane is as wide as its name. Every valid name fits, even with escapes.
+const NAME_BYTES_MAX: usize = 256;
+/// Clocks that started this close together are the same: two machines hardly ever boot at the same moment.
+const SAME_CLOCK_NS: u64 = 100_000_000;
+
+/// What members wrote.
+#[derive(Debug, Default)]
+pub(super) struct Traces {
+    /// The lines of each member that a diagram can show. Their `at_ns` is the wall clock, since 1970.
+    pub(super) members: BTreeMap<String, Vec<Line>>,
+    /// What the files lack, as sentences.
+    pub(super) gaps: Vec<String>,
+    /// When the clocks of the machines started, by the wall clock.
+    clocks: Vec<u64>,
+}
+
+impl Traces {
+    /// Reads all files.
+    ///
+    /// # Errors
+    ///
+    /// A file can't be read, or is no trace.
+    pub(super) fn read(files: &[PathBuf]) -> Result<Self, Failure> {
+        let mut traces = Self::default();
+        for file in files {
+            let opened = gms_text::open(file).and_then(gms_text::transcode);
+            traces.add(file, opened.map_err(|error| unreadable(file, &error))?)?;
+        }
+        // A member that started again has a second file, maybe named first. Steps of one file keep their order.
+        for lines in traces.members.values_mut() {
+            lines.sort_by_key(|line| line.at_ns);
+        }
+        Ok(traces)
+    }
+
+    /// The lines of all members.
+    pub(super) fn lines(&self) -> impl Iterator<Item = &Line> {
+        self.members.values().flatten()
+    }
+
+    /// The traced members, in the order of the largest view that anybody had until then; others follow.
+    pub(super) fn order_at(&self, at_ns: u64) -> Vec<String> {
+        let lists = self.lines().filter(|line| line.step == "event" && line.at_ns <= at_ns);
+        let order = lists.map(|line| &line.members[..]).max_by_key(|list| list.len()).unwrap_or_default();
+        let place = |name: &str| order.iter().position(|it| *it == name).unwrap_or(order.len());
+        let mut members: Vec<String> = self.members.keys().cloned().collect();
+        members.sort_by_key(|name| place(name));
+        members
+    }
+
+    fn add(&mut self, file: &Path, reader: impl BufRead) -> Result<(), Failure> {
+        let mut clock = None;
+        let mut is_trace = false;
+        let mut skipped = Skipped::default();
+        for read in Lines::new(reader) {
+            let read = read.map_err(|error| unreadable(file, &error))?;
+            let line = read.text.as_deref().and_then(parse).filter(is_plausible);
+            is_trace |= line.is_some();
+            match line {
+                None if !is_trace && (read.text.is_none() || skipped.count() == BAD_START_LINES_MAX) => return Err(no_trace(file)),
+                None if read.text.as_ref().is_some_and(|text| !text.ends_with('\n')) => self.gaps.push(format!(
+                    "{} ends within a line, as the trace of a killed process may: its last steps can be missing.",
+                    file.display()
+                )),
+                None => skipped.add(&read),
+                Some(line) if line.step == "lost" => self.gaps.push(format!(
+                    "{} lacks {} lines that its member could not write.",
+                    file.display(),
+                    line.count.unwrap_or_default()
+                )),
+                Some(mut line) if is_drawn(&line) => {
+                    let started = *clock.get_or_insert_with(|| self.clock_of(&line));
+                    line.at_ns = line.at_ns.saturating_add(started).min(NUMBER_MAX);
+                    self.members.entry(line.me.clone()).or_default().push(line);
+                }
+                _ => {}
+            }
+        }
+        if skipped.count() > 0 {
+            self.gaps.push(format!("{}: {skipped}.", file.display()));
+        }
+        if is_trace { Ok(()) } else { Err(no_trace(file)) }
+    }
+
+    /// When the clock of this line's machine started.
+    fn clock_of(&mut self, line: &Line) -> u64 {
+        let wall = line.wall.parse::<Timestamp>().map_or(0, Timestamp::as_nanosecond);
+        let started = u64::try_from(wall).unwrap_or_default().saturating_sub(line.at_ns);
+        if let Some(same) = self.clocks.iter().find(|clock| clock.abs_diff(started) < SAME_CLOCK_NS) {
+            return *same;
+        }
+        self.clocks.push(started);
+        started
+    }
+}
+
+fn is_plausible(line: &Line) -> bool {
+    !line.step.is_empty()
+        && line.me.len() <= NAME_BYTES_MAX
+        && line.at_ns.max(line.base.unwrap_or(0)) <= NUMBER_MAX
+}
+
+/// Whether a line is needed: most of a trace are heartbeats that nothing shows.
+fn is_drawn(line: &Line) -> bool {
+    matches!(line.step.as_str(), "incarnation" | "sent" | "received" | "probe_done" | "event")
+        && !line.is_periodic()
+}
+
+fn unreadable(file: &Path, error: &io::Error) -> Failure {
+    Failure::usage(format!("{} can't be read ({error}): name a readable file", file.display()))
+}
+
+fn no_trace(file: &Path) -> Failure {
+    Failure::usage(format!(
+        "{} is no trace, or empty: name a file that `gms run --trace FILE` has written",
+        file.display()
+    ))
+}

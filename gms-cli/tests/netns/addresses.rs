@@ -1,0 +1,192 @@
+//! Addresses that come late or change, names that lag behind, IPv6 alone, and what `gms doctor` says of a cut.
+
+mod embedded;
+mod site;
+
+use std::path::Path;
+use std::thread;
+
+use gms_api::State;
+
+use crate::{skip, turn};
+use site::Family::{self, V4, V6};
+use site::Site;
+
+/// Runs `test` over UDP with the first family, and at the same time over QUIC with the second.
+fn on_sites(name: &str, hosts: usize, families: [Family; 2], test: fn(Site)) {
+    let Some(_turn) = turn(name) else { return };
+    if !Path::new("/proc/sys/net/ipv6").exists() {
+        return skip(name, "the kernel has no IPv6");
+    }
+    thread::scope(|scope| {
+        for (transport, family) in ["udp", "quic"].into_iter().zip(families) {
+            scope.spawn(move || test(Site::new(hosts, transport, family)));
+        }
+    });
+}
+
+fn assign_all(site: &mut Site) {
+    site.assign(&site.lab.hosts().map(|host| (host, host)).collect::<Vec<_>>());
+}
+
+//= docs/protocol.md#wr-11
+#[test]
+fn members_follow_late_and_changed_addresses() {
+    on_sites("members_follow_late_and_changed_addresses", 5, [V4, V6], |mut site| {
+        site.start(1..=5);
+        (1..=5).for_each(|host| site.until("the member runs", || site.view(host).is_some()));
+        assign_all(&mut site);
+        site.publish(&[1, 2, 3]);
+        site.until_whole(&[1, 2, 3]);
+
+        site.give_job_to(3);
+        site.assign(&[(3, 13), (4, 14), (5, 15)]);
+        site.until_whole(&[1, 2, 0]);
+        site.publish(&[1, 2, 13]);
+        site.until_whole(&[1, 2, 3]);
+        site.give_job_to(4);
+    });
+}
+
+//= docs/protocol.md#wr-11
+#[test]
+fn seeds_that_swap_addresses_keep_their_seats() {
+    on_sites("seeds_that_swap_addresses_keep_their_seats", 3, [V6, V4], |mut site| {
+        assign_all(&mut site);
+        site.publish(&[1, 2, 3]);
+        site.start(1..=3);
+        site.until_whole(&[1, 2, 3]);
+        site.give_job_to(2);
+        site.assign(&[(1, 2), (2, 1)]);
+        for (host, other) in [(1, 2), (2, 1)] {
+            site.until_said(host, &format!("is that of seed s{other}:7790"));
+            assert!(site.view(host).is_some_and(|view| view.state != State::Member));
+        }
+        site.publish(&[2, 1, 3]);
+        site.until_whole(&[1, 2, 3]);
+        site.give_job_to(1);
+    });
+}
+
+//= docs/protocol.md#wr-11
+#[test]
+fn the_only_seeds_old_address_founds_nothing() {
+    on_sites("the_only_seeds_old_address_founds_nothing", 2, [V4, V6], |mut site| {
+        site.seeds = "s1".into();
+        assign_all(&mut site);
+        site.publish(&[1]);
+        site.start(1..=2);
+        site.until_whole(&[1]);
+        site.give_job_to(1);
+        // The seed works on without an address, because it is a majority by itself.
+        site.shell(1, "ip addr flush dev eth0 scope global");
+        site.assign(&[(2, 12)]);
+        site.until("h2 has given its view up", || {
+            site.view(2).is_some_and(|view| view.state == State::Joining)
+        });
+        // Its questions to the seed come back to it from here on.
+        site.assign(&[(2, 1)]);
+        site.until_said(2, "is that of seed s1:7790");
+        site.assign(&[(1, 11)]);
+        site.until_said(1, "its address changed");
+        assert!(site.view(2).is_some_and(|view| view.members.is_empty()));
+        site.publish(&[11]);
+        site.until_whole(&[1]);
+        site.give_job_to(2);
+    });
+}
+
+//= docs/protocol.md#wr-11
+#[test]
+fn a_storing_host_without_join_boots_offline() {
+    on_sites("a_storing_host_without_join_boots_offline", 2, [V4, V6], |mut site| {
+        let alone = site.flags().replace("--join s1,s2,s3", "--alone --state-dir first");
+        let version = if site.ip(1).is_ipv4() { 4 } else { 6 };
+        let boot = |site: &mut Site| {
+            site.shell(1, "ip addr flush dev eth0 scope global");
+            site.lead(1, &alone);
+            site.until("the member runs", || site.view(1).is_some());
+            site.assign(&[(1, 1)]);
+            site.shell(1, &format!("ip -{version} route replace default dev eth0"));
+            site.until_whole(&[1]);
+        };
+        boot(&mut site);
+
+        // With company it stores its list, and the command waits for that.
+        site.seeds = site.ip(1).to_string();
+        site.assign(&[(2, 2)]);
+        site.start([2]);
+        site.until_whole(&[1]);
+        site.expect(1, &format!("seeds set {} --timeout 50s", site.seeds), 0, "");
+        site.kill(1);
+        boot(&mut site);
+    });
+}
+
+//= docs/protocol.md#st-6
+#[test]
+fn a_seat_follows_its_name() {
+    on_sites("a_seat_follows_its_name", 4, [V6, V4], |mut site| {
+        assign_all(&mut site);
+        site.publish(&[1, 2, 3]);
+        site.start(1..=4);
+        site.until_whole(&[1, 2, 3]);
+        site.publish(&[1, 2, 4]);
+        site.until_whole(&[1, 2, 4]);
+    });
+}
+
+#[test]
+fn seeds_that_meet_as_loopback_try_again() {
+    on_sites("seeds_that_meet_as_loopback_try_again", 3, [V6, V4], |mut site| {
+        // Without names to look up, they find each other before they notice their addresses.
+        site.seeds = [1, 2, 3].map(|number| site.ip(number).to_string()).join(",");
+        site.start(1..=3);
+        (1..=3).for_each(|host| site.until("the member runs", || site.view(host).is_some()));
+        assign_all(&mut site);
+        site.until_whole(&[1, 2, 3]);
+    });
+}
+
+#[test]
+fn defaults_work_with_ipv6_alone() {
+    on_sites("defaults_work_with_ipv6_alone", 3, [V6, V6], |mut site| {
+        site.seeds = "fd67::1,[fd67::2]:7790".into();
+        assign_all(&mut site);
+        site.start(1..=2);
+        site.until_whole(&[1, 2]);
+        let (doctor, transport) = (format!("doctor {}", site.flags()), site.transport);
+        site.expect(3, &doctor, 0, "2 of 2 seeds are up");
+        site.expect(3, &format!("{doctor} --bind 0.0.0.0:7790"), 1, "has only IPv6");
+        site.lead(3, &format!("{} --bind 0.0.0.0:7790", site.flags()));
+        site.expect(1, "wait --members 2", 0, "");
+        site.expect(1, "lock other -- echo locked", 0, "locked");
+        site.expect(1, "members --at [fd67::2]:7780", 0, "[fd67::1]:7790");
+        site.expect(1, &format!("demo --members 3 --member-timeout 1s --transport {transport}"), 0, "");
+        site.until_said(3, "bind it to [::]:7790");
+        site.expect(3, "leave", 0, "");
+        let alone =
+            format!("lead job --alone --exit --profile local --http off --transport {transport} -- true");
+        site.until("the member has ended", || site.view(3).is_none());
+        site.expect(3, &alone, 0, "[::1]:7790");
+    });
+}
+
+#[test]
+fn the_doctor_tells_a_cut_from_a_start() {
+    on_sites("the_doctor_tells_a_cut_from_a_start", 3, [V4, V4], |mut site| {
+        let doctor = format!("doctor {}", site.flags());
+        site.publish(&[1, 2, 3]);
+        site.expect(3, &doctor, 1, "this host has no route to 10.214.78.1");
+        assign_all(&mut site);
+        site.expect(3, &doctor, 0, "the cluster works as soon as 2 are up");
+        site.expect(3, &format!("{doctor} --bind 127.0.0.1:7790"), 1, "listens only on 127.0.0.1");
+        site.start(1..=3);
+        site.until_whole(&[1, 2, 3]);
+        site.expect(3, &format!("doctor --transport {}", site.transport), 1, "gms doctor was given none");
+        site.lab.cut(&[3], &[1, 2]).expect("the network changes");
+        site.until_said(3, "it hears no other member");
+        let report = site.expect(3, &doctor, 1, "problem  member: is isolated");
+        assert!(report.contains("problem  majority: 2 of 3 seeds are down or cut off"), "{report}");
+    });
+}

@@ -1,0 +1,55 @@
+//! Lists in flags, variables and `gms.toml`.
+
+use serde_json::json;
+
+use super::{Folder, RUN, assert_has, says};
+use crate::support::{Member, free_addr};
+
+#[test]
+fn lists_take_the_separators_that_people_type() {
+    let folder = Folder::new();
+    let seeds = [(); 3].map(|()| free_addr());
+    for separator in [",", ", ", " ", ";", "\n"] {
+        let typed = seeds.join(separator) + separator;
+        folder.write("list.toml", format!("join = {typed:?}"));
+        let run = || folder.command(RUN);
+        for command in
+            [run().args(["--join", &typed]), run().env("GMS_JOIN", &typed), run().arg("--config=list.toml")]
+        {
+            command.args(["--tag", "a=1, b=x y,", "--log", &format!("warn{separator}gms=error{separator}")]);
+            let member = Member::spawn("a", command);
+            let (_, config) = member.http("GET /v1/config", "");
+            assert_eq!((&config["join"], &config["tags"]), (&json!(seeds), &json!({ "a": "1", "b": "x y" })));
+            says(
+                folder
+                    .command("history --at")
+                    .arg(format!("unix:absent{separator}{}{separator}", member.http)),
+                0,
+            );
+        }
+        folder.write(
+            "hosts.toml",
+            format!(
+                "[[fault]]\nat = '1s'\ndo = 'crash'\nhosts = {:?}",
+                format!("0 - 1{separator}3{separator}")
+            ),
+        );
+        assert_has(&folder.says("simulate --scenario hosts.toml --print-scenario", 0), "[0, 1, 3]");
+    }
+}
+
+#[test]
+fn a_doubtful_list_is_explained() {
+    let folder = Folder::new();
+    for (words, cause) in [
+        (&[""][..], "an entry is empty"),
+        (&["a,,"], "an entry is empty"),
+        (&[",b"], "an entry is empty"),
+        (&["a 7790"], "the port 7790 has no host"),
+        (&["a,b|c"], "\"b|c\" has no valid host name"),
+        (&["a,", "b"], "put it in quotes"),
+    ] {
+        assert_has(&says(folder.command("run --join").args(words), 2), cause);
+    }
+    folder.member("--tag a=1;b=2").wait_log("the tag a has the value \"1;b=2\"");
+}

@@ -1,0 +1,82 @@
+//! What `gms config check` finds.
+
+use super::{Folder, assert_has, says};
+
+#[test]
+fn check_refuses_what_a_member_warns_about() {
+    let folder = Folder::new();
+    for (text, mistake) in [
+        ("name = ['a', 'b']", "line 1: name is a list, and is read as \"a,b\""),
+        ("cluster = true", "cluster is a boolean"),
+        ("member_timeout = '2s'\nmember-timeout = '3s'", "line 1: member_timeout overrides member-timeout"),
+        ("http_cert = 'a.pem'", "HTTPS is off"),
+        ("transport = 'quic'\ntls_cert = 'a.pem'\ninsecure = true", "certificates are not checked"),
+        ("key = 'gms.key'\ninsecure = true", "insecure has no effect"),
+    ] {
+        folder.write("gms.toml", text);
+        assert_has(&folder.says("config check", 2), mistake);
+        folder.member("").wait_log(mistake);
+    }
+}
+
+#[test]
+fn a_certificate_without_its_key_or_ca_is_refused() {
+    let folder = Folder::new();
+    for rest in ["", "tls_key = 'a.key'", "tls_ca = 'ca.pem'"] {
+        folder.write("gms.toml", format!("transport = 'quic'\ntls_cert = 'a.pem'\n{rest}"));
+        assert_has(&folder.says(super::RUN, 2), "tls_cert needs both tls_key and tls_ca");
+    }
+}
+
+#[test]
+fn check_warns_of_remote_seeds_without_a_key() {
+    let folder = Folder::new();
+    folder.write("gms.toml", "join = ['192.0.2.1']");
+    assert_has(&folder.says("config check", 0), "without a key or a certificate");
+}
+
+#[test]
+fn check_opens_every_named_file() {
+    let folder = Folder::new();
+    let udp = "key=gms.key http_secret=token http_cert=a.pem http_key=a.key http_ca=ca.pem on_event=sh token_file=token history_file=new trace=new";
+    for (files, transport) in [(udp, "udp"), ("tls_cert=a.pem tls_key=a.key tls_ca=ca.pem", "quic")] {
+        let lines: Vec<String> = files.split(' ').map(|line| line.replace('=', " = '") + "'\n").collect();
+        let correct = format!("transport = '{transport}'\n{}", lines.concat());
+        folder.write("gms.toml", &correct);
+        assert_eq!(folder.says("config check", 0), "gms.toml is correct\n");
+        for line in &lines {
+            folder.write("gms.toml", correct.replace(line, &line.replace("= '", "= 'absent/")));
+            assert_has(&folder.says("config check", 2), "absent/");
+            folder.says("config check --skip-files", 0);
+        }
+    }
+    assert!(!folder.path("new").exists());
+    folder.write("gms.toml", "state_dir = 'token'");
+    assert_has(&folder.says("config check", 2), "not a directory");
+}
+
+#[test]
+fn check_covers_the_settings_of_jobs() {
+    let folder = Folder::new();
+    folder.write("gms.toml", "stop_timeout = '1s'\nschedule = '@daily'\npriority = -1\nno_retry = true");
+    folder.says("config check", 0);
+    assert_has(&folder.says("config show", 0), "@daily");
+    folder.member("").wait_event("joined");
+    for (text, mistake) in [
+        ("schedule = 'often'", "invalid value 'often'"),
+        ("publish = ''", "an address has 1 to"),
+        ("health_cmd = ['test', '-e']", "is a list"),
+    ] {
+        folder.write("gms.toml", text);
+        assert_has(&folder.says("config check", 2), mistake);
+    }
+}
+
+#[test]
+fn an_empty_variable_leaves_its_setting_usable() {
+    let folder = Folder::new();
+    folder.write("gms.toml", "member_timeout = '1ms'");
+    for (command, code) in [(super::RUN, 2), ("config show", 0)] {
+        assert_has(&says(folder.command(command).env("GMS_MEMBER_TIMEOUT", ""), code), " 1ms");
+    }
+}

@@ -1,0 +1,194 @@
+//! `gms lock` behaves as `flock` does, and stops its program when the lock is lost.
+
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::process::ExitStatusExt as _;
+use std::time::Instant;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::host::{Host, T, signal};
+use super::scene::{Files as _, expect_end, works};
+use super::{is_running, only_child, wait_until};
+
+const HOLD: &str = r#"gms lock x sh -c "$WORK""#;
+
+#[test]
+fn streams_and_exit_codes_pass_through() {
+    let host = Host::start();
+    let script = "echo in | gms lock x -- sh -c 'cat; echo $GMS_ROLE >&3; echo err >&2; exit 7' 3>&1";
+    assert_eq!(host.expect(script, 7, ""), "in\nx\nerr\n");
+    host.expect("gms lock x sh -c 'kill -9 $$'", 137, "");
+    host.expect("gms lock x ./missing", 127, "can't be run");
+    host.expect("gms lock x ./go", 126, "can't be run");
+    host.expect("gms lock -xn x -c 'echo a | tr a b; exit 4'", 4, "b\n");
+    host.expect("gms lock -s x true", 2, "leave out -s");
+    host.expect("gms lock x gms lock y echo nested", 0, "nested");
+    host.expect("nohup gms lock x sh -c 'kill -HUP $$; echo alive'", 0, "alive");
+    host.expect("gms lock x sh -c '(sleep 0.2; echo late) &'; echo released", 0, "late\nreleased");
+    host.expect("gms lock x --stop-timeout 50ms sh -c 'sleep 1000 &'", 0, "");
+}
+
+#[test]
+fn a_held_lock_differs_from_an_outage() {
+    let host = Host::start();
+    let _holder = host.spawn(HOLD);
+    host.program(0);
+    for (flags, code) in [("-n", 1), ("-w 0", 1), ("-w 1.5 -E 9", 9), ("-nE0", 0)] {
+        assert_eq!(host.expect(&format!("gms lock {flags} x echo ran"), code, ""), "");
+    }
+    for flags in ["-n", "-w 200ms", "--timeout 200ms"] {
+        host.expect(&format!("gms lock {flags} --at unix:none x true"), 69, "unix:none");
+    }
+    let mut waiter = host.spawn(HOLD);
+    wait_until("it waits", || only_child(Pid::from_child(&waiter.0)).is_some());
+    signal(&waiter, Signal::INT);
+    assert_eq!(waiter.ended().signal(), Some(2));
+}
+
+#[test]
+fn a_suspended_waiter_queues_again() {
+    let host = Host::start();
+    let _other = host.join("b", &[]);
+    let _holder = host.spawn(HOLD);
+    host.program(0);
+    let mut waiter = host.spawn("gms lock x --at unix:b.sock --timeout 2s true");
+    host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1] == "b");
+    signal(&waiter, Signal::STOP);
+    host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1].is_null());
+    signal(&waiter, Signal::CONT);
+    host.expect("rm go", 0, "");
+    assert_eq!(waiter.ended().code(), Some(0));
+}
+
+#[test]
+fn a_frozen_member_is_not_a_held_lock() {
+    let host = Host::start();
+    let other = host.join("b", &[]);
+    let _holder = host.spawn(HOLD);
+    host.program(0);
+    let mut waiter = host.spawn("gms lock x --at unix:b.sock -w 1.9 -E 0 true");
+    host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1] == "b");
+    other.signal(Signal::STOP);
+    assert_eq!(waiter.ended().code(), Some(69));
+    host.expect("gms lock y --at unix:b.sock,unix:a.sock -w 3 true", 0, "");
+}
+
+#[test]
+fn an_undecided_lock_is_not_a_held_one() {
+    let host = Host::start();
+    let _other = host.join("b", &[]);
+    // The other member keeps its lease for a while, but the only seed decides nothing.
+    host.member.signal(Signal::STOP);
+    host.expect("gms lock x --at unix:b.sock -w 0.4 -E 0 true", 69, "");
+}
+
+#[test]
+fn lost_renewals_do_not_cost_the_lock() {
+    let host = Host::start();
+    let (proxy, member) = (TcpListener::bind("127.0.0.1:0").unwrap(), host.member.http.clone());
+    let at = proxy.local_addr().unwrap();
+    std::thread::spawn(move || {
+        let (mut renewals, mut swallowed) = (0, Vec::new());
+        for mut near in proxy.incoming().flatten() {
+            let mut request = vec![0; 4096];
+            let length = near.read(&mut request).unwrap();
+            request.truncate(length);
+            let is_renewal = String::from_utf8_lossy(&request).contains("token");
+            renewals += u32::from(is_renewal);
+            if is_renewal && matches!(renewals, 2 | 3) {
+                swallowed.push(near);
+                continue;
+            }
+            let mut far = TcpStream::connect(&member).unwrap();
+            far.write_all(&request).unwrap();
+            std::thread::spawn(move || std::io::copy(&mut far, &mut near));
+        }
+    });
+    host.expect(&format!("gms lock x --at {at} sleep {}", T.as_secs()), 0, "");
+}
+
+#[test]
+fn holders_on_two_members_never_overlap() {
+    let host = Host::start();
+    let other = host.join("b", &[]);
+    let work = "mkdir in && echo $GMS_TOKEN && sleep 0.02 && rmdir in";
+    let script = format!(
+        "for n in 1 2 3 4; do for at in unix:a.sock {}; do gms lock x --at $at sh -c '{work}' & done; done; wait",
+        other.http
+    );
+    let said = host.expect(&script, 0, "");
+    let tokens: Vec<u64> = said.lines().map(|line| line.parse().expect(&said)).collect();
+    assert!(tokens.len() == 8 && tokens.is_sorted_by(|a, b| a < b), "{said}");
+}
+
+#[test]
+fn signals_reach_the_whole_program() {
+    let host = Host::start();
+    let traps = r#"for s in HUP QUIT USR1 USR2; do trap "echo $s" $s; done"#;
+    let worker = r#"setsid sh -c "trap \"sleep 0.3; echo finished; exit\" TERM; $WORK""#;
+    let mut holder = host.spawn(&format!("gms lock x sh -c '{traps}; {worker} & until wait; do :; done'"));
+    host.program(0);
+    for (sent, name) in
+        [(Signal::HUP, "HUP"), (Signal::QUIT, "QUIT"), (Signal::USR1, "USR1"), (Signal::USR2, "USR2")]
+    {
+        // As `systemctl kill` does.
+        kill_process(only_child(Pid::from_child(&holder.0)).unwrap(), sent).unwrap();
+        signal(&holder, sent);
+        host.wait_for("log", name);
+    }
+    signal(&holder, Signal::TERM);
+    assert_eq!(holder.ended().code(), Some(143));
+    assert!(host.read("log").contains("finished"));
+    host.expect("gms lock -n x true", 0, "");
+}
+
+#[test]
+fn the_program_has_the_terminal() {
+    if !works(&["script", "-qec", "true", "/dev/null"], "the test with a terminal") {
+        return;
+    }
+    let host = Host::start();
+    let program =
+        r#"trap 'echo INT >> got' INT; read line < /dev/tty; echo $line >> got; eval "$WORK"; exit 7"#;
+    std::fs::write(host.dir().join("ask"), program).unwrap();
+    let mut terminal = host.spawn("script -qec 'exec gms lock x sh ask' /dev/null");
+    let mut keys = terminal.0.stdin.take().unwrap();
+    keys.write_all(b"yes\n").unwrap();
+    host.program(0);
+    keys.write_all(b"\x03").unwrap();
+    host.wait_for("got", "INT");
+    host.expect("rm go", 0, "");
+    assert_eq!((terminal.ended().code(), &*host.read("got")), (Some(7), "yes\nINT\n"));
+}
+
+#[test]
+fn a_lost_lock_ends_the_program() {
+    let host = Host::start();
+    let other = host.join("b", &[]);
+    let mut holder = host.spawn(r#"gms lock x --at unix:b.sock sh -c "trap '' TERM; $WORK""#);
+    let (first, _) = host.program(0);
+    let mut next = host.spawn(HOLD);
+    other.signal(Signal::KILL);
+    let (second, _) = host.program(1);
+    assert!(!is_running(first));
+    assert_eq!(holder.ended().code(), Some(75));
+
+    signal(&next, Signal::STOP);
+    expect_end(second);
+    signal(&next, Signal::CONT);
+    assert_eq!(next.ended().code(), Some(75));
+}
+
+#[test]
+fn a_killed_holder_waits_only_for_its_program() {
+    let host = Host::start();
+    let holder = host.spawn(r#"gms lock x sh -c "trap 'sleep 0.3; exit' TERM; $WORK""#);
+    let (first, _) = host.program(0);
+    let _next = host.spawn(HOLD);
+    signal(&holder, Signal::KILL);
+    let killed = Instant::now();
+    host.program(1);
+    assert!(!is_running(first));
+    assert!(killed.elapsed() < T * 9 / 10, "the lock waited for its time to run out");
+}

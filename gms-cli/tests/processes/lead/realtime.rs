@@ -1,0 +1,81 @@
+//! `--profile fast`: who gets real-time priority and locked memory, and who does not.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use rustix::process::Pid;
+
+use super::scene::{Files as _, Scene, WORK, say, works};
+
+/// Two of three seeds. A test machine is too busy for the profile's own timeout.
+fn start(transport: &'static str, wrapper: &[&str], flags: &[&str]) -> Scene {
+    let mut scene = Scene::new(&["--member-timeout", "1s", "--transport", transport]);
+    let hook = scene.dir.path().join("hook");
+    fs::write(&hook, "#!/bin/sh\nchrt -p $$ >> hooks").unwrap();
+    fs::set_permissions(&hook, fs::Permissions::from_mode(0o755)).unwrap();
+    fs::write(scene.dir.path().join("fast.toml"), "profile = 'fast'\non_event = './hook'").unwrap();
+    scene.add(
+        wrapper,
+        &["lead", "job", "--config", "fast.toml"],
+        &[flags, &["--", "sh", "-c", WORK]].concat(),
+    );
+    scene.add(&[], &["run"], &[]);
+    scene.program(0);
+    scene
+}
+
+/// The names and priorities of its threads whose policy is `SCHED_RR`.
+fn raised(process: Pid) -> Vec<String> {
+    let name_if_raised = |thread: fs::DirEntry| {
+        let stat = fs::read_to_string(thread.path().join("stat")).ok()?;
+        let (name, fields) = stat.split_once('(')?.1.rsplit_once(") ")?;
+        let fields: Vec<_> = fields.split(' ').collect();
+        (fields[38] == "2").then(|| format!("{name} {}", fields[37]))
+    };
+    let threads = fs::read_dir(format!("/proc/{process}/task")).unwrap().flatten();
+    let mut names: Vec<_> = threads.filter_map(name_if_raised).collect();
+    names.sort();
+    names
+}
+
+fn is_locked(process: Pid) -> bool {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+    status.lines().any(|line| line.starts_with("VmLck:") && !line.ends_with(" 0 kB"))
+}
+
+#[test]
+fn only_the_member_and_guardians_are_raised() {
+    if !works(&["chrt", "--rr", "10", "true"], "the test of real-time priority") {
+        return;
+    }
+    for transport in ["udp", "quic"] {
+        let scene = start(transport, &[], &[]);
+        let ([member, outer, inner], (program, _)) = (scene.line(), scene.program(0));
+        assert_eq!(raised(member), ["gms-driver 8", "gms-lead 9", &format!("gms-{transport} 7")]);
+        assert_eq!([outer, inner, program].map(|process| raised(process).concat()), ["exe 10", "exe 10", ""]);
+        scene.wait_for("hooks", "SCHED_");
+        assert!(!scene.read("hooks").contains("SCHED_RR"));
+        let may_lock = !scene.read("m0").contains("memory is not locked");
+        if !may_lock {
+            say("skipped the test of locked memory, because this system refuses it");
+        }
+        assert_eq!([member, outer, inner, program].map(is_locked), [may_lock, may_lock, may_lock, false]);
+    }
+}
+
+#[test]
+fn an_explicit_setting_wins_over_the_profile() {
+    let scene = start("udp", &["GMS_REALTIME=false"], &[]);
+    assert!(scene.line().into_iter().all(|process| raised(process).is_empty() && !is_locked(process)));
+}
+
+#[test]
+fn a_refusal_is_a_warning_with_a_remedy() {
+    // Capabilities in a new user namespace lift neither limit.
+    let limited = ["prlimit", "--rtprio=0", "--memlock=65536", "unshare", "--map-root-user"];
+    if works(&[&limited[..], &["true"]].concat(), "the test without real-time priority") {
+        let scene = start("udp", &limited, &["--realtime"]);
+        scene.wait_for("m0", "LimitRTPRIO=10");
+        scene.wait_for("m0", "LimitMEMLOCK=infinity");
+    }
+}

@@ -1,0 +1,146 @@
+//! `gms lead --schedule`
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+
+use super::host::{Host, T, both_ways, signal};
+use super::scene::{Files as _, say};
+use super::{only_child, wait_until};
+use crate::support::free_addr;
+
+const PROGRAM: &str =
+    r#"--log-format json -- sh -c 'echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs; eval "$WORK"; exit 3'"#;
+
+/// Waits for a line of the journal, and returns its fields.
+fn journal(host: &Host, run: &str) -> Value {
+    let find = || {
+        let log = host.read("log");
+        log.lines()
+            .filter_map(|line| serde_json::from_str::<Value>(line).ok())
+            .find(|it| it["fields"]["run"] == run)
+    };
+    wait_until(&format!("the journal says {run}"), || find().is_some());
+    find().unwrap()["fields"].take()
+}
+
+fn second(time: &str) -> i64 {
+    time.parse::<Timestamp>().unwrap().as_second()
+}
+
+/// Waits for so many runs, and returns the second and the attempt of each.
+fn runs(host: &Host, count: usize) -> Vec<(i64, u32)> {
+    wait_until("the program has run", || host.read("runs").lines().count() >= count);
+    let run = |(time, attempt): (&str, &str)| (second(time), attempt.parse().unwrap());
+    host.read("runs").lines().map(|line| run(line.split_once(' ').unwrap())).collect()
+}
+
+/// A schedule that fires once soon, and then not for ten minutes or more.
+fn once_soon() -> String {
+    // A new schedule skips its first 1.25 T.
+    let soon = (Timestamp::now() + T * 5 / 4 + Duration::from_secs(4)).as_second();
+    let period = (soon..).find_map(|time| (600..1_000_000).find(|period| time % period == 0));
+    format!("--schedule '@every {}s'", period.unwrap())
+}
+
+#[test]
+fn an_interrupted_run_is_tried_three_times() {
+    both_ways(|host, lead| {
+        let schedule = once_soon();
+        let start = |name| host.spawn(&format!("{} {schedule} {PROGRAM}", lead(name)));
+        let _ended = [(0, "b", Signal::KILL), (1, "c", Signal::TERM)].map(|(nth, name, sent)| {
+            let job = start(name);
+            host.program(nth);
+            signal(&job, sent);
+            job
+        });
+        let last = start("d");
+        host.program(2);
+        let inner_guardian = only_child(Pid::from_child(&last.0)).and_then(only_child).unwrap();
+        kill_process(inner_guardian, Signal::KILL).unwrap();
+        assert_eq!(journal(host, "interrupted")["attempt"], 3);
+        let time = second(journal(host, "next")["scheduled_at"].as_str().unwrap());
+        assert_eq!(runs(host, 3), [(time, 1), (time, 2), (time, 3)]);
+    });
+}
+
+#[test]
+fn no_retry_allows_one_attempt() {
+    let host = Host::start();
+    let lead = format!("gms lead x --at $GMS_AT --no-retry {} {PROGRAM}", once_soon());
+    let first = host.spawn(&lead);
+    host.program(0);
+    drop(first);
+    let _next = host.spawn(&lead);
+    assert_eq!(journal(&host, "interrupted")["attempt"], 1);
+    assert_eq!(runs(&host, 1).len(), 1);
+}
+
+#[test]
+fn a_handover_lets_the_run_finish() {
+    both_ways(|host, lead| {
+        let _first = host.spawn(&format!("{} --schedule '@every 1s' {PROGRAM}", lead("b")));
+        let (_, token) = host.program(0);
+        let _other = host.spawn(&format!("{} --schedule @daily -- touch wrong", lead("d")));
+        host.wait_for("log", "0 0 * * * UTC");
+        let _better = host.spawn(&format!(
+            "{} --schedule '@every 1s' --priority 1 --preempt-after 0s {PROGRAM}",
+            lead("c")
+        ));
+        let (first, _) = runs(host, 1)[0];
+        wait_until("more times have passed", || Timestamp::now().as_second() > first + 2);
+        host.expect("rm go", 0, "");
+        let finished = journal(host, "finished");
+        assert_eq!(
+            (second(finished["scheduled_at"].as_str().unwrap()), &finished["code"]),
+            (first, &3.into())
+        );
+        let (next, attempt) = runs(host, 2)[1];
+        assert_eq!((&journal(host, "missed")["count"], attempt), (&(next - first - 1).into(), 1));
+        assert!((1..30).any(|nth| host.program(nth).1 > token), "the role did not move");
+    });
+}
+
+#[test]
+fn a_hanging_run_times_out() {
+    both_ways(|host, lead| {
+        let mut job =
+            host.spawn(&format!("{} --schedule '@every 1s' --run-timeout 100ms --exit {PROGRAM}", lead("b")));
+        assert_eq!(job.ended().code(), Some(124));
+        assert_eq!(journal(host, "finished")["outcome"], "timed_out");
+    });
+}
+
+#[test]
+fn the_readmes_backup_runs_each_time_once() {
+    if !Path::new("/usr/share/zoneinfo/Europe/Berlin").exists() {
+        return say("skipped the README's backup, because tzdata is missing");
+    }
+    let blocks = include_str!("../../../../README.md").split("```sh\n").skip(1);
+    let example = blocks
+        .filter_map(|block| block.split("```").next())
+        .find(|block| block.contains("gms lead"))
+        .unwrap();
+    let (keygen, lead) = example.trim().split_once('\n').unwrap();
+    let (host, seeds) = (Host::start(), [free_addr(), free_addr(), free_addr()]);
+    let changes = [("0 3 * * *", "@every 1s"), ("10.0.0.1,10.0.0.2,10.0.0.3", &seeds.join(","))];
+    let lead = changes.iter().fold(lead.to_owned(), |lead, (old, new)| {
+        assert!(lead.contains(old), "{lead}");
+        lead.replace(old, new)
+    });
+    let script = "#!/bin/sh\necho $GMS_NAME >> owner; echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs";
+    host.expect(&format!("{keygen} && echo '{script}' > backup.sh && chmod +x backup.sh"), 0, "");
+    let settings = "GMS_HTTP=off GMS_MEMBER_TIMEOUT=1s GMS_LOG_FORMAT=json";
+    let hosts =
+        [0, 1, 2].map(|n| host.spawn(&format!("env {settings} GMS_NAME={n} GMS_BIND={} {lead}", seeds[n])));
+    let finished = second(journal(&host, "finished")["scheduled_at"].as_str().unwrap());
+    signal(&hosts[host.read("owner").lines().last().unwrap().parse::<usize>().unwrap()], Signal::KILL);
+    let before = runs(&host, 1).len();
+    let runs = runs(&host, before + 2);
+    assert_eq!(runs.iter().collect::<BTreeSet<_>>().len(), runs.len(), "{runs:?}");
+    assert!(runs[before..].iter().all(|(time, _)| *time > finished), "{runs:?}");
+}

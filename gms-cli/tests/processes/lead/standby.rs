@@ -1,0 +1,48 @@
+//! Guardians that wait for a turn.
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::scene::{Files as _, Scene, WORK, expect_end};
+use super::{is_running, only_child, wait_until};
+
+/// A candidate without a majority: the member, both guardians and the process at the gate.
+fn waiting() -> (Scene, Vec<Pid>) {
+    let mut scene = Scene::new(&["--member-timeout", "1s"]);
+    scene.add(&[], &["lead", "job"], &["--exit", "--", "sh", "-c", WORK]);
+    let member = Pid::from_child(&scene.members[0].0);
+    let line = || std::iter::successors(Some(member), |pid| only_child(*pid)).collect::<Vec<_>>();
+    wait_until("the guardians are ready", || line().len() == 4);
+    (scene, line())
+}
+
+#[test]
+fn the_waiting_process_becomes_the_program() {
+    let (mut scene, line) = waiting();
+    assert_eq!(scene.read("starts"), "");
+    scene.add(&[], &["run"], &[]);
+    assert_eq!(scene.program(0).0, line[3]);
+}
+
+#[test]
+fn waiting_guardians_end_with_their_member() {
+    for signal in [Signal::TERM, Signal::KILL] {
+        let (scene, line) = waiting();
+        kill_process(line[0], signal).unwrap();
+        line.into_iter().for_each(expect_end);
+        assert_eq!(scene.read("starts"), "");
+    }
+}
+
+#[test]
+fn killed_guardians_are_replaced_before_the_turn() {
+    let scenes = [1, 2, 3].map(|victim| {
+        let (mut scene, line) = waiting();
+        kill_process(line[victim], Signal::KILL).unwrap();
+        line[1..].iter().copied().for_each(expect_end);
+        scene.add(&[], &["run"], &[]);
+        scene
+    });
+    for scene in scenes {
+        assert!(is_running(scene.program(0).0));
+    }
+}

@@ -1,0 +1,135 @@
+//! A program behaves under `gms lead` and `gms lock` as under any other supervisor.
+
+use std::io::Write as _;
+
+use rustix::process::{Signal, kill_process};
+
+use super::host::{Host, both_ways, signal};
+use super::scene::{Files as _, works};
+
+#[test]
+fn input_and_exit_codes_pass_through() {
+    both_ways(|host, lead| {
+        assert_eq!(
+            host.expect(&format!("echo x | {} --exit --log off -- cat 2> err", lead("b")), 0, ""),
+            "x\n"
+        );
+        host.expect(&format!("{} --exit --run-timeout 50ms -- sleep 1000", lead("c")), 124, "--run-timeout");
+    });
+}
+
+#[test]
+fn signals_reach_the_program() {
+    both_ways(|host, lead| {
+        let traps = r#"for s in HUP QUIT USR1 USR2; do trap "echo got $s" $s; done"#;
+        let worker = r#"sh -c "trap \"sleep 0.3; echo worker done; exit\" TERM; $WORK""#;
+        let program = format!("sh -c '{traps}; {worker} & until wait; do :; done'");
+        let mut job = host.spawn(&format!("{} --exit --forward-hup -- {program}", lead("b")));
+        let (worker, _) = host.program(0);
+        for (sent, name) in
+            [(Signal::HUP, "HUP"), (Signal::QUIT, "QUIT"), (Signal::USR1, "USR1"), (Signal::USR2, "USR2")]
+        {
+            signal(&job, sent);
+            host.wait_for("log", &format!("got {name}"));
+        }
+        kill_process(worker, Signal::STOP).unwrap();
+        host.wait_for("log", &format!("kill -CONT {worker}"));
+        signal(&job, Signal::TERM);
+        assert_eq!(job.ended().code(), Some(143));
+        assert!(host.read("log").contains("worker done"));
+    });
+}
+
+#[test]
+fn a_member_keeps_sighup_to_itself() {
+    let host = Host::start();
+    let mut job =
+        host.spawn(&format!(r#"{} --exit -- sh -c "trap 'exit 7' USR1; $WORK""#, host.lead_as_member("b")));
+    host.program(0);
+    signal(&job, Signal::HUP);
+    signal(&job, Signal::USR1);
+    assert_eq!(job.ended().code(), Some(7));
+}
+
+#[test]
+fn a_member_shares_the_terminal_in_the_foreground() {
+    if !works(&["script", "-qec", "true", "/dev/null"], "the test with a terminal") {
+        return;
+    }
+    let host = Host::start();
+    let [behind, ahead] = ["b", "c"].map(|name| host.lead_as_member(name) + " --exit -- head -n 1");
+    let mut terminal =
+        host.spawn(&format!("script -qec 'set -m; {behind} > behind & wait; {ahead} > ahead' /dev/null"));
+    terminal.0.stdin.as_mut().unwrap().write_all(b"yes\n").unwrap();
+    assert_eq!(terminal.ended().code(), Some(0));
+    assert_eq!([host.read("behind"), host.read("ahead")], ["", "yes\n"]);
+}
+
+#[test]
+fn a_failing_host_pauses_without_the_role() {
+    both_ways(|host, lead| {
+        let _failing = host
+            .spawn(&format!("{} --priority 1 -- sh -c 'echo $$ $GMS_TOKEN >> starts; exit 3'", lead("b")));
+        assert!(host.program(0).1 < host.program(1).1);
+        let _sound = host.spawn(&format!("{} -- sh -c 'echo took over; exec sleep 1000'", lead("c")));
+        host.wait_for("log", "took over");
+    });
+}
+
+#[test]
+fn mistakes_of_programs_are_named() {
+    let host = Host::start();
+    host.expect(
+        r"printf '#!/bin/sh\r\n' > dos; printf '#!/usr/bin/env sh\r\n' > env; echo '#!/no/sh' > lost",
+        0,
+        "",
+    );
+    host.expect("chmod +x dos env lost", 0, "");
+    for (script, why) in [("./dos", "(CRLF)"), ("./env", "(CRLF)"), ("./lost", r#"interpreter "/no/sh""#)] {
+        host.expect(&format!("gms lock x {script}"), 126, why);
+        host.expect(&format!("gms lead x --at $GMS_AT -- {script}"), 2, why);
+        host.expect(&format!("gms run --bind 127.0.0.1:0 --http off --on-event {script}"), 2, why);
+    }
+    for command in [&(host.lead_as_member("b") + " --exit"), "gms lock y --stop-timeout 1ms"] {
+        host.expect(&format!("{command} -- setsid -f sleep 1000"), 0, "keep it in the foreground");
+    }
+    let _job = host.spawn("gms lead z --at $GMS_AT --health-cmd ./dos -- true");
+    host.wait_for("log", "(CRLF)");
+}
+
+#[test]
+fn settings_work_in_all_three_places() {
+    let host = Host::start();
+    let stubborn = r#"-- sh -c 'trap "" TERM; sleep 8; touch survived'"#;
+    let lead = format!("gms lead x --at $GMS_AT {stubborn}");
+    host.expect(&format!("GMS_EXIT=1 GMS_RUN_TIMEOUT=100ms GMS_STOP_TIMEOUT=1ms {lead}"), 124, "");
+    let file = "exit = true\nrun_timeout = '100ms'\nstop_timeout = '1ms'\npriority = -5\n\
+                at = 'unix:a.sock'\nnonblock = true\nconflict_exit_code = 7";
+    std::fs::write(host.dir().join("gms.toml"), file).unwrap();
+    host.expect(&lead, 124, "");
+    assert!(!host.dir().join("survived").exists());
+    host.expect("gms lead x -- true", 2, "name the seeds");
+    host.expect("unset GMS_AT; gms lock y gms lock y true", 7, "");
+    host.expect("GMS_CONFLICT_EXIT_CODE=8 gms lock y gms lock y true", 8, "");
+    host.expect("gms lead x --at $GMS_AT --no-retry -- true", 2, "--no-retry needs --schedule");
+    host.expect("gms lead x --at $GMS_AT --health-fall 3 -- true", 2, "needs --health-cmd");
+}
+
+#[test]
+fn a_nested_job_has_its_own_settings() {
+    let host = Host::start();
+    let outer = "GMS_SCHEDULE='@every 1s' GMS_HEALTH_CMD=true GMS_EXIT=1 gms lead x --at $GMS_AT";
+    let program = r#"sh -c 'echo "$GMS_ROLE $GMS_AT [$GMS_SCHEDULE$GMS_HEALTH_CMD$GMS_EXIT]"'"#;
+    host.expect(&format!("{outer} -- gms lead y --at $GMS_AT --exit -- {program}"), 0, "y unix:a.sock []");
+}
+
+#[test]
+fn a_second_signal_leaves_no_floating_address() {
+    let host = Host::start();
+    let ip = "test $2 = delete || exit 0; kill -TERM $PPID $$; echo dropped";
+    for (name, script) in [("ip", ip), ("arping", "kill -TERM $PPID")] {
+        host.expect(&format!("echo '#!/bin/sh\n{script}' > {name} && chmod +x {name}"), 0, "");
+    }
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/floating-ip.sh");
+    host.expect(&format!("PATH=. '{script}' address device || :"), 0, "dropped");
+}

@@ -1,0 +1,310 @@
+//! `gms seeds set` and `--state-dir`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use rustix::process::{Pid, Signal, test_kill_process};
+use serde_json::{Value, json};
+
+use crate::support::{Guard, Member, build, finish, free_addr, gms, outcome};
+
+/// Hosts 0 to 4, each with an address and a state directory.
+struct Site {
+    members: BTreeMap<usize, Member>,
+    addrs: [String; 5],
+    dir: tempfile::TempDir,
+}
+
+impl Site {
+    fn new() -> Self {
+        Self {
+            members: BTreeMap::new(),
+            addrs: std::array::from_fn(|_| free_addr()),
+            dir: tempfile::tempdir().unwrap(),
+        }
+    }
+
+    fn running(hosts: &[usize], join: &[usize]) -> Self {
+        let mut site = Self::new();
+        site.start(hosts, join);
+        site.wait_one_cluster(join);
+        site
+    }
+
+    fn list(&self, hosts: &[usize]) -> String {
+        hosts.iter().map(|n| self.addrs[*n].as_str()).collect::<Vec<_>>().join(",")
+    }
+
+    fn state(&self, host: usize) -> PathBuf {
+        self.dir.path().join(format!("h{host}/state"))
+    }
+
+    fn configure(&self, mut command: Command, host: usize, join: &[usize]) -> Command {
+        command.args([
+            "--name",
+            &format!("h{host}"),
+            "--bind",
+            &self.addrs[host],
+            "--join",
+            &self.list(join),
+        ]);
+        command.args(["--http", "127.0.0.1:0", "--json", "--log", "error", "--member-timeout", "2s"]);
+        command.env("GMS_STATE_DIR", self.state(host)).current_dir(self.dir.path());
+        command
+    }
+
+    fn start(&mut self, hosts: &[usize], join: &[usize]) {
+        for host in hosts {
+            let mut lead = self.configure(gms(&["lead", "job"]), *host, join);
+            lead.args(["--", "sh", "-c", "echo $$ $GMS_TOKEN >> runs; exec sleep 600"]);
+            self.members.insert(*host, Member::spawn(&format!("h{host}"), lead));
+        }
+    }
+
+    fn kill(&mut self, hosts: &[usize]) {
+        self.members.retain(|host, _| !hosts.contains(host));
+    }
+
+    fn setting(&self, at: usize, list: &str, timeout: &str) -> Command {
+        gms(&["seeds", "set", list, "--at", &self.members[&at].http, "--timeout", timeout])
+    }
+
+    fn set(&self, at: usize, seeds: &[usize]) {
+        let output = finish(&mut self.setting(at, &self.list(seeds), "50s"));
+        assert!(output.status.success(), "{output:?}");
+        self.wait_one_cluster(seeds);
+    }
+
+    /// Waits until all that run may act in one view with these seeds.
+    fn wait_one_cluster(&self, seeds: &[usize]) {
+        let holder = |n: &usize| self.members.contains_key(n).then(|| format!("h{n}"));
+        let wanted: Vec<Value> = seeds.iter().map(|n| json!([self.addrs[*n], holder(n)])).collect();
+        let mut ids = BTreeSet::new();
+        for member in self.members.values() {
+            member.wait_answer("GET /v1/view", |view| {
+                view["state"] == "member" && view["members"].as_array().unwrap().len() == self.members.len()
+            });
+            member.wait_answer("GET /v1/seeds", |answer| {
+                let rows = answer["seeds"].as_array().into_iter().flatten();
+                rows.map(|seed| json!([seed["name"], seed["member"]])).eq(wanted.iter().cloned())
+            });
+            ids.insert(member.http("GET /v1/view", "").1["cluster_id"].to_string());
+        }
+        assert_eq!(ids.len(), 1);
+    }
+
+    /// Waits for the job, and checks that it was started once and still runs with that token.
+    fn assert_one_run(&self) -> Pid {
+        let file = self.dir.path().join("runs");
+        let runs = || fs::read_to_string(&file).unwrap_or_default();
+        self.members
+            .values()
+            .next()
+            .unwrap()
+            .wait_answer("GET /v1/roles/job", |role| runs().ends_with(&format!(" {}\n", role["token"])));
+        let runs = runs();
+        assert_eq!(runs.lines().count(), 1, "{runs}");
+        let program = Pid::from_raw(runs.split(' ').next().unwrap().parse().unwrap()).unwrap();
+        test_kill_process(program).unwrap();
+        program
+    }
+}
+
+fn assert_fails(command: &mut Command, code: i32, text: &str) {
+    let output = finish(command);
+    assert!(
+        output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(text),
+        "{output:?}"
+    );
+}
+
+const ALL: [usize; 5] = [0, 1, 2, 3, 4];
+
+#[test]
+fn one_host_grows_to_five_without_a_break() {
+    let mut site = Site::running(&[0], &[0]);
+    site.assert_one_run();
+    site.start(&[1, 2], &[0]);
+    site.set(0, &[0, 1, 2]);
+    // One has the list to come, and one a copy of the first settings.
+    site.start(&[3], &ALL);
+    site.start(&[4], &[0]);
+    site.members[&3].wait_warning("--join names seeds that the cluster does not have");
+    site.set(3, &ALL);
+    site.assert_one_run();
+    site.members[&3].wait_answer("GET /v1/view", |view| view["warnings"] == json!([]));
+
+    site.kill(&ALL);
+    site.start(&[0], &[0]);
+    let first = site.members.get_mut(&0).unwrap().wait(|e| e["event"] == "waiting" || e["event"] == "joined");
+    assert_eq!(first["event"], "waiting", "it is no majority by itself any more");
+    site.start(&[1, 2, 3, 4], &[0]);
+    site.wait_one_cluster(&ALL);
+}
+
+#[test]
+fn seeds_are_replaced_and_removed_ones_return() {
+    let mut site = Site::running(&ALL, &[0, 1, 2]);
+    site.set(0, &[0, 1, 2]);
+    site.assert_one_run();
+    let dead = usize::from(site.members[&0].http("GET /v1/roles/job", "").1["owner"] == "h0");
+    site.kill(&[dead]);
+    site.set(2, &[2, 3, 4]);
+    site.start(&[dead], &[0, 1, 2]);
+    site.wait_one_cluster(&[2, 3, 4]);
+    site.set(0, &[4]);
+    site.assert_one_run();
+}
+
+#[test]
+fn an_interrupted_change_goes_on_elsewhere() {
+    let mut site = Site::running(&[0, 1, 2], &[0]);
+    site.set(0, &[0]);
+    // Host 2 can't write, so the change sticks after its first step.
+    let obstacle = site.state(2).join("seeds.new");
+    fs::create_dir(&obstacle).unwrap();
+    let list = site.list(&[0, 1, 2]);
+    let mut command = Guard(site.setting(0, &list, "50s").stdout(Stdio::piped()).spawn().unwrap());
+    let said = BufReader::new(command.0.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+    assert_eq!(said, format!("added {}", site.addrs[1]));
+    drop(command);
+    site.members[&2].wait_warning("can't be stored");
+    assert_fails(&mut site.setting(1, &list, "2s"), 1, "not stored yet at h2");
+
+    site.kill(&ALL);
+    site.start(&[0, 1, 2], &[0]);
+    site.wait_one_cluster(&[0, 1]);
+    fs::remove_dir(obstacle).unwrap();
+    site.set(2, &[0, 1, 2]);
+}
+
+#[test]
+fn a_change_waits_for_its_member_to_join() {
+    let mut site = Site::new();
+    // Until it has joined, it shows the list that is wanted.
+    site.start(&[1], &[0, 1]);
+    let list = site.list(&[0, 1]);
+    let mut command = site.setting(1, &list, "50s");
+    let operator = std::thread::spawn(move || finish(&mut command));
+    assert_fails(&mut site.setting(1, &list, "2s"), 1, "this member is joining");
+    site.start(&[0], &[0]);
+    let output = operator.join().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    site.wait_one_cluster(&[0, 1]);
+}
+
+#[test]
+fn two_operators_do_not_fight_for_ever() {
+    let site = Site::running(&ALL, &[0]);
+    site.assert_one_run();
+    let commands = [[0, 1, 2], [0, 3, 4]].map(|seeds| site.setting(seeds[1], &site.list(&seeds), "50s"));
+    for operator in commands.map(|mut command| std::thread::spawn(move || finish(&mut command))) {
+        let output = operator.join().unwrap();
+        assert!(
+            output.status.success() || String::from_utf8_lossy(&output.stderr).contains("somebody else"),
+            "{output:?}"
+        );
+    }
+    site.set(0, &ALL);
+    site.assert_one_run();
+}
+
+#[test]
+fn a_first_host_without_its_directory_rejoins() {
+    let mut site = Site::running(&[0], &[0]);
+    site.start(&[1, 2], &[0, 1, 2]);
+    site.set(0, &[0, 1, 2]);
+    site.kill(&[0]);
+    fs::remove_dir_all(site.state(0)).unwrap();
+    site.start(&[0], &[0]);
+    let first =
+        site.members.get_mut(&0).unwrap().wait(|e| e["event"] == "lease_started" || e["event"] == "excluded");
+    assert_eq!(first["event"], "excluded", "it acted in a cluster of its own");
+    site.wait_one_cluster(&[0, 1, 2]);
+}
+
+#[test]
+fn a_recovered_list_is_stored_and_grows_again() {
+    let mut site = Site::running(&[0, 1, 2, 3], &[0, 1, 2]);
+    site.set(0, &[0, 1, 2]);
+    site.kill(&[1, 2]);
+    let (survivor, lost) = (&site.members[&0], site.list(&[1, 2]));
+    survivor.wait_answer("GET /v1/seeds", |seeds| {
+        seeds["state"] == "isolated" && outcome(&["recover", "--lost", &lost, "--at", &survivor.http]).0 == 0
+    });
+    site.wait_one_cluster(&[0]);
+    site.set(0, &[0]);
+    site.kill(&[0]);
+    site.start(&[0], &[0, 1, 2]);
+    site.wait_one_cluster(&[0]);
+    site.set(0, &[0, 3]);
+}
+
+/// Without an end, the program could outlive a step that its frozen member has voted for.
+#[test]
+fn a_sole_seed_with_company_limits_its_program() {
+    let mut site = Site::running(&[0], &[0]);
+    site.assert_one_run();
+    site.start(&[1], &[0]);
+    site.wait_one_cluster(&[0]);
+    // This waits for a member that never comes, and gives the guardians time to hear of the others.
+    assert_fails(&mut site.setting(0, &site.list(&[0, 3]), "1s"), 1, "no member has the address");
+    let program = site.assert_one_run();
+    site.members[&0].signal(Signal::STOP);
+    site.members[&1].wait_answer("GET /v1/view", |_| test_kill_process(program).is_err());
+}
+
+#[test]
+fn a_member_without_a_directory_needs_restarts() {
+    needs_restarts(env!("CARGO_BIN_EXE_gms"));
+}
+
+#[test]
+fn a_member_of_the_release_needs_restarts() {
+    match std::env::var("GMS_RELEASED") {
+        Ok(old) => needs_restarts(&old),
+        Err(_) => drop(writeln!(std::io::stderr(), "skipped: GMS_RELEASED names no released gms")),
+    }
+}
+
+/// Host 0 coordinates, and runs `program` without a directory.
+fn needs_restarts(program: &str) {
+    let mut site = Site::new();
+    let mut run = site.configure(build(program, &["run"]), 0, &[0]);
+    site.members.insert(0, Member::spawn("h0", run.env_remove("GMS_STATE_DIR")));
+    site.start(&[1], &[0, 1]);
+    site.wait_one_cluster(&[0]);
+    site.set(1, &[0]);
+    let mut set = site.setting(1, &site.list(&[0, 1]), "50s");
+    assert_fails(&mut set, 1, "older release: h0. Restart them with --state-dir");
+    assert_fails(&mut site.setting(0, &site.list(&[0, 1]), "50s"), 1, "`gms seeds add`");
+    let added = outcome(&["seeds", "add", &site.addrs[1], "--at", &site.members[&1].http]);
+    assert_eq!(added, (0, String::new()));
+    site.members[&0].wait_answer("GET /v1/seeds", |seeds| seeds["outdated"] == json!(["h0"]));
+}
+
+#[test]
+fn mistakes_are_named_and_change_nothing() {
+    let mut site = Site::running(&[0, 1], &[0]);
+    site.set(0, &[0]);
+    assert_fails(&mut site.setting(0, &site.list(&[0, 1, 2]), "2s"), 1, "no member has the address");
+    let ten: Vec<String> = (1..=10).map(|n| format!("127.0.0.{n}")).collect();
+    assert_fails(&mut site.setting(0, &ten.join("; "), "2s"), 2, "10 seeds are too many");
+    assert_eq!(site.members[&0].http("POST /v1/seeds/step", r#"{"seeds": []}"#).0, 422);
+    site.wait_one_cluster(&[0]);
+
+    let mut run = site.configure(gms(&["run"]), 2, &[0]);
+    assert_fails(run.arg("--state-dir").arg(site.state(1)), 2, "another member uses it");
+    site.members[&1].signal(Signal::TERM);
+    site.members.get_mut(&1).unwrap().ended();
+    let file = site.state(1).join("seeds");
+    let edited = fs::read_to_string(&file).unwrap().replace(&site.addrs[0], &site.addrs[2]);
+    for (text, why) in [(edited, "checksum"), (String::new(), "damaged"), ("#".repeat(70_000), "64 KiB")] {
+        fs::write(&file, &text).unwrap();
+        assert_fails(&mut run, 2, why);
+        assert_eq!(fs::read_to_string(&file).unwrap(), text);
+    }
+}
