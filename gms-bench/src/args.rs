@@ -7,13 +7,19 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 
+use crate::clients::ClientsArgs;
 use crate::failure::Failure;
+use crate::floating_ip::FloatingIpArgs;
 use crate::job::ProgramArgs;
+use crate::kills::KillsArgs;
 use crate::member::MemberArgs;
 use crate::nemesis::NemesisArgs;
+use crate::nemesis::relay::RelayArgs;
+use crate::scale::ScaleArgs;
+use crate::scale::member::CrowdMemberArgs;
 use crate::scenario::Scenario;
 use crate::system::Peer;
-use crate::takeover::Fault;
+use crate::takeover::{ContestArgs, Fault};
 use crate::transport::Carrier;
 
 /// Measurements of GMS.
@@ -36,6 +42,26 @@ pub(crate) enum Command {
     Takeover(TakeoverArgs),
     /// Whether a job keeps exactly one owner under random, overlapping faults
     Nemesis(NemesisArgs),
+    /// The path between a client and its members, for `nemesis`
+    #[command(hide = true)]
+    Relay(RelayArgs),
+    /// How fast clients take over and lock, beside etcd, and what they cost their member
+    Clients(ClientsArgs),
+    /// How long a floating address gives no answer when nginx stops, beside keepalived
+    FloatingIp(FloatingIpArgs),
+    /// The client of that address, for `floating-ip`
+    #[command(hide = true)]
+    Probe {
+        /// The web server
+        address: std::net::SocketAddr,
+    },
+    /// How large clusters form, what they cost, and how fast they notice deaths
+    Scale(ScaleArgs),
+    /// A member as a process, for `scale`
+    #[command(hide = true)]
+    CrowdMember(CrowdMemberArgs),
+    /// How soon all of ten members know of one kill, and of three at once
+    Kills(KillsArgs),
     /// Whether a flood from outside hides the death of a member, or harms the one that it hits
     #[command(after_help = FLOOD_EXAMPLES)]
     Flood(FloodArgs),
@@ -124,6 +150,9 @@ const TAKEOVER_EXAMPLES: &str = "Examples:
   gms-bench takeover --faults kill --repeats 100
   gms-bench takeover --all --repeats 23 --member-timeout 1s
   gms-bench takeover --faults kill,kill-tree --gms new/gms --baseline old/gms
+  gms-bench takeover --peers --out target/gms-bench
+  gms-bench takeover --peers etcd,postgresql --cases kill,handover --settings default
+  gms-bench takeover --soak 30m --busy 8
 
 Three members run gms lead. Ends with 1 if two programs ever worked at once.";
 
@@ -154,6 +183,8 @@ pub(crate) struct TakeoverArgs {
     /// What carries the messages
     #[arg(long, value_enum, default_value = "udp")]
     pub(crate) transport: Carrier,
+    #[command(flatten)]
+    pub(crate) contest: ContestArgs,
 }
 
 const FLOOD_EXAMPLES: &str = "Examples:
@@ -262,7 +293,7 @@ pub(crate) fn check_timeout(timeout: Duration) -> Result<(), Failure> {
 }
 
 /// Parses how long a measurement takes: long enough to say something, and not so long that an interruption waits for it.
-fn measured(text: &str) -> Result<Duration, String> {
+pub(crate) fn measured(text: &str) -> Result<Duration, String> {
     let span = duration(text)?;
     let is_sensible = (Duration::from_millis(50)..=Duration::from_secs(10)).contains(&span);
     is_sensible.then_some(span).ok_or_else(|| String::from("write 50ms to 10s, and more --repeats for more"))

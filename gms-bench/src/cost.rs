@@ -13,6 +13,8 @@ pub(crate) struct Used {
     pub(crate) bytes: u64,
     /// Resident memory in KiB.
     pub(crate) rss: u64,
+    /// The part of it that no file backs, and so no other member shares.
+    pub(crate) private: u64,
 }
 
 impl Used {
@@ -29,7 +31,8 @@ impl Used {
             tasks.flatten().filter_map(|task| std::fs::read_to_string(task.path().join("schedstat")).ok());
         let cpu = schedstats.map(|text| first_number(&text)).sum();
         let (packets, bytes) = sent(&read("net/dev")?).unwrap_or_default();
-        Ok(Self { cpu, packets, bytes, rss: resident(&read("status")?) })
+        let status = read("status")?;
+        Ok(Self { cpu, packets, bytes, rss: kib(&status, "VmRSS:"), private: kib(&status, "RssAnon:") })
     }
 }
 
@@ -44,9 +47,9 @@ fn sent(text: &str) -> Option<(u64, u64)> {
     Some((*numbers.get(9)?, *numbers.get(8)?))
 }
 
-/// KiB of resident memory, from the text of `status`.
-fn resident(text: &str) -> u64 {
-    text.lines().find_map(|line| line.strip_prefix("VmRSS:")).map_or(0, first_number)
+/// KiB of one kind of memory, from the text of `status`.
+fn kib(text: &str, label: &str) -> u64 {
+    text.lines().find_map(|line| line.strip_prefix(label)).map_or(0, first_number)
 }
 
 #[cfg(test)]
@@ -61,7 +64,7 @@ mod tests {
             eth0:    1046      13    0    0    0     0          0         0     2876      31    0    0    0     0       0          0\n";
         assert_eq!(sent(dev), Some((31, 2876)));
         assert_eq!(sent("lo: 1 2"), None);
-        assert_eq!(resident("Name:\tx\nVmRSS:\t    8704 kB\n"), 8704);
+        assert_eq!(kib("Name:\tx\nVmRSS:\t    8704 kB\n", "VmRSS:"), 8704);
         assert_eq!(first_number("123456 789 2\n"), 123_456);
     }
 

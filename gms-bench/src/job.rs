@@ -6,11 +6,17 @@
 mod cluster;
 mod folder;
 mod program;
+mod python;
+mod service;
 mod tree;
 mod turns;
 
-pub(crate) use cluster::{Cluster, Launch, Setup};
-pub(crate) use program::{ProgramArgs, write_lines};
+pub(crate) use cluster::{Cluster, Launch, SECRET, Setup};
+pub(crate) use folder::{BENCH, Folder, LINES, RUNS};
+pub(crate) use program::{ProgramArgs, Write, plain_program, write_lines};
+pub(crate) use python::PYTHON;
+pub use python::Python;
+pub(crate) use service::Service;
 pub use tree::Hit;
 pub(crate) use tree::{Process, guardian_hits};
 pub(crate) use turns::{Stint, Writes};

@@ -2,8 +2,12 @@
 //!
 //! - `gms-bench compare` ([`compare`]) does the same to clusters of several systems and says how long each took to
 //!   notice, what it costs, and whom it accuses wrongly. Each member is a process; see [`cluster`].
-//! - `gms-bench takeover` ([`takeover`]) takes the job away from members that run `gms lead`.
+//! - `gms-bench takeover` ([`takeover`]) takes the job away from members that run `gms lead`, and from other systems.
 //! - `gms-bench nemesis` ([`nemesis`]) hits such members with overlapping faults, and judges what their programs write.
+//! - `gms-bench clients` measures roles and locks that programs take through a member, beside etcd.
+//! - `gms-bench floating-ip` measures the outage of a floating address, beside keepalived.
+//! - `gms-bench scale` ([`scale`]) measures clusters of up to a thousand processes.
+//! - `gms-bench kills` measures how soon ten members know of a kill, in two builds.
 //! - `gms-bench flood` (`flood`) attacks a member from outside while another one is killed.
 //! - `gms-bench followers` lets programs follow a member's events, and looks whether its heartbeats are late.
 //! - `gms-bench limits` ([`limits`]) compares the way of a heartbeat through a whole member with a bare loop over the
@@ -13,14 +17,17 @@
 //! `docs/benchmarks.md` says how to read what comes out.
 
 mod args;
+mod clients;
 pub mod cluster;
 pub mod compare;
 mod cost;
 pub mod failure;
+mod floating_ip;
 mod flood;
 mod followers;
 pub mod interrupt;
 pub mod job;
+mod kills;
 pub mod limits;
 pub mod line;
 pub mod measure;
@@ -29,6 +36,8 @@ pub mod nemesis;
 mod net;
 pub mod outcome;
 mod process;
+mod rivals;
+pub mod scale;
 pub mod scenario;
 mod serf_log;
 pub mod stage;
@@ -65,6 +74,13 @@ pub fn main() -> ExitCode {
         Command::Compare(args) => compare::command(&args),
         Command::Takeover(args) => takeover::command(&args),
         Command::Nemesis(args) => nemesis::command(&args),
+        Command::Relay(args) => nemesis::relay::run(&args),
+        Command::Clients(args) => clients::command(&args),
+        Command::FloatingIp(args) => floating_ip::command(&args),
+        Command::Probe { address } => floating_ip::probe::run(address),
+        Command::Scale(args) => scale::command(&args),
+        Command::CrowdMember(args) => scale::member::run(&args),
+        Command::Kills(args) => kills::command(&args),
         Command::Flood(args) => flood::command(&args),
         Command::Followers(args) => followers::command(&args),
         Command::Limits(args) => limits::command(&args),

@@ -4,19 +4,25 @@
 //! Five hosts in network namespaces run `gms lead` ([`crate::job`]). A run is a series of [`Round`]s. Each begins with a whole
 //! cluster, inflicts its faults, lets some of them last, heals them, and waits until the cluster is whole again. Who worked when
 //! follows from the programs' lines alone, and what was promised follows from the faults alone. T is the member timeout.
+//!
+//! With `--clients`, the hosts run `gms run`, and the clients of each round's [`Workload`] do the work.
 
+mod clients;
 mod conditions;
 mod fault;
 mod hosts;
 mod inflict;
 mod judge;
+mod ledger;
 mod plan;
 mod play;
+pub(crate) mod relay;
 mod report;
 mod secrets;
 mod stalls;
 mod usage;
 mod wall_clock;
+mod workload;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -24,13 +30,15 @@ use std::time::Duration;
 
 use gms_lab::Lab;
 
-pub use fault::{Fault, Links, Round, Step};
+pub use fault::{Fault, Links, PathFault, Round, Step};
 pub use play::{Nemesis, Options};
 pub use report::{Check, Report};
+pub use workload::{Claim, Route, Worker, Workload};
 
 use crate::args::{check_timeout, duration, program};
 use crate::failure::Failure;
 use crate::interrupt::Interrupt;
+use crate::job::Python;
 use crate::line::now;
 use crate::transport::Carrier;
 use crate::{myself, print};
@@ -44,6 +52,8 @@ pub const PROXIED: [usize; 2] = [2, 4];
 
 const EXAMPLES: &str = "Examples:
   gms-bench nemesis --for 1h --transport quic
+  gms-bench nemesis --for 1h --clients
+  gms-bench nemesis --for 1h --schedule
   gms-bench nemesis --gms old/gms --seed 7 --first-round 12 --for 1s
 
 Five hosts in network namespaces run gms lead. That needs root, ip, nft, socat and libfaketime.
@@ -68,6 +78,15 @@ pub(crate) struct NemesisArgs {
     /// The build of gms to test. Default: the one inside this program
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
+    /// Run gms run on the hosts, and leave the work to Python clients, gms lead --at and gms lock
+    #[arg(long)]
+    clients: bool,
+    /// The folder that has the package gms_client. Default: the one of this checkout
+    #[arg(long, value_name = "DIR", requires = "clients")]
+    python_client: Option<PathBuf>,
+    /// Run the job every 2 s, and account for each scheduled time. All clients are then gms lead --at
+    #[arg(long)]
+    schedule: bool,
     /// What carries the messages; here UDP has a key and QUIC has certificates
     #[arg(long, value_enum, default_value = "udp", hide_possible_values = true, value_name = "udp|quic")]
     transport: Carrier,
@@ -96,6 +115,8 @@ pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
     let options = Options {
         bench: myself()?,
         gms: args.gms.clone(),
+        clients: args.clients.then(|| Python::find(args.python_client.as_deref(), &[])).transpose()?,
+        has_schedule: args.schedule,
         out: args.out.clone().unwrap_or_else(std::env::temp_dir),
         transport: args.transport,
         member_timeout: args.member_timeout,
@@ -119,8 +140,11 @@ pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
 
 fn play_rounds(nemesis: &mut Nemesis, seed: u64, args: &NemesisArgs) -> Result<(), Failure> {
     let began = now();
+    let draw = if args.clients { plan::draw_with_clients } else { plan::draw };
     for number in u64::from(args.first_round).. {
-        nemesis.play(&plan::draw(seed, number))?;
+        let mut round = draw(seed, number);
+        round.workload = round.workload.map(|drawn| if args.schedule { drawn.scheduled() } else { drawn });
+        nemesis.play(&round)?;
         let spent = Duration::from_nanos(now() - began);
         let [done, all] = [Duration::from_secs(spent.as_secs()), args.time].map(humantime::format_duration);
         nemesis.note(&format!("{done} of {all}, findings: {}", nemesis.report().findings().len()));

@@ -4,11 +4,16 @@
 //! `GMS_NETNS=required` turns that into a failure, and `GMS_NETNS=skip` leaves them out. `GMS_TEST_PROGRAM` names another build of `gms`.
 
 use std::io::{Write as _, stderr};
+use std::process::Command;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use gms_bench::interrupt::Interrupt;
-use gms_bench::nemesis::{self, Check, Fault, HOSTS, Links, Nemesis, Options, PROXIED, Round, SEEDS, Step};
+use gms_bench::job::{Hit, Python};
+use gms_bench::nemesis::{
+    self, Check, Claim, Fault, HOSTS, Links, Nemesis, Options, PROXIED, PathFault, Round, Route, SEEDS, Step,
+    Worker, Workload,
+};
 use gms_bench::transport::Carrier;
 use gms_lab::{Firewall, Packets};
 
@@ -45,16 +50,28 @@ fn an_owner_cut_from_the_seeds_is_replaced() {
 }
 
 #[test]
+fn an_owner_without_tcp_outlasts_a_late_view() {
+    let Some(nemesis) = start(Carrier::Udp) else { return };
+    // Once the coordinator has lost TCP, its successor needs over 2 T to decide the leave.
+    let owner = nemesis.ring()[0];
+    let steps = vec![
+        lasting(0.0, Fault::Cut(Links::around(&[owner]), Packets::Tcp)),
+        lasting(0.2, Fault::Leave(HOSTS - 1)),
+    ];
+    expect_takeover(nemesis, owner, steps);
+}
+
+#[test]
 fn a_brief_cut_leaves_the_owner_alone() {
     let Some(mut nemesis) = start(Carrier::Udp) else { return };
-    nemesis.play(&Round { number: 0, owner: 1, steps: Vec::new() }).unwrap();
+    nemesis.play(&Round { number: 0, owner: 1, workload: None, steps: Vec::new() }).unwrap();
     let before = nemesis.report().held(Check::Undisturbed);
     // The harm depends on where a cut falls between two heartbeats, so each one falls T/20 later.
     let starts = [0.0, 1.65, 3.3, 4.95];
     let cut =
         |from| Step { fault: Fault::Cut(Links::around(&[1]), Packets::All), from, until: Some(from + 0.52) };
     for number in 1..=20 {
-        nemesis.play(&Round { number, owner: 1, steps: starts.map(cut).to_vec() }).unwrap();
+        nemesis.play(&Round { number, owner: 1, workload: None, steps: starts.map(cut).to_vec() }).unwrap();
         assert!(nemesis.report().findings().is_empty(), "{}", nemesis.finish());
         // A round has one verdict at its start, and two for each cut that a busy machine did not make too long.
         if nemesis.report().held(Check::Undisturbed) >= before + number + 2 * starts.len() as u64 {
@@ -64,13 +81,63 @@ fn a_brief_cut_leaves_the_owner_alone() {
     panic!("the machine is too busy for brief cuts: {}", nemesis.finish());
 }
 
+#[test]
+fn a_client_outlives_its_member_without_overlap() {
+    if can_run() {
+        let report = play_with_client((Worker::Blocking, Route::Socket), Fault::Signal(0, [Hit::Kill; 4]));
+        assert!(report.findings().is_empty() && report.held(Check::Clients) == HOSTS as u64, "{report}");
+    }
+}
+
+#[test]
+fn a_client_ignoring_its_deadline_is_found() {
+    if can_run() {
+        let slow = Fault::Path(0, PathFault::Slow { requests: 200, answers: 0 });
+        let report = play_with_client((Worker::Careless, Route::Tcp), slow);
+        let overlap = "two programs were at work: a write of m1";
+        assert!(report.findings().iter().any(|finding| finding.contains(overlap)), "{report}");
+        report.kept().into_iter().for_each(|logs| std::fs::remove_dir_all(logs).unwrap());
+    }
+}
+
+/// keepalived needs no majority, so a lost host keeps its program. The comparison must see that.
+#[test]
+fn the_comparison_sees_a_second_owner() {
+    if !can_run() {
+        return;
+    }
+    let flags = "takeover --peers=keepalived --cases=host-loss --settings=default --repeats=1";
+    let run = Command::new(env!("CARGO_BIN_EXE_gms-bench")).args(flags.split(' ')).output().unwrap();
+    let said = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
+    let has = |row, stopped| said.lines().any(|line| line.contains(row) && line.ends_with(stopped));
+    assert!(run.status.success() && has("| GMS, default | 1 |", "| 1 of 1 |"), "{said}");
+    if said.contains("Left out: keepalived: install keepalived.") {
+        return writeln!(stderr(), "\nskipped the comparison with keepalived: it is not installed").unwrap();
+    }
+    assert!(has("| keepalived, default | 1 |", "| 0 of 1 |"), "{said}");
+}
+
+#[test]
+fn the_client_benchmark_fills_its_tables() {
+    if !can_run() {
+        return;
+    }
+    let flags = "clients --only=growth,memory --repeats=1 --time=100ms --members=4 --owners=70";
+    let run = Command::new(env!("CARGO_BIN_EXE_gms-bench")).args(flags.split(' ')).output().unwrap();
+    let said = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
+    for row in ["| 4 | 1 | ", "| 4 | 16 | ", "| 70 | "] {
+        let figure = said.lines().find_map(|line| line.strip_prefix(row)?.split(' ').next()?.parse().ok());
+        assert!(run.status.success() && figure > Some(0.0), "{said}");
+    }
+}
+
 const fn lasting(from: f64, fault: Fault) -> Step {
     Step { fault, from, until: None }
 }
 
 /// Plays the round, and again if a stall of the machine kept the judge from a verdict.
 fn expect_takeover(mut nemesis: Nemesis, owner: usize, steps: Vec<Step>) {
-    let round = Round { number: 1, owner, steps };
+    let round = Round { number: 1, owner, workload: None, steps };
     let is_judged = (0..5).any(|_| {
         nemesis.play(&round).expect("the harness works");
         nemesis.report().held(Check::OwnerUnderFault) > 0 || !nemesis.report().findings().is_empty()
@@ -79,8 +146,8 @@ fn expect_takeover(mut nemesis: Nemesis, owner: usize, steps: Vec<Step>) {
     assert!(is_judged && report.findings().is_empty(), "{report}");
 }
 
-/// A whole cluster, or `None` where the test can't run.
-fn start(transport: Carrier) -> Option<Nemesis> {
+/// Whether the test can run. If not, it says why.
+fn can_run() -> bool {
     static OBSTACLE: LazyLock<Option<String>> = LazyLock::new(nemesis::obstacle);
     let wish = std::env::var("GMS_NETNS").unwrap_or_default();
     if let Some(why) = if wish == "skip" { Some("GMS_NETNS=skip says so") } else { OBSTACLE.as_deref() } {
@@ -89,16 +156,44 @@ fn start(transport: Carrier) -> Option<Nemesis> {
         let test = std::thread::current();
         writeln!(stderr(), "\nskipped {}: {why}", test.name().unwrap_or("a test"))
             .expect("standard error takes text");
-        return None;
+        return false;
     }
+    true
+}
+
+/// A whole cluster, or `None` where the test can't run.
+fn start(transport: Carrier) -> Option<Nemesis> {
+    can_run().then(|| launch(transport, None))
+}
+
+/// Plays one fault against a Python client on the first host, and returns the report.
+fn play_with_client(client: (Worker, Route), fault: Fault) -> nemesis::Report {
+    let mut nemesis = launch(Carrier::Udp, Some(Python::find(None, &[]).expect("Python is installed")));
+    let mut clients = [(Worker::Command, Route::Socket); HOSTS];
+    clients[0] = client;
+    let workload = Some(Workload { claim: Claim::Role, clients });
+    // The second fault ends a careless client, which would never ask for another turn.
+    let end = (client.0 == Worker::Careless).then_some(Step {
+        fault: Fault::Client(0, [Hit::Kill; 4]),
+        from: 4.0,
+        until: Some(4.1),
+    });
+    let steps = [Step { fault, from: 0.0, until: Some(4.0) }].into_iter().chain(end).collect();
+    nemesis.play(&Round { number: 1, owner: 0, workload, steps }).expect("the harness works");
+    nemesis.finish()
+}
+
+fn launch(transport: Carrier, clients: Option<Python>) -> Nemesis {
     let options = Options {
         bench: env!("CARGO_BIN_EXE_gms-bench").into(),
         gms: std::env::var_os("GMS_TEST_PROGRAM").map(Into::into),
+        clients,
+        has_schedule: false,
         out: std::env::temp_dir(),
         transport,
         member_timeout: Duration::from_secs(2),
         seed: 1,
         shows_progress: false,
     };
-    Some(Nemesis::start(&options, Interrupt::default()).expect("the cluster starts"))
+    Nemesis::start(&options, Interrupt::default()).expect("the cluster starts")
 }

@@ -79,6 +79,46 @@ fn two_builds_are_measured_in_pairs() {
 }
 
 #[test]
+fn a_crowd_is_measured_beside_a_fan_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags =
+        "scale --members=10 --peers=none --kills=1 --member-timeout=2s --idle-for=1s --loopback --out";
+    let run = gms_bench(&flags.split(' ').chain(dir.path().to_str()).collect::<Vec<_>>());
+    let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
+    assert!(run.status.success() && said.contains("times the bare fan-out"), "{said}\n{complained}");
+    let report: Value =
+        serde_json::from_slice(&std::fs::read(dir.path().join("scale.json")).unwrap()).unwrap();
+    let gms = &report["runs"][1];
+    let faults: Vec<&Value> = gms["noticed_s"].as_array().unwrap().iter().map(|pair| &pair[0]).collect();
+    assert_eq!(faults, ["kill", "kill_coordinator", "kill_tenth"]);
+    assert!(gms["member"]["private_mib"].as_f64().unwrap() > 0.0, "{gms}");
+}
+
+#[test]
+fn kills_are_measured_in_pairs() {
+    let run = gms_bench(&["kills", "--repeats=1", "--baseline", env!("CARGO_BIN_EXE_gms-bench")]);
+    let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
+    assert!(run.status.success(), "{said}\n{complained}");
+    assert!(
+        said.contains("| 1 of 10 | baseline | 1 | ") && said.contains("| 3 of 10 | this build | 1 | "),
+        "{said}"
+    );
+}
+
+#[test]
+fn heartbeats_with_a_key_are_counted() {
+    let dir = tempfile::tempdir().unwrap();
+    for way in ["received", "sent"] {
+        let out = dir.path().to_str().unwrap();
+        let run = gms_bench(&["limits", "--peers=4", "--repeats=1", "--only", way, "--out", out]);
+        assert!(run.status.success(), "{run:?}");
+        let report: Value = std::fs::read_to_string(dir.path().join("limits.json")).unwrap().parse().unwrap();
+        let pair = &report[format!("{way}_with_key")][0];
+        assert!((0..2).all(|side| pair[side]["datagrams"].as_u64() > Some(0)), "{report}");
+    }
+}
+
+#[test]
 fn followers_get_events_while_heartbeats_are_measured() {
     let run = gms_bench(&["followers", "--followers", "3", "--repeats", "1", "--time", "3s"]);
     let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
@@ -96,6 +136,9 @@ fn bad_usage_ends_with_2_and_says_what_to_do() {
             "--member-timeout 1ms is out of bounds: from 100ms to 10m",
         ),
         (&["compare", "--loopback", "--scenarios", "host-loss"], "none of these scenarios can be run here"),
+        (&["takeover", "--peers", "consul"], "etcd, zookeeper, postgresql, keepalived"),
+        (&["takeover", "--peers", "--faults", "kill"], "cannot be used with"),
+        (&["takeover", "--busy", "2"], "--soak"),
         (&["nemesis", "--gms", "/"], "not an executable file: name a build of gms"),
         (&["render", "/nowhere/report.json", "--out", "/tmp"], "/nowhere/report.json is no report"),
     ] {

@@ -8,6 +8,7 @@
 //! Needs Linux, root, `ip`, `nft` and `nsenter`: see [`Lab::obstacle`].
 
 mod filters;
+mod switch;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -18,6 +19,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 pub use filters::{Filter, Firewall, Packets};
+pub use switch::Switch;
 
 /// Most hosts of one network.
 pub const HOSTS_MAX: usize = 250;

@@ -5,10 +5,13 @@
 
 #[path = "../../src/line.rs"]
 mod line;
+#[path = "../../src/scale/tally.rs"]
+mod tally;
 
 use std::net::SocketAddr;
 
 pub use line::{Line, now};
+pub use tally::{TALLIES, Tally};
 
 /// What a driver is told.
 #[derive(Clone, Debug)]

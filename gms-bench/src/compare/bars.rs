@@ -5,21 +5,21 @@
 use std::fmt::Write as _;
 
 /// Bars under one heading.
-pub(super) struct Panel {
+pub(crate) struct Panel {
     /// The fault.
-    pub(super) title: String,
+    pub(crate) title: String,
     /// Drawn from the top.
-    pub(super) bars: Vec<Bar>,
+    pub(crate) bars: Vec<Bar>,
 }
 
 /// One system.
-pub(super) struct Bar {
+pub(crate) struct Bar {
     /// The system's name.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// The median.
-    pub(super) seconds: f64,
+    pub(crate) seconds: f64,
     /// Whether it stands out.
-    pub(super) is_ours: bool,
+    pub(crate) is_ours: bool,
 }
 
 const MARGIN: usize = 24;
@@ -34,7 +34,7 @@ const BAR_HEIGHT: usize = 16;
 const PANEL_GAP: usize = 22;
 
 /// GitHub's own colours, so that the chart sits in its pages.
-const STYLE: &str = "\
+pub(crate) const STYLE: &str = "\
 text { font: 14px -apple-system, 'Segoe UI', 'Noto Sans', Helvetica, Arial, sans-serif; fill: #1f2328 }
 .head { font-size: 17px; font-weight: 600 }
 .title { font-weight: 600 }
@@ -53,7 +53,7 @@ text { font: 14px -apple-system, 'Segoe UI', 'Noto Sans', Helvetica, Arial, sans
 ";
 
 /// The chart: all panels on one scale, in two columns if there are more than two.
-pub(super) fn draw(head: &str, panels: &[Panel]) -> String {
+pub(crate) fn draw(head: &str, panels: &[Panel]) -> String {
     let columns = if panels.len() > 2 { 2 } else { 1 };
     let longest = panels.iter().flat_map(|panel| &panel.bars).map(|bar| bar.seconds).fold(0.0, f64::max);
     let rows: Vec<&[Panel]> = panels.chunks(columns).collect();

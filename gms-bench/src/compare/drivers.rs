@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::system::Peer;
 
 /// Builds what these peers need, and says where it is; `None` where nothing is needed.
-pub(super) fn build(peers: &[Peer]) -> Result<Option<PathBuf>, Failure> {
+pub(crate) fn build(peers: &[Peer]) -> Result<Option<PathBuf>, Failure> {
     if !peers.iter().any(|peer| *peer != Peer::Serf) {
         return Ok(None);
     }

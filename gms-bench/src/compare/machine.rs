@@ -4,22 +4,22 @@ use serde::{Deserialize, Serialize};
 
 /// The machine and the programs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct Machine {
+pub(crate) struct Machine {
     /// The processor's name.
-    pub(super) processor: String,
+    pub(crate) processor: String,
     /// How many there are.
-    pub(super) processors: usize,
+    pub(crate) processors: usize,
     /// The kernel's release.
-    pub(super) kernel: String,
+    pub(crate) kernel: String,
     /// Runnable tasks when it began, averaged over a minute: 0 on a machine that does nothing else.
-    pub(super) load: String,
+    pub(crate) load: String,
     /// The version of GMS.
-    pub(super) gms: String,
+    pub(crate) gms: String,
 }
 
 impl Machine {
     /// This one.
-    pub(super) fn here() -> Self {
+    pub(crate) fn here() -> Self {
         let read = |file: &str| std::fs::read_to_string(file).unwrap_or_default();
         let cpu = read("/proc/cpuinfo");
         let model = cpu.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
@@ -35,7 +35,7 @@ impl Machine {
 }
 
 /// Memory that programs may still take, in GiB, where the system tells.
-pub(super) fn free_memory_gib() -> Option<u64> {
+pub(crate) fn free_memory_gib() -> Option<u64> {
     let info = std::fs::read_to_string("/proc/meminfo").ok()?;
     let line = info.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
     let kib: u64 = line.split_whitespace().next()?.parse().ok()?;

@@ -1,9 +1,9 @@
 //! `gms-bench compare`: the same faults on the same machine, interleaved, for GMS and for other systems.
 
-mod bars;
+pub(crate) mod bars;
 mod charts;
-mod drivers;
-mod machine;
+pub(crate) mod drivers;
+pub(crate) mod machine;
 mod markdown;
 mod matching;
 mod plan;
@@ -54,7 +54,7 @@ pub(crate) fn render(args: &RenderArgs) -> Result<(), Failure> {
     write_out(&report, &args.out)
 }
 
-fn create(dir: &Path) -> Result<(), Failure> {
+pub(crate) fn create(dir: &Path) -> Result<(), Failure> {
     std::fs::create_dir_all(dir).map_err(|error| {
         Failure::Usage(format!("--out {} can't be made ({error}): name a writable folder", dir.display()))
     })

@@ -1,6 +1,5 @@
 //! All runs, as they are kept in `report.json`, and what they amount to.
 
-use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -85,10 +84,10 @@ impl Report {
 
     /// The report in a file.
     pub(super) fn read(path: &Path) -> Result<Self, Failure> {
-        let bad = |why: String| Failure::Usage(format!("{} is no report: {why}", path.display()));
-        let mut text = String::new();
-        let file = std::fs::File::open(path).map_err(|error| bad(error.to_string()))?;
-        file.take(REPORT_BYTES_MAX).read_to_string(&mut text).map_err(|error| bad(error.to_string()))?;
+        let bad = |why: String| {
+            Failure::Usage(format!("{} is no report: {}", path.display(), gms_text::excerpt(&why)))
+        };
+        let text = gms_text::read(path, REPORT_BYTES_MAX).map_err(|error| bad(error.to_string()))?;
         let report: Self = serde_json::from_str(&text).map_err(|error| bad(error.to_string()))?;
         if report.format != FORMAT {
             return Err(bad(format!("its form {} is not the {FORMAT} of this version", report.format)));

@@ -1,14 +1,15 @@
 //! Members with a key, each a process that runs `gms run`.
 
 use std::fs::{File, Permissions};
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
+use gms_api::client::{Blocking, Client};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -134,13 +135,9 @@ impl Cluster {
     }
 }
 
-fn read_metrics(http: SocketAddr) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect_timeout(&http, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text)?;
-    Ok(text)
+fn read_metrics(http: SocketAddr) -> Option<String> {
+    let client = Client::new(&http.to_string()).with_timeout(PATIENCE);
+    Blocking::new(client).ok()?.ask(Client::metrics).ok()
 }
 
 fn spawn(

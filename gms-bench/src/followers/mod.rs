@@ -11,6 +11,8 @@ use std::net::SocketAddr;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use gms_api::client::{Blocking, Client};
+use gms_api::{State, View};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -24,7 +26,7 @@ use crate::process::{Dialect, Process};
 use crate::stats::Spread;
 use crate::tethered::folder_with_gms;
 use crate::{print, tell};
-use http::{Follower, ask};
+use http::Follower;
 
 const SIZE: usize = 3;
 /// The port of their HTTP interfaces.
@@ -123,14 +125,15 @@ impl Cluster {
         http(&self.net, place)
     }
 
+    fn client(&self, place: usize) -> Result<Blocking, Failure> {
+        Blocking::new(Client::new(&self.http(place).to_string())).map_err(http::failed)
+    }
+
     fn until_ready(&self) -> Result<(), Failure> {
         let deadline = now() + nanos(PATIENCE);
-        let is_whole = |place| {
-            let view = ask(self.http(place), "GET", "/v1/view").unwrap_or_default();
-            (0..SIZE).all(|place| view.contains(&format!("\"name\":\"{}\"", name(place))))
-        };
-        let is_ready = |place| ask(self.http(place), "GET", "/readyz").is_ok();
-        while !(0..SIZE).all(|place| is_ready(place) && is_whole(place)) {
+        let members = (0..SIZE).map(|place| self.client(place)).collect::<Result<Vec<_>, _>>()?;
+        let is_ready = |view: View| view.state == State::Member && view.members.len() == SIZE;
+        while !members.iter().all(|member| member.ask(Client::view).is_ok_and(is_ready)) {
             self.interrupt.check()?;
             if now() > deadline {
                 return Err(Failure::fault(format!("the members formed no cluster within {PATIENCE:?}")));
@@ -143,13 +146,13 @@ impl Cluster {
     /// Has the first member check the others for so long. Returns when that was.
     fn tell_events_for(&self, time: Duration) -> Result<Span, Failure> {
         let begun = now();
+        let first = self.client(0)?;
         for other in (1..SIZE).cycle() {
             self.interrupt.check()?;
             if now() >= begun + nanos(time) {
                 break;
             }
-            let path = format!("/v1/members/{}/check", name(other));
-            ask(self.http(0), "POST", &path).map_err(http::failed)?;
+            first.ask(async |client| client.check(&name(other)).await).map_err(http::failed)?;
             std::thread::sleep(PAUSE);
         }
         Ok((begun, now()))

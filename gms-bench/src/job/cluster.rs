@@ -1,18 +1,14 @@
-//! Hosts that run `gms lead`: starts their members, asks them, signals them, and reads what their programs write.
+//! Hosts that run `gms lead` or `gms run`: starts their members, asks them, signals them, and reads what their programs write.
 
-use std::ffi::OsString;
-use std::io;
-use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::Duration;
 
-use rustix::process::Signal;
 use serde_json::Value;
 
 use super::folder::{BENCH, Folder, LINES};
 use super::turns::Turns;
-use super::{Hit, Process, ROLE, name};
+use super::{Hit, Process, ROLE, Service, name};
 use crate::cluster::nanos;
 use crate::failure::Failure;
 use crate::interrupt::Interrupt;
@@ -27,6 +23,8 @@ const TICK: Duration = Duration::from_millis(50);
 const LINE_PATIENCE: Duration = Duration::from_secs(30);
 /// A member's HTTP port is so much higher than its own, and thus clear of other clusters on loopback.
 const HTTP_ABOVE: u16 = 2000;
+/// The file with the secret of members that serve clients.
+pub(crate) const SECRET: &str = "http-secret";
 
 /// What all hosts have in common.
 #[derive(Clone, Debug)]
@@ -39,6 +37,8 @@ pub(crate) struct Setup {
     pub(crate) out: PathBuf,
     pub(crate) hosts: usize,
     pub(crate) in_lab: bool,
+    /// Whether the members serve clients, and run no program themselves.
+    pub(crate) has_clients: bool,
     pub(crate) transport: Carrier,
     pub(crate) timeout: Duration,
 }
@@ -54,23 +54,16 @@ pub(crate) struct Launch {
     pub(crate) program_flags: Vec<String>,
 }
 
-#[derive(Debug, Default)]
-struct Host {
-    member: Option<Running>,
-    /// Processes that may be frozen, or may have outlived their member.
-    hit: Vec<Process>,
-    /// Those that were frozen together with everything else on the host.
-    frozen: Vec<u32>,
-}
-
 /// The cluster, and what its programs have written.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     // Dropped in this order: processes before their network.
-    hosts: Vec<Host>,
+    hosts: Vec<Service>,
     pub(crate) net: Net,
     pub(crate) folder: Folder,
     pub(crate) turns: Turns,
+    /// When [`Self::hit`] last began to send signals.
+    pub(crate) hit_at: u64,
     setup: Setup,
     interrupt: Interrupt,
 }
@@ -82,9 +75,9 @@ impl Cluster {
         let folder = folder.map_err(|error| {
             Failure::fault(format!("the cluster can't be set up in {}: {error}", setup.out.display()))
         })?;
-        let hosts = (0..setup.hosts).map(|_| Host::default()).collect();
+        let hosts = (0..setup.hosts).map(|_| Service::default()).collect();
         let net = Net::new(setup.hosts, setup.in_lab)?;
-        Ok(Self { hosts, net, folder, turns: Turns::default(), setup, interrupt })
+        Ok(Self { hosts, net, folder, turns: Turns::default(), hit_at: 0, setup, interrupt })
     }
 
     /// Starts the member of a host.
@@ -102,51 +95,36 @@ impl Cluster {
         let program =
             ["--".into(), format!("./{BENCH}"), "write-lines".into(), LINES.into(), place.to_string()];
         let Launch { variables, flags, program_flags, .. } = launch;
-        let words = [&["env".into()][..], variables, &lead, &common, flags, &program, program_flags].concat();
-        self.hosts[place].member = Some(self.spawn(place, &words, &name(place))?);
+        let words = if self.setup.has_clients {
+            let run = [format!("./{}", crate::GMS), "run".into()];
+            let serve = [format!("--socket={}.sock", name(place)), format!("--http-secret={SECRET}")];
+            [&["env".into()][..], variables, &run, &common, flags, &serve].concat()
+        } else {
+            [&["env".into()][..], variables, &lead, &common, flags, &program, program_flags].concat()
+        };
+        self.hosts[place].running = Some(self.spawn(place, &words, &name(place))?);
         Ok(())
     }
 
     /// Starts a process on a host. It ends with this thread at the latest.
     pub(crate) fn spawn(&self, place: usize, words: &[String], log: &str) -> Result<Running, Failure> {
-        let failed = |error: io::Error| Failure::fault(format!("{log} can't be started: {error}"));
-        let log = self.folder.log(&format!("{log}.log")).map_err(failed)?;
-        let mut command = self.command(self.folder.path().join(BENCH).into());
-        // Linux shares the processor between sessions, so a busy host or a compiler can't starve the other hosts.
-        command
-            .args(["tethered", "setsid"])
-            .args(self.net.words_at(place, words.iter().map(Into::into).collect()));
-        command.stdout(Stdio::null()).stderr(log).spawn().map(Running).map_err(failed)
+        self.folder.spawn(self.net.words_at(place, words.iter().map(Into::into).collect()), log)
     }
 
     /// The member of a host, from its launch until it is reaped.
     pub(crate) fn member(&self, place: usize) -> Option<Process> {
-        self.hosts[place].member()
+        self.hosts[place].main()
     }
 
     /// Forgets a member that has ended, and says how it did.
     pub(crate) fn reap(&mut self, place: usize) -> Option<ExitStatus> {
-        let status = self.hosts[place].member.as_mut()?.0.try_wait().ok()??;
-        self.hosts[place].member = None;
-        Some(status)
+        self.hosts[place].reap()
     }
 
     /// Signals `gms lead`, its guardians and the program. Returns how many of the four were there.
     pub(crate) fn hit(&mut self, place: usize, hits: [Hit; 4]) -> usize {
-        let host = &mut self.hosts[place];
-        let chain = host.member().map_or_else(Vec::new, Process::chain);
-        let count = chain.len();
-        if hits == [Hit::Stop; 4] {
-            let tree = host.member().map_or_else(Vec::new, Process::freeze_tree);
-            host.frozen = tree.iter().map(|process| process.pid).collect();
-            host.hit.extend(tree);
-            return count;
-        }
-        // From below, so that nothing ends by itself before its turn comes.
-        for (process, hit) in chain.iter().zip(hits).rev().filter(|(_, hit)| *hit != Hit::Nothing) {
-            process.signal(if hit == Hit::Kill { Signal::KILL } else { Signal::STOP });
-        }
-        host.hit.extend(chain);
+        let count = self.hosts[place].hit(hits);
+        self.hit_at = self.hosts[place].hit_at;
         count
     }
 
@@ -154,13 +132,8 @@ impl Cluster {
     pub(crate) fn thaw(&mut self, place: usize, grace: Duration) -> Result<(), Failure> {
         // The freeze must not excuse what was written before it.
         self.read()?;
-        let (host, began) = (&mut self.hosts[place], now());
-        // The program wakes first, which is the worst case.
-        host.hit.reverse();
-        host.hit.retain(|process| process.signal(Signal::CONT));
-        host.hit.sort_by_key(|process| process.pid);
-        host.hit.dedup_by_key(|process| process.pid);
-        for pid in host.frozen.drain(..) {
+        let began = now();
+        for pid in self.hosts[place].thaw() {
             self.turns.thaw(pid, began..now() + nanos(grace));
         }
         Ok(())
@@ -185,7 +158,7 @@ impl Cluster {
         let asked = now();
         let has_written = |turns: &Turns| turns.last().is_some_and(|owner| owner.last >= asked);
         let can_write = |turns: &Turns| {
-            let program = turns.last().and_then(|owner| Process::open(owner.pid));
+            let program = turns.unfinished().and_then(|owner| Process::open(owner.pid));
             program.is_some_and(|program| program.is_running() && program.has_role())
         };
         self.read()?;
@@ -196,7 +169,13 @@ impl Cluster {
     }
 
     /// Whether the member at this place sees the newest owner's turn, and all members as candidates.
+    /// Where clients do the work, it only has to see all members.
     pub(crate) fn is_whole_at(&self, place: usize) -> bool {
+        if self.setup.has_clients {
+            return self.json(place, "view")["members"]
+                .as_array()
+                .is_some_and(|all| all.len() == self.hosts.len());
+        }
         let role = &self.json(place, "roles")["roles"][0];
         self.turns.last().is_some_and(|owner| role["token"] == owner.token)
             && role["moves_to"].is_null()
@@ -210,17 +189,13 @@ impl Cluster {
 
     /// Runs a command of `gms` on a host, where it asks that host's member. Returns what it prints.
     pub(crate) fn gms(&self, place: usize, words: &[&str]) -> Result<String, Failure> {
-        let failed = |why: &str| Failure::fault(format!("gms {} failed: {}", words.join(" "), why.trim()));
-        let mut prefix = self.net.words_at(place, vec![self.folder.path().join(crate::GMS).into()]);
-        let mut command = self.command(prefix.remove(0));
-        // Ctrl-C is for the harness alone, which then ends everything.
-        command.process_group(0);
-        let output = command.args(prefix).args(words).env("GMS_AT", self.http(place)).output();
-        let output = output.map_err(|error| failed(&error.to_string()))?;
-        if !output.status.success() {
-            return Err(failed(&String::from_utf8_lossy(&output.stderr)));
-        }
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        let mut all = vec![self.folder.path().join(crate::GMS).into()];
+        all.extend(words.iter().map(Into::into));
+        let at = self.http(place);
+        let mut variables = vec![("GMS_AT", at.as_str())];
+        variables.extend(self.setup.has_clients.then_some(("GMS_HTTP_SECRET", SECRET)));
+        let output = self.folder.run(self.net.words_at(place, all), &variables);
+        output.map_err(|why| Failure::fault(format!("gms {} failed: {why}", words.join(" "))))
     }
 
     /// The end of each member's log.
@@ -234,7 +209,8 @@ impl Cluster {
         (0..self.hosts.len()).map(name).map(tail).collect()
     }
 
-    fn read(&mut self) -> Result<(), Failure> {
+    /// Judges the lines that the programs have written since the last call.
+    pub(crate) fn read(&mut self) -> Result<(), Failure> {
         let known = self.turns.stints.len();
         let read = self.folder.read_lines(|line| self.turns.add(line));
         for stint in &mut self.turns.stints[known..] {
@@ -243,35 +219,11 @@ impl Cluster {
         read.map_err(|error| Failure::fault(format!("what the program wrote can't be read: {error}")))
     }
 
-    fn command(&self, program: OsString) -> Command {
-        let mut command = Command::new(program);
-        // The user's own settings must not reach the members under test.
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"GMS_"))
-        {
-            command.env_remove(name);
-        }
-        command.current_dir(self.folder.path()).stdin(Stdio::null());
-        command
-    }
-
-    fn http(&self, place: usize) -> String {
+    /// The address of a member's HTTP interface.
+    pub(crate) fn http(&self, place: usize) -> String {
         let member = self.net.address(place);
-        let ip = if self.setup.in_lab { [127, 0, 0, 1].into() } else { member.ip() };
+        let ip =
+            if self.setup.in_lab && !self.setup.has_clients { [127, 0, 0, 1].into() } else { member.ip() };
         format!("{ip}:{}", member.port() + HTTP_ABOVE)
-    }
-}
-
-impl Host {
-    fn member(&self) -> Option<Process> {
-        Process::open(self.member.as_ref()?.0.id())
-    }
-}
-
-impl Drop for Host {
-    fn drop(&mut self) {
-        self.member().into_iter().for_each(Process::kill_tree);
-        for process in &self.hit {
-            process.signal(Signal::KILL);
-        }
     }
 }

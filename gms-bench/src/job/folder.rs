@@ -1,17 +1,25 @@
 //! The files of one cluster: the programs under test, the logs, and the lines that the job writes.
 
+use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::symlink;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
+use crate::failure::Failure;
+use crate::tethered::Running;
+
 /// The name of this program in the folder.
-pub(super) const BENCH: &str = "gms-bench";
+pub(crate) const BENCH: &str = "gms-bench";
 /// The file that the programs write.
-pub(super) const LINES: &str = "lines";
+pub(crate) const LINES: &str = "lines";
+/// The file in which each scheduled run notes its time, token and attempt.
+pub(crate) const RUNS: &str = "runs";
 
 /// A new folder. Dropping it removes it, unless it is kept.
 #[derive(Debug)]
@@ -25,7 +33,7 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
-    pub(super) fn new(parent: &Path, bench: &Path, gms: &Path) -> io::Result<Self> {
+    pub(crate) fn new(parent: &Path, bench: &Path, gms: &Path) -> io::Result<Self> {
         std::fs::create_dir_all(parent)?;
         let dir = tempfile::Builder::new().prefix("gms-bench-").tempdir_in(parent.canonicalize()?)?;
         let mut programs = Vec::new();
@@ -52,8 +60,41 @@ impl Folder {
         OpenOptions::new().append(true).create(true).open(self.path().join(name))
     }
 
+    /// Starts a process in the folder. It ends with this thread at the latest.
+    pub(crate) fn spawn(&self, words: Vec<OsString>, log: &str) -> Result<Running, Failure> {
+        let failed = |error: io::Error| Failure::fault(format!("{log} can't be started: {error}"));
+        let log = self.log(&format!("{log}.log")).map_err(failed)?;
+        let mut command = self.command(self.path().join(BENCH).into());
+        // Linux shares the processor between sessions, so a busy host or a compiler can't starve the other hosts.
+        command.args(["tethered", "setsid"]).args(words);
+        command.stdout(Stdio::null()).stderr(log).spawn().map(Running).map_err(failed)
+    }
+
+    /// Runs a command in the folder. Returns what it prints, or why it failed.
+    pub(crate) fn run(&self, mut words: Vec<OsString>, variables: &[(&str, &str)]) -> Result<String, String> {
+        let mut command = self.command(words.remove(0));
+        // Ctrl-C is for the harness alone, which then ends everything.
+        command.process_group(0).args(words).envs(variables.iter().copied());
+        let output = command.output().map_err(|error| error.to_string())?;
+        if !output.status.success() {
+            return Err(String::from_utf8_lossy(&output.stderr).trim().into());
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn command(&self, program: OsString) -> Command {
+        let mut command = Command::new(program);
+        // The user's own settings must not reach the members under test.
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"GMS_"))
+        {
+            command.env_remove(name);
+        }
+        command.current_dir(self.path()).stdin(Stdio::null());
+        command
+    }
+
     /// Hands each new line of the programs to `take`.
-    pub(super) fn read_lines(&mut self, mut take: impl FnMut(&str)) -> io::Result<()> {
+    pub(crate) fn read_lines(&mut self, mut take: impl FnMut(&str)) -> io::Result<()> {
         while self.lines.read_line(&mut self.begun)? > 0 && self.begun.ends_with('\n') {
             take(&self.begun);
             self.begun.clear();

@@ -44,6 +44,11 @@ impl Process {
         pidfd_send_signal(&self.handle, signal).is_ok()
     }
 
+    /// Whether its id is still in use.
+    pub(crate) fn exists(&self) -> bool {
+        self.status("State:").is_some()
+    }
+
     /// Whether it is neither frozen nor dead.
     pub(super) fn is_running(&self) -> bool {
         self.status("State:").is_some_and(|state| state.starts_with(['R', 'S', 'D']))
@@ -58,6 +63,10 @@ impl Process {
     /// How many nanoseconds this program and its guardians have waited for a processor so far.
     pub(super) fn held_up(self) -> u64 {
         let parent = |child: &Self| Self::open(child.status("PPid:")?.parse().ok()?).filter(Self::has_role);
+        // A client without guardians started long before its turn.
+        if parent(&self).is_none() {
+            return 0;
+        }
         let waited = |process: Self| {
             let times = std::fs::read_to_string(format!("/proc/{}/schedstat", process.pid)).ok()?;
             times.split(' ').nth(1)?.parse::<u64>().ok()
@@ -75,6 +84,12 @@ impl Process {
     pub(super) fn chain(self) -> Vec<Self> {
         std::iter::successors(Some(self), |parent| parent.children().into_iter().find(Self::has_role))
             .collect()
+    }
+
+    /// It and all its descendants, parents first.
+    pub(crate) fn tree(self) -> Vec<Self> {
+        let below = self.children().into_iter().flat_map(Self::tree);
+        std::iter::once(self).chain(below).collect()
     }
 
     /// Freezes it and all its descendants, and returns them. Parents come first, so that no new child escapes.

@@ -56,6 +56,8 @@ pub(crate) struct Turns {
     pub(crate) stints: Vec<Stint>,
     pub(crate) writes: Writes,
     store: Store,
+    /// The newest token whose client has finished with it, or was replaced. No other process may use it.
+    finished: Option<u64>,
     /// By process id: from its thaw until its guardians must have killed it.
     thaws: BTreeMap<u32, Range<u64>>,
     /// Tokens and process ids that have a finding. One for each is enough.
@@ -69,18 +71,34 @@ impl Turns {
         self.stints.last().copied()
     }
 
+    /// The newest owner, unless its client has finished.
+    pub(super) fn unfinished(&self) -> Option<Stint> {
+        self.last().filter(|owner| Some(owner.token) > self.finished)
+    }
+
+    /// Notes that a host starts a new client, which must not inherit the turn of the old one.
+    pub(crate) fn replace_client(&mut self, place: usize) {
+        let turn = self.last().filter(|owner| owner.place == place);
+        self.finished = self.finished.max(turn.map(|owner| owner.token));
+    }
+
     /// The findings since the last call.
     pub(crate) fn take_findings(&mut self) -> Vec<String> {
         std::mem::take(&mut self.findings)
     }
 
     /// Notes that a process wakes from a freeze that held all of its guardians, too.
-    pub(super) fn thaw(&mut self, pid: u32, waking: Range<u64>) {
+    pub(crate) fn thaw(&mut self, pid: u32, waking: Range<u64>) {
         self.thaws.insert(pid, waking);
     }
 
     /// Judges the next line.
     pub(super) fn add(&mut self, line: &str) {
+        // A Python client outlives its turns, so it says when it has stopped.
+        if let Some(token) = line.strip_prefix("end ").and_then(|token| token.trim().parse().ok()) {
+            self.finished = self.finished.max(Some(token));
+            return;
+        }
         let Some(write) = Write::parse(line) else {
             return self.findings.push(format!("a line can't be judged: {line:?}"));
         };
@@ -94,7 +112,11 @@ impl Turns {
 
     fn may_follow(&self, owner: Stint, write: Write) -> bool {
         // A member may start the program again within its turn.
-        let is_restart = || (write.token, write.place) == (owner.token, owner.place) && !self.knows(write);
+        let is_restart = || {
+            (write.token, write.place) == (owner.token, owner.place)
+                && self.unfinished().is_some()
+                && !self.knows(write)
+        };
         is_by(&owner, write) || write.token > owner.token || is_restart()
     }
 

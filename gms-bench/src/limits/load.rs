@@ -15,6 +15,7 @@ use gms_core::protocol::codec::encode_datagram;
 use gms_core::view::View;
 use nix::sys::socket::{setsockopt, sockopt::UdpGsoSegment};
 
+use super::cipher::Cipher;
 use crate::failure::Failure;
 use crate::limits::receive::thread_cpu;
 use crate::stage::{FIRST_NUMBER, ME, heartbeat};
@@ -74,7 +75,21 @@ impl Load {
         heard: Arc<Vec<AtomicU64>>,
         window: u64,
     ) -> Result<Self, Failure> {
-        let length = encoded(&view, 0, FIRST_NUMBER, 1).len();
+        Self::start_with(None, to, sockets, view, heard, window)
+    }
+
+    /// Like [`Self::start`], and seals each heartbeat if there is a cipher.
+    pub(super) fn start_with(
+        cipher: Option<Cipher>,
+        to: SocketAddr,
+        sockets: Arc<Vec<UdpSocket>>,
+        view: View,
+        heard: Arc<Vec<AtomicU64>>,
+        window: u64,
+    ) -> Result<Self, Failure> {
+        let places: Vec<usize> = (0..view.len()).filter(|place| *place != ME).collect();
+        let mut writer = Writer { view, cipher, plain: Vec::new(), bytes: Vec::new() };
+        let length = writer.segments(0, FIRST_NUMBER, 1).len() / SEGMENTS as usize;
         for socket in sockets.iter() {
             let size = i32::try_from(length).unwrap_or(0);
             setsockopt(socket, UdpGsoSegment, &size).map_err(|error| {
@@ -87,20 +102,13 @@ impl Load {
         let taken = Arc::new(AtomicU64::new(0));
         let (stopped, spent, told) = (Arc::clone(&stop), Arc::clone(&cpu), Arc::clone(&taken));
         let run = move || {
-            let places: Vec<usize> = (0..view.len()).filter(|place| *place != ME).collect();
             let mut number = FIRST_NUMBER;
-            let mut bytes = Vec::with_capacity(1024);
             let mut sent = 0;
             while !stopped.load(Ordering::Relaxed) {
                 for (socket, place) in sockets.iter().zip(&places) {
-                    bytes.clear();
                     let echoed = heard[*place].load(Ordering::Relaxed).clamp(1, ECHOED_MAX);
-                    for offset in 0..SEGMENTS {
-                        let datagram = heartbeat(&view, *place, number + offset, echoed);
-                        encode_datagram(&datagram, &mut bytes).expect("a heartbeat fits");
-                    }
                     // What is not sent counts as lost below.
-                    let _ = socket.send_to(&bytes, to);
+                    let _ = socket.send_to(writer.segments(*place, number, echoed), to);
                     sent += SEGMENTS;
                     let mut rests = 0;
                     while sent - told.load(Ordering::Relaxed).min(sent) >= window {
@@ -138,10 +146,29 @@ impl Load {
     }
 }
 
-fn encoded(view: &View, place: usize, number: u64, echoed: u64) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    encode_datagram(&heartbeat(view, place, number, echoed), &mut bytes).expect("a heartbeat fits");
-    bytes
+/// Makes the bytes that the played members send.
+struct Writer {
+    view: View,
+    cipher: Option<Cipher>,
+    plain: Vec<u8>,
+    bytes: Vec<u8>,
+}
+
+impl Writer {
+    /// The heartbeats of one call, numbered from `first`.
+    fn segments(&mut self, place: usize, first: u64, echoed: u64) -> &[u8] {
+        self.bytes.clear();
+        for number in first..first + SEGMENTS {
+            self.plain.clear();
+            encode_datagram(&heartbeat(&self.view, place, number, echoed), &mut self.plain)
+                .expect("a heartbeat fits");
+            match &mut self.cipher {
+                Some(cipher) => cipher.seal(place, &self.plain, &mut self.bytes),
+                None => self.bytes.extend_from_slice(&self.plain),
+            }
+        }
+        &self.bytes
+    }
 }
 
 impl Drop for Load {

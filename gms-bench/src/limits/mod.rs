@@ -3,6 +3,7 @@
 //! Each measurement is a pair, made one right after the other: a bare loop over the same system calls and sizes (over QUIC
 //! quinn alone), and GMS's own path. Shares are taken within pairs, since a machine's speed drifts.
 
+mod cipher;
 mod codec;
 mod load;
 mod quic;
@@ -75,17 +76,24 @@ fn measure_pair(
     report: &mut LimitsReport,
 ) -> Result<(), Failure> {
     let wants = |way| args.only.is_none_or(|only| only == way);
-    interrupt.check()?;
-    if wants(Way::Received) {
-        bar.set_message("receiving");
-        let pair = both(receiver, bare_first, |r| r.bare(args.time), |r| r.through_a_member(args.time))?;
-        report.received.push(pair);
-    }
-    interrupt.check()?;
-    if wants(Way::Sent) {
-        bar.set_message("sending");
-        let pair = both(sender, bare_first, |s| s.bare(args.time), |s| s.through_a_member(args.time))?;
-        report.sent.push(pair);
+    let kinds = [
+        (false, &mut report.received, &mut report.sent),
+        (true, &mut report.received_with_key, &mut report.sent_with_key),
+    ];
+    for (has_key, received, sent) in kinds {
+        (receiver.has_key, sender.has_key) = (has_key, has_key);
+        interrupt.check()?;
+        if wants(Way::Received) {
+            bar.set_message("receiving");
+            let pair = both(receiver, bare_first, |r| r.bare(args.time), |r| r.through_a_member(args.time))?;
+            received.push(pair);
+        }
+        interrupt.check()?;
+        if wants(Way::Sent) {
+            bar.set_message("sending");
+            let pair = both(sender, bare_first, |s| s.bare(args.time), |s| s.through_a_member(args.time))?;
+            sent.push(pair);
+        }
     }
     interrupt.check()?;
     if wants(Way::Quic) {

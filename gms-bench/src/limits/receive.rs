@@ -14,6 +14,7 @@ use gms_udp::UdpTransport;
 use mio::{Events, Interest, Poll, Token};
 use rustix::time::{ClockId, clock_gettime};
 
+use super::cipher::{self, Cipher};
 use super::load::{self, Load};
 use super::report::Rate;
 use crate::cluster::nanos;
@@ -56,6 +57,8 @@ pub struct Receiver {
     senders: Arc<Vec<UdpSocket>>,
     addresses: Vec<SocketAddr>,
     window: u64,
+    /// Whether both sides of a pair use a key.
+    pub(super) has_key: bool,
 }
 
 /// A socket on loopback, with a receive buffer as the transport has.
@@ -75,7 +78,7 @@ impl Receiver {
         let sockets = (0..senders).map(|_| load::socket()).collect::<Result<Vec<_>, _>>()?;
         let (sockets, addresses) = sockets.into_iter().unzip();
         let granted = socket2::SockRef::from(&reader()?.0).recv_buffer_size().map_err(failed)?;
-        Ok(Self { senders: Arc::new(sockets), addresses, window: load::window(granted) })
+        Ok(Self { senders: Arc::new(sockets), addresses, window: load::window(granted), has_key: false })
     }
 
     /// How many heartbeats are under way at most, so that the receive buffer, whose size the system bounds, never
@@ -85,15 +88,25 @@ impl Receiver {
     }
 
     /// The stage of a node at `me`, and the load on it.
-    fn under_load(&self, me: SocketAddr) -> Result<(Stage, Load, Arc<Vec<AtomicU64>>), Failure> {
+    fn under_load(
+        &self,
+        me: SocketAddr,
+        cipher: Option<Cipher>,
+    ) -> Result<(Stage, Load, Arc<Vec<AtomicU64>>), Failure> {
         let mut addresses = self.addresses.clone();
         addresses.insert(crate::stage::ME, me);
         let stage = Stage::new(addresses, clock::now());
         let heard: Arc<Vec<AtomicU64>> = Arc::new(
             (0..stage.addresses().len()).map(|place| AtomicU64::new(stage.heard_by(place))).collect(),
         );
-        let load =
-            Load::start(me, Arc::clone(&self.senders), stage.view.clone(), Arc::clone(&heard), self.window)?;
+        let load = Load::start_with(
+            cipher,
+            me,
+            Arc::clone(&self.senders),
+            stage.view.clone(),
+            Arc::clone(&heard),
+            self.window,
+        )?;
         Ok((stage, load, heard))
     }
 
@@ -110,7 +123,9 @@ impl Receiver {
         poll.registry().register(&mut socket, Token(0), Interest::READABLE).map_err(failed)?;
         let mut events = Events::with_capacity(16);
         let mut buffer = vec![0; DATAGRAM_BYTES];
-        let (_stage, load, _) = self.under_load(address)?;
+        let cipher = || self.has_key.then(|| Cipher::new(self.senders.len() + 1, [1; 8]));
+        let opener = cipher();
+        let (_stage, load, _) = self.under_load(address, cipher())?;
         let mut read_until = |end: u64| -> Result<u64, Failure> {
             let mut count = 0;
             while now() < end {
@@ -120,7 +135,7 @@ impl Receiver {
                     polled => polled.map_err(failed)?,
                 }
                 // The clock is read once in a while, not for each.
-                while let Ok(read) = read_some(&socket, &mut buffer) {
+                while let Ok(read) = read_some(&socket, &mut buffer, opener.as_ref()) {
                     count += read;
                     load.taken(read);
                     if now() >= end {
@@ -149,8 +164,10 @@ impl Receiver {
     pub fn through_a_member(&mut self, time: Duration) -> Result<Rate, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().map_err(failed)?;
         runtime.block_on(async {
-            let transport = UdpTransport::bind("127.0.0.1:0").await.map_err(failed)?;
-            let (stage, load, heard) = self.under_load(transport.endpoint().addr)?;
+            let transport = cipher::transport(self.has_key).await.map_err(failed)?;
+            let me = transport.endpoint().addr;
+            let cipher = self.has_key.then(|| Cipher::for_transport(self.senders.len() + 1, me));
+            let (stage, load, heard) = self.under_load(me, cipher.transpose().map_err(failed)?)?;
             let mut member = Member { stage, transport, heard, load, arrived: Vec::new() };
             let (warm_at, late_at) = (now() + nanos(WARM_UP), now() + nanos(WARM_UP_MAX));
             let mut heard = member.run_until(warm_at).await?;
@@ -170,11 +187,14 @@ impl Receiver {
 }
 
 /// Reads at most 64 datagrams; an error says that none was there.
-fn read_some(socket: &mio::net::UdpSocket, buffer: &mut [u8]) -> io::Result<u64> {
+fn read_some(socket: &mio::net::UdpSocket, buffer: &mut [u8], opener: Option<&Cipher>) -> io::Result<u64> {
     let mut read = 0;
     while read < 64 {
         match socket.recv_from(buffer) {
-            Ok(_) => read += 1,
+            Ok((length, _)) if opener.is_none_or(|opener| opener.open(&mut buffer[..length]).is_some()) => {
+                read += 1
+            }
+            Ok(_) => break,
             Err(error) if read == 0 => return Err(error),
             Err(_) => break,
         }
@@ -196,7 +216,8 @@ impl Member {
     async fn run_until(&mut self, end: u64) -> Result<u64, Failure> {
         let mut count = 0;
         while now() < end {
-            self.transport.receive(&mut self.arrived).await.map_err(failed)?;
+            let arrived = tokio::time::timeout(WARM_UP_MAX, self.transport.receive(&mut self.arrived));
+            arrived.await.map_err(|_| failed("the transport accepted no heartbeat"))?.map_err(failed)?;
             let stage = &mut self.stage;
             stage.now = stage.now.max(clock::now());
             let before = count;

@@ -12,6 +12,7 @@ const HEARTBEAT_BYTES_MAX: usize = 48;
 /// Least share of the bare loop, in percent.
 const RECEIVED_MIN: f64 = 60.0;
 const SENT_MIN: f64 = 80.0;
+const WITH_KEY_MIN: f64 = 90.0;
 /// Least share of what quinn alone carries, in percent.
 const QUIC_MIN: f64 = 80.0;
 
@@ -49,6 +50,12 @@ pub struct LimitsReport {
     pub received: Vec<(Rate, Rate)>,
     /// Sent.
     pub sent: Vec<(Rate, Rate)>,
+    /// Received with a key, beside a loop with the same cipher.
+    #[serde(default)]
+    pub received_with_key: Vec<(Rate, Rate)>,
+    /// Sent with a key, beside a loop with the same cipher.
+    #[serde(default)]
+    pub sent_with_key: Vec<(Rate, Rate)>,
     /// From one endpoint to another over QUIC: through quinn alone, then through gms-quic.
     #[serde(default)]
     pub quic: Vec<(Rate, Rate)>,
@@ -88,6 +95,8 @@ impl LimitsReport {
         );
         text.push_str(&row("received, decoded and recorded", &self.received, RECEIVED_MIN));
         text.push_str(&row("encoded and sent to distinct peers", &self.sent, SENT_MIN));
+        text.push_str(&row("received with a key", &self.received_with_key, WITH_KEY_MIN));
+        text.push_str(&row("sent with a key", &self.sent_with_key, WITH_KEY_MIN));
         text.push_str(&row(
             "over QUIC: encoded, sent, received, decoded; beside quinn",
             &self.quic,
@@ -144,6 +153,7 @@ mod tests {
             quic: vec![(rate(200), rate(180))],
             codec_ns: vec![120.4, 160.0, 100.0],
             heartbeat_bytes: 49,
+            ..LimitsReport::default()
         };
         let expected = "# Heartbeats against bare sockets, 3 peers\n\n\
             At most 4096 are under way to the one socket that receives. Over QUIC there are 8 peers.\n\n\

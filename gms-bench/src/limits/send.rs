@@ -9,6 +9,7 @@ use gms_core::protocol::codec::encode_datagram;
 use gms_core::transport::{Outgoing, Transport as _};
 use gms_udp::UdpTransport;
 
+use super::cipher::{self, Cipher};
 use super::load;
 use super::receive::thread_cpu;
 use super::report::Rate;
@@ -34,6 +35,8 @@ pub struct Sender {
     stage: Stage,
     /// Rounds that the played members have answered.
     rounds: u64,
+    /// Whether both sides of a pair use a key.
+    pub(super) has_key: bool,
 }
 
 impl Sender {
@@ -51,7 +54,7 @@ impl Sender {
         let mut members = addresses.clone();
         members.insert(ME, SocketAddr::from(([127, 0, 0, 1], 1)));
         let stage = Stage::new(members, Timestamp::from_millis(1000));
-        Ok(Self { _receivers: sockets, addresses, stage, rounds: 0 })
+        Ok(Self { _receivers: sockets, addresses, stage, rounds: 0, has_key: false })
     }
 
     /// A loop that sends one and the same heartbeat to all, again and again.
@@ -67,11 +70,17 @@ impl Sender {
         let mut bytes = Vec::new();
         encode_datagram(&heartbeat(&self.stage.view, 0, FIRST_NUMBER, FIRST_NUMBER), &mut bytes)
             .map_err(failed)?;
+        let mut cipher = self.has_key.then(|| Cipher::new(self.addresses.len(), [1; 8]));
+        let plain = bytes.clone();
         let mut rate = Rate { datagrams: 0, seconds: 0.0, cpu_seconds: 0.0 };
         let end = now() + nanos(time);
         while now() < end {
             let (begun, cpu) = (now(), thread_cpu());
-            for address in &self.addresses {
+            for (peer, address) in self.addresses.iter().enumerate() {
+                if let Some(cipher) = &mut cipher {
+                    bytes.clear();
+                    cipher.seal(peer, &plain, &mut bytes);
+                }
                 socket.send_to(&bytes, *address).map_err(failed)?;
             }
             add(&mut rate, self.addresses.len(), begun, cpu);
@@ -88,10 +97,15 @@ impl Sender {
     pub fn through_a_member(&mut self, time: Duration) -> Result<Rate, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().map_err(failed)?;
         runtime.block_on(async {
-            let transport = UdpTransport::bind("127.0.0.1:0").await.map_err(failed)?;
+            let transport = cipher::transport(self.has_key).await.map_err(failed)?;
             let mut rate = Rate { datagrams: 0, seconds: 0.0, cpu_seconds: 0.0 };
             let end = now() + nanos(time);
             let mut batch = Batch::default();
+            // The first datagram to a peer derives its key, which the bare loop also does ahead.
+            batch
+                .outgoing
+                .extend(self.addresses.iter().map(|to| Outgoing { to: *to, bytes: "hello".into() }));
+            batch.send(&transport).await?;
             while now() < end {
                 self.answer();
                 let (begun, cpu) = (now(), thread_cpu());

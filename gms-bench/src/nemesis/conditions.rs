@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::Fault;
+use super::{Fault, Workload};
 use crate::job::Hit;
 
 /// A link that loses at most so many percent of its packets still counts as working.
@@ -14,6 +14,7 @@ pub(super) struct Conditions<'a> {
     pub(super) faults: Vec<&'a Fault>,
     /// How many seeds there may be. During a change, either list may be in force.
     pub(super) seeds: RangeInclusive<usize>,
+    pub(super) workload: Option<Workload>,
 }
 
 impl Conditions<'_> {
@@ -21,8 +22,37 @@ impl Conditions<'_> {
         self.faults.iter().any(|fault| is_it(fault))
     }
 
+    /// Whether the program at this place can get the job. A client needs one of its members for that.
+    pub(super) fn can_work(&self, place: usize) -> bool {
+        !self.is_client_hit(place) && self.members(place).into_iter().any(|member| self.serves(member, place))
+    }
+
+    /// Whether it can keep the job. A client's lines don't say which member it uses, so all must be sound.
+    pub(super) fn can_keep(&self, place: usize) -> bool {
+        // A client has less time to spare than TCP may take to send a packet again.
+        let is_lossy = self.has(|fault| matches!(fault, Fault::Loss(..)));
+        self.members(place)
+            .into_iter()
+            .all(|member| self.serves(member, place) && (member == place || !is_lossy))
+    }
+
+    /// The members through which the program at this place may get the job.
+    pub(super) fn members(&self, place: usize) -> Vec<usize> {
+        self.workload.map_or_else(|| vec![place], |workload| workload.members(place))
+    }
+
+    /// Whether a fault hits the client at this place, or its path.
+    pub(super) fn is_client_hit(&self, place: usize) -> bool {
+        self.has(|fault| matches!(fault, Fault::Client(at, [Hit::Kill | Hit::Stop, ..]) | Fault::Path(at, _) if *at == place))
+    }
+
+    fn serves(&self, member: usize, place: usize) -> bool {
+        self.can_own(member)
+            && (member == place || (self.reaches(place, member) && self.reaches(member, place)))
+    }
+
     /// Whether this member wants the job, and it and a majority of the seeds can all talk to each other.
-    pub(super) fn can_own(&self, place: usize) -> bool {
+    fn can_own(&self, place: usize) -> bool {
         !self.has(|fault| *fault == Fault::Drain(place))
             && self.seeds.clone().all(|seeds| self.is_with_majority(place, seeds))
     }

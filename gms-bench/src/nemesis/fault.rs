@@ -4,7 +4,7 @@ use std::fmt;
 
 use gms_lab::{Firewall, Packets};
 
-use super::HOSTS;
+use super::{HOSTS, Workload};
 use crate::job::{Hit, name};
 
 /// Faults that hit a whole cluster and are healed again.
@@ -14,6 +14,8 @@ pub struct Round {
     pub number: u64,
     /// The place that owns the job when the faults begin.
     pub owner: usize,
+    /// The clients, if the members were started to serve some.
+    pub workload: Option<Workload>,
     /// The faults.
     pub steps: Vec<Step>,
 }
@@ -56,6 +58,26 @@ pub enum Fault {
     RotateKeys,
     /// Adds the fourth seed, or removes it.
     ChangeSeeds,
+    /// Kills or freezes the processes of a host's client. A killed client starts again when the fault ends.
+    Client(usize, [Hit; 4]),
+    /// Disturbs the relay between a host's client and its members.
+    Path(usize, PathFault),
+}
+
+/// What happens between a client and its members.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PathFault {
+    /// Nothing arrives until the fault ends.
+    Silent,
+    /// All connections close, and new ones are refused.
+    Closed,
+    /// Everything arrives late.
+    Slow {
+        /// The delay towards the members, in percent of T.
+        requests: u8,
+        /// The delay towards the client, in percent of T.
+        answers: u8,
+    },
 }
 
 /// The links from some places to others.
@@ -92,7 +114,11 @@ impl Fault {
         match self {
             Self::Signal(_, hits) if hits.contains(&Hit::Stop) => "freeze",
             Self::Signal(_, hits) if hits.contains(&Hit::Kill) => "kill",
-            Self::Signal(..) => "signal without a target",
+            Self::Client(_, [Hit::Stop, ..]) => "client freeze",
+            Self::Client(_, [Hit::Kill, ..]) => "client kill",
+            Self::Path(_, PathFault::Slow { .. }) => "path delay",
+            Self::Path(..) => "path cut",
+            Self::Signal(..) | Self::Client(..) => "signal without a target",
             Self::Restart(_) => "restart",
             Self::Leave(_) => "leave",
             Self::Remove(_) => "remove",
@@ -134,8 +160,9 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())?;
         match self {
-            Self::Signal(at, hits) => {
-                let hit = ["member", "outer guardian", "inner guardian", "program"].iter().zip(hits);
+            Self::Signal(at, hits) | Self::Client(at, hits) => {
+                let main = if matches!(self, Self::Client(..)) { "client" } else { "member" };
+                let hit = [main, "outer guardian", "inner guardian", "program"].into_iter().zip(hits);
                 let hit =
                     hit.filter(|(_, hit)| **hit != Hit::Nothing).map(|(who, hit)| format!("{hit:?} {who}"));
                 write!(f, " {} ({})", name(*at), hit.collect::<Vec<_>>().join(", ").to_lowercase())
@@ -144,6 +171,7 @@ impl fmt::Display for Fault {
             Self::Leave(at) | Self::Remove(at) | Self::Drain(at) | Self::KillProxy(at) => {
                 write!(f, " {}", name(*at))
             }
+            Self::Path(at, fault) => write!(f, " {} ({fault:?})", name(*at)),
             Self::Move(to) => write!(f, " to {}", name(*to)),
             Self::Cut(links, packets) => write!(f, " {links} ({packets:?})"),
             Self::Loss(links, percent) => write!(f, " {links} ({percent} %)"),

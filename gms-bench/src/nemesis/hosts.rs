@@ -8,14 +8,15 @@ use std::time::Duration;
 use fastrand::Rng;
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use super::clients::Client;
 use super::report::{Check, Report, Verdict};
 use super::secrets::Secrets;
 use super::usage::Usage;
-use super::{Fault, HOSTS, Options, PROXIED, SEEDS, wall_clock};
+use super::{Fault, HOSTS, Options, PROXIED, SEEDS, ledger, wall_clock};
 use crate::cluster::nanos;
 use crate::failure::Failure;
 use crate::interrupt::Interrupt;
-use crate::job::{Cluster, Launch, Setup, name};
+use crate::job::{Cluster, Launch, SECRET, Setup, name};
 use crate::line::now;
 use crate::tell;
 use crate::tethered::Running;
@@ -28,6 +29,9 @@ const OFFSET_MAX: f64 = 0.49;
 /// The cluster with everything around it.
 #[derive(Debug)]
 pub(super) struct Hosts {
+    pub(super) clients: Vec<Client>,
+    pub(super) has_clients: bool,
+    pub(super) has_schedule: bool,
     pub(super) proxies: [Option<Proxy>; HOSTS],
     pub(super) cluster: Cluster,
     pub(super) lives: [Option<Life>; HOSTS],
@@ -65,14 +69,35 @@ pub(super) struct Proxy(Running);
 
 impl Hosts {
     pub(super) fn new(options: &Options, interrupt: Interrupt) -> Result<Self, Failure> {
-        let Options { bench, gms, out, transport, member_timeout: t, seed, shows_progress } = options.clone();
-        let setup = Setup { bench, gms, out, hosts: HOSTS, in_lab: true, transport, timeout: t };
+        let Options {
+            bench,
+            gms,
+            clients,
+            has_schedule,
+            out,
+            transport,
+            member_timeout: t,
+            seed,
+            shows_progress,
+        } = options.clone();
+        let has_clients = clients.is_some();
+        let setup = Setup { bench, gms, out, hosts: HOSTS, in_lab: true, has_clients, transport, timeout: t };
         let cluster = Cluster::new(setup, interrupt)?;
+        if let Some(python) = clients {
+            // A build without clients would fail in every round.
+            cluster.gms(0, &["lock", "--help"])?;
+            python.install(&cluster.folder)?;
+            std::fs::write(cluster.folder.path().join(SECRET), "known-only-in-these-namespaces")
+                .map_err(|error| Failure::fault(format!("{SECRET} can't be written: {error}")))?;
+        }
         let journal = cluster.folder.log("journal");
         let mut hosts = Self {
             journal: journal
                 .map_err(|error| Failure::fault(format!("the journal can't be written: {error}")))?,
             secrets: Secrets::create(&cluster, transport)?,
+            clients: Vec::new(),
+            has_clients,
+            has_schedule,
             proxies: Default::default(),
             cluster,
             lives: Default::default(),
@@ -109,7 +134,7 @@ impl Hosts {
         Ok(())
     }
 
-    /// Notices members that have ended, and starts those that no fault keeps down.
+    /// Notices members and clients that have ended, and starts those that no fault keeps down.
     pub(super) fn revive(&mut self, report: &mut Report) -> Result<(), Failure> {
         for place in 0..HOSTS {
             if let Some(status) = self.cluster.reap(place)
@@ -131,6 +156,9 @@ impl Hosts {
             }
             self.undrain(place);
         }
+        for client in &mut self.clients {
+            client.revive(&mut self.cluster, &self.faults, &mut self.rng, report)?;
+        }
         Ok(())
     }
 
@@ -149,14 +177,23 @@ impl Hosts {
         // Programs stop at once, take their time, or have to be killed.
         let linger = [Duration::ZERO, self.t / 20, self.t * 100][self.rng.usize(..3)].as_millis();
         let mut flags = self.secrets.flags(place);
-        flags.extend([format!("--trace={trace}"), format!("--stop-timeout={}ms", (self.t / 4).as_millis())]);
-        let launch = Launch {
+        flags.push(format!("--trace={trace}"));
+        let mut program = String::new();
+        if !self.has_clients {
+            flags.push(format!("--stop-timeout={}ms", (self.t / 4).as_millis()));
+            program = format!(", program stops in {linger} ms");
+        }
+        let mut launch = Launch {
             // A seed that is to be added must have been started with the longer list.
             seeds: if place == SEEDS { SEEDS + 1 } else { self.seeds },
             variables: wall_clock::shifted_by(offset),
             flags,
             program_flags: vec!["--period=10ms".into(), format!("--linger={linger}ms")],
         };
+        if self.has_schedule && !self.has_clients {
+            launch.variables.extend(ledger::VARIABLES.map(Into::into));
+            launch.program_flags.push(ledger::run_length(&mut self.rng));
+        }
         self.cluster.launch(place, &launch)?;
         let pid = self.cluster.member(place).map_or(0, |member| member.pid);
         self.lives[place] = Some(Life {
@@ -168,10 +205,7 @@ impl Hosts {
             program_kills: 0,
             undrain_at: None,
         });
-        self.note(&format!(
-            "  start {}: clock {offset:+.3} s, program stops in {linger} ms, {trace}",
-            name(place)
-        ));
+        self.note(&format!("  start {}: clock {offset:+.3} s{program}, {trace}", name(place)));
         Ok(())
     }
 }

@@ -3,6 +3,7 @@
 use gms_lab::{Filter, Firewall, Packets};
 use rustix::process::Signal;
 
+use super::clients::Client;
 use super::hosts::Hosts;
 use super::judge::Record;
 use super::report::Report;
@@ -22,8 +23,10 @@ impl Hosts {
         record: &mut Record,
         report: &mut Report,
     ) -> Result<(), Failure> {
-        if let Fault::Signal(place, hits) = &mut fault {
-            self.signal(*place, hits, record);
+        match &mut fault {
+            Fault::Signal(place, hits) => self.signal(*place, hits, record),
+            Fault::Client(place, hits) => client_at(&mut self.clients, *place)?.signal(hits),
+            _ => {}
         }
         self.note(&format!("  + {fault}"));
         self.faults.push((step, fault.clone()));
@@ -47,7 +50,14 @@ impl Hosts {
                 let verb = if self.seeds == SEEDS { "add" } else { "remove" };
                 answer = self.ask(self.operator(0), &["seeds", verb, &seed, "--confirm", &seed]);
             }
-            Fault::Signal(..) | Fault::Cut(..) | Fault::Loss(..) | Fault::Firewall(..) => {}
+            Fault::Path(place, fault) => {
+                client_at(&mut self.clients, place)?.set_path(Some(fault), &self.cluster)?
+            }
+            Fault::Signal(..)
+            | Fault::Client(..)
+            | Fault::Cut(..)
+            | Fault::Loss(..)
+            | Fault::Firewall(..) => {}
         }
         // Under faults a member may refuse a command. One that timed out may still take effect, so it stays on record.
         report.count(&format!("{}{}", fault.kind(), if answer.is_ok() { "" } else { " (unconfirmed)" }));
@@ -61,6 +71,8 @@ impl Hosts {
         self.note(&format!("  - {fault}"));
         match fault {
             Fault::Signal(place, _) => self.cluster.thaw(place, self.t / 4)?,
+            Fault::Client(place, _) => client_at(&mut self.clients, place)?.thaw(&mut self.cluster)?,
+            Fault::Path(place, _) => client_at(&mut self.clients, place)?.set_path(None, &self.cluster)?,
             Fault::Drain(place) => self.lives[place].iter_mut().for_each(|life| life.undrain_at = Some(0)),
             Fault::KillProxy(place) => self.start_proxy(place)?,
             _ => {}
@@ -140,6 +152,11 @@ impl Hosts {
         }
         Ok(())
     }
+}
+
+fn client_at(clients: &mut [Client], place: usize) -> Result<&mut Client, Failure> {
+    let client = clients.iter_mut().find(|client| client.place == place);
+    client.ok_or_else(|| Failure::fault(format!("{} has no client: give the round a workload", name(place))))
 }
 
 fn filters(fault: &Fault) -> Vec<Filter> {

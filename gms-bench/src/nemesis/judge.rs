@@ -7,14 +7,16 @@ use std::ops::Range;
 
 use super::conditions::Conditions;
 use super::report::{Check, Report, Verdict};
-use super::{Fault, HOSTS, SEEDS};
+use super::{Claim, Fault, HOSTS, PathFault, SEEDS, Workload};
 use crate::job::{Hit, Stint, name};
 
 /// An owner is due within so many T while a majority and a candidate have been intact since the round began.
-const INTACT: u64 = 3;
+pub(super) const INTACT: u64 = 3;
 /// Otherwise seeds may first have to come back (2 T), let their view go (T), found a cluster (2 T) and rest (1.25 T). The role may
 /// then be blocked (1.25 T).
-const RECOVERING: u64 = 8;
+pub(super) const RECOVERING: u64 = 8;
+/// Clients get so many T more: a client's turn may have to run out (1.25 T), and an offer to a lost client to pass (T/2).
+pub(super) const CLIENTS: u64 = 2;
 /// A cut of up to so many hundredths of T disturbs nothing.
 const BRIEF: u64 = 55;
 /// From a member's turn to its program's first line, three processes have to start.
@@ -35,6 +37,7 @@ pub(super) struct Record {
     pub(super) t: u64,
     /// How many seeds there were at the start.
     pub(super) seeds: usize,
+    pub(super) workload: Option<Workload>,
     pub(super) phases: Vec<Phase>,
     /// The tokens of the turns that an operator asked to move.
     pub(super) moved: Vec<u64>,
@@ -45,7 +48,7 @@ pub(super) struct Record {
 impl Record {
     pub(super) fn new(t: u64, seeds: usize, start: u64) -> Self {
         let phases = vec![Phase { change: start..start, faults: Vec::new() }];
-        Self { t, seeds, phases, moved: Vec::new(), pause: 0 }
+        Self { t, seeds, workload: None, phases, moved: Vec::new(), pause: 0 }
     }
 
     /// Which promise applies in a phase, and how soon it calls for an owner or why it doesn't.
@@ -53,7 +56,7 @@ impl Record {
         let (now, so_far) = (self.conditions(phase..phase + 1), self.conditions(0..phase + 1));
         // Lost packets cost retransmissions, and a new seed list keeps removals waiting for 1.25 T.
         let is_slowed = so_far.has(|fault| matches!(fault, Fault::Loss(..) | Fault::ChangeSeeds));
-        let is_intact = (0..HOSTS).any(|place| so_far.can_own(place));
+        let is_intact = (0..HOSTS).any(|place| so_far.can_work(place));
         let (check, limit) = match (now.has(|fault| !fault.is_instant()), is_intact && !is_slowed) {
             (true, true) => (Check::OwnerUnderFault, INTACT),
             (true, false) => (Check::RecoveryUnderFault, RECOVERING),
@@ -63,9 +66,9 @@ impl Record {
         let hangs = |fault: &Fault| matches!(fault, Fault::Signal(_, [Hit::Nothing, below @ ..]) if below.contains(&Hit::Stop));
         let limit = if now.has(hangs) {
             Err("a running member's program or guardian was frozen")
-        } else if is_intact || (0..SEEDS).any(|place| now.can_own(place)) {
-            Ok(limit * self.t + PROGRAM_START + self.pause)
-        } else if (0..HOSTS).any(|place| now.can_own(place)) {
+        } else if is_intact || (0..SEEDS).any(|place| now.can_work(place)) {
+            Ok((limit + self.workload.map_or(0, |_| CLIENTS)) * self.t + PROGRAM_START + self.pause)
+        } else if (0..HOSTS).any(|place| now.can_work(place)) {
             Err("the only candidates may have been out of the view")
         } else {
             Err("no majority of the seeds could talk to a candidate")
@@ -78,7 +81,15 @@ impl Record {
         let is_changing =
             self.phases[..phases.end].iter().any(|phase| phase.faults.contains(&Fault::ChangeSeeds));
         let seeds = if is_changing { SEEDS..=SEEDS + 1 } else { self.seeds..=self.seeds };
-        Conditions { faults: self.phases[phases].iter().flat_map(|phase| &phase.faults).collect(), seeds }
+        Conditions {
+            faults: self.phases[phases].iter().flat_map(|phase| &phase.faults).collect(),
+            seeds,
+            workload: self.workload,
+        }
+    }
+
+    fn claim(&self) -> Option<Claim> {
+        self.workload.map(|workload| workload.claim)
     }
 }
 
@@ -157,22 +168,39 @@ impl Judge<'_> {
 
     /// Whether the cause of a stop may come at any time in the phase. The wait for the next owner then counts from the stop.
     fn may_stop_late(&self, phase: usize, stint: &Stint) -> bool {
+        let (so_far, claim) = (self.record.conditions(0..phase + 1), self.record.claim());
+        let members = so_far.members(stint.place);
         self.record.moved.contains(&stint.token)
-            || self.record.conditions(0..phase + 1).has(|fault| *fault == Fault::Remove(stint.place))
-            || self.record.conditions(phase..phase + 1).has(|fault| matches!(fault, Fault::Loss(..)))
+            || claim == Some(Claim::BusyLock)
+            || so_far.has(|fault| match fault {
+                Fault::Remove(at) => members.contains(at),
+                // The holder of a lock may go on until its member has left.
+                Fault::Leave(at) => members.contains(at) && claim == Some(Claim::Lock),
+                _ => false,
+            })
+            || self.record.conditions(phase..phase + 1).has(|fault| match fault {
+                Fault::Path(at, PathFault::Slow { .. }) => *at == stint.place,
+                _ => matches!(fault, Fault::Loss(..)),
+            })
             || self.has_stalled_before(stopped_at(stint))
     }
 
     fn undisturbed(&self, phase: usize, stint: &Stint, end: u64) -> Verdict {
         let (so_far, at) = (self.record.conditions(0..phase + 1), stopped_at(stint));
         let (cut, brief) = (self.brief_cut(phase), self.record.t * BRIEF / 100);
-        if so_far.is_hit(stint.place) {
-            Verdict::Exempt("the owner was killed, frozen, drained or removed")
+        if self.record.claim() == Some(Claim::BusyLock) {
+            Verdict::Exempt("the holders of a busy lock stop by themselves")
+        } else if so_far.is_client_hit(stint.place) {
+            Verdict::Exempt("the client or its path was hit")
+        } else if so_far.members(stint.place).into_iter().any(|member| so_far.is_hit(member)) {
+            Verdict::Exempt("the owner's member or program was killed, frozen, drained or removed")
         } else if self.record.moved.contains(&stint.token)
             && so_far.has(|fault| matches!(fault, Fault::Move(_)))
         {
             Verdict::Exempt("an operator moved the job")
-        } else if !so_far.can_own(stint.place) && cut.is_none() {
+        } else if !so_far.can_keep(stint.place) && self.record.workload.is_some() {
+            Verdict::Exempt("one of the client's members was out of reach, or had lost its majority")
+        } else if !so_far.can_keep(stint.place) && cut.is_none() {
             Verdict::Exempt("the owner had lost its majority in this round")
         } else if at >= end {
             Verdict::Held(0.0)

@@ -4,7 +4,7 @@ use fastrand::Rng;
 use gms_lab::{Firewall, Packets};
 
 use super::conditions::MILD_LOSS;
-use super::{Fault, HOSTS, Links, PROXIED, Round, SEEDS, Step};
+use super::{Claim, Fault, HOSTS, Links, PROXIED, PathFault, Round, Route, SEEDS, Step, Worker, Workload};
 use crate::job::{Hit, guardian_hits};
 
 /// A leak shows only in a process that lives long. So in each era of so many rounds, one seed is spared from kills…
@@ -13,10 +13,34 @@ const ERA: u64 = 240;
 const UNSPARED: u64 = 60;
 
 pub(super) fn draw(seed: u64, number: u64) -> Round {
-    let mut rng = Rng::with_seed(Rng::with_seed(seed).u64(..) ^ Rng::with_seed(!number).u64(..));
-    let owner = rng.usize(..HOSTS);
-    let spared = (number % ERA >= UNSPARED).then_some((number / ERA) as usize % SEEDS);
-    Round { number, owner, steps: Dice { rng, owner, spared }.steps() }
+    let mut dice = Dice::new(seed, number);
+    Round { number, owner: dice.owner, workload: None, steps: dice.steps() }
+}
+
+/// Faults of the cluster as in [`draw`], faults of clients, or both.
+pub(super) fn draw_with_clients(seed: u64, number: u64) -> Round {
+    let mut dice = Dice::new(seed, number);
+    let (owner, workload) = (dice.owner, dice.workload());
+    dice.owner = workload.members(owner)[0];
+    let mut steps = match dice.rng.u8(..4) {
+        0 => Vec::new(),
+        1 => {
+            let hit =
+                if dice.spared == Some(dice.owner) { Hit::Stop } else { dice.pick(&[Hit::Kill, Hit::Stop]) };
+            vec![dice.step(Fault::Signal(dice.owner, [hit; 4]), 0.0)]
+        }
+        _ => dice.steps(),
+    };
+    // These members have no guardians and no program.
+    steps.retain(|step| !matches!(step.fault, Fault::Signal(_, [Hit::Nothing, ..])));
+    for index in 0..dice.rng.usize(usize::from(steps.is_empty())..=2) {
+        let place = if index == 0 { owner } else { dice.rng.usize(..HOSTS) };
+        let (fault, from) = (dice.client_fault(place, &workload), dice.time(-1.0, 1.0).max(0.0));
+        if !steps.iter().any(|step| conflict(&step.fault, &fault)) {
+            steps.push(dice.step(fault, from));
+        }
+    }
+    Round { number, owner, workload: Some(workload), steps }
 }
 
 struct Dice {
@@ -26,6 +50,13 @@ struct Dice {
 }
 
 impl Dice {
+    fn new(seed: u64, number: u64) -> Self {
+        let mut rng = Rng::with_seed(Rng::with_seed(seed).u64(..) ^ Rng::with_seed(!number).u64(..));
+        let owner = rng.usize(..HOSTS);
+        let spared = (number % ERA >= UNSPARED).then_some((number / ERA) as usize % SEEDS);
+        Self { rng, owner, spared }
+    }
+
     fn steps(&mut self) -> Vec<Step> {
         if self.rng.u8(..12) == 0 {
             // A cut that must disturb nothing.
@@ -43,13 +74,49 @@ impl Dice {
             {
                 continue;
             }
-            let is_passing = matches!(fault, Fault::Restart(_)) || self.rng.u8(..5) < 2;
-            let until = (is_passing && !fault.is_instant()).then(|| from + self.time(0.0, 2.5));
-            steps.push(Step { fault, from, until });
+            steps.push(self.step(fault, from));
             // Some faults come together, and the others while the cluster deals with the last one.
             from += self.time(-0.5, 1.5).max(0.0);
         }
         steps
+    }
+
+    fn step(&mut self, fault: Fault, from: f64) -> Step {
+        let is_passing = matches!(fault, Fault::Restart(_)) || self.rng.u8(..5) < 2;
+        let until = (is_passing && !fault.is_instant()).then(|| from + self.time(0.0, 2.5));
+        Step { fault, from, until }
+    }
+
+    fn workload(&mut self) -> Workload {
+        use Route::{RelayedSocket, Socket, Tcp};
+        // Without local clients, the work depends on failing over.
+        let routes: &[Route] =
+            if self.rng.u8(..8) == 0 { &[Tcp] } else { &[Socket, Socket, RelayedSocket, Tcp] };
+        let workers = [Worker::Command, Worker::Command, Worker::Blocking, Worker::Blocking, Worker::Asyncio];
+        Workload {
+            claim: self.pick(&[Claim::Role, Claim::Role, Claim::Lock, Claim::BusyLock]),
+            clients: std::array::from_fn(|_| (self.pick(&workers), self.pick(routes))),
+        }
+    }
+
+    fn client_fault(&mut self, place: usize, workload: &Workload) -> Fault {
+        let (worker, route) = workload.clients[place];
+        if route != Route::Socket && self.rng.u8(..3) > 0 {
+            // Short delays let renewals through with little time left. Long ones deliver them after the turn.
+            let most = self.pick(&[25, 50, 150]);
+            let delay = self.rng.u8(5..=most);
+            let (requests, answers) = self.pick(&[(delay, 0), (0, delay), (delay / 2, delay / 2)]);
+            let slow = PathFault::Slow { requests, answers };
+            return Fault::Path(place, self.pick(&[PathFault::Silent, PathFault::Closed, slow, slow]));
+        }
+        let hit = self.pick(&[Hit::Kill, Hit::Stop]);
+        if worker != Worker::Command || self.rng.bool() {
+            return Fault::Client(place, [hit; 4]);
+        }
+        // One guardian is left to stop the program.
+        let mut hits = [hit, Hit::Nothing, Hit::Nothing, Hit::Nothing];
+        hits[self.rng.usize(1..=2)] = self.pick(&[Hit::Nothing, Hit::Kill, Hit::Stop]);
+        Fault::Client(place, hits)
     }
 
     /// Makes a living owner look dead, or a lost one look alive. These are the hardest cases, and chance alone draws too few.
@@ -132,7 +199,10 @@ fn to_seeds(place: usize) -> Links {
 /// Whether two faults in one round would break an assumption of GMS. Two signals could take out a member and both of its guardians,
 /// and a frozen member could miss two steps of a key rotation.
 fn conflict(a: &Fault, b: &Fault) -> bool {
-    a == b || (a.target().is_some() && a.target() == b.target())
+    match (a, b) {
+        (Fault::Client(a, _), Fault::Client(b, _)) | (Fault::Path(a, _), Fault::Path(b, _)) => a == b,
+        _ => a == b || (a.target().is_some() && a.target() == b.target()),
+    }
 }
 
 #[cfg(test)]
@@ -152,6 +222,20 @@ mod tests {
     fn an_era_has_every_kind_of_fault() {
         let kinds = (0..ERA).flat_map(|number| draw(1, number).steps).map(|step| step.fault.kind());
         assert_eq!(kinds.collect::<BTreeSet<_>>().len(), 13);
+    }
+
+    #[test]
+    fn clients_and_members_fail_alone_and_together() {
+        let kinds =
+            |number| draw_with_clients(1, number).steps.iter().map(|step| step.fault.kind()).collect();
+        let rounds: BTreeSet<Vec<_>> = (0..4 * ERA).map(kinds).collect();
+        for member in ["kill", "freeze", "cut"] {
+            for client in ["client kill", "client freeze", "path cut", "path delay"] {
+                for round in [vec![member], vec![client], vec![member, client]] {
+                    assert!(rounds.contains(&round), "{round:?}");
+                }
+            }
+        }
     }
 
     #[test]

@@ -1,17 +1,20 @@
 //! Plays rounds: keeps the schedule, records each change of the faults, and calls the judge.
 
+mod clients;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use super::hosts::{Hosts, Life};
 use super::judge::{Judge, Phase, Record};
+use super::ledger::{Ledger, PERIOD};
 use super::report::{Check, Report, Verdict};
 use super::stalls::Stalls;
-use super::{Fault, HOSTS, Round, SEEDS};
+use super::{Fault, HOSTS, Round, SEEDS, Workload};
 use crate::cluster::nanos;
 use crate::failure::Failure;
 use crate::interrupt::Interrupt;
-use crate::job::name;
+use crate::job::{Python, name};
 use crate::line::now;
 use crate::transport::Carrier;
 
@@ -35,6 +38,10 @@ pub struct Options {
     pub bench: PathBuf,
     /// The build under test, unless it is the one inside `bench`.
     pub gms: Option<PathBuf>,
+    /// If set, the members serve clients, and each round needs a workload.
+    pub clients: Option<Python>,
+    /// Whether the job runs on a schedule.
+    pub has_schedule: bool,
     /// Where the folder with logs and traces is made.
     pub out: PathBuf,
     /// What carries the messages.
@@ -51,6 +58,8 @@ pub struct Options {
 #[derive(Debug)]
 pub struct Nemesis {
     hosts: Hosts,
+    /// The clients of the newest round.
+    workload: Option<Workload>,
     record: Record,
     report: Report,
     stalls: Stalls,
@@ -70,10 +79,13 @@ impl Nemesis {
         let _ = rustix::process::setpriority_process(None, NICENESS);
         let (hosts, t) = (Hosts::new(options, interrupt)?, options.member_timeout);
         let mut report = Report::default();
-        report.title = format!("Seed {}, {}, T = {t:?}", options.seed, options.transport.text());
+        (report.has_clients, report.has_schedule) = (hosts.has_clients, hosts.has_schedule);
+        let clients = if hosts.has_clients { ", with clients" } else { "" };
+        report.title = format!("Seed {}, {}, T = {t:?}{clients}", options.seed, options.transport.text());
         hosts.note(&format!("{}, in {}", report.title, hosts.cluster.folder.path().display()));
         let (record, stalls) = (Record::new(nanos(t), SEEDS, now()), Stalls::watch()?);
-        let mut nemesis = Self { hosts, record, report, stalls, noted_stints: 0, noted_findings: 0 };
+        let mut nemesis =
+            Self { hosts, workload: None, record, report, stalls, noted_stints: 0, noted_findings: 0 };
         nemesis.start_over()?;
         Ok(nemesis)
     }
@@ -91,8 +103,11 @@ impl Nemesis {
             self.hosts.seeds,
             name(round.owner)
         ));
-        let played =
-            self.hand_job_to(round.owner).and_then(|()| self.run_steps(round)).and_then(|()| self.recover());
+        let begun = match round.workload {
+            Some(workload) => self.start_clients(workload, round.owner),
+            None => self.hand_job_to(round.owner),
+        };
+        let played = begun.and_then(|()| self.run_steps(round)).and_then(|()| self.recover());
         if matches!(played, Err(Failure::Fault(_))) {
             self.keep_traces();
         }
@@ -115,6 +130,12 @@ impl Nemesis {
     pub fn finish(mut self) -> Report {
         for (place, life) in self.hosts.lives.iter().enumerate() {
             life.iter().for_each(|life| life.usage.judge(&name(place), &mut self.report));
+        }
+        if self.hosts.has_schedule {
+            match Ledger::read(self.hosts.cluster.folder.path()) {
+                Ok(ledger) => ledger.judge(&mut self.report),
+                Err(error) => self.report.add_finding(&format!("the runs can't be judged: {error}")),
+            }
         }
         self.note_news();
         self.report.writes = self.hosts.cluster.turns.writes;
@@ -169,7 +190,7 @@ impl Nemesis {
         // Healing too early would hide an owner that never comes.
         let (_, limit) = self.record.promise(self.record.phases.len() - 1);
         let deadline = now() + limit.unwrap_or(0);
-        while !self.hosts.cluster.is_at_work()? && now() < deadline {
+        while !self.is_at_work()? && now() < deadline {
             self.wait_until(self.after(0.5))?;
         }
         self.change(|this| lasting.iter().try_for_each(|step| this.hosts.heal(*step)))
@@ -193,10 +214,11 @@ impl Nemesis {
         self.report.add(Check::Whole, if is_whole { Verdict::Held(0.0) } else { stuck });
         self.report.count("round");
         self.judge()?;
-        if is_whole { Ok(()) } else { self.start_over() }
+        if is_whole { self.give_each_client_a_turn() } else { self.start_over() }
     }
 
     fn start_over(&mut self) -> Result<(), Failure> {
+        self.hosts.clients.clear();
         (0..HOSTS).for_each(|place| self.hosts.kill(place));
         if !self.until_whole()? {
             return Err(Failure::fault(format!(
@@ -212,7 +234,10 @@ impl Nemesis {
         let end = now();
         self.hosts.cluster.is_at_work()?;
         let (stints, stalls) = (&self.hosts.cluster.turns.stints, &self.stalls.so_far());
-        Judge { record: &self.record, end, stints, stalls }.judge(&mut self.report);
+        // A scheduled job stops by itself, so its gaps say nothing about its owner.
+        if !self.hosts.has_schedule {
+            Judge { record: &self.record, end, stints, stalls }.judge(&mut self.report);
+        }
         self.record = Record::new(self.record.t, self.hosts.seeds, end);
         self.hosts.faults.clear();
         self.note_news();
@@ -241,15 +266,40 @@ impl Nemesis {
         Ok(false)
     }
 
+    /// The member that runs the program. For clients, which need not be on their member's host, the first seed stands in.
     fn working_owner(&mut self) -> Result<Option<usize>, Failure> {
         let all_run = self.hosts.lives.iter().all(|life| life.as_ref().is_some_and(|life| !life.is_ending));
-        let is_at_work = all_run && self.hosts.cluster.is_at_work()?;
+        if self.hosts.has_clients {
+            // Asking all members may have taken so long that the known lines look old.
+            self.hosts.cluster.read()?;
+            // A busy lock has no holder for a moment between two turns.
+            let is_recent = self.has_worked_lately();
+            return Ok((all_run && (is_recent || self.hosts.clients.is_empty())).then_some(0));
+        }
+        let is_at_work = all_run && self.is_at_work()?;
         let owner = self.hosts.cluster.turns.last().filter(|owner| is_at_work && owner.told_at.is_none());
         Ok(owner.map(|owner| owner.place))
     }
 
+    fn is_at_work(&mut self) -> Result<bool, Failure> {
+        Ok(self.hosts.cluster.is_at_work()? || (self.hosts.has_schedule && self.has_worked_lately()))
+    }
+
+    fn has_worked_lately(&self) -> bool {
+        let rest = if self.hosts.has_schedule { nanos(PERIOD) } else { 0 };
+        self.hosts.cluster.turns.last().is_some_and(|it| now() < it.last + rest + self.record.t / 4)
+    }
+
     fn stays_whole(&mut self, owner: usize) -> Result<bool, Failure> {
-        let view = |this: &Self, place| this.hosts.cluster.json(place, "view")["token"].as_u64();
+        let view = |this: &Self, place| {
+            let view = this.hosts.cluster.json(place, "view");
+            let ids: Vec<_> = view["members"].as_array()?.iter().map(|member| member["id"].clone()).collect();
+            // Each turn of a lock makes a new view, and so does each scheduled run.
+            Some((
+                ids,
+                view["token"].as_u64().filter(|_| !this.hosts.has_clients && !this.hosts.has_schedule),
+            ))
+        };
         let before = view(self, owner);
         self.wait_until(self.after(CALM))?;
         Ok(before.is_some()
@@ -312,7 +362,8 @@ impl Nemesis {
                 name(stint.place),
                 stint.token
             ));
-            self.report.count("program start");
+            let turn = self.workload.map(|workload| format!("turn of {}", workload.kind(stint.place)));
+            self.report.count(turn.as_deref().unwrap_or("program start"));
             self.noted_stints += 1;
         }
         self.hosts.cluster.turns.take_findings().iter().for_each(|finding| self.report.add_finding(finding));

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use strum::IntoEnumIterator as _;
 
+use super::judge::{CLIENTS, INTACT, RECOVERING};
 use crate::job::Writes;
 
 /// What is checked besides each write.
@@ -23,6 +24,10 @@ pub enum Check {
     Undisturbed,
     /// No member ends by itself, all come back after the faults, and the job can be moved.
     Whole,
+    /// No client ends by itself, and each gets a turn after the faults.
+    Clients,
+    /// Each scheduled time has one result, and runs again only as a higher attempt.
+    Schedule,
     /// A member's memory levels off.
     Memory,
     /// A member's number of descriptors levels off.
@@ -51,6 +56,8 @@ struct Tally {
 #[derive(Debug, Default)]
 pub struct Report {
     pub(super) title: String,
+    pub(super) has_clients: bool,
+    pub(super) has_schedule: bool,
     /// The round that is being played.
     pub(super) round: u64,
     /// How often each kind of thing was done.
@@ -69,6 +76,11 @@ impl Report {
         &self.findings
     }
 
+    /// The folder with logs and traces, which is kept after a finding.
+    pub fn kept(&self) -> Option<&Path> {
+        self.kept.as_deref()
+    }
+
     /// How often a check passed.
     pub fn held(&self, check: Check) -> u64 {
         self.tallies.get(&check).map_or(0, |tally| tally.held)
@@ -77,6 +89,15 @@ impl Report {
     /// How often a check could not be judged.
     pub fn exempt(&self, check: Check) -> u64 {
         self.tallies.get(&check).map_or(0, |tally| tally.exempt.values().sum())
+    }
+
+    const fn applies(&self, check: Check) -> bool {
+        match check {
+            Check::Clients => self.has_clients,
+            Check::Schedule => self.has_schedule,
+            Check::Whole | Check::Memory | Check::Descriptors => true,
+            _ => !self.has_schedule,
+        }
     }
 
     pub(super) fn count(&mut self, what: &str) {
@@ -101,23 +122,26 @@ impl Report {
 }
 
 impl Check {
-    fn describe(self, worst: f64) -> (&'static str, String) {
-        let wait = format!("; longest wait {worst:.2} T");
+    /// `extra` is how many T longer an owner may take.
+    fn describe(self, worst: f64, extra: u64) -> (String, String) {
+        let owner = |limit: u64, when: &str| {
+            (format!("An owner within {} T {when}", limit + extra), format!("; longest wait {worst:.2} T"))
+        };
         match self {
-            Self::OwnerUnderFault => ("An owner within 3 T under faults, with an intact majority", wait),
-            Self::OwnerAfterHealing => {
-                ("An owner within 3 T of healing or a move, with an intact majority", wait)
-            }
+            Self::OwnerUnderFault => owner(INTACT, "under faults, with an intact majority"),
+            Self::OwnerAfterHealing => owner(INTACT, "of healing or a move, with an intact majority"),
             Self::RecoveryUnderFault => {
-                ("An owner within 8 T under faults, after a broken majority, loss or a seed change", wait)
+                owner(RECOVERING, "under faults, after a broken majority, loss or a seed change")
             }
             Self::RecoveryAfterHealing => {
-                ("An owner within 8 T of healing, after a broken majority, loss or a seed change", wait)
+                owner(RECOVERING, "of healing, after a broken majority, loss or a seed change")
             }
-            Self::Undisturbed => ("A healthy owner is not disturbed", String::new()),
-            Self::Whole => ("The cluster becomes whole again", String::new()),
-            Self::Memory => ("Memory levels off", format!("; largest growth {worst:.0} KiB")),
-            Self::Descriptors => ("Descriptors level off", format!("; largest growth {worst:.0}")),
+            Self::Undisturbed => ("A healthy owner is not disturbed".into(), String::new()),
+            Self::Whole => ("The cluster becomes whole again".into(), String::new()),
+            Self::Clients => ("Every client lives on, and gets a turn after healing".into(), String::new()),
+            Self::Schedule => ("Every scheduled time is accounted for".into(), String::new()),
+            Self::Memory => ("Memory levels off".into(), format!("; largest growth {worst:.0} KiB")),
+            Self::Descriptors => ("Descriptors level off".into(), format!("; largest growth {worst:.0}")),
         }
     }
 }
@@ -129,7 +153,7 @@ impl fmt::Display for Report {
         writeln!(f, "The machine stalled for {} ms in all.\n", self.stalled / 1_000_000)?;
         let Writes { in_turn, in_flight, waking, waking_max, wrong, refused } = self.writes;
         writeln!(f, "One program at a time, and tokens only grow\n  {in_turn} writes held, {wrong} broken")?;
-        writeln!(f, "  {in_flight} excused: in flight when the program was frozen with its guardians")?;
+        writeln!(f, "  {in_flight} excused: in flight when the program was frozen, with any guardians")?;
         let ms = waking_max.div_ceil(1_000_000);
         writeln!(f, "  {waking} excused: begun while those guardians woke up, within {ms} ms")?;
         writeln!(
@@ -137,11 +161,16 @@ impl fmt::Display for Report {
             "  a store that checks tokens refused {refused} of {} late writes",
             in_flight + waking + wrong
         )?;
-        for check in Check::iter() {
+        for check in Check::iter().filter(|check| self.applies(*check)) {
             let Tally { held, worst, broken, exempt } = self.tallies.get(&check).cloned().unwrap_or_default();
-            let (title, worst) = check.describe(worst);
+            let (title, worst) = check.describe(worst, if self.has_clients { CLIENTS } else { 0 });
             writeln!(f, "{title}\n  {held} held, {broken} broken{}", if held > 0 { &worst } else { "" })?;
             exempt.iter().try_for_each(|(why, count)| writeln!(f, "  {count} not judged: {why}"))?;
+        }
+        if self.has_schedule {
+            writeln!(f, "Not judged with a schedule: how soon an owner comes, and whether it is disturbed")?;
+        } else if self.has_clients {
+            writeln!(f, "Not tried: shards, locks that don't wait, HTTPS, and clients that fork")?;
         }
         writeln!(f, "\nFindings: {}", self.findings.len())?;
         self.findings.iter().try_for_each(|finding| writeln!(f, "  {finding}"))?;

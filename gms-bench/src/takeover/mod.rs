@@ -3,12 +3,14 @@
 //! Three members run `gms lead` with a program that writes a line every millisecond ([`crate::job`]). What it writes tells both.
 //! With a baseline, two clusters stand side by side and get each fault one after the other, so that both see the same machine.
 
+mod contest;
 mod fault;
 mod round;
 
 use clap::ValueEnum as _;
 use gms_lab::Lab;
 
+pub(crate) use contest::ContestArgs;
 pub use fault::Fault;
 
 use crate::args::{TakeoverArgs, check_timeout};
@@ -24,6 +26,9 @@ type Pair = [Option<f64>; 2];
 
 /// `gms-bench takeover`
 pub(crate) fn command(args: &TakeoverArgs) -> Result<(), Failure> {
+    if args.contest.is_asked_for() {
+        return contest::command(args);
+    }
     check_timeout(args.member_timeout)?;
     let obstacle = if args.loopback { Some("--loopback says so".to_owned()) } else { Lab::obstacle() };
     let mut faults = if args.all { Fault::value_variants().to_vec() } else { args.faults.clone() };
@@ -34,6 +39,7 @@ pub(crate) fn command(args: &TakeoverArgs) -> Result<(), Failure> {
         faults.retain(|fault| *fault != Fault::Partition);
     }
     let setup = Setup {
+        has_clients: false,
         bench: myself()?,
         gms: None,
         out: std::env::temp_dir(),
@@ -75,7 +81,10 @@ fn measure(
             Failure::Fault(why) => Failure::Fault(format!("{name}  {why}")),
             other => other,
         })?;
-        tell(&pair[build].map_or_else(|| format!("{name}  no takeover"), |ms| format!("{name}  {ms:.0} ms")));
+        tell(
+            &pair[build]
+                .map_or_else(|| format!("{name}  no takeover"), |ms| format!("{name}  {} ms", digits(ms))),
+        );
     }
     Ok(pair)
 }
@@ -84,7 +93,12 @@ fn table(faults: &[Fault], times: &[Vec<Pair>]) -> String {
     let mut text = String::from("| fault | takeovers | median | largest |\n| --- | --- | --- | --- |\n");
     for (fault, times) in faults.iter().zip(times) {
         if let Some(Spread { count, median, max, .. }) = Spread::of(times.iter().filter_map(|pair| pair[0])) {
-            text.push_str(&format!("| {} | {count} | {median:.0} ms | {max:.0} ms |\n", fault.name()));
+            text.push_str(&format!(
+                "| {} | {count} | {} ms | {} ms |\n",
+                fault.name(),
+                digits(median),
+                digits(max)
+            ));
         }
     }
     text
@@ -100,13 +114,19 @@ fn pairs_table(faults: &[Fault], times: &[Vec<Pair>]) -> String {
         if let Some(Spread { median, max, .. }) = Spread::of(times.iter().filter_map(|pair| pair[1]))
             && let Some(Spread { count, median: difference, .. }) = Spread::of(differences())
         {
+            let (median, max) = (digits(median), digits(max));
             let (name, slower) = (fault.name(), differences().filter(|ms| *ms > 0.0).count());
             text.push_str(&format!(
-                "| {name} | {median:.0} ms | {max:.0} ms | {difference:+.1} ms | {slower} of {count} pairs |\n"
+                "| {name} | {median} ms | {max} ms | {difference:+.1} ms | {slower} of {count} pairs |\n"
             ));
         }
     }
     text
+}
+
+/// Milliseconds, with decimals where they matter.
+fn digits(ms: f64) -> String {
+    if ms < 10.0 { format!("{ms:.2}") } else { format!("{ms:.0}") }
 }
 
 #[cfg(test)]

@@ -25,6 +25,8 @@ pub(super) fn round(
     let owner = until_ready(cluster)?;
     let begun = now();
     inflict(cluster, fault, repeat, owner.place)?;
+    // The search for the processes to signal is no part of the takeover.
+    let begun = begun.max(cluster.hit_at);
     let must_move = fault.moves_the_job(repeat);
     // Where the job stays, something may still go wrong until its owner's time would be over.
     let next = next_turn(cluster, owner, if must_move { PATIENCE } else { t * 2 })?;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use foca::{
     AccumulatingRuntime, Config, Foca, Identity, NoCustomBroadcast, OwnedNotification, PostcardCodec, Timer,
 };
-use gms_bench_peers::{Arguments, Line, now};
+use gms_bench_peers::{Arguments, Line, TALLIES, Tally, now};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
@@ -51,6 +51,7 @@ struct Member {
     timers: BinaryHeap<Reverse<(Instant, Timer<Id>)>>,
     socket: UdpSocket,
     shown: BTreeSet<SocketAddr>,
+    prints_tallies: bool,
 }
 
 impl Member {
@@ -65,7 +66,11 @@ impl Member {
             self.timers.push(Reverse((begun + delay, timer)));
         }
         let mut changed = false;
+        let mut gone = Vec::new();
         while let Some(notification) = self.runtime.to_notify() {
+            if let OwnedNotification::MemberDown(id) = &notification {
+                gone.push(id.addr.port());
+            }
             changed |= matches!(
                 notification,
                 OwnedNotification::MemberUp(_)
@@ -74,13 +79,17 @@ impl Member {
             );
         }
         if changed {
-            self.show()?;
+            self.show(gone)?;
         }
         Ok(())
     }
 
-    fn show(&mut self) -> anyhow::Result<()> {
+    fn show(&mut self, gone: Vec<u16>) -> anyhow::Result<()> {
         let me = self.foca.identity().addr;
+        if self.prints_tallies {
+            let size = self.foca.num_members() + 1;
+            return Ok(Tally { at: now(), me: me.port(), size, gone, ..Tally::default() }.print()?);
+        }
         let members: BTreeSet<_> = self.foca.iter_members().map(|m| m.id().addr).chain([me]).collect();
         if members != self.shown {
             Line::of(members.iter().copied()).print()?;
@@ -103,8 +112,9 @@ async fn main() -> anyhow::Result<()> {
         timers: BinaryHeap::new(),
         socket: UdpSocket::bind(me).await?,
         shown: BTreeSet::new(),
+        prints_tallies: std::env::var_os(TALLIES).is_some(),
     };
-    member.show()?;
+    member.show(Vec::new())?;
     let mut announce_at = Instant::now();
     loop {
         let timer_at = member.timers.peek().map(|Reverse((at, _))| *at);

@@ -65,3 +65,15 @@ fn a_frozen_host_does_no_work() {
     assert!(read(&mut turns, &["1 5 0 100", "2 5 0 100", "11 5 0 100", "12 5 0 100"]).is_empty());
     assert_eq!(times(&turns), [(1, 2, None), (11, 12, None)]);
 }
+
+#[test]
+fn a_new_client_needs_a_new_token() {
+    for (replaced, findings) in [(0, 1), (1, 0)] {
+        let mut turns = Turns::default();
+        turns.add("1 5 0 100");
+        turns.replace_client(replaced);
+        assert_eq!(read(&mut turns, &["2 5 0 101"]).len(), findings);
+    }
+    let found = read(&mut Turns::default(), &["1 5 0 100", "end 5", "end 4", "2 5 0 101", "3 6 0 100"]);
+    assert!(matches!(&found[..], [one] if one.starts_with("a token did not grow")), "{found:?}");
+}

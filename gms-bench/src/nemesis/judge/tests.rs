@@ -3,7 +3,7 @@
 use gms_lab::{Firewall, Packets};
 
 use super::*;
-use crate::nemesis::Links;
+use crate::nemesis::{Links, Route, Worker};
 
 const S: u64 = 1_000_000_000;
 const END: u64 = 2000;
@@ -117,6 +117,49 @@ fn a_frozen_host_must_be_replaced() {
     let frozen = |hits| found(&record(&[(100, &[Fault::Signal(0, hits)])]), &[(0, 0, 100)]);
     assert_eq!(frozen([Hit::Stop; 4]), LATE);
     assert_eq!(frozen([Hit::Nothing, Hit::Nothing, Hit::Nothing, Hit::Stop]), "");
+}
+
+#[test]
+fn only_clients_with_several_members_must_fail_over() {
+    let faults: Vec<_> =
+        (1..HOSTS).map(|at| Fault::Client(at, [Hit::Kill; 4])).chain([Fault::Leave(0)]).collect();
+    for (route, resumed, finding) in
+        [(Route::Tcp, 600, ""), (Route::Tcp, 601, LATE), (Route::Socket, 1900, "")]
+    {
+        assert_eq!(
+            found(&with_clients(Claim::Role, route, &faults), &[(0, 0, 100), (0, resumed, END)]),
+            finding
+        );
+    }
+}
+
+#[test]
+fn only_its_own_trouble_excuses_a_client() {
+    for (route, fault, finding) in [
+        (Route::Socket, Fault::Client(3, [Hit::Stop; 4]), ""),
+        (Route::Socket, Fault::Client(3, [Hit::Nothing; 4]), DISTURBED),
+        (Route::Socket, Fault::Leave(3), ""),
+        (Route::Socket, Fault::Leave(0), DISTURBED),
+        (Route::Tcp, Fault::Leave(3), DISTURBED),
+        (Route::Tcp, cut(3, &[0]), ""),
+        (Route::Tcp, Fault::Path(3, PathFault::Closed), ""),
+        (Route::Tcp, Fault::Path(4, PathFault::Closed), DISTURBED),
+    ] {
+        let record = with_clients(Claim::Role, route, &[fault]);
+        assert_eq!(found(&record, &[(3, 0, 150), (1, 160, END)]), finding, "{record:?}");
+    }
+}
+
+#[test]
+fn a_busy_lock_must_keep_moving() {
+    let record = with_clients(Claim::BusyLock, Route::Socket, &[Fault::Leave(4)]);
+    assert_eq!(found(&record, &[(0, 0, 1000), (1, 1500, END)]), "");
+    assert_eq!(found(&record, &[(0, 0, 1000), (1, 1501, END)]), LATE);
+}
+
+fn with_clients(claim: Claim, route: Route, faults: &[Fault]) -> Record {
+    let workload = Some(Workload { claim, clients: [(Worker::Blocking, route); HOSTS] });
+    Record { workload, ..record(&[(100, faults)]) }
 }
 
 fn cut(place: usize, from: &[usize]) -> Fault {

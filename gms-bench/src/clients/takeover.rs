@@ -1,0 +1,109 @@
+//! How long a job has nobody after its client is killed, while all servers live.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::servers::Servers;
+use super::{Bench, cell, heading, ratio};
+use crate::failure::Failure;
+use crate::job::{PYTHON, Process, Service, Write, plain_program};
+use crate::line::now;
+use crate::print;
+use crate::rivals::{HOSTS, Site};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, strum::Display)]
+enum Client {
+    #[strum(to_string = "GMS, Python")]
+    Python,
+    #[strum(to_string = "`gms lead --at`")]
+    Lead,
+    #[strum(to_string = "`etcdctl lock`")]
+    Etcdctl,
+}
+
+pub(super) fn measure(bench: &Bench<'_>) -> Result<(), Failure> {
+    let (mut etcd, mut gms) = (Servers::etcd(bench)?, Servers::gms(bench, HOSTS)?);
+    heading(&["killed client", "rounds", "takeover, ms", "etcd / this"])?;
+    let (mut python, mut lead, mut etcdctl) = (Vec::new(), Vec::new(), Vec::new());
+    let mut rng = Rng::with_seed(now());
+    for place in bench.places() {
+        // These rounds are short, so there are more of them.
+        for place in 0..HOSTS {
+            python.push(Client::Python.round(&mut gms, place, &mut rng)?);
+            lead.push(Client::Lead.round(&mut gms, place, &mut rng)?);
+        }
+        if let Some(etcd) = &mut etcd {
+            etcdctl.push(Client::Etcdctl.round(etcd, place, &mut rng)?);
+        }
+    }
+    for (client, ms) in [(Client::Python, &python), (Client::Lead, &lead), (Client::Etcdctl, &etcdctl)] {
+        print(&format!("| {client} | {} | {} | {} |\n", ms.len(), cell(ms, 1), ratio(&etcdctl, ms)))?;
+    }
+    Ok(())
+}
+
+impl Client {
+    /// Returns the milliseconds from the kill of the holder at this place to the first line from the next host.
+    fn round(self, servers: &mut Servers, place: usize, rng: &mut Rng) -> Result<f64, Failure> {
+        // With a name of its own, a round does not wait for the leases of the last one.
+        let (began, next) = (now(), (place + 1) % HOSTS);
+        let (job, at) = (format!("job-{began}"), servers.address(place));
+        let holder = self.start(servers, place, &job)?;
+        servers.until("the first client got no turn", |site| first_line(site, place, began))?;
+        let _waiter = self.start(servers, next, &job)?;
+        servers.until("the second client did not queue", |site| {
+            self.queue(site, &at, &job).filter(|all| *all == 2)
+        })?;
+        // What is left of etcd's lease depends on its last renewal, which comes every third of the 10 s.
+        std::thread::sleep(Duration::from_millis(rng.u64(if self == Self::Etcdctl {
+            0..3333
+        } else {
+            100..300
+        })));
+        let tree = holder.main().map_or_else(Vec::new, Process::tree);
+        let killed = now();
+        tree.iter().take(1).for_each(|client| _ = client.signal(Signal::KILL));
+        let first = servers.until("nobody took over", |site| first_line(site, next, began));
+        // etcdctl leaves its program running.
+        tree.iter().for_each(|process| _ = process.signal(Signal::KILL));
+        let time = first?
+            .checked_sub(killed)
+            .ok_or_else(|| Failure::fault("the second client worked before the kill"))?;
+        Ok(time as f64 / 1e6)
+    }
+
+    fn start(self, servers: &Servers, place: usize, job: &str) -> Result<Service, Failure> {
+        let (at, program) = (servers.address(place), plain_program(place));
+        let line = match self {
+            Self::Python => format!("GMS_AT={at} GMS_ROLE={job} {PYTHON} worker.py blocking role {place}"),
+            Self::Lead => format!("./gms lead {job} --at {at} -- {program}"),
+            Self::Etcdctl => format!("etcdctl lock {job} -- {program}"),
+        };
+        let mut service = Service::default();
+        service.running = Some(servers.site.spawn(place, "client", &line)?);
+        Ok(service)
+    }
+
+    /// How many hosts hold the job or wait for it.
+    fn queue(self, site: &Site, at: &str, job: &str) -> Option<usize> {
+        let ask = |line: String| site.run(0, &line).ok()?.parse::<Value>().ok();
+        if self == Self::Etcdctl {
+            return ask(format!("etcdctl --write-out=json get --prefix {job}/"))?["kvs"]
+                .as_array()
+                .map(Vec::len);
+        }
+        let roles = ask(format!("./gms roles --json --at {at}"))?;
+        let role = roles["roles"].as_array()?.iter().find(|role| role["role"] == job)?;
+        role["candidates"].as_array().map(Vec::len)
+    }
+}
+
+/// The time of the first unread line that a host began after `since`.
+fn first_line(site: &mut Site, place: usize, since: u64) -> Option<u64> {
+    let mut writes = Vec::new();
+    site.folder.read_lines(|line| writes.extend(Write::parse(line))).ok()?;
+    writes.iter().find(|write| write.place == place && write.at > since).map(|write| write.at)
+}

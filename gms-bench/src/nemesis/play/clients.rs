@@ -1,0 +1,63 @@
+//! The start and the end of a round with clients. Each round has its own, so that it can be repeated alone.
+
+use super::{Nemesis, STUCK, TICK};
+use crate::cluster::nanos;
+use crate::failure::Failure;
+use crate::job::name;
+use crate::line::now;
+use crate::nemesis::clients::Client;
+use crate::nemesis::judge::Record;
+use crate::nemesis::report::{Check, Verdict};
+use crate::nemesis::{HOSTS, Workload};
+
+impl Nemesis {
+    /// Starts the owner's client, and the others once it works.
+    pub(super) fn start_clients(&mut self, workload: Workload, owner: usize) -> Result<(), Failure> {
+        self.note(&format!("  {workload:?}"));
+        self.workload = Some(workload);
+        let (began, deadline) = (now(), self.after(STUCK));
+        for place in (owner..owner + HOSTS).map(|place| place % HOSTS) {
+            self.hosts.clients.push(Client::new(place, workload, self.hosts.t, &self.hosts.cluster)?);
+            while !self.workers_since(began).contains(&owner) && now() < deadline {
+                self.wait_until(now() + nanos(TICK))?;
+            }
+        }
+        if !self.workers_since(began).contains(&owner) {
+            self.blame_client(owner, "no first turn");
+        }
+        self.wait_until(self.after(0.75))?;
+        self.record =
+            Record { workload: self.workload, ..Record::new(self.record.t, self.hosts.seeds, now()) };
+        Ok(())
+    }
+
+    /// Ends each client as soon as it works. One owner after healing would not show that the others still wait.
+    pub(super) fn give_each_client_a_turn(&mut self) -> Result<(), Failure> {
+        let (began, deadline) = (now(), self.after(STUCK));
+        let is_done = |client: &Client| client.is_dismissed() && !client.is_running();
+        while !self.hosts.clients.iter().all(is_done) && now() < deadline {
+            self.wait_until(now() + nanos(TICK))?;
+            let workers = self.workers_since(began);
+            for client in &mut self.hosts.clients {
+                if !client.is_dismissed() && workers.contains(&client.place) {
+                    client.dismiss();
+                    self.report.add(Check::Clients, Verdict::Held(0.0));
+                }
+            }
+        }
+        for client in std::mem::take(&mut self.hosts.clients).iter().filter(|client| !client.is_dismissed()) {
+            self.blame_client(client.place, "no turn after healing");
+        }
+        Ok(())
+    }
+
+    fn workers_since(&self, since: u64) -> Vec<usize> {
+        let stints = self.hosts.cluster.turns.stints.iter().rev();
+        stints.take_while(|stint| stint.last >= since).map(|stint| stint.place).collect()
+    }
+
+    fn blame_client(&mut self, place: usize, what: &str) {
+        let finding = format!("the client on {} got {what} within {STUCK} T", name(place));
+        self.report.add(Check::Clients, Verdict::Broken(finding));
+    }
+}

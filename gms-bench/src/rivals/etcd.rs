@@ -1,0 +1,87 @@
+//! etcd: a server on each host, and `etcdctl lock` beside it.
+
+use std::process::Command;
+
+use serde_json::Value;
+
+use super::{HOSTS, Leader, Recipe, Settings, Site, version_of};
+use crate::failure::Failure;
+use crate::tethered::Running;
+
+const ASK: &str = "etcdctl --dial-timeout=500ms --command-timeout=500ms --write-out=json";
+
+pub(super) struct Etcd(pub(super) Settings);
+
+impl Etcd {
+    /// A lease is a whole number of seconds.
+    fn lease_s(&self) -> u32 {
+        self.0.pick(10, 1)
+    }
+
+    fn election_ms(&self) -> u32 {
+        self.0.pick(1000, 100)
+    }
+}
+
+impl Recipe for Etcd {
+    fn name(&self) -> &'static str {
+        "etcd"
+    }
+
+    fn version(&self) -> Result<String, &'static str> {
+        version_of(Command::new("etcdctl").arg("version"))
+            .and_then(|_| version_of(Command::new("etcd").arg("--version")))
+            .ok_or("etcd-server and etcd-client")
+    }
+
+    fn timeouts(&self) -> String {
+        format!("lease {} s, election timeout {} ms", self.lease_s(), self.election_ms())
+    }
+
+    fn start_servers(&self, site: &Site) -> Result<Vec<Running>, Failure> {
+        let all: Vec<_> =
+            (0..HOSTS).map(|place| format!("s{place}=http://{}:2380", site.ip(place))).collect();
+        let (all, election, heartbeat) = (all.join(","), self.election_ms(), self.election_ms() / 10);
+        let start = |place| {
+            let ip = site.ip(place);
+            let line = format!(
+                "etcd --name=s{place} --initial-cluster={all} \
+                 --listen-peer-urls=http://{ip}:2380 --initial-advertise-peer-urls=http://{ip}:2380 \
+                 --listen-client-urls=http://0.0.0.0:2379 --advertise-client-urls=http://{ip}:2379 \
+                 --election-timeout={election} --heartbeat-interval={heartbeat}"
+            );
+            site.spawn(place, "server", &line)
+        };
+        (0..HOSTS).map(start).collect()
+    }
+
+    fn start_client(&self, site: &Site, place: usize, program: &str) -> Result<Running, Failure> {
+        // It knows only its own host's server, so it never waits for a frozen one.
+        site.spawn(place, "client", &format!("etcdctl lock --ttl={} job -- {program}", self.lease_s()))
+    }
+
+    fn ready(&self, site: &Site) -> Option<Leader> {
+        queue(site).filter(|clients| *clients == HOSTS)?;
+        let all: Vec<_> = (0..HOSTS).map(|place| format!("{}:2379", site.ip(place))).collect();
+        let servers = ask(site, &format!("--endpoints={} endpoint status", all.join(",")))?;
+        let status = |place: usize| &servers[place]["Status"];
+        let leads = |place: &usize| {
+            (0..HOSTS).all(|other| status(other)["leader"] == status(*place)["header"]["member_id"])
+        };
+        (0..HOSTS).find(leads).map(Leader::At)
+    }
+
+    /// Leases can get lost when a frozen leader wakes, and `etcdctl` goes on without its own.
+    fn has_dropped_client(&self, site: &Site) -> bool {
+        queue(site).is_some_and(|clients| clients < HOSTS)
+    }
+}
+
+/// How many clients hold the lock or wait for it.
+fn queue(site: &Site) -> Option<usize> {
+    Some(ask(site, "get --prefix job/")?["kvs"].as_array().map_or(0, Vec::len))
+}
+
+fn ask(site: &Site, what: &str) -> Option<Value> {
+    site.run(0, &format!("{ASK} {what}")).ok()?.parse().ok()
+}

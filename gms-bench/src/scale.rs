@@ -1,0 +1,140 @@
+//! `gms-bench scale`: how clusters of up to a thousand processes form, idle and notice deaths.
+
+mod crowd;
+pub(crate) mod member;
+mod report;
+mod run;
+pub mod tally;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use gms_lab::Lab;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::args::{check_timeout, duration};
+use crate::compare::machine::Machine;
+use crate::compare::{self, drivers};
+use crate::failure::Failure;
+use crate::interrupt::Interrupt;
+use crate::system::{Peer, Tools};
+use crate::transport::Carrier;
+use crate::{myself, print, tell};
+use run::Run;
+
+const EXAMPLES: &str = "Examples:
+  gms-bench scale
+  gms-bench scale --members 10,300 --transport quic --peers none
+  gms-bench scale --members 1000 --hosts 50
+
+Writes scale.json, scale.md and scale.svg to --out. Ends with 1 if a cluster of GMS does not form,
+misses a fault, or removes or isolates a healthy member.";
+
+/// `gms-bench scale`
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct ScaleArgs {
+    /// Cluster sizes, separated by commas
+    #[arg(long, value_delimiter = ',', default_values = ["10", "100", "300", "1000"], value_parser = clap::value_parser!(u16).range(10..=1024))]
+    members: Vec<u16>,
+    /// What carries the messages of GMS; UDP uses a key, and QUIC certificates
+    #[arg(long, value_enum, default_value = "udp")]
+    transport: Carrier,
+    /// The other system to measure
+    #[arg(long, default_value = "foca", value_parser = ["foca", "none"])]
+    peers: String,
+    /// Number of addresses that the members without a vote share
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=200))]
+    hosts: u8,
+    /// Number of members to kill one by one, if the cluster has enough
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..))]
+    kills: u8,
+    /// Member timeout of GMS
+    #[arg(long, default_value = "5s", value_parser = duration)]
+    member_timeout: Duration,
+    /// How long idle clusters are watched
+    #[arg(long, default_value = "5s", value_parser = duration)]
+    idle_for: Duration,
+    /// How long a cluster may take to form, or to notice a fault
+    #[arg(long, default_value = "30s", value_parser = duration)]
+    patience: Duration,
+    /// All members on loopback, also where network namespaces can be had
+    #[arg(long)]
+    loopback: bool,
+    /// Where the report goes
+    #[arg(long, default_value = "target/gms-bench")]
+    out: PathBuf,
+}
+
+/// What is measured at each size.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, strum::Display)]
+#[serde(rename_all = "lowercase")]
+enum Contender {
+    /// The limit: one process writes to all others, which sleep in `read`.
+    #[strum(to_string = "bare fan-out")]
+    Bare,
+    #[strum(to_string = "GMS")]
+    Gms,
+    #[strum(to_string = "foca")]
+    Foca,
+}
+
+/// What all runs share.
+#[derive(Debug)]
+struct Setup {
+    args: ScaleArgs,
+    tools: Tools,
+    in_lab: bool,
+    interrupt: Interrupt,
+}
+
+/// `gms-bench scale`
+pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
+    check_timeout(args.member_timeout)?;
+    compare::create(&args.out)?;
+    let obstacle = if args.loopback { Some("--loopback says so".into()) } else { Lab::obstacle() };
+    if let Some(obstacle) = &obstacle {
+        tell(&format!("left out: traffic and the lost host: {obstacle}"));
+    }
+    // The members inherit it.
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })
+        .map_err(|error| Failure::fault(format!("the limit of descriptors can't be raised: {error}")))?;
+    let foca = (args.peers == "foca").then_some(Peer::Foca);
+    let tools = Tools { bench: myself()?, drivers: drivers::build(foca.as_slice())? };
+    let setup =
+        Setup { args: args.clone(), tools, in_lab: obstacle.is_none(), interrupt: Interrupt::on_signals()? };
+    let (machine, mut runs) = (Machine::here(), Vec::new());
+    for members in args.members.iter().copied().map(usize::from).collect::<BTreeSet<_>>() {
+        for system in [Contender::Bare, Contender::Gms].into_iter().chain(foca.map(|_| Contender::Foca)) {
+            tell(&format!("{members} members: {system}"));
+            runs.push(Run::measure(&setup, system, members)?);
+            // After each run, so that an interruption loses only one.
+            write_out(args, &machine, &runs)?;
+        }
+    }
+    print(&report::markdown(&runs))?;
+    match runs.iter().find(|run| run.system == Contender::Gms && !run.is_sound()) {
+        Some(run) => Err(Failure::fault(format!("GMS failed with {} members: see the table", run.members))),
+        None => Ok(()),
+    }
+}
+
+fn write_out(args: &ScaleArgs, machine: &Machine, runs: &[Run]) -> Result<(), Failure> {
+    let json = serde_json::json!({
+        "format": 1,
+        "machine": machine,
+        "transport": args.transport,
+        "hosts": args.hosts,
+        "member_timeout_s": args.member_timeout.as_secs_f64(),
+        "patience_s": args.patience.as_secs_f64(),
+        "runs": runs,
+    });
+    let files = [("json", format!("{json}\n")), ("md", report::markdown(runs)), ("svg", report::chart(runs))];
+    files.into_iter().try_for_each(|(extension, text)| {
+        let path = args.out.join("scale").with_extension(extension);
+        std::fs::write(&path, text)
+            .map_err(|error| Failure::fault(format!("{} can't be written: {error}", path.display())))
+    })
+}

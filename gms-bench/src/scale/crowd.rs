@@ -1,0 +1,210 @@
+//! A large cluster of processes on a few hosts.
+//!
+//! Unlike a [`Cluster`](crate::cluster::Cluster), it has no reader thread for each member. Members append to one file,
+//! so reporting a death wakes nobody.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::net::SocketAddr;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use super::member::credentials;
+use super::tally::{TALLIES, Tally};
+use super::{Contender, Setup};
+use crate::cluster::nanos;
+use crate::cost::Used;
+use crate::failure::Failure;
+use crate::line::now;
+use crate::net::Net;
+use crate::system::{Burden, Peer, System};
+use crate::tethered::Running;
+
+/// The first members are the seeds. Each has a host to itself, whose interface counts its traffic.
+pub(super) const SEEDS: usize = 3;
+/// The one member without a vote that also has a host to itself.
+pub(super) const LONER: usize = SEEDS;
+/// The first member's port. All members stay below the ports that the kernel draws.
+const FIRST_PORT: u16 = 10_000;
+/// How often the tallies are read. They carry their own times, and reading takes CPU from the members.
+const TICK: Duration = Duration::from_millis(250);
+
+/// What one member has reported.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Seen {
+    /// How many members it sees.
+    pub(super) size: usize,
+    /// When it first saw all.
+    pub(super) whole_at: Option<u64>,
+    /// When it last removed each member, by place.
+    pub(super) removed_at: BTreeMap<usize, u64>,
+    /// When it first did so. A later kill must not hide the removal of a healthy member.
+    pub(super) first_removed_at: BTreeMap<usize, u64>,
+    pub(super) coordinator: Option<usize>,
+    /// When it first lost contact with the majority.
+    pub(super) isolated_at: Option<u64>,
+}
+
+/// The processes, and what they have reported. Dropping it kills them.
+#[derive(Debug)]
+pub(super) struct Crowd<'a> {
+    setup: &'a Setup,
+    // Dropped in this order: processes before their network.
+    members: Vec<Running>,
+    net: Net,
+    dir: TempDir,
+    tallies: BufReader<File>,
+    /// The start of a line that is still being written.
+    partial: String,
+    pub(super) seen: Vec<Seen>,
+    /// When each victim was killed or cut off, by place.
+    pub(super) lost_at: BTreeMap<usize, u64>,
+}
+
+impl<'a> Crowd<'a> {
+    /// Starts all members as fast as it can, and waits for none.
+    pub(super) fn start(setup: &'a Setup, contender: Contender, size: usize) -> Result<Self, Failure> {
+        let dir = tempfile::Builder::new().prefix("gms-bench-").tempdir().map_err(failed)?;
+        let create = |name| File::options().append(true).create(true).mode(0o600).open(dir.path().join(name));
+        for (name, text) in credentials().map_err(|error| Failure::fault(error.to_string()))? {
+            create(name).and_then(|mut file| file.write_all(text.as_bytes())).map_err(failed)?;
+        }
+        let (out, log) = (create("tallies").map_err(failed)?, create("log").map_err(failed)?);
+        let mut crowd = Self {
+            setup,
+            members: Vec::new(),
+            net: Net::new(LONER + 1 + usize::from(setup.args.hosts), setup.in_lab)?,
+            tallies: BufReader::new(File::open(dir.path().join("tallies")).map_err(failed)?),
+            dir,
+            partial: String::new(),
+            seen: vec![Seen::default(); size],
+            lost_at: BTreeMap::new(),
+        };
+        for place in 0..size {
+            setup.interrupt.check()?;
+            let child = Command::new(&setup.tools.bench)
+                .arg("tethered")
+                .args(crowd.net.words_at(crowd.host(place), crowd.words(contender, place)?))
+                .env(TALLIES, "1")
+                .current_dir(crowd.dir.path())
+                .stdin(Stdio::null())
+                .stdout(out.try_clone().map_err(failed)?)
+                .stderr(log.try_clone().map_err(failed)?)
+                .process_group(0)
+                .spawn();
+            crowd.members.push(Running(child.map_err(failed)?));
+        }
+        Ok(crowd)
+    }
+
+    fn words(&self, contender: Contender, place: usize) -> Result<Vec<OsString>, Failure> {
+        let Setup { args, tools, .. } = self.setup;
+        let (me, size) = (self.address(place), self.seen.len());
+        let seeds: Vec<SocketAddr> = (0..SEEDS).map(|seed| self.address(seed)).collect();
+        if contender == Contender::Foca {
+            return tools.member(&System::Peer(Peer::Foca), Burden::default(), me, "", size, &seeds);
+        }
+        let mut words = vec![tools.bench.clone().into(), "crowd-member".into(), me.to_string().into()];
+        words.extend(seeds.iter().map(|seed| seed.to_string().into()));
+        words.push(format!("--transport={}", args.transport.name()).into());
+        words.push(format!("--member-timeout={}ms", args.member_timeout.as_millis()).into());
+        words.extend((contender == Contender::Bare).then(|| format!("--bare={size}").into()));
+        Ok(words)
+    }
+
+    fn host(&self, place: usize) -> usize {
+        if place <= LONER { place } else { LONER + 1 + place % usize::from(self.setup.args.hosts) }
+    }
+
+    fn address(&self, place: usize) -> SocketAddr {
+        let port = FIRST_PORT + u16::try_from(place).expect("--members has a bound");
+        SocketAddr::new(self.net.address(self.host(place)).ip(), port)
+    }
+
+    /// The places of the members to which nothing was done.
+    pub(super) fn survivors(&self) -> impl Iterator<Item = usize> {
+        (0..self.seen.len()).filter(|place| !self.lost_at.contains_key(place))
+    }
+
+    /// What a member has used so far.
+    pub(super) fn used(&self, place: usize) -> Result<Used, Failure> {
+        Used::of(self.members[place].0.id())
+    }
+
+    /// Kills these members.
+    pub(super) fn kill(&mut self, victims: &[usize]) -> Result<(), Failure> {
+        let begun = now();
+        self.lost_at.extend(victims.iter().map(|place| (*place, begun)));
+        victims.iter().try_for_each(|place| self.members[*place].0.kill().map_err(failed))
+    }
+
+    /// Cuts the host of [`LONER`] off.
+    pub(super) fn lose_host(&mut self) -> Result<(), Failure> {
+        self.lost_at.insert(LONER, now());
+        Ok(self.net.lab()?.lose_hosts(&[LONER + 1])?)
+    }
+
+    /// Waits until `moment` gives a time for every survivor, and returns the latest. `None` if patience runs out first.
+    pub(super) fn last(&mut self, moment: impl Fn(&Seen) -> Option<u64>) -> Result<Option<u64>, Failure> {
+        let deadline = now() + nanos(self.setup.args.patience);
+        while now() < deadline {
+            self.watch(TICK)?;
+            let last = self.survivors().try_fold(0, |last, place| Some(moment(&self.seen[place])?.max(last)));
+            if last.is_some() {
+                return Ok(last);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Lets time pass, and then reads what members have reported. Fails if one has complained.
+    pub(super) fn watch(&mut self, time: Duration) -> Result<(), Failure> {
+        let deadline = now() + nanos(time);
+        while let Some(left) = deadline.checked_sub(now()) {
+            self.setup.interrupt.check()?;
+            std::thread::sleep(TICK.min(Duration::from_nanos(left)));
+        }
+        while self.tallies.read_line(&mut self.partial).map_err(failed)? > 0 && self.partial.ends_with('\n') {
+            let tally = serde_json::from_str(&self.partial).map_err(|error| failed(error.into()))?;
+            self.partial.clear();
+            self.note(&tally);
+        }
+        let log = std::fs::read_to_string(self.dir.path().join("log")).map_err(failed)?;
+        let complaint: Vec<&str> = log.lines().take(3).collect();
+        if complaint.is_empty() { Ok(()) } else { Err(Failure::fault(complaint.join("; "))) }
+    }
+
+    fn note(&mut self, tally: &Tally) {
+        let place = |port: u16| usize::from(port - FIRST_PORT);
+        let whole_at = (tally.size == self.seen.len()).then_some(tally.at);
+        let isolated_at = tally.isolated.then_some(tally.at);
+        let seen = &mut self.seen[place(tally.me)];
+        seen.size = tally.size;
+        seen.whole_at = seen.whole_at.or(whole_at);
+        seen.isolated_at = seen.isolated_at.or(isolated_at);
+        for gone in tally.gone.iter().map(|port| place(*port)) {
+            seen.removed_at.insert(gone, tally.at);
+            seen.first_removed_at.entry(gone).or_insert(tally.at);
+        }
+        seen.coordinator = tally.coordinator.map(place);
+    }
+}
+
+impl Drop for Crowd<'_> {
+    fn drop(&mut self) {
+        // All at once: while it waited for one, the others would keep the machine busy with that death.
+        for member in &mut self.members {
+            drop(member.0.kill());
+        }
+    }
+}
+
+fn failed(error: io::Error) -> Failure {
+    Failure::fault(format!("the members can't be run ({error}): check TMPDIR and the limits of this process"))
+}

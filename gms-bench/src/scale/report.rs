@@ -1,0 +1,142 @@
+//! The results of `gms-bench scale` as tables and a chart.
+
+use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
+
+use super::Contender;
+use super::crowd::SEEDS;
+use super::run::{Cost, Fault, Run};
+use crate::compare::bars::{self, Bar, Panel};
+
+/// The size for which a seed's cost is estimated.
+const ESTIMATED: usize = 10_000;
+
+const TIMES_HEAD: &str = "\
+| members | system | starting all | formed after | a kill (range) | a lost host | coordinator killed | a tenth killed | healthy members removed, isolated |
+| --- | --- | --- | --- | --- | --- | --- | --- | --- |
+";
+const COSTS_HEAD: &str = "
+| members | idle | CPU ms/s | packets sent/s | bytes sent/s | private MiB |
+| --- | --- | --- | --- | --- | --- |
+";
+
+/// The tables, and what follows from them.
+pub(super) fn markdown(runs: &[Run]) -> String {
+    let mut text = String::from(TIMES_HEAD);
+    text.extend(runs.iter().map(times_row));
+    text.push_str(COSTS_HEAD);
+    for run in runs {
+        let seed = run.seed.filter(|_| run.system == Contender::Gms);
+        text.extend(run.member.map(|cost| cost_row(run.members, &format!("{} member", run.system), cost)));
+        text.extend(seed.map(|cost| cost_row(run.members, "GMS seed", cost)));
+    }
+    text.extend(estimate(runs).map(|cost| cost_row(ESTIMATED, "GMS seed, **estimated**", cost)));
+    text.push('\n');
+    text.extend(runs.iter().filter(|run| run.system == Contender::Gms).filter_map(|run| summary(run, runs)));
+    text
+}
+
+fn times_row(run: &Run) -> String {
+    let noticed = |fault| match run.spread(fault) {
+        Some(times) if times.count == 1 => time(times.median),
+        Some(times) => format!("{} ({} to {})", time(times.median), time(times.min), time(times.max)),
+        None if run.noticed_s.iter().any(|(kind, _)| *kind == fault) => "not in time".into(),
+        None => "–".into(),
+    };
+    let faults =
+        [Fault::Kill, Fault::LoseHost, Fault::KillCoordinator, Fault::KillTenth].map(noticed).join(" | ");
+    let formed = run.formed_s.map_or_else(|| format!("not in time: one sees {}", run.fewest_seen), time);
+    let Run { members, system, healthy_removed, healthy_isolated, .. } = run;
+    let started = time(run.started_s);
+    format!(
+        "| {members} | {system} | {started} | {formed} | {faults} | {healthy_removed}, {healthy_isolated} |\n"
+    )
+}
+
+fn cost_row(members: usize, who: &str, Cost { cpu_ms, packets, bytes, private_mib }: Cost) -> String {
+    let [packets, bytes] =
+        [packets, bytes].map(|rate| rate.map_or_else(|| "–".into(), |rate| format!("{rate:.0}")));
+    format!("| {members} | {who} | {cpu_ms:.2} | {packets} | {bytes} | {private_mib:.1} |\n")
+}
+
+fn summary(gms: &Run, runs: &[Run]) -> Option<String> {
+    let bare = runs.iter().find(|run| run.system == Contender::Bare && run.members == gms.members)?;
+    let ratio = gms.spread(Fault::Kill)?.median / bare.spread(Fault::Kill)?.median;
+    let heartbeats = gms.seed?.packets.zip(gms.member?.packets).map(|(seed, member)| {
+        let all = seed * SEEDS as f64 + member * (gms.members - SEEDS) as f64;
+        format!(" All heartbeats together are {all:.0} packets a second.")
+    });
+    let (members, heartbeats) = (gms.members, heartbeats.unwrap_or_default());
+    Some(format!("- Among {members}, a kill takes {ratio:.1} times the bare fan-out.{heartbeats}\n"))
+}
+
+/// Extends the line through the two largest clusters: a seed exchanges one heartbeat with each member.
+fn estimate(runs: &[Run]) -> Option<Cost> {
+    let large =
+        runs.iter().filter(|run| run.system == Contender::Gms && run.members > AUTO_RECIPIENTS_VIEW_MAX);
+    let seeds: Vec<(usize, Cost)> = large.filter_map(|run| Some((run.members, run.seed?))).collect();
+    let [(fewer, low), (more, high)] = *seeds.last_chunk()?;
+    let steps = (ESTIMATED - more) as f64 / (more - fewer) as f64;
+    let extend = |(low, high): (f64, f64)| high + (high - low) * steps;
+    Some(Cost {
+        cpu_ms: extend((low.cpu_ms, high.cpu_ms)),
+        packets: low.packets.zip(high.packets).map(extend),
+        bytes: low.bytes.zip(high.bytes).map(extend),
+        private_mib: extend((low.private_mib, high.private_mib)),
+    })
+}
+
+/// The time to notice a kill, with a panel for each size.
+pub(super) fn chart(runs: &[Run]) -> String {
+    let bar = |run: &Run| {
+        let seconds = run.spread(Fault::Kill)?.median;
+        Some(Bar { name: run.system.to_string(), seconds, is_ours: run.system == Contender::Gms })
+    };
+    let panel = |runs: &[Run]| Panel {
+        title: format!("{} members", runs[0].members),
+        bars: runs.iter().filter_map(bar).collect(),
+    };
+    let panels: Vec<Panel> = runs.chunk_by(|a, b| a.members == b.members).map(panel).collect();
+    bars::draw("Time until all members know of a kill", &panels)
+}
+
+fn time(seconds: f64) -> String {
+    match seconds {
+        ..0.01 => format!("{:.1} ms", seconds * 1e3),
+        ..1.0 => format!("{:.0} ms", seconds * 1e3),
+        _ => format!("{seconds:.1} s"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_estimate_extends_two_large_clusters() {
+        let runs = [run(100, 50.0), run(500, 6.0), run(1000, 11.0)];
+        assert!(markdown(&runs).contains("| 10000 | GMS seed, **estimated** | 101.00 | – | – | 4.0 |"));
+        assert!(estimate(&runs[..2]).is_none());
+    }
+
+    #[test]
+    fn one_unnoticed_kill_spoils_the_run() {
+        let run = Run { noticed_s: vec![(Fault::Kill, Some(0.1)), (Fault::Kill, None)], ..run(10, 1.0) };
+        assert_eq!(times_row(&run), "| 10 | GMS | 1.0 s | 2.0 s | not in time | – | – | – | 0, 0 |\n");
+        assert!(!run.is_sound());
+    }
+
+    fn run(members: usize, cpu_ms: f64) -> Run {
+        Run {
+            system: Contender::Gms,
+            members,
+            started_s: 1.0,
+            formed_s: Some(2.0),
+            fewest_seen: members,
+            noticed_s: Vec::new(),
+            seed: Some(Cost { cpu_ms, packets: None, bytes: None, private_mib: 4.0 }),
+            member: None,
+            healthy_removed: 0,
+            healthy_isolated: 0,
+        }
+    }
+}

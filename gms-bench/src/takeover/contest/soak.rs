@@ -1,0 +1,72 @@
+//! The price of tight timeouts: how often a healthy job starts again on a busy machine.
+
+use std::time::Duration;
+
+use super::entrant::Entrant;
+use super::programs::Program;
+use super::report::time;
+use crate::cluster::nanos;
+use crate::failure::Failure;
+use crate::line::now;
+use crate::rivals::HOSTS;
+use crate::tell;
+
+const TICK: Duration = Duration::from_millis(200);
+
+/// Leaves all systems alone beside `busy` loops, and returns the table.
+pub(super) fn run(entrants: &mut [Entrant], span: Duration, busy: u8) -> Result<String, Failure> {
+    let spin = |_| entrants[0].site.spawn(HOSTS, "busy", "sh -c 'while :; do :; done'");
+    let begun = now();
+    let loops = (0..busy).map(spin).collect::<Result<Vec<_>, _>>()?;
+    let end = now() + nanos(span);
+    while now() < end {
+        std::thread::sleep(TICK);
+        for entrant in entrants.iter_mut() {
+            let known = entrant.programs.0.len();
+            entrant.revive(None)?;
+            for program in entrant.programs.0[known..].iter().filter(|program| program.first > begun) {
+                let after = time((program.first - begun) as f64 / 1e6);
+                tell(&format!("{}: a needless takeover after {after}", entrant.row.name()));
+            }
+        }
+    }
+    drop(loops);
+    // A program that is alive gets to write a line after the end.
+    std::thread::sleep(TICK);
+    let mut text = format!(
+        "No fault for {}, beside {busy} busy loops.\n\n\
+         | system | version | timeouts | needless takeovers | time without a program |\n\
+         | --- | --- | --- | --- | --- |\n",
+        humantime::format_duration(span)
+    );
+    for entrant in entrants {
+        entrant.read()?;
+        let (row, (starts, idle)) = (&entrant.row, harm(&entrant.programs.0, begun, end));
+        let idle = if idle == 0 { "none".into() } else { time(idle as f64 / 1e6) };
+        text += &format!("| {} | {} | {} | {starts} | {idle} |\n", row.name(), row.version, row.timeouts);
+    }
+    Ok(text + "\n")
+}
+
+/// How many programs started within a span, and for how many nanoseconds none ran.
+fn harm(programs: &[Program], begun: u64, end: u64) -> (usize, u64) {
+    let (mut starts, mut idle, mut covered) = (0, 0, begun);
+    for program in programs.iter().filter(|program| program.first < end) {
+        starts += usize::from(program.first > begun);
+        idle += program.first.saturating_sub(covered);
+        covered = covered.max(program.last);
+    }
+    (starts, idle + end.saturating_sub(covered))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restarts_and_gaps_are_counted() {
+        let run = |(first, last)| Program { pid: 1, place: 0, first, last };
+        assert_eq!(harm(&[(1, 2), (5, 101)].map(run), 10, 100), (0, 0));
+        assert_eq!(harm(&[(5, 40), (20, 25), (43, 90), (105, 110)].map(run), 10, 100), (2, 13));
+    }
+}
