@@ -1,19 +1,20 @@
-# A small image that runs one member as an unprivileged user:
+# A small image that runs gms as an unprivileged user. Build it from the top of the repository:
 #   docker build -t gms -f deploy/container/Dockerfile .
-#   docker run --network host -v /etc/gms:/etc/gms:ro gms run --join 10.0.0.1,10.0.0.2,10.0.0.3 --key /etc/gms/key
-# User 65532 must be able to read the key.
-FROM rust:1.95-slim-bookworm AS build
-WORKDIR /gms
-COPY . .
-RUN cargo build --release --locked -p gms-cli
+# The C library of BASE_IMAGE must be at least as new as that of BUILD_IMAGE. For --time-zone, it needs tzdata.
+ARG BUILD_IMAGE=rust:1.95-slim-bookworm
+ARG BASE_IMAGE=debian:bookworm-slim
 
-FROM debian:bookworm-slim
+FROM $BUILD_IMAGE AS build
+COPY . /gms
+RUN cd /gms && cargo build --release --locked -p gms-cli
+
+FROM $BASE_IMAGE
+# A new volume takes its owner from the folder that it covers.
+RUN install -d -o 65532 -g 65532 /var/lib/gms /run/gms
 COPY --from=build /gms/target/release/gms /usr/local/bin/gms
 USER 65532:65532
 EXPOSE 7790/udp 7790/tcp 7780/tcp
-# Fails if the member does not answer, or has no contact with a majority of the seeds.
-HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["gms", "view"]
-# The member leaves the cluster at SIGTERM.
-STOPSIGNAL SIGTERM
+# Passes only while the member may act for the cluster. If you move its HTTP port, set GMS_AT.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["gms", "wait", "--ready", "--timeout", "2s"]
 ENTRYPOINT ["gms"]
 CMD ["run"]

@@ -29,14 +29,21 @@ spec:
   replicas: 3
   # One after the other, the first pod would never become ready: it needs a majority of the seeds.
   podManagementPolicy: Parallel
+  # Clients find the seeds by name, so DNS caches must learn of one new pod before the next is replaced.
+  minReadySeconds: 30
   selector:
     matchLabels: { app: gms }
   template:
     metadata:
       labels: { app: gms }
     spec:
+      # At SIGTERM, the member gives its clients 15 s, and then leaves.
       terminationGracePeriodSeconds: 30
-      securityContext: { runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532 }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        fsGroup: 65532
+        seccompProfile: { type: RuntimeDefault }
       # Two seeds on one node would be lost together.
       topologySpreadConstraints:
         - maxSkew: 1
@@ -52,8 +59,10 @@ spec:
             - name: GMS_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - { name: GMS_JOIN, value: "gms-0.gms:7790,gms-1.gms:7790,gms-2.gms:7790" }
-            - { name: GMS_BIND, value: "0.0.0.0:7790" }
-            - { name: GMS_HTTP, value: "0.0.0.0:7780" }
+            # Without this, a new pod is ready but has no vote until DNS follows, and an update loses the majority.
+            - { name: GMS_SEAT, value: "$(GMS_NAME).gms:7790" }
+            # This serves IPv4 and IPv6.
+            - { name: GMS_HTTP, value: "[::]:7780" }
             - { name: GMS_KEY, value: /etc/gms/key }
             - { name: GMS_HTTP_SECRET, value: /etc/gms/http-secret }
           ports:
@@ -66,10 +75,6 @@ spec:
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
-          # The member leaves before the pod loses its network.
-          lifecycle:
-            preStop:
-              exec: { command: [gms, leave] }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -1,7 +1,48 @@
 # Alerts for a GMS cluster. `gms status` says what is wrong, and docs/guide/runbooks.md what to do.
 groups:
+  - name: gms-jobs
+    rules:
+      - alert: GmsJobWithoutOwner
+        expr: max by (cluster, role) (gms_job_ownerless) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No host runs {{ $labels.role }} in cluster {{ $labels.cluster }}
+          description: Run `gms why --role {{ $labels.role }}`.
+
+      - alert: GmsJobFailing
+        # A program that keeps crashing looks well for a moment after each start.
+        expr: max by (cluster, role) (avg_over_time(gms_job_failing[2m])) > 0.5
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.role }} is failing in cluster {{ $labels.cluster }}"
+          description: Run `gms why --role {{ $labels.role }}`, and read the program's log.
+
+      - alert: GmsJobMissedRun
+        # A run counts as missed only when a later one starts. Until then it is overdue.
+        expr: >
+          max by (cluster, role) (increase(gms_job_missed_runs_total[1h])) > 0
+          or time() - max by (cluster, role) (gms_job_next_run_timestamp_seconds) > 120
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.role }} has missed a scheduled run in cluster {{ $labels.cluster }}"
+          description: The job had no owner, or the run before took too long. Run `gms why --role {{ $labels.role }}`.
+
   - name: gms
     rules:
+      - alert: GmsClusterDown
+        # Dead members report nothing. If Prometheus restarts, it can't discover them either, so `up` is gone too.
+        expr: >
+          max by (cluster) (up{job="gms"}) == 0
+          or (max by (cluster) (max_over_time(gms_ready[1h])) unless max by (cluster) (gms_ready))
+          or on () absent(gms_ready)
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: No member of {{ with $labels.cluster }}cluster {{ . }}{{ else }}any cluster{{ end }} answers
+          description: Start the seeds. If they are running, check that Prometheus can reach their --http address.
+
       - alert: GmsNoMajority
         expr: max by (cluster) (gms_ready) == 0
         for: 30s
@@ -27,7 +68,10 @@ groups:
           description: Start the missing seeds. `gms seeds` lists them.
 
       - alert: GmsViewsDiffer
-        expr: max by (cluster) (gms_view and gms_ready == 1) != min by (cluster) (gms_view and gms_ready == 1)
+        # Schedules and locks make new views between the scrapes of two members, so compare with the past.
+        expr: >
+          min by (cluster) (gms_view and gms_ready == 1)
+          < max by (cluster) (gms_view offset 1m and gms_ready offset 1m == 1)
         for: 2m
         labels: { severity: warning }
         annotations:

@@ -38,3 +38,151 @@ tests:
       - alertname: GmsViewsDiffer
         eval_time: 6m
         exp_alerts: []
+
+  - name: all members die
+    interval: 10s
+    input_series:
+      - series: 'up{cluster="orders",member="a",job="gms"}'
+        values: 1x6 0x500
+      - series: 'gms_ready{cluster="orders",member="a"}'
+        values: 1x6 stale
+      - series: 'up{cluster="orders",member="b",job="gms"}'
+        values: 1x18 0x500
+      - series: 'gms_ready{cluster="orders",member="b"}'
+        values: 1x18 stale
+    alert_rule_test:
+      - alertname: GmsClusterDown
+        eval_time: 3m
+        exp_alerts: []
+      - alertname: GmsClusterDown
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { cluster: orders, severity: critical }
+            exp_annotations:
+              summary: No member of cluster orders answers
+              description: Start the seeds. If they are running, check that Prometheus can reach their --http address.
+      - alertname: GmsClusterDown
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: { cluster: orders, severity: critical }
+            exp_annotations:
+              summary: No member of cluster orders answers
+              description: Start the seeds. If they are running, check that Prometheus can reach their --http address.
+
+  - name: one of two clusters is no longer discovered
+    interval: 10s
+    input_series:
+      - series: 'gms_ready{cluster="orders",member="a"}'
+        values: 1x6 stale
+      - series: 'gms_ready{cluster="shop",member="a"}'
+        values: 1x30
+    alert_rule_test:
+      - alertname: GmsClusterDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { cluster: orders, severity: critical }
+            exp_annotations:
+              summary: No member of cluster orders answers
+              description: Start the seeds. If they are running, check that Prometheus can reach their --http address.
+
+  - name: Prometheus starts while all members are dead
+    interval: 10s
+    input_series: []
+    alert_rule_test:
+      - alertname: GmsClusterDown
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: No member of any cluster answers
+              description: Start the seeds. If they are running, check that Prometheus can reach their --http address.
+
+  - name: a takeover is quiet, but a lost job is not
+    interval: 10s
+    input_series:
+      - series: 'gms_job_ownerless{cluster="orders",member="a",role="web"}'
+        values: 0 1 1 0x6 1x20
+    alert_rule_test:
+      - alertname: GmsJobWithoutOwner
+        eval_time: 20s
+        exp_alerts: []
+      - alertname: GmsJobWithoutOwner
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { cluster: orders, role: web, severity: critical }
+            exp_annotations:
+              summary: No host runs web in cluster orders
+              description: Run `gms why --role web`.
+
+  - name: one crash is quiet, but a crash loop is not
+    interval: 10s
+    input_series:
+      - series: 'gms_job_failing{cluster="orders",member="a",role="web"}'
+        values: 1x3 0 1x3 0 1x3 0 1x3 0
+      - series: 'gms_job_failing{cluster="orders",member="a",role="mail"}'
+        values: 0x9 1 1 0x9
+    alert_rule_test:
+      - alertname: GmsJobFailing
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { cluster: orders, role: web, severity: critical }
+            exp_annotations:
+              summary: web is failing in cluster orders
+              description: Run `gms why --role web`, and read the program's log.
+
+  - name: a run is skipped
+    interval: 10s
+    input_series:
+      - series: 'gms_job_missed_runs_total{cluster="orders",member="a",role="backup"}'
+        values: 4x9 5x9
+    alert_rule_test:
+      - alertname: GmsJobMissedRun
+        eval_time: 1m
+        exp_alerts: []
+      - alertname: GmsJobMissedRun
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { cluster: orders, role: backup, severity: warning }
+            exp_annotations:
+              summary: backup has missed a scheduled run in cluster orders
+              description: The job had no owner, or the run before took too long. Run `gms why --role backup`.
+
+  - name: a run does not start
+    interval: 10s
+    input_series:
+      - series: 'gms_job_next_run_timestamp_seconds{cluster="orders",member="a",role="backup"}'
+        values: 60x30
+    alert_rule_test:
+      - alertname: GmsJobMissedRun
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: GmsJobMissedRun
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { cluster: orders, role: backup, severity: warning }
+            exp_annotations:
+              summary: backup has missed a scheduled run in cluster orders
+              description: The job had no owner, or the run before took too long. Run `gms why --role backup`.
+
+  - name: frequent views are quiet until a member falls behind
+    interval: 10s
+    input_series:
+      - series: 'gms_ready{cluster="orders",member="a"}'
+        values: 1x60
+      - series: 'gms_ready{cluster="orders",member="b"}'
+        values: 1x60
+      - series: 'gms_view{cluster="orders",member="a"}'
+        values: 5+10x60
+      - series: 'gms_view{cluster="orders",member="b"}'
+        values: 1+10x30 301x30
+    alert_rule_test:
+      - alertname: GmsViewsDiffer
+        eval_time: 5m
+        exp_alerts: []
+      - alertname: GmsViewsDiffer
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { cluster: orders, severity: warning }
+            exp_annotations:
+              summary: Members of cluster orders have different views
+              description: A member can't catch up. Compare `gms view` at the members.
