@@ -164,10 +164,13 @@ fn pid(text: &str) -> Pid {
     Pid::from_raw(text.parse().unwrap()).unwrap()
 }
 
+fn arguments(pid: Pid) -> Vec<u8> {
+    std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default()
+}
+
 /// The only child besides the sentinel and hooks.
 fn only_child(parent: Pid) -> Option<Pid> {
-    let words = |child: &Pid| std::fs::read(format!("/proc/{child}/cmdline")).unwrap_or_default();
-    children(parent).into_iter().find(|child| words(child).starts_with(b"gms\0guard\0"))
+    children(parent).into_iter().find(|child| arguments(*child).starts_with(b"gms\0guard\0"))
 }
 
 fn children(parent: Pid) -> Vec<Pid> {
@@ -183,7 +186,7 @@ fn is_sentinel(process: Pid) -> bool {
 
 /// Whether it is there, and not only waits for its parent to take note of its end.
 fn is_running(pid: Pid) -> bool {
-    std::fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|words| !words.is_empty())
+    !arguments(pid).is_empty()
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::scene::{Files as _, Scene, WORK, expect_end};
-use super::{is_running, only_child, wait_until};
+use super::{arguments, is_running, only_child, wait_until};
 
 /// A candidate without a majority: the member, both guardians and the process at the gate.
 fn waiting() -> (Scene, Vec<Pid>) {
@@ -11,7 +11,9 @@ fn waiting() -> (Scene, Vec<Pid>) {
     scene.add(&[], &["lead", "job"], &["--exit", "--", "sh", "-c", WORK]);
     let member = Pid::from_child(&scene.members[0].0);
     let line = || std::iter::successors(Some(member), |pid| only_child(*pid)).collect::<Vec<_>>();
-    wait_until("the guardians are ready", || line().len() == 4);
+    // Until its `exec`, a new child shows its parent's arguments, and then none for a moment.
+    let is_at_the_gate = |pid: &Pid| arguments(*pid).starts_with(b"gms\0guard\0--child-of\0");
+    wait_until("the guardians are ready", || line().get(3).is_some_and(is_at_the_gate));
     (scene, line())
 }
 
