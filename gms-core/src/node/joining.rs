@@ -75,6 +75,13 @@ impl Node {
                 self.out.reply(reply, asker.short(), FrameBody::Coordinator(info));
             }
             FrameBody::Coordinator(info) => joining.handle_cluster_info(self.now, &info, &mut self.out),
+            // An answer to the last process at this address can arrive late, and a refusal would end this one.
+            //= docs/protocol.md#vw-11
+            FrameBody::JoinRefused { .. } | FrameBody::Admitted { .. }
+                if frame.head.recipient != self.me.id.short() =>
+            {
+                self.out.drop_message(DropCause::OtherRecipient);
+            }
             FrameBody::JoinRefused { reason } => {
                 joining.handle_join_refused(self.now, &reason, &mut self.out);
             }
