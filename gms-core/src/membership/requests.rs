@@ -160,9 +160,10 @@ impl OpenRequests {
 #[derive(Debug, Default)]
 pub(crate) struct OwnRequests {
     open: OpenRequests,
-    /// When to ask next, and whether the coordinator has been asked before: then all who may succeed it are.
+    /// When to ask next.
     retry_at: Option<Timestamp>,
-    was_asked: bool,
+    /// From when on to ask all who may succeed the coordinator. Views don't put it off, because locks may cause many.
+    all_at: Option<Timestamp>,
 }
 
 impl OwnRequests {
@@ -174,7 +175,6 @@ impl OwnRequests {
     pub(crate) fn begin(&mut self, facts: &Facts, request: ChangeRequest) {
         self.open.add(facts, request);
         self.retry_at = Some(facts.now);
-        self.was_asked = false;
     }
 
     /// This member's record, as it is to be.
@@ -217,14 +217,15 @@ impl OwnRequests {
         }
     }
 
-    /// Asks the first in office that is not suspect; from the second time on everybody who may take office.
+    /// Asks the first in office that is not suspect; after that, once a retry interval, everybody who may take office.
     //= docs/protocol.md#st-8
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, coordinator: MemberId, out: &mut Outbox) {
         if self.retry_at.is_none_or(|at| at > facts.now) {
             return;
         }
         self.retry_at = (!self.open.is_empty()).then(|| facts.now + facts.timing().retry_interval());
-        let asks_all = std::mem::replace(&mut self.was_asked, true);
+        let asks_all = self.all_at.is_some_and(|at| at <= facts.now);
+        self.all_at = self.all_at.filter(|_| !asks_all && !self.open.is_empty()).or(self.retry_at);
         for to in facts.view.office().map(|m| m.id).filter(|id| asks_all || *id == coordinator) {
             self.ask(facts, to, out);
         }
@@ -253,7 +254,7 @@ impl OwnRequests {
             // Another record has outgrown that version first. No view would take this one, nor any that follows it.
             self.amend(facts, |me| me.wire.newest = facts.me.wire.newest);
         }
-        self.was_asked = false;
+        self.all_at = self.all_at.filter(|_| !self.open.is_empty());
         self.retry_at = (!self.open.is_empty()).then_some(facts.now);
     }
 }

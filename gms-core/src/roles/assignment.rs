@@ -89,15 +89,16 @@ pub(crate) fn assign(facts: &Facts, change: &Change, keeper: &Keeper, moves: &[M
     changes.into_values().collect()
 }
 
-/// Whether `change` would take a role from its owner, or give one to a candidate.
-pub(super) fn changes_owner(facts: &Facts, change: &Change, keeper: &Keeper) -> bool {
+/// The roles that `change` would take from their owners, or give to a candidate.
+pub(super) fn waiting_roles(facts: &Facts, change: &Change, keeper: &Keeper) -> Vec<String> {
     let next = Next::new(facts, change, keeper);
     let new = next.new_roles();
-    facts.view.roles().iter().map(|role| &role.name).chain(&new).any(|name| match next.fate(name) {
+    let waits = |name: &&String| match next.fate(name) {
         Fate::Stays => false,
         Fate::Open => next.records.iter().any(|m| next.suits(m, name) && next.is_able(m)),
         Fate::Blocked => true,
-    })
+    };
+    facts.view.roles().iter().map(|role| &role.name).chain(&new).filter(waits).cloned().collect()
 }
 
 /// What the next view will know: the records of those who stay, and how many shards each group has. Joiners have no view yet in which

@@ -11,7 +11,7 @@ use crate::token::Token;
 use crate::view::{Change, View, ViewId};
 
 use super::absence::{Absences, is_heard};
-use super::assignment::changes_owner;
+use super::assignment::waiting_roles;
 use super::ledger::next_slot_due;
 use super::table::{Owner, Role};
 
@@ -27,6 +27,9 @@ pub(crate) struct Keeper {
     deposed: BTreeMap<String, (MemberId, Token)>,
     /// For members that were isolated: the newest view whose turns that has ended. They stay ended when contact comes back.
     lapsed: BTreeMap<MemberId, ViewId>,
+    /// Since when each role has waited for a change.
+    waiting: BTreeMap<String, Timestamp>,
+    /// The earliest of those times and that of this member's vote.
     waiting_since: Option<Timestamp>,
     /// When to look again, if the next heartbeat may be too late.
     look_at: Option<Timestamp>,
@@ -52,6 +55,10 @@ impl Keeper {
             }
         }
         self.lapsed.retain(|id, _| view.contains(id));
+        // A view that leaves a role as it is does not start its time anew: other roles and locks may cause many.
+        //= docs/protocol.md#st-8
+        self.waiting.retain(|name, _| old.is_some_and(|old| old.role(name) == view.role(name)));
+        // The next look tells whether they still wait.
         self.waiting_since = None;
         self.is_due = has_roles(view);
         self.look_at = (self.is_due && view.is_holder(&facts.me.id)).then_some(facts.now);
@@ -67,12 +74,15 @@ impl Keeper {
     /// member voted for a change. A cluster in which nobody wants a role pays for one look at each record.
     pub(crate) fn look(&mut self, facts: &Facts, asked: &Change, voted_at: Option<Timestamp>) {
         self.is_due = has_roles(&facts.view);
+        let known = std::mem::take(&mut self.waiting);
         if !self.is_due {
             return;
         }
-        let waits = changes_owner(facts, asked, self).then(|| self.waiting_since.unwrap_or(facts.now));
+        let since = |name: &String| known.get(name).copied().unwrap_or(facts.now);
+        let waiting = waiting_roles(facts, asked, self).into_iter().map(|name| (since(&name), name));
+        self.waiting = waiting.map(|(since, name)| (name, since)).collect();
         // The echoes of a voter count for no owner that has not voted alike, so a half-decided view ends leases.
-        self.waiting_since = waits.into_iter().chain(voted_at).min();
+        self.waiting_since = self.waiting.values().copied().chain(voted_at).min();
         let is_calm = self.waiting_since.is_none()
             && self.is_settled(facts, ViewId::NONE.next())
             && facts.view.roles().iter().all(|role| is_calm(facts, role));

@@ -99,3 +99,31 @@ fn busy_locks_end_no_distant_owners_turn() {
     assert_eq!(work(&outcome, 0).len(), 1);
     assert!(work(&outcome, 0)[0].ends > outcome.world.now());
 }
+
+/// The coordinator and the only candidate are cut off from each other, and locks leave no pause between views.
+#[test]
+//= docs/protocol.md#st-8
+fn busy_locks_keep_no_role_from_its_candidate() {
+    let wished_before = [
+        keeps(0, 3, Takes::Role),
+        keeps(1, 4, Takes::Role),
+        at(4, Fault::KillClients { host: 3, proof: true }),
+    ];
+    for hold in [0, 20, 100].map(|millis| Some(Duration::from_millis(millis))) {
+        for wishes in [wished_before.to_vec(), vec![keeps(4, 4, Takes::Role)]] {
+            let candidate = wishes.len() / 2 + 1;
+            let mut faults = vec![at(0, Fault::Client { host: 1, takes: Takes::NewLocks, hold })];
+            faults.extend([(0, 4), (4, 0)].map(|(from, to)| at(3, Fault::Cut { from, to })));
+            faults.extend(wishes);
+            faults.sort_by_key(|step| step.at);
+            let outcome =
+                run(Scenario { member_timeout: seconds(1), network: delayed(5), ..scenario(5, 10, faults) });
+            let began =
+                work(&outcome, candidate).first().map(|work| work.began.since(outcome.world.look().began));
+            assert!(
+                began.is_some_and(|began| began < seconds(4 + 3)),
+                "{began:?} for client {candidate}, {hold:?}"
+            );
+        }
+    }
+}

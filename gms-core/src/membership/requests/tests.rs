@@ -83,6 +83,19 @@ fn every_holder_hears_of_ignored_requests() {
 }
 
 #[test]
+//= docs/protocol.md#st-8
+fn steady_views_keep_no_request_from_the_holders() {
+    let mut facts = facts();
+    let mut requests = OwnRequests::default();
+    requests.begin(facts.at(100), leave(1));
+    for (now, to) in [(100, &[0][..]), (200, &[0]), (300, &[0, 1, 2]), (400, &[0]), (500, &[0, 1, 2])] {
+        facts = without(&facts, &[], 1);
+        requests.handle_view_installed(facts.at(now));
+        assert_eq!(asked(&mut requests, &facts, 0), all_to_each(to, &[leave(1)]), "at {now}");
+    }
+}
+
+#[test]
 //= docs/protocol.md#vw-23
 fn half_decided_views_are_reported_until_finished() {
     let mut facts = facts();
