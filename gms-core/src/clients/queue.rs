@@ -98,8 +98,6 @@ impl Queue {
         if self.fresh.is_empty() {
             return served;
         }
-        // A turn that began for a task of this process has no mark, so no client may have it.
-        //= docs/protocol.md#cl-5
         let kind = self.terms.as_ref().map(|terms| terms.kind);
         let takers =
             self.takers(node, claims).into_iter().take_while(|(_, claim)| Some(claim.request.kind) == kind);
@@ -107,7 +105,12 @@ impl Queue {
             takers.enumerate().map(|(place, (id, claim))| (kept(node, claim).count(), place, id)).collect();
         for role in std::mem::take(&mut self.fresh) {
             let Some((token, _)) = node.turns().held(&role) else { continue };
-            let Some((load, place, id)) = node.turn(&role).and_then(|_| takers.pop_first()) else {
+            // A turn that began for a task of this process has no mark, so no client may have it.
+            //= docs/protocol.md#cl-5
+            let is_marked = node.view().is_some_and(|view| view.is_client_turn(&role));
+            let may_lend =
+                node.turn(&role).is_some() && (is_marked || kind.is_some_and(|kind| !kind.is_client));
+            let Some((load, place, id)) = may_lend.then(|| takers.pop_first()).flatten() else {
                 node.handle_role_command(&role, RoleCommand::GiveUp(token));
                 continue;
             };

@@ -167,6 +167,27 @@ fn the_mark_follows_the_holder() {
 }
 
 #[test]
+//= docs/protocol.md#cl-5
+fn an_abandoned_locks_turn_goes_to_no_client() {
+    let mut server = Server::new();
+    let own = server.open(ClaimRequest::own_lock("job")).unwrap();
+    let client = server.open(ClaimRequest::role("job").options(RoleOptions::new().priority(-1))).unwrap();
+    // The node begins the turn, and the task gives up before the turn is offered.
+    for (name, queue) in &mut server.clients.queues {
+        queue.ask(&mut server.node, &server.clients.claims, name);
+    }
+    while server.node.turn("job").is_none() {
+        server.now = server.now + Duration::from_millis(1);
+        server.node.handle_timeout(server.now);
+    }
+    let unmarked = server.node.turn("job").unwrap();
+    assert!(!server.node.view().unwrap().is_client_turn("job"));
+    server.clients.abandon(&mut server.node, own);
+    server.run(MOMENT);
+    assert!(server.turns(client)[0].1 > unmarked);
+}
+
+#[test]
 //= docs/protocol.md#ro-10
 fn every_limit_has_its_refusal() {
     let mut server = Server::new();
