@@ -75,6 +75,11 @@ impl SeedName {
         (host, port.parse().unwrap_or(DEFAULT_PORT))
     }
 
+    /// Whether it means another host on each host.
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.address().map_or_else(|| self.host_and_port().0 == "localhost", |addr| addr.ip().is_loopback())
+    }
+
     /// Whether the text could have come from [`SeedName::parse`], for names that arrive from outside.
     pub(crate) fn is_plausible(&self) -> bool {
         Self::parse(&self.0).is_ok_and(|parsed| parsed == *self)

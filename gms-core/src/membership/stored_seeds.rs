@@ -3,7 +3,7 @@
 use crate::facts::Facts;
 use crate::member::Member;
 use crate::message::ClusterInfo;
-use crate::seeds::SeedList;
+use crate::seeds::{SeedList, SeedName};
 use crate::token::Token;
 use crate::view::View;
 
@@ -69,9 +69,15 @@ pub(crate) fn yields(facts: &Facts, own: &SeedList, asked_with: &SeedList) -> bo
         && is_distant(own, asked_with)
 }
 
-/// Whether a list from outside is newer than `own`, and more than one step away.
+/// Whether a list from outside is newer than `own`, more than one step away, and means the same hosts here.
 fn is_distant(own: &SeedList, other: &SeedList) -> bool {
-    other.stamp() > own.stamp() && other.stamp() <= Token::MAX && other.is_plausible() && !other.is_near(own)
+    // A host that runs alone may call itself 127.0.0.1. With that list, each host would be the only seed.
+    let has_loopback = |list: &SeedList| list.names().iter().any(SeedName::is_loopback);
+    other.stamp() > own.stamp()
+        && other.stamp() <= Token::MAX
+        && other.is_plausible()
+        && !other.is_near(own)
+        && (has_loopback(own) || !has_loopback(other))
 }
 
 #[cfg(test)]
@@ -97,6 +103,20 @@ mod tests {
         let free = ClusterInfo { seeds: list(5, 9), ..stranger(0) };
         for answer in [working(list(1, 9)), working(list(5, 4)), isolated(working(list(5, 9))), free] {
             assert!(!follows(&me, &list(3, 5), &answer), "{answer:?}");
+        }
+    }
+
+    #[test]
+    //= docs/protocol.md#st-16
+    fn another_hosts_loopback_list_is_not_followed() {
+        let mut me = member(1);
+        me.set_stored_stamp(Token::NONE);
+        for name in ["127.0.0.1", "::1", "localhost"] {
+            let seeds = SeedList::new([SeedName::parse(name).unwrap()]).unwrap().decided_by(Token(9));
+            assert!(
+                !follows(&me, &list(3, 0), &ClusterInfo { seeds, ..in_cluster(0, CLUSTER, 0, 1) }),
+                "{name}"
+            );
         }
     }
 
