@@ -1,4 +1,4 @@
-//! Addresses that come late or change, names that lag behind, IPv6 alone, and what `gms doctor` says of a cut.
+//! Addresses that come late or change, names that lag behind, IPv6 alone, and what commands say of a cut.
 
 mod embedded;
 mod site;
@@ -184,9 +184,47 @@ fn the_doctor_tells_a_cut_from_a_start() {
         site.start(1..=3);
         site.until_whole(&[1, 2, 3]);
         site.expect(3, &format!("doctor --transport {}", site.transport), 1, "gms doctor was given none");
-        site.lab.cut(&[3], &[1, 2]).expect("the network changes");
+        // A cut takes one direction after the other. The one towards h3 must come first: h3 says only once what it
+        // hears, and would name the others if the second step came late.
+        site.lab.cut(&[1, 2], &[3]).expect("the network changes");
         site.until_said(3, "it hears no other member");
         let report = site.expect(3, &doctor, 1, "problem  member: is isolated");
         assert!(report.contains("problem  majority: 2 of 3 seeds are down or cut off"), "{report}");
+    });
+}
+
+/// Clients with several addresses move on after this answer.
+#[test]
+//= docs/protocol.md#cl-7
+fn a_member_without_streams_sends_clients_away() {
+    let Some(_turn) = turn("a_member_without_streams_sends_clients_away") else { return };
+    let mut site = Site::new(3, "udp", V4);
+    site.publish(&[1, 2, 3]);
+    assign_all(&mut site);
+    site.start(1..=3);
+    site.until_whole(&[1, 2, 3]);
+    site.expect(3, "lock -w 30s x true", 0, "");
+    let rules = "tcp dport 7790 drop; tcp sport 7790 drop;";
+    site.shell(
+        3,
+        &format!("nft 'table inet t {{ chain c {{ type filter hook input priority 0; {rules} }}; }}'"),
+    );
+    site.expect(3, "lock -w 8s y true", 69, "can't reach a majority");
+}
+
+#[test]
+//= docs/protocol.md#st-16
+fn new_hosts_wait_beside_one_that_runs_alone() {
+    on_sites("new_hosts_wait_beside_one_that_runs_alone", 3, [V4, V4], |mut site| {
+        site.publish(&[1, 2, 3]);
+        assign_all(&mut site);
+        site.lead(1, &site.flags().replace("--join s1,s2,s3", "--alone"));
+        site.until("h1 runs the job", || site.read("owner") == "h1");
+        for host in [2, 3] {
+            site.lead(host, &format!("{} --state-dir state{host}", site.flags()));
+        }
+        for host in [2, 3] {
+            site.until_said(host, "has other seeds: 127.0.0.1:7790");
+        }
     });
 }

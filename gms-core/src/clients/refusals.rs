@@ -67,7 +67,11 @@ pub(super) fn obstacle(node: &Node) -> Option<ClaimError> {
     match node.state() {
         State::Leaving => Some(ClaimError::Draining),
         _ if node.me().drains => Some(ClaimError::Draining),
-        _ if node.lease().is_some() => None,
+        // Datagrams keep the lease, but wishes need streams. A successor would have taken them by now.
+        //= docs/protocol.md#cl-7
+        _ if node.lease().is_some() => {
+            (node.record_waited() > node.member_timeout() * 3).then_some(ClaimError::NoMajority)
+        }
         State::Member | State::Resting => Some(ClaimError::Starting),
         State::Joining if node.is_starting() => Some(ClaimError::Starting),
         _ => Some(ClaimError::NoMajority),

@@ -103,6 +103,12 @@ impl Node {
         matches!(&self.phase, Phase::InView(member) if member.turn_facts().pending.is_some() && !member.awaits_record())
     }
 
+    /// For how long no view has taken this member's newest record.
+    pub(crate) fn record_waited(&self) -> Duration {
+        let Phase::InView(member) = &self.phase else { return Duration::ZERO };
+        member.record_asked_at().map_or(Duration::ZERO, |since| self.now.since(since))
+    }
+
     /// That of the cluster, or as configured.
     pub(crate) fn member_timeout(&self) -> Duration {
         self.view_in_place().map_or_else(|| self.timing().member_timeout, |view| view.timing().member_timeout)

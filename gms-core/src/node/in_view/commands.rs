@@ -8,6 +8,7 @@ use crate::message::{ChangeRequest, CheckAnswer, CheckRequest};
 use crate::outbox::Outbox;
 use crate::roles::{self, Move, Turns};
 use crate::seeds::{RecoveryRefusal, SeedList, SeedName};
+use crate::time::Timestamp;
 use crate::view::Expelled;
 use crate::wire::WireVersions;
 
@@ -79,6 +80,11 @@ impl InView {
     pub(in crate::node) fn awaits_record(&self) -> bool {
         let patience = self.facts.timing().retry_interval();
         self.own_requests.pending().is_some_and(|(since, _)| self.facts.now.since(since) < patience)
+    }
+
+    /// When this member asked for the record that no view has taken yet.
+    pub(in crate::node) fn record_asked_at(&self) -> Option<Timestamp> {
+        self.own_requests.pending().map(|(since, _)| since)
     }
 
     /// Has the record say which roles the application wants.
