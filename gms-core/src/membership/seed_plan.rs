@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
+use crate::quorum;
 use crate::seeds::{SEEDS_MAX, SeedChange, SeedList, SeedName};
 use crate::token::Token;
 
@@ -85,6 +86,12 @@ fn plan(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusa
     let new = new_seeds(facts, target)?;
     let is_up =
         |holder: Option<&Member>| holder.is_some_and(|m| facts.is_me(&m.id) || facts.is_heard_lately(&m.id));
+    // The first steps could succeed, and leave a list that survives fewer failures than either.
+    let seeds = target.seeds.len();
+    let up = target.seeds.names().iter().filter(|name| is_up(member_at(facts, target, name))).count();
+    if !quorum::is_majority(up, seeds) {
+        return Err(SeedChangeRefusal::NoMajority { up, seeds });
+    }
     let is_renamed =
         |holder: Option<&Member>| holder.is_some_and(|m| new.iter().any(|(_, new)| new.id == m.id));
     let seats = view.seeds().names().iter().zip(view.holders());

@@ -69,6 +69,15 @@ fn steps_keep_as_many_living_seeds_as_possible() {
 }
 
 #[test]
+//= docs/protocol.md#st-15
+fn no_step_leads_towards_a_list_without_majority() {
+    let (view, _) = leave(&view_with(5, 5, timing()), &[4]);
+    let view = amended(&view, |m| m.set_stored_stamp(view.seeds().stamp()));
+    let refusal = SeedChangeRefusal::NoMajority { up: 1, seeds: 2 };
+    assert_eq!(step(&view, &[3, 4]), Ok(SeedProgress::Waiting(refusal)));
+}
+
+#[test]
 fn lists_out_of_reach_are_refused() {
     use SeedChangeRefusal as Refusal;
     let one = || view_with(2, 1, timing());
