@@ -100,7 +100,7 @@ impl Candidate {
         report.detail = report.detail.map(|detail| {
             detail[..detail.floor_char_boundary(DETAIL_BYTES_MAX)].replace(char::is_control, " ")
         });
-        if report.unfit.is_some() {
+        if !may_preempt(&report) {
             (self.preempts_at, self.said.preempts) = (None, false);
         }
         self.said.report = report;
@@ -109,12 +109,34 @@ impl Candidate {
     /// Counts the time for which it has been fit and has stood by: without a turn, at a member that could give it one.
     //= docs/protocol.md#ro-14
     pub(crate) fn count_standby(&mut self, now: Timestamp, stands_by: bool) {
-        let after = self.preempt_after.filter(|_| stands_by && self.said.report.unfit.is_none());
+        let after = self.preempt_after.filter(|_| stands_by && may_preempt(&self.said.report));
         self.preempts_at = after.map(|after| self.preempts_at.unwrap_or_else(|| now + after));
         self.said.preempts = self.preempts_at.is_some_and(|at| at <= now);
     }
 
     pub(super) const fn preempts_at(&self) -> Option<Timestamp> {
         self.preempts_at
+    }
+}
+
+/// A host whose program keeps failing would stop a working owner again and again.
+const fn may_preempt(report: &Report) -> bool {
+    report.unfit.is_none() && !report.failing
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    //= docs/protocol.md#ro-14
+    fn a_failing_candidate_does_not_preempt() {
+        for failing in [false, true] {
+            let mut candidate =
+                Candidate { preempt_after: Some(Duration::from_secs(1)), ..Candidate::default() };
+            candidate.set_report(Report { failing, ..Report::default() });
+            [0, 1_000].into_iter().for_each(|ms| candidate.count_standby(Timestamp::from_millis(ms), true));
+            assert_eq!(candidate.said.preempts, !failing);
+        }
     }
 }

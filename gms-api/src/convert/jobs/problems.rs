@@ -82,6 +82,11 @@ impl Problems {
             let what = format!("The health check of {name} fails on {unhealthy}");
             list.push(warning("candidate_unhealthy", &what, REPAIR));
         }
+        let failing = hosts(job, |it| it.report.failing);
+        if !failing.is_empty() && job.state != JobState::Failing {
+            let what = format!("{name} has just failed repeatedly on {failing}");
+            list.push(warning("candidate_failing", &what, "read the program's log there"));
+        }
         let mut conflicts = job
             .candidacies
             .iter()

@@ -54,6 +54,8 @@ impl<'a> Backoff<'a> {
 
     /// Forgets the failures once the program has run well. Poll it during a turn.
     pub(super) async fn while_running(&mut self) -> Infallible {
+        // With many hosts, each waits long enough between its turns to calm down.
+        self.condition.update(|facts| facts.failing = self.failures >= FAILURES_MAX);
         self.calm_down().await;
         *self = Self::new(self.condition);
         std::future::pending().await
@@ -62,5 +64,25 @@ impl<'a> Backoff<'a> {
     async fn calm_down(&self) {
         sleep(CALM).await;
         self.condition.update(|facts| (facts.failing, facts.daemonized) = (false, false));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_long_wait_does_not_hide_failures() {
+        let condition = Condition::default();
+        let mut backoff = Backoff::new(&condition);
+        for failures in 0..=FAILURES_MAX {
+            // As after a minute without the role.
+            condition.update(|facts| facts.failing = false);
+            assert!(backoff.while_running().now_or_never().is_none());
+            assert_eq!(condition.report().failing, failures == FAILURES_MAX);
+            backoff.pause(1);
+        }
     }
 }

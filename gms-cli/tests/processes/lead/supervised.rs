@@ -6,6 +6,8 @@ use rustix::process::{Signal, kill_process};
 
 use super::host::{Host, both_ways, signal};
 use super::scene::{Files as _, works};
+use super::{is_running, pid};
+use crate::jobs::expect;
 
 #[test]
 fn input_and_exit_codes_pass_through() {
@@ -38,6 +40,33 @@ fn signals_reach_the_program() {
         assert_eq!(job.ended().code(), Some(143));
         assert!(host.read("log").contains("worker done"));
     });
+}
+
+/// As with systemd's default `KillMode`, which signals all processes at once.
+#[test]
+fn a_worker_outlasts_its_signalled_script() {
+    both_ways(|host, lead| {
+        let worker = r#"sh -c "trap \"sleep 0.5; echo worker done; exit\" TERM; $WORK""#;
+        let mut job =
+            host.spawn(&format!("{} --exit -- sh -c 'echo $$ > script; {worker}; true'", lead("b")));
+        host.program(0);
+        let script = pid(host.read("script").trim());
+        kill_process(script, Signal::TERM).unwrap();
+        while is_running(script) {
+            std::thread::yield_now();
+        }
+        signal(&job, Signal::TERM);
+        job.ended();
+        assert!(host.read("log").contains("worker done"));
+    });
+}
+
+#[test]
+fn a_failing_candidate_is_reported() {
+    let host = Host::start();
+    let _failing = host.spawn("gms lead x --at $GMS_AT --priority 1 --preempt-after 100ms -- false");
+    let _sound = host.spawn("gms lead x --at $GMS_AT -- sleep 1000");
+    expect(&host.member.http, "status", 1, "x has just failed repeatedly on");
 }
 
 #[test]
