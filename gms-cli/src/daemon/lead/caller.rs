@@ -4,6 +4,7 @@
 use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering::SeqCst};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
@@ -14,6 +15,8 @@ use tokio::sync::watch;
 use super::procfs::{self, Children, Stat};
 
 pub(super) const SIGNALS: [i32; 6] = [SIGTERM, SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2];
+/// How much later than the program `gms` may notice a signal that both got.
+pub(super) const SIGNAL_LAG: Duration = Duration::from_millis(200);
 /// `--realtime` locks the whole stack of a thread that starts this early.
 const STACK_BYTES: usize = 64 * 1024;
 /// The `si_code` of a signal that a terminal sent: see `sigaction(2)`.

@@ -14,6 +14,7 @@ use rustix::process::{
     Pid, Signal, WaitOptions, getppid, kill_process, kill_process_group, set_parent_process_death_signal,
     wait,
 };
+use signal_hook::consts::{SIGINT, SIGTERM};
 use tokio::signal::unix::{self, SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
@@ -153,7 +154,10 @@ impl Guardian {
                 return;
             }
             // After SIGTERM the whole tree gets its time: a script may end long before its worker.
-            if self.code.is_some() && owes_term {
+            if let Some(code) = self.code.filter(|_| owes_term) {
+                // A service manager may have signalled all processes at once. Then the member's stop is on its way.
+                let was_signalled = matches!(code - 128, SIGINT | SIGTERM);
+                let linger = if was_signalled { linger.max(caller::SIGNAL_LAG) } else { linger };
                 lingers_until = lingers_until.min(now + linger);
                 if now >= lingers_until {
                     return member.notify(Notice::Leftovers);

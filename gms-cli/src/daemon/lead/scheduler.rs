@@ -6,10 +6,10 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use gms_core::roles::{Outcome, Planner, Run, Step};
 use gms_core::{Token, clock};
-use signal_hook::consts::{SIGINT, SIGTERM};
 use tokio::time::{sleep, timeout};
 
 use super::Job;
+use super::caller::SIGNAL_LAG;
 use super::candidate::Turn;
 use super::journal::Journal;
 use super::run::{self, Ended};
@@ -19,8 +19,6 @@ use crate::schedule::{Schedule, timestamp};
 
 /// Timers don't notice when the wall clock is set.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
-/// How much later than the program this process may notice a signal that both got.
-const SIGNAL_LAG: Duration = Duration::from_millis(200);
 
 pub(super) struct Scheduler<'a> {
     job: &'a Job,
@@ -93,9 +91,9 @@ impl<'a> Scheduler<'a> {
         // A planned handover waits for the run.
         Ok(match run::once(self.job, standby, turn, &variables, turn.ended()).await? {
             Ended::ByItself(code) => {
-                // Ctrl-C and some service managers signal the program together with this process.
-                let was_stopped = matches!(code - 128, SIGINT | SIGTERM)
-                    && timeout(SIGNAL_LAG, caller.stopped()).await.is_ok();
+                // Ctrl-C and some service managers signal the program together with this process. It may handle
+                // the signal and exit with a code of its own.
+                let was_stopped = code != 0 && timeout(SIGNAL_LAG, caller.stopped()).await.is_ok();
                 ((!was_stopped).then_some(Outcome::Exited(code)), Some(code))
             }
             Ended::TimedOut => (Some(Outcome::TimedOut), Some(run::TIMED_OUT)),

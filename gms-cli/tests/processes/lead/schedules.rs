@@ -69,6 +69,20 @@ fn an_interrupted_run_is_tried_three_times() {
 }
 
 #[test]
+fn a_stopped_run_repeats_whatever_its_code() {
+    let host = Host::start();
+    // The program handles the signal, and ends before `gms` gets its own.
+    let program = PROGRAM.replace("'echo", r#"'trap "exit 20" TERM; echo"#);
+    let lead = format!("gms lead x --at $GMS_AT {} {program}", once_soon());
+    let first = host.spawn(&lead);
+    let (program, _) = host.program(0);
+    kill_process(program, Signal::TERM).unwrap();
+    signal(&first, Signal::TERM);
+    let _second = host.spawn(&lead);
+    assert_eq!(runs(&host, 2)[1].1, 2);
+}
+
+#[test]
 fn no_retry_allows_one_attempt() {
     let host = Host::start();
     let lead = format!("gms lead x --at $GMS_AT --no-retry {} {PROGRAM}", once_soon());
