@@ -14,6 +14,7 @@ pub(super) struct Stat {
     parent: u64,
     /// It reads 0 if the group began outside this container, where `getpgid` of `rustix` would panic.
     pub(super) group: u64,
+    session: u64,
     pub(super) has_terminal: bool,
     pub(super) is_in_foreground: bool,
     threads: u64,
@@ -27,7 +28,8 @@ impl Stat {
         let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
         let stat = String::from_utf8_lossy(&stat);
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
-        let [parent, group, threads, started] = [1, 2, 17, 19].map(|place| fields.get(place)?.parse().ok());
+        let [parent, group, session, threads, started] =
+            [1, 2, 3, 17, 19].map(|place| fields.get(place)?.parse().ok());
         let is_zombie = fields.first() == Some(&"Z");
         let has_terminal = *fields.get(4)? != "0";
         Some(Self {
@@ -37,6 +39,7 @@ impl Stat {
             is_in_foreground: fields.get(5) == fields.get(2),
             parent: parent?,
             group: group?,
+            session: session?,
             threads: threads?,
             started: started?,
         })
@@ -51,6 +54,14 @@ pub(super) fn has_ended(pid: Pid) -> bool {
         // `/proc` may hide the processes of other users.
         None => test_kill_process(pid) == Err(Errno::SRCH),
     }
+}
+
+/// The children that have ended in another session. They were adopted, because `gms` starts none there.
+pub(super) fn detached_zombies() -> Vec<Pid> {
+    let (Ok(mut children), Some(ours)) = (Children::look(), Stat::of(getpid())) else { return Vec::new() };
+    let mut found = children.take(getpid());
+    found.retain(|child| Stat::of(*child).is_some_and(|its| its.is_zombie && its.session != ours.session));
+    found
 }
 
 /// Those of `signals` that this process does not ignore. Catching the others would undo `nohup` for the program.

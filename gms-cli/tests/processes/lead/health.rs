@@ -9,6 +9,18 @@ use super::scene::{Files as _, expect_end};
 use super::{is_running, wait_until};
 
 #[test]
+fn what_a_check_detaches_is_reaped() {
+    let host = Host::start();
+    let check = r#"setsid -f sh -c "echo \$\$ >> detached"; sleep 0.05"#;
+    let _job = host.spawn(&format!(
+        "gms lead x --at $GMS_AT --health-interval 100ms --health-cmd '{check}' -- sleep 1000"
+    ));
+    host.wait_for("detached", "\n");
+    let first = format!("/proc/{}", host.read("detached").lines().next().unwrap());
+    wait_until("it is no zombie", || !Path::new(&first).exists());
+}
+
+#[test]
 fn the_role_follows_health_and_priority() {
     both_ways(|host, lead| {
         let start = |name, flags| {

@@ -12,7 +12,7 @@ use tokio::process::{Child, ChildStderr, ChildStdin, Command};
 use tokio::time::sleep;
 
 use crate::daemon::executable;
-use crate::daemon::lead::{guardian, tree};
+use crate::daemon::lead::{guardian, procfs, tree};
 
 /// How much of a check's error output goes into the log.
 const STDERR_BYTES_MAX: u64 = 500;
@@ -113,6 +113,10 @@ impl Check {
         }
         while waitpgid(self.group, WaitOptions::NOHANG).is_ok() {
             sleep(REAP_AGAIN).await;
+        }
+        // What this or an earlier check has detached is neither below the shell nor in its group.
+        for pid in procfs::detached_zombies() {
+            let _ = waitpid(Some(pid), WaitOptions::NOHANG);
         }
     }
 }
