@@ -129,6 +129,15 @@ fn one_host_grows_to_five_without_a_break() {
     site.assert_one_run();
     site.start(&[1, 2], &[0]);
     site.set(0, &[0, 1, 2]);
+    for (host, warning) in [(0, "--join is out of date"), (4, "which this member takes over")] {
+        let mut doctor = gms(&["doctor", "--bind", &site.addrs[host], "--join", &site.list(&[0])]);
+        doctor.args(["--name", &format!("h{host}"), "--http", "off"]).env("GMS_STATE_DIR", site.state(host));
+        let output = finish(&mut doctor);
+        assert!(
+            output.status.success() && String::from_utf8_lossy(&output.stdout).contains(warning),
+            "{output:?}"
+        );
+    }
     // One has the list to come, and one a copy of the first settings.
     site.start(&[3], &ALL);
     site.start(&[4], &[0]);

@@ -53,7 +53,7 @@ impl StateDir {
     /// Starts the thread that writes. It reports each result to the driver.
     pub(super) fn start(self, configured: &SeedList, driver: Requests) -> io::Result<SeedStore> {
         if let Some(seeds) = self.stored.as_ref().filter(|stored| !stored.has_names_of(configured)) {
-            tracing::warn!(target: "gms::stored_seeds", %seeds, file = %self.file.display(), "the stored seeds win: set --join to them, in case the file is lost");
+            tracing::warn!(target: "gms::stored_seeds", %seeds, file = %self.file.display(), "the stored seeds win: in case the file is lost, set --join to what `gms seeds` shows on a working member");
         }
         let (writer, lists) = mpsc::channel();
         let is_empty = self.stored.is_none();
@@ -99,6 +99,7 @@ fn lock(dir: &Path) -> io::Result<File> {
 pub(super) fn read(dir: &Path, cluster: &str) -> io::Result<Option<SeedList>> {
     let why = match gms_text::read_plain(&dir.join(SEEDS_FILE), gms_text::limits::STATE) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == ErrorKind::NotADirectory => return Err(error.kind().into()),
         Err(error) => format!("can't be read ({error})"),
         Ok(text) => match format::parse(&text, cluster) {
             Ok(list) => return Ok(Some(list)),

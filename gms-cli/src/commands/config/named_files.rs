@@ -7,7 +7,7 @@ use gms_api::client::Client;
 use gms_quic::TlsFiles;
 
 use crate::args::RunArgs;
-use crate::daemon::executable;
+use crate::daemon::run::{hook_mistake, stored_seeds};
 use crate::exit::Failure;
 use crate::files::{read_keys, read_secret, read_text};
 
@@ -20,12 +20,12 @@ pub(super) fn check(args: &RunArgs, http_ca: Option<&PathBuf>) -> Vec<String> {
     if let (Some(cert), Some(key)) = (&outside.http_cert, &outside.http_key) {
         failures.extend(gms_http::Options::new().tls(cert, key).err().map(Failure::from));
     }
+    failures.extend(stored_seeds(args).err());
     let mut wrong: Vec<String> = failures.into_iter().map(|failure| failure.sentence).collect();
     if let (Some(cert), Some(key), Some(ca)) = (quic.tls_cert, quic.tls_key, quic.tls_ca) {
         wrong.extend(TlsFiles { cert, key, ca }.check(&args.cluster).err().map(|error| error.to_string()));
     }
-    let hook = outside.on_event.as_deref().and_then(|program| executable::check(program).err());
-    wrong.extend(hook.map(|why| format!("--on-event {why}")));
+    wrong.extend(hook_mistake(args));
     let mut try_file = |flag, file: Option<&PathBuf>, fault: fn(&Path) -> Option<String>| {
         wrong.extend(
             file.and_then(|file| Some(format!("{flag} {} can't be used: {}", file.display(), fault(file)?))),
@@ -33,9 +33,6 @@ pub(super) fn check(args: &RunArgs, http_ca: Option<&PathBuf>) -> Vec<String> {
     };
     try_file("--http-ca", http_ca, ca_fault);
     try_file("--token-file", args.member.token_file.as_ref(), token_fault);
-    try_file("--state-dir", args.member.state_dir.as_ref(), |dir| {
-        (dir.exists() && !dir.is_dir()).then(|| "it is not a directory".into())
-    });
     try_file("--history-file", outside.history_file.as_ref(), place_fault);
     try_file("--trace", outside.trace.as_ref(), place_fault);
     if !wrong.is_empty() {

@@ -36,7 +36,7 @@ use crate::trace::JsonTrace;
 
 pub(crate) use access::validate as check_access;
 pub(crate) use doctor::doctor;
-pub(crate) use settings::check_bounds;
+pub(crate) use settings::{check_bounds, hook_mistake, stored_seeds};
 
 use super::realtime::{self, Denied};
 use access::OwnKey;
@@ -85,6 +85,9 @@ fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
     }
     settings::validate(&args)?;
     let log = logging::start(&args.outside.log, args.outside.log_format)?;
+    if let Some(why) = hook_mistake(&args) {
+        tracing::warn!("{why}");
+    }
     locked.unwrap_or_else(Denied::warn);
     sentinel::start(&args.sentinel);
     let result = runtime.block_on(run(args, job, signals, hangup));

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
+use gms_core::seeds::SeedList;
 use gms_core::{Builder, Gms, StartError};
 
 use super::access;
 use crate::args::{ProfileName, RunArgs, TransportName};
+use crate::daemon::executable;
 use crate::exit::{Failure, config_sentence};
 
 /// Refuses what is out of bounds, before anything is opened.
@@ -19,8 +21,15 @@ pub(super) fn validate(args: &RunArgs) -> Result<(), Failure> {
              or leave the certificates out",
         ));
     }
-    let hook = args.outside.on_event.as_deref().map_or(Ok(()), crate::daemon::executable::check);
-    hook.map_err(|why| Failure::usage(format!("--on-event {why}")))
+    // A script that exists but can't start is only a warning: such settings have always started a member.
+    let is_missing = args.outside.on_event.as_deref().is_some_and(|hook| executable::find(hook).is_none());
+    hook_mistake(args).filter(|_| is_missing).map_or(Ok(()), |why| Err(Failure::usage(why)))
+}
+
+/// Why the program of `--on-event` can't start.
+pub(crate) fn hook_mistake(args: &RunArgs) -> Option<String> {
+    let why = executable::check(args.outside.on_event.as_deref()?).err()?;
+    Some(format!("--on-event {why}"))
 }
 
 /// Refuses what is out of bounds or contradictory on any machine.
@@ -80,10 +89,15 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
 /// The flags with the seeds that a member would use: those in its state directory, if there are any.
 pub(super) fn with_stored_seeds(args: &RunArgs) -> Result<RunArgs, Failure> {
     let mut args = args.clone();
-    if let Some(seeds) = builder(&args)?.stored_seeds().map_err(|error| Failure::usage(error.to_string()))? {
+    if let Some(seeds) = stored_seeds(&args)? {
         args.join = seeds.names().iter().map(ToString::to_string).collect();
     }
     Ok(args)
+}
+
+/// The seeds in `--state-dir`, if it has any.
+pub(crate) fn stored_seeds(args: &RunArgs) -> Result<Option<SeedList>, Failure> {
+    builder(args)?.stored_seeds().map_err(|error| Failure::usage(error.to_string()))
 }
 
 pub(super) fn name(args: &RunArgs) -> Result<String, Failure> {

@@ -53,6 +53,9 @@ fn check_opens_every_named_file() {
     assert!(!folder.path("new").exists());
     folder.write("gms.toml", "state_dir = 'token'");
     assert_has(&folder.says("config check", 2), "not a directory");
+    folder.write("gms.toml", "state_dir = '.'");
+    folder.write("seeds", "edited");
+    assert_has(&folder.says("config check", 2), "damaged");
 }
 
 #[test]

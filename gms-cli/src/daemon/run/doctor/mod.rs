@@ -104,6 +104,9 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         Ok(looked) => findings.extend(looked),
         Err(failure) => findings.push(Finding::failure("settings", failure)),
     }
+    findings.extend(seeds::outdated_join(args));
+    let hook = settings::hook_mistake(args).filter(|_| settings::validate(args).is_ok());
+    findings.extend(hook.map(|why| Finding::new(Grade::Warning, "settings", why, "repair that program")));
     findings.extend(machine::look(args));
     let is_fine = findings.iter().all(|it| it.grade != Grade::Problem);
     if args.outside.json {

@@ -9,7 +9,7 @@ use gms_core::transport::SendFailure;
 
 use super::ask::{Heard, Question};
 use super::here::Here;
-use super::{Finding, Grade, misfit};
+use super::{Finding, Grade, misfit, settings};
 use crate::args::{RunArgs, TransportName};
 use crate::network;
 
@@ -83,6 +83,42 @@ pub(super) fn none(running: Option<&ClusterInfo>) -> Finding {
     }
     let next = "give all members the same --join, unless this one is to stay alone";
     Finding::new(Grade::Note, "seeds", "without --join, this member is a cluster of its own", next)
+}
+
+/// Warns if `--join` could found a second cluster once the state directory is lost.
+pub(super) fn outdated_join(args: &RunArgs) -> Option<Finding> {
+    let stored = settings::stored_seeds(args).ok()??;
+    let configured = Question::new(&args.cluster, &args.join).ok()?.seeds;
+    (!stored.is_near(&configured)).then(|| {
+        let what = format!("--state-dir has {stored}, and --join is out of date");
+        let next = "put the cluster's seeds into --join, or a lost directory can lead to a second cluster";
+        Finding::new(Grade::Warning, "seeds", what, next)
+    })
+}
+
+/// What to think of a seed whose list is more than one step from this member's.
+fn other_seeds(args: &RunArgs, about: String, info: &ClusterInfo) -> Finding {
+    let is_alone_there =
+        info.seeds.names().iter().any(|name| name.address().is_some_and(|at| at.ip().is_loopback()))
+            && !args.join.iter().any(|name| name.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_loopback()));
+    let works = !is_alone_there && info.membership.as_ref().is_some_and(|membership| !membership.isolated);
+    let (grade, what, next) = match settings::stored_seeds(args) {
+        Ok(Some(_)) => (
+            Grade::Problem,
+            "has other seeds than those in --state-dir",
+            "if its list is right, put that into --join, delete the file `seeds` there and restart",
+        ),
+        // A member with an empty directory follows such a cluster (st-16).
+        Ok(None) if works && args.member.state_dir.is_some() => {
+            (Grade::Warning, "has other seeds, which this member takes over", "put them into --join")
+        }
+        _ => (
+            Grade::Problem,
+            "was started with other seeds",
+            "give all members the same --join; after `gms seeds set`, that is the new list",
+        ),
+    };
+    Finding::new(grade, about, format!("{what}: {}", info.seeds), next)
 }
 
 /// What to think of each seed, and of all together. `heard` has an entry for each that was asked.
@@ -166,8 +202,7 @@ fn answer(args: &RunArgs, question: &Question, name: &str, heard: &Heard) -> Fin
         return problem(what, String::from("give both the same --cluster, or name another seed"));
     }
     if !info.seeds.is_near(&question.seeds) {
-        let what = format!("was started with other seeds: {}", info.seeds);
-        return problem(what, String::from("give all members the same --join"));
+        return other_seeds(args, about, info);
     }
     let closed = |works: &str, fails: &str| {
         let what = format!("answers over {works}, but not over {fails}");
