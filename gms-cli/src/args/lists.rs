@@ -3,6 +3,7 @@
 //! clap splits at one character only, and makes one value of each argument. So a parser here checks
 //! the items and joins them with commas, and [`split`] takes them apart after parsing.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -70,7 +71,12 @@ pub(super) fn split(command: &mut Command) -> Vec<String> {
 pub(crate) fn split_member(args: &mut RunArgs) -> Vec<String> {
     flatten(&mut args.join);
     args.member.tag.retain(|(key, _)| !key.is_empty());
-    joined_tags(&args.member.tag, "separate them by commas")
+    let mut warnings = joined_tags(&args.member.tag, "separate them by commas");
+    let mut seen = BTreeSet::new();
+    // A typing mistake here leaves a cluster with fewer seeds than its operator counts on.
+    let repeated = args.join.extract_if(.., |seed| !seen.insert(seed.clone()));
+    warnings.extend(repeated.map(|seed| format!("--join names {seed} twice, and it counts once")));
+    warnings
 }
 
 fn flatten(lists: &mut Vec<String>) {

@@ -136,7 +136,10 @@ fn lookalike(line: &str) -> Option<&'static str> {
 fn check_size(text: &str) -> Result<(), (usize, String)> {
     let mut size = 0;
     for (at, line) in text.lines().enumerate() {
-        size += 1 + if line.trim_start().starts_with('#') { 0 } else { line.len() as u64 };
+        // Such a line may be the end of a multi-line string, with more settings behind it.
+        let is_comment =
+            line.trim_start().starts_with('#') && !line.contains("'''") && !line.contains(r#"""""#);
+        size += 1 + if is_comment { 0 } else { line.len() as u64 };
         if size > limits::SETTINGS {
             let limit = limits::display(limits::SETTINGS);
             return Err((

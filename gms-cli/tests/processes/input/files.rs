@@ -96,6 +96,7 @@ fn costly_content_gets_a_short_refusal() {
     let fault = "[[fault]]\nat = '1s'\ndo = 'crash'\nhosts = '0-65535'\n";
     for (command, content, cause) in [
         (config, format!("{} = 1", "k".repeat(8 << 20)), "line 1: the settings are larger than 1 MiB"),
+        (config, format!("tag = ['''\n#''',{}]", "[],".repeat(5 << 20)), "line 2: the settings are larger"),
         (config, format!("{} = 1", "k".repeat(1 << 19)), "there is no setting"),
         (config, format!("profile = '{}'", "k".repeat(1 << 19)), "possible values"),
         (config, format!("name = '{}'", "k".repeat(1 << 19)), "1 to 64 bytes"),

@@ -51,5 +51,7 @@ fn a_doubtful_list_is_explained() {
     ] {
         assert_has(&says(folder.command("run --join").args(words), 2), cause);
     }
+    let seed = free_addr();
+    folder.member(&format!("--join {seed},{seed}")).wait_log("twice, and it counts once");
     folder.member("--tag a=1;b=2").wait_log("the tag a has the value \"1;b=2\"");
 }
