@@ -21,9 +21,13 @@ pub(crate) enum Priority {
     Guardian = 10,
 }
 
-/// A member has the first, and one of the others.
-const MEMBER_THREADS: [(&str, Priority); 3] =
-    [("gms-driver", Priority::Protocol), ("gms-udp", Priority::Transport), ("gms-quic", Priority::Transport)];
+/// A member has the first two, and one of the others. The supervisor shares a lock with the first.
+const MEMBER_THREADS: [(&str, Priority); 4] = [
+    ("gms-alarm", Priority::Supervisor),
+    ("gms-driver", Priority::Protocol),
+    ("gms-udp", Priority::Transport),
+    ("gms-quic", Priority::Transport),
+];
 /// How many milliseconds a new thread may take to name itself.
 const NAMING_MS_MAX: u32 = 1000;
 
@@ -64,7 +68,7 @@ pub(crate) fn raise_this_thread(priority: Priority) -> Result<(), Denied> {
 pub(crate) async fn raise_member() -> Result<(), Denied> {
     for _ in 0..NAMING_MS_MAX {
         let threads = member_threads().map_err(Denied::Priority)?;
-        if threads.len() >= 2 {
+        if threads.len() >= 3 {
             return threads
                 .into_iter()
                 .try_for_each(|(id, priority)| {

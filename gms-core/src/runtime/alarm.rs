@@ -18,6 +18,11 @@ static TIMERS: LazyLock<Option<Handle>> = LazyLock::new(|| {
     handle.recv().ok()
 });
 
+/// Starts the thread, so that a takeover does not wait for that.
+pub(super) fn start() {
+    LazyLock::force(&TIMERS);
+}
+
 /// Waits for `span`. Uses the caller's timers only if the system gives no thread.
 pub(super) fn sleep(span: Duration) -> Sleep {
     let _timers = TIMERS.as_ref().map(Handle::enter);

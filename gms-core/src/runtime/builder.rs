@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use crate::config::{Config, TimingOverrides};
 use crate::member::Endpoint;
 use crate::runtime::advertise::{self, Advertise};
+use crate::runtime::alarm;
 use crate::runtime::driver::Driver;
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{CAPACITY_DEFAULT, EventStream};
@@ -245,6 +246,7 @@ impl Builder {
         transport: Arc<dyn Transport>,
         ready: oneshot::Sender<Result<(Gms, EventStream), StartError>>,
     ) {
+        alarm::start();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
         let kept = Arc::clone(&transport);
         let prepared = runtime.map_err(Into::into).and_then(|runtime| {

@@ -51,7 +51,10 @@ fn only_the_member_and_guardians_are_raised() {
     for transport in ["udp", "quic"] {
         let scene = start(transport, &[], &[]);
         let ([member, outer, inner], (program, _)) = (scene.line(), scene.program(0));
-        assert_eq!(raised(member), ["gms-driver 8", "gms-lead 9", &format!("gms-{transport} 7")]);
+        assert_eq!(
+            raised(member),
+            ["gms-alarm 9", "gms-driver 8", "gms-lead 9", &format!("gms-{transport} 7")]
+        );
         assert_eq!([outer, inner, program].map(|process| raised(process).concat()), ["exe 10", "exe 10", ""]);
         scene.wait_for("hooks", "SCHED_");
         assert!(!scene.read("hooks").contains("SCHED_RR"));
