@@ -220,7 +220,7 @@ pub enum EventKind {
     Lagged {
         /// How many. After a restart, this is a lower bound.
         missed: u64,
-        /// True if the member restarted. Otherwise the reader was too slow.
+        /// True if the member restarted, or the id came from another member. Otherwise the reader was too slow.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         restarted: bool,
     },

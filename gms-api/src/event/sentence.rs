@@ -64,7 +64,9 @@ impl EventKind {
                 format!("this process stood still for {for_ms} ms{}", load(vitals.as_ref()))
             }
             Self::CoordinatorChanged { from, to } => format!("coordinator is {to} after {from}"),
-            Self::Lagged { restarted: true, .. } => "events are missing here: the member restarted".into(),
+            Self::Lagged { restarted: true, .. } => {
+                "events are missing here: the member restarted, or another one answers".into()
+            }
             Self::Lagged { missed, .. } => {
                 format!("{missed} events are missing here: the reader was too slow")
             }

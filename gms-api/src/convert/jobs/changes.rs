@@ -139,7 +139,10 @@ impl Teller<'_> {
         let Some(before) = old.progress().filter(|before| before.from_ms == now.from_ms) else {
             let schedule =
                 self.job.mark.as_ref().and_then(|mark| mark.schedule.as_deref()).unwrap_or_default();
-            let text = format!("{name} follows the schedule {schedule:?} after {}", words::time(now.from_ms));
+            let text = format!(
+                "{name} follows the schedule {schedule:?} after {}. Earlier times are unknown, and don't run",
+                words::time(now.from_ms)
+            );
             return self.tell(Kind::Schedule, text);
         };
         if let Some((run, outcome)) = now.last.filter(|_| now.last != before.last) {
