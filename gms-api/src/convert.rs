@@ -15,7 +15,7 @@ pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
 pub use claims::claim;
 pub use events::{event, event_kind, lagged, stamp, started};
-pub use jobs::{job_changes, role, roles};
+pub use jobs::{job_changes, owners, role, roles};
 pub use names::Names;
 pub use replies::{
     accepted, checked, healthy, left, limit_accepted, member_accepted, move_accepted, problem, ready,

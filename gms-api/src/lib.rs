@@ -66,7 +66,7 @@ pub use keys::{KeyDrops, Keys, MemberKey};
 pub use monitoring::{Healthy, Ready, Target};
 pub use openapi::openapi;
 pub use problem::Problem;
-pub use roles::{MoveAccepted, MoveRequest, Role, RoleState, Roles};
+pub use roles::{MoveAccepted, MoveRequest, Role, RoleState, Roles, RolesQuery};
 pub use seeds::{AnswerKind, RecoverRequest, Seed, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest};
 pub use values::{Millis, Tags};
 pub use view::{Member, MemberStatus, Office, Quorum, Seat, State, View, Warning, WireVersions};

@@ -6,6 +6,15 @@ use utoipa::ToSchema;
 use crate::jobs::Job;
 use crate::values::{Unknown, words};
 
+/// How much to say about each role.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RolesQuery {
+    /// If false, all lists of candidates are empty. With many shards and members, they take megabytes.
+    #[schema(nullable = false)]
+    pub candidates: Option<bool>,
+}
+
 /// All roles that some member wants, and the jobs that have lost their candidates.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]

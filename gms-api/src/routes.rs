@@ -8,9 +8,9 @@ use crate::openapi::Document;
 use crate::{
     Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Healthy, History,
     HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted,
-    MoveRequest, Proof, Ready, ReasonRequest, RecoverRequest, Released, Report, Role, Roles, Seeds,
-    SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline, TurnId,
-    TurnsRequest, View,
+    MoveRequest, Proof, Ready, ReasonRequest, RecoverRequest, Released, Report, Role, Roles, RolesQuery,
+    Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline,
+    TurnId, TurnsRequest, View,
 };
 
 /// A route that takes `In` and returns `Out`. `In` is the query of a GET, or the body of a POST.
@@ -97,7 +97,7 @@ routes! {
     /// The seeds, and who runs there.
     SEEDS: Get "/v1/seeds", () => 200 JSON Seeds;
     /// Who has which role, and how its job is doing.
-    ROLES: Get "/v1/roles", () => 200 JSON Roles;
+    ROLES: Get "/v1/roles", RolesQuery => 200 JSON Roles;
     /// One role.
     ROLE: Get "/v1/roles/{name}", () => 200 JSON Role;
     /// Where a job moved, and why.

@@ -4,8 +4,8 @@ use super::{Client, Error, ErrorKind};
 use crate::{
     Accepted, Checked, Config, Forgotten, Healthy, History, HistoryQuery, JobStory, Keys, Left,
     LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ready, ReasonRequest,
-    RecoverRequest, Role, Roles, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted,
-    TagsRequest, Target, Timeline, View, routes,
+    RecoverRequest, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story,
+    TagsAccepted, TagsRequest, Target, Timeline, View, routes,
 };
 
 impl Client {
@@ -65,7 +65,12 @@ impl Client {
 
     /// Lists the roles.
     pub async fn roles(&self) -> Result<Roles, Error> {
-        self.call(routes::ROLES, "", ()).await
+        self.call(routes::ROLES, "", RolesQuery::default()).await
+    }
+
+    /// Lists the roles without their candidates, which keeps the answer small in a large cluster.
+    pub async fn owners(&self) -> Result<Roles, Error> {
+        self.call(routes::ROLES, "", RolesQuery { candidates: Some(false) }).await
     }
 
     /// Returns one role.

@@ -17,6 +17,15 @@ use crate::{Candidate, Job, Role, RoleState, Roles};
 
 /// All jobs and locks, as they stand at this Unix time.
 pub fn roles(status: &Status, now_ms: u64) -> Roles {
+    let mut all = owners(status, now_ms);
+    if let Some(view) = &status.view {
+        all.roles.iter_mut().for_each(|role| add_candidates(view, role));
+    }
+    all
+}
+
+/// The same without candidates, whose number is that of the roles times that of the members.
+pub fn owners(status: &Status, now_ms: u64) -> Roles {
     let is_stale = status.is_stale();
     let roles = status.view.iter().flat_map(|view| {
         let mut names = view.job_names();
@@ -30,7 +39,20 @@ pub fn roles(status: &Status, now_ms: u64) -> Roles {
 pub fn role(status: &Status, name: &str, now_ms: u64) -> Option<Role> {
     let view = status.view.as_deref()?;
     let is_known = view.roles().iter().any(|role| role.name == name) || view.is_job(name);
-    is_known.then(|| row(view, name, status.is_stale(), now_ms))
+    let mut role = is_known.then(|| row(view, name, status.is_stale(), now_ms))?;
+    add_candidates(view, &mut role);
+    Some(role)
+}
+
+fn add_candidates(view: &View, role: &mut Role) {
+    let name = &role.role;
+    role.candidates = view.candidates(name).map(|it| it.name.clone()).collect();
+    if let Some(row) = &mut role.job {
+        let job = view.job(name);
+        let conflict = |candidacy| problems::conflict(view, name, &job, candidacy);
+        row.candidates =
+            job.candidacies.iter().map(|(member, it)| candidate(member, it, conflict(it))).collect();
+    }
 }
 
 fn row(view: &View, name: &str, is_stale: bool, now_ms: u64) -> Role {
@@ -52,7 +74,7 @@ fn row(view: &View, name: &str, is_stale: bool, now_ms: u64) -> Role {
         },
         moves_to: to.map(|to| to.name.clone()),
         since_view: role.map_or(0, |role| role.since.0),
-        candidates: view.candidates(name).map(|it| it.name.clone()).collect(),
+        candidates: Vec::new(),
         label: Some(label(name).into_owned()),
         stale: Some(is_stale),
         last_owner: last_owner.map(|owner| owner.name.clone()),
@@ -74,11 +96,7 @@ fn job(view: &View, name: &str, now_ms: u64) -> Job {
         schedule: job.mark.as_ref().and_then(|mark| mark.schedule.clone()),
         next_run: job.progress().and_then(|progress| progress.next_ms).map(words::time),
         progress: job.progress().map(Into::into),
-        candidates: job
-            .candidacies
-            .iter()
-            .map(|(member, it)| candidate(member, it, problems::conflict(view, name, &job, it)))
-            .collect(),
+        candidates: Vec::new(),
         problems: problems::of(view, name, &job, now_ms),
         unknown: Unknown::default(),
     }

@@ -38,7 +38,7 @@ pub(super) fn ask(member: &Blocking) -> Result<(View, Roles, Health), Failure> {
         Ok((
             client.view().await?,
             client.seeds().await?,
-            client.roles().await?,
+            client.owners().await?,
             client.history(VIEWS, 0).await?,
         ))
     });

@@ -65,6 +65,10 @@ fn status_reports_a_stuck_move() {
     owner.wait_log("at work");
     let _next = lead("job", "m2", "127.0.0.1:0", &seed);
     owner.wait_answer("GET /v1/roles/job", |role| role["candidates"] == json!(["m1", "m2"]));
+    let listed = |query| owner.http(&format!("GET /v1/roles{query}"), "").1["roles"][0].clone();
+    let (whole, brief) = (listed(""), listed("?candidates=false"));
+    assert_eq!((&whole["candidates"], &brief["candidates"]), (&json!(["m1", "m2"]), &json!([])));
+    assert_eq!((&brief["owner"], &brief["job"]["candidates"]), (&json!("m1"), &json!([])));
     assert_eq!(owner.http("POST /v1/roles/job/move", r#"{"to": "m2"}"#).0, 202);
     owner.wait_warning("the move to m2 is stuck");
 }

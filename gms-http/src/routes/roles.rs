@@ -1,15 +1,17 @@
 //! The requests about roles.
 
 use axum::http::StatusCode;
-use gms_api::{Forgotten, MoveAccepted, MoveRequest, Role, Roles, TurnId, convert};
+use gms_api::{Forgotten, MoveAccepted, MoveRequest, Role, Roles, RolesQuery, TurnId, convert};
 
 use super::call::Call;
 use super::members::find;
 use crate::app::in_time;
 use crate::problem::Problem;
 
-pub(super) async fn list(call: Call) -> Result<Roles, Problem> {
-    Ok(convert::roles(&call.app.status().await?, now_ms()))
+pub(super) async fn list(call: Call<RolesQuery>) -> Result<Roles, Problem> {
+    let query = call.query("ask for ?candidates=false, or leave it out")?;
+    let list = if query.candidates == Some(false) { convert::owners } else { convert::roles };
+    Ok(list(&call.app.status().await?, now_ms()))
 }
 
 pub(super) async fn one(Call { app, name, .. }: Call) -> Result<Role, Problem> {
