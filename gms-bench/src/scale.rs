@@ -114,7 +114,7 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
             write_out(args, &machine, &runs)?;
         }
     }
-    print(&report::markdown(&runs))?;
+    print(&report::markdown(&runs, args.patience))?;
     match runs.iter().find(|run| run.system == Contender::Gms && !run.is_sound()) {
         Some(run) => Err(Failure::fault(format!("GMS failed with {} members: see the table", run.members))),
         None => Ok(()),
@@ -131,7 +131,11 @@ fn write_out(args: &ScaleArgs, machine: &Machine, runs: &[Run]) -> Result<(), Fa
         "patience_s": args.patience.as_secs_f64(),
         "runs": runs,
     });
-    let files = [("json", format!("{json}\n")), ("md", report::markdown(runs)), ("svg", report::chart(runs))];
+    let files = [
+        ("json", format!("{json}\n")),
+        ("md", report::markdown(runs, args.patience)),
+        ("svg", report::chart(runs)),
+    ];
     files.into_iter().try_for_each(|(extension, text)| {
         let path = args.out.join("scale").with_extension(extension);
         std::fs::write(&path, text)

@@ -1,5 +1,7 @@
 //! The results of `gms-bench scale` as tables and a chart.
 
+use std::time::Duration;
+
 use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
 
 use super::Contender;
@@ -20,7 +22,7 @@ const COSTS_HEAD: &str = "
 ";
 
 /// The tables, and what follows from them.
-pub(super) fn markdown(runs: &[Run]) -> String {
+pub(super) fn markdown(runs: &[Run], patience: Duration) -> String {
     let mut text = String::from(TIMES_HEAD);
     text.extend(runs.iter().map(times_row));
     text.push_str(COSTS_HEAD);
@@ -32,6 +34,7 @@ pub(super) fn markdown(runs: &[Run]) -> String {
     text.extend(estimate(runs).map(|cost| cost_row(ESTIMATED, "GMS seed, **estimated**", cost)));
     text.push('\n');
     text.extend(runs.iter().filter(|run| run.system == Contender::Gms).filter_map(|run| summary(run, runs)));
+    text.push_str(&format!("- \"Not in time\" means not within {}.\n", time(patience.as_secs_f64())));
     text
 }
 
@@ -114,7 +117,9 @@ mod tests {
     #[test]
     fn the_estimate_extends_two_large_clusters() {
         let runs = [run(100, 50.0), run(500, 6.0), run(1000, 11.0)];
-        assert!(markdown(&runs).contains("| 10000 | GMS seed, **estimated** | 101.00 | – | – | 4.0 |"));
+        let text = markdown(&runs, Duration::from_secs(30));
+        assert!(text.ends_with("not within 30.0 s.\n"), "{text}");
+        assert!(text.contains("| 10000 | GMS seed, **estimated** | 101.00 | – | – | 4.0 |"));
         assert!(estimate(&runs[..2]).is_none());
     }
 
