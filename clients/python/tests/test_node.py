@@ -37,11 +37,13 @@ class Node(Case):
         self.assertTrue(self.is_free(client))
 
     def test_it_renews_and_leaves_a_frozen_member(self):
-        m1, m2 = self.pair(T)
+        # The role moves on 3/8 of the timeout after the job has stopped, and the test must look before that.
+        timeout = 4 * T
+        m1, m2 = self.pair(timeout)
         client = self.client(m1)
         node = self.node(f"{m2.at},{m1.at}")
         token = int(node.line().removeprefix("started "))
-        time.sleep(1.5 * T)
+        time.sleep(1.5 * timeout)
         self.assertEqual(client.owner(self.job).token, token)
         m2.process.freeze()
         self.assertEqual(node.line(), f"stopped {token}")

@@ -1,8 +1,10 @@
 //! `gms lock` behaves as `flock` does, and stops its program when the lock is lost.
 
+use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::process::ExitStatusExt as _;
+use std::path::PathBuf;
 use std::time::Instant;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -54,6 +56,14 @@ fn a_suspended_waiter_queues_again() {
     host.program(0);
     let mut waiter = host.spawn("gms lock x --at unix:b.sock --timeout 2s true");
     host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1] == "b");
+    // The cluster may list the waiter before it has read its member's answer. Stopped then, it would rightly give up
+    // after --timeout. Each request has its own connection, so a new one shows that it has the answer.
+    let open_files = || -> BTreeSet<PathBuf> {
+        let descriptors = std::fs::read_dir(format!("/proc/{}/fd", waiter.0.id())).unwrap().flatten();
+        descriptors.filter_map(|descriptor| descriptor.path().read_link().ok()).collect()
+    };
+    let before = open_files();
+    wait_until("the waiter asks again", || !open_files().is_subset(&before));
     signal(&waiter, Signal::STOP);
     host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1].is_null());
     signal(&waiter, Signal::CONT);
