@@ -14,7 +14,7 @@ use gms_sim::{Fault, World};
 
 use case::{Case, Cluster, Cut, T};
 
-/// Runs about `sample` of the cases, each at another phase of the heartbeats.
+/// Runs about `sample` of the cases, each at another phase of the heartbeats. Some run again beside locks.
 #[expect(clippy::print_stdout, reason = "the sweep says how much it covered")]
 fn sweep(cases: Vec<Case>, sample: usize) {
     let with_kills = cases.into_iter().flat_map(|case| {
@@ -27,9 +27,14 @@ fn sweep(cases: Vec<Case>, sample: usize) {
     cases.truncate(sweep::short_or_full(sample, all));
     let (mut gaps, mut failures) = (Vec::new(), Vec::new());
     for (number, case) in &cases {
-        match case.run(T / 5 * (number % 17) / 17) {
-            Ok(gap) => gaps.push(gap),
-            Err(why) => failures.push(format!("case {number}: {why}: {case:?}")),
+        let wait = T / 5 * (number % 17) / 17;
+        let busy =
+            (number % 8 == 0).then(|| case.run_beside_locks(wait).map_err(|why| why + " beside locks"));
+        for result in [case.run(wait)].into_iter().chain(busy) {
+            match result {
+                Ok(gap) => gaps.push(gap),
+                Err(why) => failures.push(format!("case {number}: {why}: {case:?}")),
+            }
         }
     }
     println!("ran {} of {all} cases; longest time without an owner: {:?}", cases.len(), gaps.iter().max());

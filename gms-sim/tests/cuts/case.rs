@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gms_core::Token;
 use gms_sim::network::{Host, Link, StreamMode};
-use gms_sim::{Fault, Scenario, World, invariants};
+use gms_sim::{Fault, Scenario, Takes, World, invariants};
 
 pub(crate) const T: Duration = Duration::from_secs(1);
 const ROLE: &str = "r0";
@@ -132,7 +132,19 @@ impl Case {
 
     /// Returns the longest time without an owner, or what went wrong.
     pub(crate) fn run(&self, wait: Duration) -> Result<Duration, String> {
+        self.judge(self.begin(wait))
+    }
+
+    /// The same while a seed of the majority takes ten locks in each T, so that one view follows another.
+    pub(crate) fn run_beside_locks(&self, wait: Duration) -> Result<Duration, String> {
         let mut world = self.begin(wait);
+        let host =
+            (0..self.cluster.seeds).find(|host| self.is_with_majority(*host)).expect("a majority is left");
+        world.inflict(Fault::Client { host, takes: Takes::NewLocks, hold: Some(T / 10) });
+        self.judge(world)
+    }
+
+    fn judge(&self, mut world: World) -> Result<Duration, String> {
         let kill = self.kill_after.map(|after| (after, self.cluster.owner));
         let gap = follow(&mut world, |host| self.is_with_majority(host), kill)?;
         if kill.is_none() {
