@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::host::{Host, T, both_ways, signal};
-use super::scene::{Files as _, say};
+use super::scene::{Files as _, expect_end, say};
 use super::{only_child, wait_until};
 use crate::support::free_addr;
 
@@ -71,13 +71,16 @@ fn an_interrupted_run_is_tried_three_times() {
 #[test]
 fn a_stopped_run_repeats_whatever_its_code() {
     let host = Host::start();
-    // The program handles the signal, and ends before `gms` gets its own.
+    // The program handles the signal, and ends before `gms` sees its own.
     let program = PROGRAM.replace("'echo", r#"'trap "exit 20" TERM; echo"#);
     let lead = format!("gms lead x --at $GMS_AT {} {program}", once_soon());
     let first = host.spawn(&lead);
     let (program, _) = host.program(0);
+    [Signal::STOP, Signal::TERM].into_iter().for_each(|sent| signal(&first, sent));
+    let inner_guardian = only_child(Pid::from_child(&first.0)).and_then(only_child).unwrap();
     kill_process(program, Signal::TERM).unwrap();
-    signal(&first, Signal::TERM);
+    expect_end(inner_guardian);
+    signal(&first, Signal::CONT);
     let _second = host.spawn(&lead);
     assert_eq!(runs(&host, 2)[1].1, 2);
 }
