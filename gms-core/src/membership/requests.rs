@@ -226,6 +226,7 @@ impl OwnRequests {
         self.retry_at = (!self.open.is_empty()).then(|| facts.now + facts.timing().retry_interval());
         let asks_all = self.all_at.is_some_and(|at| at <= facts.now);
         self.all_at = self.all_at.filter(|_| !asks_all && !self.open.is_empty()).or(self.retry_at);
+        self.retry_at = self.retry_at.min(self.all_at);
         for to in facts.view.office().map(|m| m.id).filter(|id| asks_all || *id == coordinator) {
             self.ask(facts, to, out);
         }

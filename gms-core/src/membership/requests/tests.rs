@@ -92,6 +92,7 @@ fn steady_views_keep_no_request_from_the_holders() {
         facts = without(&facts, &[], 1);
         requests.handle_view_installed(facts.at(now));
         assert_eq!(asked(&mut requests, &facts, 0), all_to_each(to, &[leave(1)]), "at {now}");
+        assert_eq!(requests.poll_timeout(), Some(at((now + 100) / 200 * 200 + 100)), "at {now}");
     }
 }
 
