@@ -156,8 +156,9 @@ impl Guardian {
             // After SIGTERM the whole tree gets its time: a script may end long before its worker.
             if let Some(code) = self.code.filter(|_| owes_term) {
                 // A service manager may have signalled all processes at once. Then the member's stop is on its way.
-                let was_signalled = matches!(code - 128, SIGINT | SIGTERM);
-                let linger = if was_signalled { linger.max(caller::SIGNAL_LAG) } else { linger };
+                // A script may trap the signal and exit with any code, so only another signal rules that out.
+                let may_stop = code <= 128 || matches!(code - 128, SIGINT | SIGTERM);
+                let linger = if may_stop { linger.max(caller::SIGNAL_LAG) } else { linger };
                 lingers_until = lingers_until.min(now + linger);
                 if now >= lingers_until {
                     return member.notify(Notice::Leftovers);

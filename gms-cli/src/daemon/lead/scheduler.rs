@@ -92,8 +92,9 @@ impl<'a> Scheduler<'a> {
         Ok(match run::once(self.job, standby, turn, &variables, turn.ended()).await? {
             Ended::ByItself(code) => {
                 // Ctrl-C and some service managers signal the program together with this process. It may handle
-                // the signal and exit with a code of its own.
-                let was_stopped = code != 0 && timeout(SIGNAL_LAG, caller.stopped()).await.is_ok();
+                // the signal and exit with a code of its own. A success is reported without delay.
+                let was_stopped =
+                    caller.is_stopped() || code != 0 && timeout(SIGNAL_LAG, caller.stopped()).await.is_ok();
                 ((!was_stopped).then_some(Outcome::Exited(code)), Some(code))
             }
             Ended::TimedOut => (Some(Outcome::TimedOut), Some(run::TIMED_OUT)),

@@ -69,7 +69,7 @@ fn an_interrupted_run_is_tried_three_times() {
 }
 
 #[test]
-fn a_stopped_run_repeats_whatever_its_code() {
+fn a_run_that_handles_the_stop_repeats() {
     let host = Host::start();
     // The program handles the signal, and ends before `gms` sees its own.
     let program = PROGRAM.replace("'echo", r#"'trap "exit 20" TERM; echo"#);

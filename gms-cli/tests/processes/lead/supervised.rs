@@ -1,12 +1,13 @@
 //! A program behaves under `gms lead` and `gms lock` as under any other supervisor.
 
 use std::io::Write as _;
+use std::time::{Duration, Instant};
 
 use rustix::process::{Signal, kill_process};
 
 use super::host::{Host, both_ways, signal};
-use super::scene::{Files as _, works};
-use super::{is_running, pid};
+use super::pid;
+use super::scene::{Files as _, expect_end, works};
 use crate::jobs::expect;
 
 #[test]
@@ -42,23 +43,20 @@ fn signals_reach_the_program() {
     });
 }
 
-/// As with systemd's default `KillMode`, which signals all processes at once.
+/// systemd's default `KillMode` signals all processes at once, and the script may end before `gms` notices.
 #[test]
 fn a_worker_outlasts_its_signalled_script() {
-    both_ways(|host, lead| {
-        let worker = r#"sh -c "trap \"sleep 0.5; echo worker done; exit\" TERM; $WORK""#;
-        let mut job =
-            host.spawn(&format!("{} --exit -- sh -c 'echo $$ > script; {worker}; true'", lead("b")));
-        host.program(0);
-        let script = pid(host.read("script").trim());
-        kill_process(script, Signal::TERM).unwrap();
-        while is_running(script) {
-            std::thread::yield_now();
-        }
-        signal(&job, Signal::TERM);
-        job.ended();
-        assert!(host.read("log").contains("worker done"));
-    });
+    let host = Host::start();
+    for (n, trap) in ["", r#"trap "exit 0" TERM;"#].into_iter().enumerate() {
+        let program = format!(r#"sh -c '{trap} echo $$ > script; sh -c "$WORK" & wait'"#);
+        let _job = host.spawn(&format!("gms lead x{n} --at $GMS_AT --exit -- {program}"));
+        let (worker, _) = host.program(n);
+        let signalled = Instant::now();
+        kill_process(pid(host.read("script").trim()), Signal::TERM).unwrap();
+        expect_end(worker);
+        // A stall only makes this longer.
+        assert!(signalled.elapsed() >= Duration::from_millis(200), "no time for the stop to arrive");
+    }
 }
 
 #[test]
