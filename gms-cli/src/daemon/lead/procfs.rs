@@ -9,12 +9,14 @@ use rustix::process::{Pid, getpid, test_kill_process};
 
 /// Some fields of `proc_pid_stat(5)`.
 pub(super) struct Stat {
-    is_zombie: bool,
+    pub(super) is_zombie: bool,
+    /// Whether it was started as `/proc/self/exe`, as guardians are. Unlike the arguments, this outlives the process.
+    pub(super) is_self_exe: bool,
     pub(super) is_suspended: bool,
     parent: u64,
     /// It reads 0 if the group began outside this container, where `getpgid` of `rustix` would panic.
     pub(super) group: u64,
-    session: u64,
+    pub(super) session: u64,
     pub(super) has_terminal: bool,
     pub(super) is_in_foreground: bool,
     threads: u64,
@@ -34,6 +36,7 @@ impl Stat {
         let has_terminal = *fields.get(4)? != "0";
         Some(Self {
             is_zombie,
+            is_self_exe: stat.contains(" (exe) "),
             is_suspended: fields.first() == Some(&"T"),
             has_terminal,
             is_in_foreground: fields.get(5) == fields.get(2),
@@ -54,14 +57,6 @@ pub(super) fn has_ended(pid: Pid) -> bool {
         // `/proc` may hide the processes of other users.
         None => test_kill_process(pid) == Err(Errno::SRCH),
     }
-}
-
-/// The children that have ended in another session. They were adopted, because `gms` starts none there.
-pub(super) fn detached_zombies() -> Vec<Pid> {
-    let (Ok(mut children), Some(ours)) = (Children::look(), Stat::of(getpid())) else { return Vec::new() };
-    let mut found = children.take(getpid());
-    found.retain(|child| Stat::of(*child).is_some_and(|its| its.is_zombie && its.session != ours.session));
-    found
 }
 
 /// Those of `signals` that this process does not ignore. Catching the others would undo `nohup` for the program.

@@ -9,6 +9,8 @@ use tokio::process::Command;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use crate::daemon::lead::reap_after_hooks;
+
 /// Events that wait for the program.
 const QUEUE_EVENTS: usize = 256;
 /// How long one run may take before it is killed, so that a hung one does not silence all that follow.
@@ -39,6 +41,7 @@ impl OnEvent {
                         tracing::warn!(program = %program.display(), "on-event program killed after 30 s")
                     }
                 }
+                reap_after_hooks();
             }
         });
         Self { queue, lost: 0, runner }

@@ -9,15 +9,19 @@ use super::scene::{Files as _, expect_end};
 use super::{is_running, wait_until};
 
 #[test]
-fn what_a_check_detaches_is_reaped() {
+fn what_checks_and_hooks_detach_is_reaped() {
     let host = Host::start();
-    let check = r#"setsid -f sh -c "echo \$\$ >> detached"; sleep 0.05"#;
-    let _job = host.spawn(&format!(
-        "gms lead x --at $GMS_AT --health-interval 100ms --health-cmd '{check}' -- sleep 1000"
-    ));
-    host.wait_for("detached", "\n");
-    let first = format!("/proc/{}", host.read("detached").lines().next().unwrap());
-    wait_until("it is no zombie", || !Path::new(&first).exists());
+    let check = "--health-interval 100ms --health-cmd";
+    let cases = [("setsid", check), ("timeout 9", check), ("setsid", "--on-event"), ("env", "--on-event")];
+    for (n, (wrapper, flag)) in cases.into_iter().enumerate() {
+        let script = format!("#!/bin/sh\n({wrapper} sleep 0.01 & echo $! >> detached{n}); sleep 0.1\n");
+        host.expect(&format!("echo '{script}' > leak{n}; chmod +x leak{n}"), 0, "");
+        let _job =
+            host.spawn(&format!("{} {flag} ./leak{n} -- false", host.lead_as_member(&format!("b{n}"))));
+        host.wait_for(&format!("detached{n}"), "\n");
+        let first = format!("/proc/{}", host.read(&format!("detached{n}")).lines().next().unwrap());
+        wait_until(&format!("{wrapper} under {flag} is no zombie"), || !Path::new(&first).exists());
+    }
 }
 
 #[test]

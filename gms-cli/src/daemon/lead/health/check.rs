@@ -12,7 +12,7 @@ use tokio::process::{Child, ChildStderr, ChildStdin, Command};
 use tokio::time::sleep;
 
 use crate::daemon::executable;
-use crate::daemon::lead::{guardian, procfs, tree};
+use crate::daemon::lead::{guardian, orphans, tree};
 
 /// How much of a check's error output goes into the log.
 const STDERR_BYTES_MAX: u64 = 500;
@@ -53,6 +53,8 @@ async fn exit_code(
     timeout: Duration,
     stderr: &mut Vec<u8>,
 ) -> io::Result<Option<i32>> {
+    // What an earlier check has detached was neither below its shell nor in its group.
+    orphans::reap_after_checks();
     let mut command = Command::new("/bin/sh");
     // The supervisor tells checks from the program's orphans by these variables.
     command
@@ -113,10 +115,6 @@ impl Check {
         }
         while waitpgid(self.group, WaitOptions::NOHANG).is_ok() {
             sleep(REAP_AGAIN).await;
-        }
-        // What this or an earlier check has detached is neither below the shell nor in its group.
-        for pid in procfs::detached_zombies() {
-            let _ = waitpid(Some(pid), WaitOptions::NOHANG);
         }
     }
 }
