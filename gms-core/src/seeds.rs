@@ -75,8 +75,8 @@ impl SeedName {
         (host, port.parse().unwrap_or(DEFAULT_PORT))
     }
 
-    /// Whether it means another host on each host.
-    pub(crate) fn is_loopback(&self) -> bool {
+    /// Whether it is `localhost` or a loopback address, which each host takes for itself.
+    pub fn is_loopback(&self) -> bool {
         self.address().map_or_else(|| self.host_and_port().0 == "localhost", |addr| addr.ip().is_loopback())
     }
 

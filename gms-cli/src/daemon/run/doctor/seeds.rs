@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use gms_core::protocol::message::ClusterInfo;
+use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::SendFailure;
 
 use super::ask::{Heard, Question};
@@ -97,10 +98,9 @@ pub(super) fn outdated_join(args: &RunArgs) -> Option<Finding> {
 }
 
 /// What to think of a seed whose list is more than one step from this member's.
-fn other_seeds(args: &RunArgs, about: String, info: &ClusterInfo) -> Finding {
-    let is_alone_there =
-        info.seeds.names().iter().any(|name| name.address().is_some_and(|at| at.ip().is_loopback()))
-            && !args.join.iter().any(|name| name.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_loopback()));
+fn other_seeds(args: &RunArgs, own: &SeedList, about: String, info: &ClusterInfo) -> Finding {
+    let has_loopback = |list: &SeedList| list.names().iter().any(SeedName::is_loopback);
+    let is_alone_there = has_loopback(&info.seeds) && !has_loopback(own);
     let works = !is_alone_there && info.membership.as_ref().is_some_and(|membership| !membership.isolated);
     let (grade, what, next) = match settings::stored_seeds(args) {
         Ok(Some(_)) => (
@@ -202,7 +202,7 @@ fn answer(args: &RunArgs, question: &Question, name: &str, heard: &Heard) -> Fin
         return problem(what, String::from("give both the same --cluster, or name another seed"));
     }
     if !info.seeds.is_near(&question.seeds) {
-        return other_seeds(args, about, info);
+        return other_seeds(args, &question.seeds, about, info);
     }
     let closed = |works: &str, fails: &str| {
         let what = format!("answers over {works}, but not over {fails}");
