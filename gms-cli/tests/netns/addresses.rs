@@ -204,11 +204,10 @@ fn a_member_without_streams_sends_clients_away() {
     site.start(1..=3);
     site.until_whole(&[1, 2, 3]);
     site.expect(3, "lock -w 30s x true", 0, "");
-    let rules = "tcp dport 7790 drop; tcp sport 7790 drop;";
-    site.shell(
-        3,
-        &format!("nft 'table inet t {{ chain c {{ type filter hook input priority 0; {rules} }}; }}'"),
-    );
+    for hook in ["input", "output"] {
+        let chain = format!("type filter hook {hook} priority 0; tcp dport 7790 drop; tcp sport 7790 drop;");
+        site.shell(3, &format!("nft 'table inet cut {{ chain {hook} {{ {chain} }}; }}'"));
+    }
     site.expect(3, "lock -w 8s y true", 69, "can't reach a majority");
 }
 
