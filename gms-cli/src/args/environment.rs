@@ -33,6 +33,29 @@ fn is_set(variable: impl AsRef<OsStr>) -> bool {
     std::env::var_os(variable).is_some_and(|value| !value.is_empty())
 }
 
+/// Warnings about variables that look like a setting with a typing mistake. A misspelt schedule runs its job at once.
+pub(super) fn misspelt(command: &Command) -> Vec<String> {
+    let known = variables(command);
+    let names = std::env::vars_os()
+        .filter(|(_, value)| !value.is_empty())
+        .filter_map(|(name, _)| name.into_string().ok());
+    let warn = |name: String| {
+        // Other programs, and Kubernetes, set variables with this prefix too. So only near misses count.
+        let is_near = |known: &&&str| strsim::damerau_levenshtein(&name, known) <= known.len() / 12 + 1;
+        let meant = known.iter().find(is_near)?;
+        Some(format!("{name} is no setting, and has no effect: did you mean {meant}?"))
+    };
+    names
+        .filter(|name| name.starts_with("GMS_") && !known.contains(&name.as_str()))
+        .filter_map(warn)
+        .collect()
+}
+
+fn variables(command: &Command) -> Vec<&str> {
+    let own = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str());
+    own.chain(command.get_subcommands().flat_map(variables)).collect()
+}
+
 /// The failure, which begins with the variable instead of the flag if the wrong value came from there.
 pub(crate) fn blame(failure: Failure) -> Failure {
     let variable = variable(&super::command(), &failure.sentence, &arguments());

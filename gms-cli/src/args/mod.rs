@@ -72,6 +72,7 @@ impl Cli {
             .map_err(|error| Misread::Args(environment::blame_usage(error, &command)))?;
         lead::refuse_idle_flags(&mut command, &matches).map_err(Misread::Args)?;
         warnings.extend(retired::warnings(&matches));
+        warnings.extend(environment::misspelt(&command));
         let mut cli = Self::from_arg_matches_mut(&mut matches)
             .map_err(|error| Misread::Args(error.format(&mut command)))?;
         warnings.extend(lists::split(&mut cli.command));

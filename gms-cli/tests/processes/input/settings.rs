@@ -83,3 +83,18 @@ fn an_empty_variable_leaves_its_setting_usable() {
         assert_has(&says(folder.command(command).env("GMS_MEMBER_TIMEOUT", ""), code), " 1ms");
     }
 }
+
+#[test]
+fn a_misspelt_variable_is_named() {
+    let folder = Folder::new();
+    let warnings = |variables: &[&str]| {
+        let mut command = folder.command("config init");
+        let output = crate::support::finish(command.envs(variables.iter().map(|name| (name, "1"))));
+        String::from_utf8(output.stderr).unwrap()
+    };
+    assert_has(&warnings(&["GMS_SCHEDUEL"]), "did you mean GMS_SCHEDULE?");
+    assert_has(&warnings(&["GMS_TIMEZONE"]), "did you mean GMS_TIME_ZONE?");
+    let given_to_programs =
+        ["GMS_ROLE", "GMS_TOKEN", "GMS_ATTEMPT", "GMS_SCHEDULED_AT", "GMS_EVENT", "GMS_CHECK"];
+    assert_eq!(warnings(&given_to_programs) + &warnings(&["GMS_PORT", "GMS_HTTP_TOKEN"]), "");
+}
