@@ -98,6 +98,9 @@ class Package(Case):
         host.sh("touch /etc/gms/jobs/probe.conf")
         self.assertFalse(host.can("systemctl start gms-job@probe"))
         self.until(lambda: "COMMAND: set it in /etc/gms/jobs/probe.conf" in host.log())
+        host.sh("printf 'COMMAND=date\\nGMS_SCHEDULE=often\\n' >/etc/gms/jobs/probe.conf")
+        host.can("systemctl restart gms-job@probe")
+        self.until(lambda: host.show("gms-job@probe", "ActiveState") == "failed")
         command = "(id -un; cat /proc/self/oom_score_adj /etc/gms/key) >new; mv new seen; sleep 1000"
         host.sh(f"echo 'COMMAND={command}' >/etc/gms/jobs/probe.conf; systemctl restart gms-job@probe")
         self.until(host.can, "test -e /var/lib/gms-job/probe/seen")

@@ -25,7 +25,7 @@ pub(crate) struct ConfigArgs {
 #[derive(Subcommand, Debug)]
 pub(crate) enum ConfigCommand {
     /// Check a file, and the files that it names
-    #[command(after_help = "Example:\n  gms config check /etc/gms.toml")]
+    #[command(after_help = "Example:\n  gms config check /etc/gms/gms.toml")]
     Check {
         #[command(flatten)]
         which: ConfigFileArgs,

@@ -8,7 +8,7 @@ const EXAMPLES: &str = "\
 Examples:
   gms doctor
   gms doctor --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
-  gms doctor --config /etc/gms.toml --json
+  gms doctor --config /etc/gms/gms.toml --json
 
 It takes the settings of `gms run`, also from gms.toml and from variables. Run
 it on each host, before or while a member runs there. It changes nothing.

@@ -11,7 +11,7 @@ pub(super) fn explain(args: &RunArgs, misfit: Misfit) -> (String, &'static str) 
         Misfit::Key if access::is_open(args) => {
             return (
                 "needs a key, and gms doctor was given none".into(),
-                "add --key with the cluster's key file",
+                "add --key with the cluster's key file, or the member's settings, such as --config /etc/gms/gms.toml",
             );
         }
         Misfit::Certificate if access::is_open(args) => {
