@@ -29,7 +29,7 @@ mod turns;
 mod wishes;
 
 pub(crate) use absence::UNASKED;
-pub(crate) use assignment::assign;
+pub(crate) use assignment::{assign, has_idle_role};
 pub use candidacy::{Candidacy, Report, Unfit};
 pub use contest::ScheduleConflict;
 pub(crate) use keeper::Keeper;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::event::ExclusionCause;
 use crate::facts::Facts;
+use crate::member::MemberId;
 use crate::quorum;
 
 use super::seed_table::SeedTable;
@@ -51,6 +52,18 @@ pub(crate) fn reason(
     let has_failed = !has_joined && view.number() == 1 && alone_for >= timing.member_timeout * 2;
     let is_hopeless = has_failed || is_stuck && is_majority_up_without_view(facts, seeds);
     is_hopeless.then_some(ExclusionCause::MajorityElsewhere)
+}
+
+/// Whether a new cluster could decide what this view can't: the holders that vote are a majority only together with the free
+/// processes at other seats, which no view can admit. Holders without streams cause this, because their datagrams keep all in contact.
+//= docs/protocol.md#st-6
+pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[MemberId]) -> bool {
+    planted!(NeverLetsGo => return false);
+    let view = &facts.view;
+    let voters = view.seats_of(|id| facts.is_me(id) || !silent_voters.contains(id));
+    let occupants = seeds.occupants(facts.now, facts.timing());
+    let free = occupants.filter(|o| o.info.membership.is_none() && !view.is_holder(&o.info.sender)).count();
+    !quorum::is_majority(voters, view.seats()) && quorum::is_majority(voters + free, view.seats())
 }
 
 /// Whether processes without contact answer from a majority of seats, while those of them that hold seats in this view are none.

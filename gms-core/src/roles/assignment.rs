@@ -101,6 +101,14 @@ pub(super) fn waiting_roles(facts: &Facts, change: &Change, keeper: &Keeper) -> 
     facts.view.roles().iter().map(|role| &role.name).chain(&new).filter(waits).cloned().collect()
 }
 
+/// Whether nobody works on a role that some member wants. Unlike in [`waiting_roles`], that member may be isolated.
+pub(crate) fn has_idle_role(facts: &Facts, change: &Change, keeper: &Keeper) -> bool {
+    let next = Next::new(facts, change, keeper);
+    let new = next.new_roles();
+    let mut names = facts.view.roles().iter().map(|role| &role.name).chain(&new);
+    names.any(|name| next.fate(name) != Fate::Stays && next.records.iter().any(|m| next.suits(m, name)))
+}
+
 /// What the next view will know: the records of those who stay, and how many shards each group has. Joiners have no view yet in which
 /// they could own anything.
 struct Next<'a> {

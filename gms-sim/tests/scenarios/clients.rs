@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gms_sim::network::Link;
+use gms_sim::network::{Link, StreamMode};
 use gms_sim::run::Outcome;
 use gms_sim::{Fault, Scenario, Step, Takes, Work};
 
@@ -124,6 +124,32 @@ fn busy_locks_keep_no_role_from_its_candidate() {
                 began.is_some_and(|began| began < seconds(4 + 3)),
                 "{began:?} for client {candidate}, {hold:?}"
             );
+        }
+    }
+}
+
+/// The view needs the vote of a seed that has no streams, and its datagrams keep everybody in contact.
+#[test]
+//= docs/protocol.md#st-6
+fn a_restarted_seed_outvotes_one_without_streams() {
+    let link = Link { streams: StreamMode::Hang, ..Link::default() };
+    for seeds in 3..=5 {
+        for (mute, restarted) in (0..3).flat_map(|mute| [1, 2].map(|step| (mute, (mute + step) % 3))) {
+            let is_mute = |host: usize| host == mute || seeds == 5 && host == 4;
+            let pairs = (0..7).flat_map(|from| (0..7).map(move |to| (from, to)));
+            let pairs = pairs.filter(|(from, to)| from != to && (is_mute(*from) || is_mute(*to)));
+            let mut faults = vec![keeps(0, 5, Takes::Role), keeps(2, 6, Takes::Role)];
+            faults.extend(pairs.map(|(from, to)| at(4, Fault::Link { from, to, link: link.clone() })));
+            faults.push(at(5, Fault::Restart { host: restarted, elsewhere: false }));
+            let kill = at(10, Fault::KillClients { host: 5, proof: true });
+            for faults in [faults.clone(), [faults, vec![kill]].concat()] {
+                let outcome = run(Scenario { seeds, member_timeout: seconds(1), ..scenario(7, 16, faults) });
+                let all = outcome.world.look().truth.client_work();
+                let next_starts = all.iter().skip(1).map(|work| work.began).chain([outcome.world.now()]);
+                let gap = all.iter().zip(next_starts).map(|(work, next)| next.since(work.ends)).max();
+                let case = format!("{seeds} seeds, m{mute} without streams, m{restarted} restarted");
+                assert!(gap.is_some_and(|gap| gap < seconds(3)), "{gap:?} without an owner: {case}");
+            }
         }
     }
 }

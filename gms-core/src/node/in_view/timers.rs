@@ -1,7 +1,10 @@
 //! What a member does by time alone, and when it is due next.
 
-use crate::membership::succession;
+use crate::event::ExclusionCause;
+use crate::member::MemberId;
+use crate::membership::{letting_go, succession};
 use crate::outbox::Outbox;
+use crate::roles;
 use crate::time::Timestamp;
 use crate::timer::{Earliest, WakeReason};
 use crate::view::Change;
@@ -38,6 +41,9 @@ impl InView {
         }
         self.seeds.look_around(&self.facts, out);
         self.consider_letting_go();
+        if let Some(silent_voters) = self.agreement.missing_voters(&self.facts) {
+            self.let_go_if_wedged(&silent_voters);
+        }
         self.health.handle_timeout(&self.facts, out);
         self.agreement.fence_votes.handle_timeout(&self.facts, out);
         self.catch_up.handle_timeout(&self.facts, out);
@@ -72,9 +78,24 @@ impl InView {
         let facts = &self.facts;
         if facts.view.is_holder(&facts.me.id) {
             self.roles.absences.report_owners(facts, out);
-            let updated = self.requests.updates().cloned().collect();
-            let asked = Change { updated, ..Change::empty(&facts.view, facts.me.id) };
+            let asked = self.asked_records();
             self.roles.look(facts, &asked, self.agreement.acceptor.accepted().map(|vote| vote.since));
+        }
+    }
+
+    /// A change with the new records that members have asked for.
+    fn asked_records(&self) -> Change {
+        let updated = self.requests.updates().cloned().collect();
+        Change { updated, ..Change::empty(&self.facts.view, self.facts.me.id) }
+    }
+
+    /// Gives up a view that can't be changed. A new cluster ends all turns, so the view stays while every role has a working owner.
+    fn let_go_if_wedged(&mut self, silent_voters: &[MemberId]) {
+        let facts = &self.facts;
+        if letting_go::is_wedged(facts, &self.seeds, silent_voters)
+            && roles::has_idle_role(facts, &self.asked_records(), &self.roles)
+        {
+            self.end.get_or_insert(End::Excluded(facts.view.id(), ExclusionCause::MajorityElsewhere));
         }
     }
 
