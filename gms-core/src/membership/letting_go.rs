@@ -70,7 +70,12 @@ pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[Membe
 fn is_majority_up_without_view(facts: &Facts, seeds: &SeedTable) -> bool {
     let view = &facts.view;
     let is_alone = |info: &crate::message::ClusterInfo| info.membership.as_ref().is_none_or(|m| m.isolated);
-    let up: Vec<_> = seeds.occupants(facts.now, view.timing()).filter(|o| is_alone(o.info)).collect();
+    // A holder that answers on streams alone will never give this member contact.
+    let is_mute = |id: &MemberId| {
+        facts.contacts.get(id).is_some_and(|record| !record.is_heard(facts.now, view.timing().member_timeout))
+    };
+    let occupants = seeds.occupants(facts.now, view.timing());
+    let up: Vec<_> = occupants.filter(|o| is_alone(o.info) && !is_mute(&o.info.sender)).collect();
     let is_ours = |o: &&super::seed_table::Occupant<'_>| {
         o.info.membership.as_ref().is_some_and(|m| m.cluster == view.cluster())
             && view.is_holder(&o.info.sender)

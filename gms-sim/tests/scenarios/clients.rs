@@ -153,3 +153,30 @@ fn a_restarted_seed_outvotes_one_without_streams() {
         }
     }
 }
+
+/// The first seed shares a view with too few others. They vote over streams, and never get contact.
+#[test]
+//= docs/protocol.md#st-6
+fn a_seed_without_datagrams_starves_no_majority() {
+    // No datagram fits into one byte, and streams have a limit of their own.
+    let link = Link { mtu: Some(1), ..Link::default() };
+    for (seeds, seed) in [3, 5].into_iter().flat_map(|seeds| (0..16).map(move |seed| (seeds, seed))) {
+        let (early, late) = (1..=seeds / 2, seeds / 2 + 1..seeds);
+        let pairs = (1..seeds).flat_map(|other| [(0, other), (other, 0)]);
+        let mut faults = vec![keeps(0, 1, Takes::Role)];
+        faults.extend(late.clone().map(|host| at(2, Fault::Crash { host })));
+        faults.extend(pairs.map(|(from, to)| at(3, Fault::Link { from, to, link: link.clone() })));
+        // In half of the runs, it founds that view with them.
+        faults.extend(
+            early.filter(|_| seed % 2 == 0).map(|host| at(4, Fault::Restart { host, elsewhere: false })),
+        );
+        faults.extend(late.map(|host| at(6, Fault::Start { host })));
+        let outcome =
+            run(Scenario { seeds, seed, member_timeout: seconds(1), ..scenario(seeds, 16, faults) });
+        let began = work(&outcome, 0).get(1).map(|work| work.began.since(outcome.world.look().began));
+        assert!(
+            began.is_some_and(|began| began < seconds(6 + 3)),
+            "{began:?} with {seeds} seeds, run {seed}"
+        );
+    }
+}
