@@ -70,18 +70,19 @@ pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[Membe
 fn is_majority_up_without_view(facts: &Facts, seeds: &SeedTable) -> bool {
     let view = &facts.view;
     let is_alone = |info: &crate::message::ClusterInfo| info.membership.as_ref().is_none_or(|m| m.isolated);
-    // A holder that answers on streams alone will never give this member contact.
+    let is_ours = |info: &crate::message::ClusterInfo| {
+        info.membership.as_ref().is_some_and(|m| m.cluster == view.cluster()) && view.is_holder(&info.sender)
+    };
     let is_mute = |id: &MemberId| {
         facts.contacts.get(id).is_some_and(|record| !record.is_heard(facts.now, view.timing().member_timeout))
     };
-    let occupants = seeds.occupants(facts.now, view.timing());
-    let up: Vec<_> = occupants.filter(|o| is_alone(o.info) && !is_mute(&o.info.sender)).collect();
-    let is_ours = |o: &&super::seed_table::Occupant<'_>| {
-        o.info.membership.as_ref().is_some_and(|m| m.cluster == view.cluster())
-            && view.is_holder(&o.info.sender)
-    };
-    let ours = up.iter().filter(is_ours).count() + 1;
-    quorum::is_majority(up.len() + 1, view.seats()) && !quorum::is_majority(ours, view.seats())
+    let up = || seeds.occupants(facts.now, view.timing()).map(|o| o.info).filter(|info| is_alone(info));
+    let ours = up().filter(|info| is_ours(info)).count() + 1;
+    let others = up().filter(|info| !is_ours(info)).count();
+    // Holders that answer on streams alone never give contact, so the rest may have to go on without them.
+    let audible = ours - up().filter(|info| is_ours(info) && is_mute(&info.sender)).count();
+    let is_majority = |seats| quorum::is_majority(seats, view.seats());
+    [ours, audible].into_iter().any(|ours| is_majority(ours + others) && !is_majority(ours))
 }
 
 /// Whether another process answers at the name of this member's own seat.
