@@ -95,7 +95,7 @@ impl InView {
         if letting_go::is_wedged(facts, &self.seeds, silent_voters)
             && roles::has_idle_role(facts, &self.asked_records(), &self.roles)
         {
-            self.end.get_or_insert(End::Excluded(facts.view.id(), ExclusionCause::MajorityElsewhere));
+            self.end.get_or_insert_with(|| End::Excluded(facts.view.id(), ExclusionCause::MajorityElsewhere));
         }
     }
 
