@@ -24,7 +24,7 @@ pub fn roles(status: &Status, now_ms: u64) -> Roles {
     all
 }
 
-/// The same without candidates, whose number is that of the roles times that of the members.
+/// The same without candidates. Each shard would list every member that shares its group.
 pub fn owners(status: &Status, now_ms: u64) -> Roles {
     let is_stale = status.is_stale();
     let roles = status.view.iter().flat_map(|view| {

@@ -20,7 +20,7 @@ use crate::transport::Carrier;
 
 /// Faults without an end stay for at least so many T after the last change: long enough to see whether an owner stays.
 const LASTING: f64 = 4.5;
-/// A whole cluster stands for so many T between rounds. A seed that has come back votes on removals only after 1.25 T.
+/// How long a healed cluster rests between rounds, in T. A seed that has come back votes on removals only after 1.25 T.
 const CALM: f64 = 1.5;
 /// A member without a vote may stay out for up to 60 T after repeated exclusions. It is restarted after so many.
 const STRAGGLING: f64 = 4.0;
