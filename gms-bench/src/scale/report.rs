@@ -50,9 +50,10 @@ fn times_row(run: &Run) -> String {
     let formed = run.formed_s.map_or_else(|| format!("not in time: one sees {}", run.fewest_seen), time);
     let Run { members, system, healthy_removed, healthy_isolated, .. } = run;
     let started = time(run.started_s);
-    format!(
-        "| {members} | {system} | {started} | {formed} | {faults} | {healthy_removed}, {healthy_isolated} |\n"
-    )
+    let seeds =
+        if *healthy_isolated > 0 { format!(" (seeds: {})", run.seeds_isolated) } else { String::new() };
+    let harm = format!("{healthy_removed}, {healthy_isolated}{seeds}");
+    format!("| {members} | {system} | {started} | {formed} | {faults} | {harm} |\n")
 }
 
 fn cost_row(members: usize, who: &str, Cost { cpu_ms, packets, bytes, private_mib }: Cost) -> String {
@@ -130,6 +131,12 @@ mod tests {
         assert!(!run.is_sound());
     }
 
+    #[test]
+    fn a_lost_lease_shows_whether_seeds_lost_theirs() {
+        let run = Run { healthy_isolated: 4, seeds_isolated: 1, ..run(10, 1.0) };
+        assert!(times_row(&run).ends_with("| 0, 4 (seeds: 1) |\n"));
+    }
+
     fn run(members: usize, cpu_ms: f64) -> Run {
         Run {
             system: Contender::Gms,
@@ -142,6 +149,7 @@ mod tests {
             member: None,
             healthy_removed: 0,
             healthy_isolated: 0,
+            seeds_isolated: 0,
         }
     }
 }

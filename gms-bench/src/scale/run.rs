@@ -51,6 +51,8 @@ pub(super) struct Run {
     pub(super) healthy_removed: usize,
     /// Healthy members that lost contact with the majority, and so their lease.
     pub(super) healthy_isolated: usize,
+    /// How many of those are seeds.
+    pub(super) seeds_isolated: usize,
 }
 
 impl Run {
@@ -70,6 +72,7 @@ impl Run {
             member: None,
             healthy_removed: 0,
             healthy_isolated: 0,
+            seeds_isolated: 0,
         };
         if run.formed_s.is_some() {
             if system != Contender::Bare {
@@ -159,6 +162,7 @@ impl Run {
         let was_isolated =
             |place: &usize| crowd.seen[*place].isolated_at.is_some_and(|at| was_healthy(*place, at));
         self.healthy_isolated = (0..self.members).filter(was_isolated).count();
+        self.seeds_isolated = (0..SEEDS).filter(was_isolated).count();
     }
 }
 
