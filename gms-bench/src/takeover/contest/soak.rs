@@ -26,7 +26,9 @@ pub(super) fn run(entrants: &mut [Entrant], span: Duration, busy: u8) -> Result<
             entrant.revive(None)?;
             for program in entrant.programs.0[known..].iter().filter(|program| program.first > begun) {
                 let after = time((program.first - begun) as f64 / 1e6);
-                tell(&format!("{}: a needless takeover after {after}", entrant.row.name()));
+                entrant.site.folder.keep();
+                let (name, logs) = (entrant.row.name(), entrant.site.folder.path().display());
+                tell(&format!("{name}: a needless takeover after {after}; the logs stay in {logs}"));
             }
         }
     }
