@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::PoisonError;
 
-use bytes::Bytes;
+use bytes::BytesMut;
 use gms_core::clock;
 use gms_core::member::canonical;
 use gms_core::transport::{DATAGRAM_BYTES_MAX, DropReason, Incoming, Misfit, Outgoing};
@@ -23,11 +23,15 @@ use crate::turn::Turn;
 
 /// One byte more than a datagram may have tells one that is too large from one that just fits.
 const BUFFER_BYTES: usize = WIRE_BYTES_MAX + 1;
+/// Messages share allocations of this size. One for each would be freed by another thread, which is slow.
+const CHUNK_BYTES: usize = 4096;
 
 /// The receiving half of the datagram socket.
 #[derive(Debug)]
 pub(crate) struct DatagramReader {
     buffer: Box<[u8]>,
+    /// The unused rest of the current chunk.
+    chunk: BytesMut,
     /// To processes that speak QUIC.
     answers: Answers,
     #[cfg(target_os = "linux")]
@@ -42,6 +46,7 @@ impl DatagramReader {
         let _ = socket;
         Self {
             buffer: vec![0; BUFFER_BYTES].into_boxed_slice(),
+            chunk: BytesMut::new(),
             answers: Answers::new(limits.answers_per_second),
             #[cfg(target_os = "linux")]
             overflows: crate::overflow::OverflowReader::new(socket),
@@ -159,8 +164,11 @@ impl DatagramReader {
         };
         match opened {
             Opened::Message(message) if message.len() <= DATAGRAM_BYTES_MAX && turn.room.datagrams > 0 => {
-                let bytes = Bytes::copy_from_slice(message);
-                turn.deliver(Incoming::Datagram { from, received_at, bytes });
+                if self.chunk.capacity() < message.len() {
+                    self.chunk.reserve(CHUNK_BYTES);
+                }
+                self.chunk.extend_from_slice(message);
+                turn.deliver(Incoming::Datagram { from, received_at, bytes: self.chunk.split().freeze() });
             }
             Opened::Message(message) if message.len() > DATAGRAM_BYTES_MAX => drop(DropReason::Malformed),
             Opened::Message(_) => drop(DropReason::Backlog),

@@ -10,7 +10,7 @@
 //! Each transport draws a salt when it starts and when its keys change. A datagram's key follows from the cluster key and both
 //! salts, and its nonce is a counter. So whatever was recorded before, or is meant for somebody else, does not open.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -111,10 +111,10 @@ pub(crate) struct DatagramCrypto {
     salt: Salt,
     /// Number of the last datagram that was sealed with this salt.
     sealed: u32,
-    peers: BTreeMap<SocketAddr, Peer>,
+    peers: HashMap<SocketAddr, Peer>,
     /// By fingerprint and salt, as they stand in a datagram's head. Never forgotten while the salt lasts: what they sent
     /// could be replayed.
-    senders: BTreeMap<[u8; 10], Sender>,
+    senders: HashMap<[u8; 10], Sender>,
     challenges_per_second: u32,
     /// Those to addresses with which this transport never talked.
     challenges_to_strangers: Answers,
@@ -128,8 +128,8 @@ impl DatagramCrypto {
             draw,
             salt: draw(),
             sealed: 0,
-            peers: BTreeMap::new(),
-            senders: BTreeMap::new(),
+            peers: HashMap::new(),
+            senders: HashMap::new(),
             challenges_per_second,
             challenges_to_strangers: Answers::new(challenges_per_second),
         }
@@ -148,8 +148,11 @@ impl DatagramCrypto {
 
     /// What protected the last message from each address.
     pub(crate) fn heard(&self) -> Vec<(SocketAddr, Protection)> {
-        let heard = |(addr, peer): (&SocketAddr, &Peer)| Some((*addr, peer.heard?));
-        self.peers.iter().filter_map(heard).collect()
+        #[expect(clippy::disallowed_methods, reason = "sorted below")]
+        let mut heard: Vec<_> =
+            self.peers.iter().filter_map(|(addr, peer)| Some((*addr, peer.heard?))).collect();
+        heard.sort_unstable_by_key(|(addr, _)| *addr);
+        heard
     }
 
     /// The bytes to send for `message`; `buffer` may hold them.
@@ -362,6 +365,7 @@ impl DatagramCrypto {
         (self.salt, self.sealed) = ((self.draw)(), 0);
         self.senders.clear();
         // The addresses stay: see `challenge`.
+        #[expect(clippy::disallowed_methods, reason = "the order does not matter")]
         self.peers.values_mut().for_each(|peer| *peer = Peer::UNKNOWN);
     }
 
