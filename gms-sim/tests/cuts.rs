@@ -64,6 +64,19 @@ fn a_deaf_coordinator_does_not_name_itself() {
     }
 }
 
+/// m3 keeps its lease through m0 and m1, until the view that removes m0.
+#[test]
+//= docs/protocol.md#ro-3
+fn a_blocked_role_avoids_a_member_that_needs_the_removed_seed() {
+    let cluster = Cluster::with_each_owner(5, 3).next().unwrap();
+    let links = [(1, 0, 0b1111), (2, 0, 0b1101), (3, 2, 0b1011), (4, 1, 0b1011), (4, 2, 0b1011)];
+    let cuts = links.into_iter().flat_map(|(a, b, kind)| Cut::between(a, b, kind)).collect();
+    let case = Case { cluster, cuts, kill_after: None };
+    for phase in 0..17 {
+        case.run(T / 5 * phase / 17).unwrap();
+    }
+}
+
 #[test]
 //= docs/protocol.md#vw-25
 fn an_owner_without_streams_keeps_its_role() {
@@ -126,17 +139,42 @@ fn one_member_is_cut_from_any_others() {
 fn any_links_outside_a_majority_are_cut() {
     let (mut cases, mut rng) = (Vec::new(), Rng::with_seed(1));
     for cluster in Cluster::with_each_owner(5, 3).chain(Cluster::with_each_owner(6, 5)) {
-        for _ in 0..100 {
-            let spared = rng.choose_multiple(0..cluster.seeds, cluster.seeds / 2 + 1);
-            let kinds = [0; 3].map(|_| rng.u8(..=Cut::EVERYTHING));
-            let links = (0..cluster.members).flat_map(|a| (0..a).map(move |b| (a, b)));
-            let links = links.filter(|(a, b)| !spared.contains(a) || !spared.contains(b));
-            let mut kind = || kinds.get(rng.usize(..4)).copied().unwrap_or_default();
-            let cuts = links.flat_map(|(a, b)| Cut::between(a, b, kind())).collect();
-            cases.push(Case { cluster, cuts, kill_after: None });
-        }
+        cases.extend((0..100).map(|_| draw(cluster, &mut rng)));
     }
     sweep(cases, 60);
+}
+
+/// Cuts links of up to three kinds, and spares those within one majority.
+fn draw(cluster: Cluster, rng: &mut Rng) -> Case {
+    let spared = rng.choose_multiple(0..cluster.seeds, cluster.seeds / 2 + 1);
+    let kinds = [0; 3].map(|_| rng.u8(..=Cut::EVERYTHING));
+    let links = (0..cluster.members).flat_map(|a| (0..a).map(move |b| (a, b)));
+    let links = links.filter(|(a, b)| !spared.contains(a) || !spared.contains(b));
+    let mut kind = || kinds.get(rng.usize(..4)).copied().unwrap_or_default();
+    Case { cluster, cuts: links.flat_map(|(a, b)| Cut::between(a, b, kind())).collect(), kill_after: None }
+}
+
+#[test]
+//= docs/protocol.md#st-6
+#[expect(clippy::print_stdout, reason = "the sweep says how much it covered")]
+fn members_restart_under_any_cuts() {
+    let sizes = [(3, 3), (5, 3), (4, 4), (6, 5)];
+    let clusters: Vec<_> =
+        sizes.iter().flat_map(|(all, seeds)| Cluster::with_each_owner(*all, *seeds)).collect();
+    let (mut gaps, mut failures) = (Vec::new(), Vec::new());
+    for number in 0..sweep::short_or_full(60, 1_000) {
+        let mut rng = Rng::with_seed(number);
+        let case = draw(clusters[rng.usize(..clusters.len())], &mut rng);
+        let count = rng.usize(1..=case.cluster.members).min(rng.usize(1..=case.cluster.members));
+        let (hosts, after) =
+            (rng.choose_multiple(0..case.cluster.members, count), T.mul_f64(rng.f64() * 3.0));
+        match case.run_with_restarts(&hosts, after) {
+            Ok(gap) => gaps.push(gap),
+            Err(why) => failures.push(format!("case {number}: {why}: {hosts:?} after {after:?}, {case:?}")),
+        }
+    }
+    println!("{} cases passed; longest time without an owner: {:?}", gaps.len(), gaps.iter().max());
+    assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
 }
 
 /// `gms lead` tells its program to stop when T/5 of the lease is left.

@@ -10,8 +10,7 @@ use fastrand::Rng;
 
 use crate::config::{Timing, TimingOverrides};
 use crate::member::{ClusterId, Member, MemberId};
-use crate::message::FrameBody;
-use crate::message::JoinRefusal;
+use crate::message::{FrameBody, JoinRefusal};
 use crate::outbox::Outbox;
 use crate::quorum;
 use crate::time::Timestamp;
@@ -19,7 +18,7 @@ use crate::token::Token;
 use crate::view::{Founding as Terms, View};
 
 use super::joiner::Joiner;
-use super::seed_table::Occupant;
+use super::seed_table::{Channel, Occupant};
 
 /// A first view, and how long nobody in it may act.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -81,10 +80,7 @@ impl Founding {
         let Joiner { seeds, timing, .. } = joiner;
         self.due = None;
         let own = seeds.own_seat()?;
-        let free: Vec<Occupant<'_>> = seeds
-            .occupants(now, timing)
-            .filter(|o| o.info.membership.is_none() && o.info.seeds.has_names_of(seeds.list()))
-            .collect();
+        let free: Vec<Occupant<'_>> = free_seeds(now, joiner).collect();
         if seeds.has_rival() || !quorum::is_majority(free.len() + 1, seeds.list().len()) {
             self.stand_back();
             return None;
@@ -97,7 +93,14 @@ impl Founding {
         self.first_since = is_first.then(|| self.first_since.unwrap_or(now));
         let companions: Vec<&Companion> = free.iter().filter_map(|o| self.companion(o.info.sender)).collect();
         let is_complete = companions.len() == seeds.occupants(now, timing).count() && seeds.all_answered();
+        let is_sure = |o: &&Occupant<'_>| {
+            self.companion(o.info.sender).is_some() && seeds.answers_on_both(now, timing, o)
+        };
         let due = match self.first_since {
+            // This founding would likely fail, and so would the next. All who can do better come first.
+            _ if !quorum::is_majority(free.iter().filter(is_sure).count() + 1, seeds.list().len()) => {
+                since + t * 2 + patience
+            }
             Some(_) if is_complete => now,
             // Some may not have answered or asked yet. Or the one before it has just founded, and the view is on its way.
             Some(first_since) => first_since + timing.ask_interval(),
@@ -130,8 +133,31 @@ impl Founding {
             if let Some(to) = joiner.seeds.address(occupant.seat) {
                 joiner.ask_to_join(to, occupant.info.sender, joiner.seeds.list().clone(), out);
             }
+            if !joiner.seeds.answers_on_both(now, &joiner.timing, occupant) {
+                joiner.seeds.ask_on_stream(occupant.info.asked, out);
+            }
         }
     }
+}
+
+/// Whether this process reaches too few members of a first view to keep contact in it, but enough free processes to found another.
+//= docs/protocol.md#st-5
+pub(super) fn can_do_better(now: Timestamp, joiner: &Joiner, first: &View) -> bool {
+    let Joiner { seeds, timing, .. } = joiner;
+    let is_majority = |others: usize| quorum::is_majority(others + 1, seeds.list().len());
+    let is_other = |o: &Occupant<'_>| o.info.sender != first.coordinator().id;
+    let members = seeds.occupants(now, timing).filter(is_other).filter(|o| first.contains(&o.info.sender));
+    let free = free_seeds(now, joiner).filter(is_other);
+    // The founder always counts: it has tried its links to this process.
+    !is_majority(1 + members.filter(|o| seeds.answers_on(now, timing, o, Channel::Datagram)).count())
+        && is_majority(free.filter(|o| seeds.answers_on_both(now, timing, o)).count())
+}
+
+/// The processes with which this one could found a cluster.
+fn free_seeds(now: Timestamp, Joiner { seeds, timing, .. }: &Joiner) -> impl Iterator<Item = Occupant<'_>> {
+    seeds
+        .occupants(now, timing)
+        .filter(|o| o.info.membership.is_none() && o.info.seeds.has_names_of(seeds.list()))
 }
 
 /// This process and those companions that fit into one view with it. One with other timing gets a refusal.

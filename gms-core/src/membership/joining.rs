@@ -21,11 +21,11 @@ use crate::time::{Timestamp, WallClock};
 use crate::timer::WakeReason;
 use crate::view::View;
 
-use super::founding::{FirstView, Founding};
+use super::founding::{self, FirstView, Founding};
 use super::joiner::Joiner;
 use super::past::Past;
 use super::recovery;
-use super::seed_table::{SeedTable, time_of};
+use super::seed_table::{Channel, SeedTable, time_of};
 use super::shedding;
 use super::stored_seeds;
 use letting_in::Request;
@@ -172,7 +172,14 @@ impl Joining {
 
     /// Takes an answer to a question, or a redirect.
     //= docs/protocol.md#vw-9
-    pub(crate) fn handle_cluster_info(&mut self, now: Timestamp, info: &ClusterInfo, out: &mut Outbox) {
+    pub(crate) fn handle_cluster_info(
+        &mut self,
+        now: Timestamp,
+        info: &ClusterInfo,
+        channel: Channel,
+        out: &mut Outbox,
+    ) {
+        self.joiner.seeds.note_channel(info, channel);
         if let Some(request) = &mut self.request {
             request.handle_cluster_info(info);
         }
@@ -273,7 +280,7 @@ impl Joining {
 
     /// Whether this process may install `view`: a first view of its own seeds, or one of the cluster that it asked to be let in.
     //= docs/protocol.md#st-5
-    pub(crate) fn accepts(&self, view: &View) -> bool {
+    pub(crate) fn accepts(&self, now: Timestamp, view: &View) -> bool {
         let is_asked = self.request.is_some_and(|request| request.cluster == view.cluster());
         let seeds = &self.joiner.seeds;
         let is_first = view.number() == 1 && view.seeds().has_names_of(seeds.list()) && !seeds.has_rival();
@@ -283,6 +290,7 @@ impl Joining {
                 .member(&self.joiner.me.id)
                 .is_some_and(|m| m.name == self.joiner.me.name && m.endpoint == self.joiner.me.endpoint)
             && view.is_plausible()
+            && (is_asked || !founding::can_do_better(now, &self.joiner, view))
     }
 
     /// Does what is due, or has become possible by what was learned.

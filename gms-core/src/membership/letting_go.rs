@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::event::ExclusionCause;
 use crate::facts::Facts;
-use crate::member::MemberId;
+use crate::member::{Member, MemberId};
 use crate::quorum;
 
 use super::seed_table::SeedTable;
@@ -60,10 +60,15 @@ pub(crate) fn reason(
 pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[MemberId]) -> bool {
     planted!(NeverLetsGo => return false);
     let view = &facts.view;
-    let voters = view.seats_of(|id| facts.is_me(id) || !silent_voters.contains(id));
     let occupants = seeds.occupants(facts.now, facts.timing());
-    let free = occupants.filter(|o| o.info.membership.is_none() && !view.is_holder(&o.info.sender)).count();
-    !quorum::is_majority(voters, view.seats()) && quorum::is_majority(voters + free, view.seats())
+    let free: Vec<_> =
+        occupants.filter(|o| o.info.membership.is_none() && !view.is_holder(&o.info.sender)).collect();
+    // A holder may have voted before its process restarted.
+    let holders = view.holders().enumerate().filter(|(seat, _)| free.iter().all(|o| o.seat != *seat));
+    let votes = |holder: &Member| facts.is_me(&holder.id) || !silent_voters.contains(&holder.id);
+    let voters = holders.filter(|(_, holder)| holder.is_some_and(votes)).count();
+    let founders = free.iter().filter(|o| seeds.answers_on_both(facts.now, facts.timing(), o)).count();
+    !quorum::is_majority(voters, view.seats()) && quorum::is_majority(voters + founders, view.seats())
 }
 
 /// Whether processes without contact answer from a majority of seats, while those of them that hold seats in this view are none.

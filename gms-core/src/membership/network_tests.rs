@@ -21,6 +21,7 @@ use crate::view::View;
 
 use super::joining::{JoinOutcome, Joining};
 use super::past::Past;
+use super::seed_table::Channel;
 
 const SEEDS: u64 = 200;
 const T: Duration = Duration::from_secs(5);
@@ -195,7 +196,9 @@ impl Net {
                     }
                 }
                 DatagramBody::Coordinator(said) => {
-                    self.with(to, |joining, now, out| joining.handle_cluster_info(now, &said, out));
+                    self.with(to, |joining, now, out| {
+                        joining.handle_cluster_info(now, &said, Channel::Datagram, out)
+                    });
                 }
                 other => panic!("{other:?}"),
             },
@@ -203,7 +206,9 @@ impl Net {
                 self.handle_frame(from, to, recipient, token, body);
             }
             Event::Answer { to, body: FrameBody::Coordinator(info) } if self.is_here(to) => {
-                self.with(to.0, |joining, now, out| joining.handle_cluster_info(now, &info, out));
+                self.with(to.0, |joining, now, out| {
+                    joining.handle_cluster_info(now, &info, Channel::Stream, out)
+                });
             }
             Event::Failed { to, token, failure } if self.is_here(to) => {
                 self.with(to.0, |joining, now, out| joining.handle_frame_failed(now, token, failure, out));
@@ -242,7 +247,7 @@ impl Net {
                 });
             }
             (Phase::Joining(joining), FrameBody::Install(Installation::Whole { view, .. })) => {
-                if joining.accepts(&view) {
+                if joining.accepts(self.now, &view) {
                     process.phase = Phase::InView(Arc::new(*view), self.now);
                 }
             }

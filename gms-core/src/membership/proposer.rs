@@ -47,6 +47,8 @@ pub(crate) struct Proposer {
     retry_at: Option<Timestamp>,
     back_off_until: Timestamp,
     busy_since: Option<Timestamp>,
+    /// When the phase under way began.
+    asked_at: Timestamp,
 }
 
 /// The ballot that the coordinator which the base names uses without phase 1.
@@ -62,6 +64,7 @@ impl Proposer {
             retry_at: None,
             back_off_until: Timestamp::ZERO,
             busy_since: None,
+            asked_at: Timestamp::ZERO,
         }
     }
 
@@ -173,6 +176,12 @@ impl Proposer {
         self.busy_since
     }
 
+    /// Whether voters have had T/2 to answer. Each phase collects its votes anew, so at first all look silent.
+    //= docs/protocol.md#st-6
+    pub(crate) fn are_votes_overdue(&self, facts: &Facts) -> bool {
+        facts.now.since(self.asked_at) >= facts.timing().member_timeout / 2
+    }
+
     /// Who has not voted in the ballot under way.
     pub(crate) fn silent_voters(&self, view: &View) -> Vec<MemberId> {
         let ids = view.office().map(|m| m.id);
@@ -240,6 +249,7 @@ impl Proposer {
         self.highest = Some(ballot);
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
+        self.asked_at = facts.now;
         self.stage = Stage::Promising { ballot, promised: BTreeMap::new() };
         self.send(facts, out);
     }
@@ -247,6 +257,7 @@ impl Proposer {
     fn prepare(&mut self, facts: &Facts, ballot: Ballot, change: Change, out: &mut Outbox) {
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
+        self.asked_at = facts.now;
         self.stage = Stage::Preparing { ballot, change: Arc::new(change), accepted: BTreeSet::new() };
         self.send(facts, out);
     }

@@ -3,6 +3,7 @@
 //! Being heard is not enough to count: a process *answers* when it has replied to a question that was asked a moment ago. So
 //! each question carries the time at which it was asked, and each answer brings it back.
 
+mod channels;
 mod lost;
 mod questions;
 mod seed;
@@ -20,6 +21,7 @@ use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::View;
 
+pub(crate) use channels::Channel;
 pub(crate) use questions::asked;
 pub(super) use questions::time_of;
 use questions::{Questions, seat_of};

@@ -4,6 +4,7 @@ use crate::event::{State, StopReason};
 use crate::input::{Command, DropCause, Input, ReplyHandle};
 use crate::member::{ClusterTag, canonical};
 use crate::membership::founding::FirstView;
+use crate::membership::seed_table::Channel;
 use crate::message::{DatagramBody, Frame, FrameBody, Installation};
 use crate::output::CommandResult;
 
@@ -26,7 +27,7 @@ impl Node {
                         self.out.datagram_to(from, asker.short(), DatagramBody::Coordinator(info));
                     }
                     DatagramBody::Coordinator(info) => {
-                        joining.handle_cluster_info(self.now, &info, &mut self.out);
+                        joining.handle_cluster_info(self.now, &info, Channel::Datagram, &mut self.out);
                     }
                     //= docs/protocol.md#fd-5
                     DatagramBody::HeartbeatRequest { target, request, .. } if target == self.me.id => {
@@ -74,7 +75,9 @@ impl Node {
                 let info = joining.joiner.describe(self.now, asked);
                 self.out.reply(reply, asker.short(), FrameBody::Coordinator(info));
             }
-            FrameBody::Coordinator(info) => joining.handle_cluster_info(self.now, &info, &mut self.out),
+            FrameBody::Coordinator(info) => {
+                joining.handle_cluster_info(self.now, &info, Channel::Stream, &mut self.out);
+            }
             // An answer to the last process at this address can arrive late, and a refusal would end this one.
             //= docs/protocol.md#vw-11
             FrameBody::JoinRefused { .. } | FrameBody::Admitted { .. }
@@ -91,7 +94,7 @@ impl Node {
             FrameBody::Join { cluster_name, member, timing, .. } => {
                 joining.handle_join(self.now, (&cluster_name, &member), &timing, &mut self.out);
             }
-            FrameBody::Install(Installation::Whole { view, rest }) if joining.accepts(&view) => {
+            FrameBody::Install(Installation::Whole { view, rest }) if joining.accepts(self.now, &view) => {
                 self.enter(FirstView { view: *view, rest });
             }
             _ => {}

@@ -102,11 +102,15 @@ pub(super) fn waiting_roles(facts: &Facts, change: &Change, keeper: &Keeper) -> 
 }
 
 /// Whether nobody works on a role that some member wants. Unlike in [`waiting_roles`], that member may be isolated.
-pub(crate) fn has_idle_role(facts: &Facts, change: &Change, keeper: &Keeper) -> bool {
+pub(crate) fn has_idle_role(facts: &Facts, change: &Change, keeper: &Keeper, condemned: &[MemberId]) -> bool {
     let next = Next::new(facts, change, keeper);
     let new = next.new_roles();
     let mut names = facts.view.roles().iter().map(|role| &role.name).chain(&new);
-    names.any(|name| next.fate(name) != Fate::Stays && next.records.iter().any(|m| next.suits(m, name)))
+    // Too few holders may be left to report an absent owner.
+    let is_orphan =
+        |name| facts.view.role(name).and_then(Role::member).is_some_and(|owner| condemned.contains(&owner));
+    let is_idle = |name| next.fate(name) != Fate::Stays || is_orphan(name);
+    names.any(|name| is_idle(name) && next.records.iter().any(|m| next.suits(m, name)))
 }
 
 /// What the next view will know: the records of those who stay, and how many shards each group has. Joiners have no view yet in which
@@ -258,7 +262,10 @@ impl<'a> Next<'a> {
         }
         // After a long wait, no time is left to try a member whose streams may be cut. This one is sure to get the view.
         let waited = self.keeper.waiting_since().map(|since| self.facts.now.since(since));
-        let is_late = last.is_some() && waited > Some(self.facts.timing().reaction_time());
+        // Nor to try one whose lease may depend on a holder that this change removes.
+        let is_shaky = role.is_some_and(|role| role.owner == Owner::Blocked)
+            && self.facts.view.office().any(|holder| self.change.evicts(&holder.id));
+        let is_late = last.is_some() && (is_shaky || waited > Some(self.facts.timing().reaction_time()));
         let load = |m: &Member| {
             let (shards, all) = loads.of(name, m.id);
             //= docs/protocol.md#ro-14

@@ -11,6 +11,10 @@ pub(crate) const T: Duration = Duration::from_secs(1);
 const ROLE: &str = "r0";
 /// Simulated applications end some turns by themselves, but none that has lasted this long.
 const LASTING: Duration = T.saturating_mul(4);
+/// The longest time without an owner while a majority has run all along.
+const INTACT: Duration = T.saturating_mul(3);
+/// The same if seeds may have to let their view go and found a cluster first.
+const RECOVERING: Duration = T.saturating_mul(8);
 
 /// Who works on the role, and in which turn.
 pub(crate) fn turn(world: &World) -> Option<(Host, Token)> {
@@ -47,7 +51,7 @@ impl Cluster {
         let Self { members, seeds, seed, .. } = self;
         let scenario = Scenario { members, seeds, seed, roles: 1, member_timeout: T, ..Scenario::default() };
         let mut world = World::new(scenario, invariants::all()).expect("a valid scenario");
-        follow(&mut world, |_| true, None).expect("nothing is cut yet");
+        follow(&mut world, |_| true, None, INTACT).expect("nothing is cut yet");
         world
     }
 }
@@ -144,16 +148,30 @@ impl Case {
         self.judge(world)
     }
 
+    /// Restarts `hosts` so long `after` the cuts. That may end any turn, but another must follow and last.
+    pub(crate) fn run_with_restarts(&self, hosts: &[Host], after: Duration) -> Result<Duration, String> {
+        let mut world = self.begin(Duration::ZERO);
+        world.run_for(after);
+        hosts.iter().for_each(|host| world.inflict(Fault::Restart { host: *host, elsewhere: false }));
+        let gap = follow(&mut world, |_| false, None, RECOVERING)?;
+        // A view that can't change shows only when the role has to move.
+        let (host, _) = turn(&world).expect("a turn lasts");
+        world.inflict(Fault::Restart { host, elsewhere: false });
+        let next = follow(&mut world, |_| false, None, RECOVERING);
+        Ok(gap.max(next.map_err(|why| format!("after a restart of the owner m{host}, {why}"))?))
+    }
+
     fn judge(&self, mut world: World) -> Result<Duration, String> {
         let kill = self.kill_after.map(|after| (after, self.cluster.owner));
-        let gap = follow(&mut world, |host| self.is_with_majority(host), kill)?;
+        let gap = follow(&mut world, |host| self.is_with_majority(host), kill, INTACT)?;
         if kill.is_none() {
             // The next view must not disturb an owner that lacks nothing but its own streams.
             let has_datagrams = |host| {
                 self.is_with_majority_despite(host, |cut| !cut.udp && [cut.from, cut.to].contains(&host))
             };
             world.inflict(Fault::Start { host: self.cluster.members });
-            follow(&mut world, has_datagrams, None).map_err(|why| format!("at a later view, {why}"))?;
+            follow(&mut world, has_datagrams, None, INTACT)
+                .map_err(|why| format!("at a later view, {why}"))?;
         }
         Ok(gap)
     }
@@ -164,10 +182,11 @@ fn follow(
     world: &mut World,
     is_healthy: impl Fn(Host) -> bool,
     mut kill: Option<(Duration, Host)>,
+    limit: Duration,
 ) -> Result<Duration, String> {
     let (began, first) = (world.now(), turn(world));
     let (mut last, mut changed_at, mut owned_at, mut longest) = (first, began, began, Duration::ZERO);
-    while kill.is_some() || world.now().since(changed_at) < LASTING {
+    while kill.is_some() || last.is_none() || world.now().since(changed_at) < LASTING {
         world.run_for(T / 100);
         let (now, elapsed) = (world.now(), world.now().since(began));
         if let Some((_, host)) = kill.take_if(|(after, _)| elapsed >= *after) {
@@ -193,7 +212,7 @@ fn follow(
             // What was left of the first owner's lease is part of the 3 T.
             owned_at = now;
         }
-        if longest > T * 3 {
+        if longest > limit {
             return Err(format!("no owner from {:?} on", owned_at.since(began)));
         }
         if elapsed > T * 60 {

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use gms_sim::network::{Link, StreamMode};
+use gms_sim::network::Link;
 use gms_sim::run::Outcome;
 use gms_sim::{Fault, Scenario, Step, Takes, Work};
 
 use crate::{T, at, run, scenario, seconds};
 
-const fn keeps(second: u64, host: usize, takes: Takes) -> Step {
+pub(crate) const fn keeps(second: u64, host: usize, takes: Takes) -> Step {
     at(second, Fault::Client { host, takes, hold: None })
 }
 
@@ -16,7 +16,7 @@ const fn hammers(host: usize, takes: Takes) -> Step {
     at(0, Fault::Client { host, takes, hold: Some(Duration::ZERO) })
 }
 
-fn work(outcome: &Outcome, client: usize) -> Vec<&Work> {
+pub(crate) fn work(outcome: &Outcome, client: usize) -> Vec<&Work> {
     outcome.world.look().truth.client_work().iter().filter(|work| work.client == client).collect()
 }
 
@@ -125,58 +125,5 @@ fn busy_locks_keep_no_role_from_its_candidate() {
                 "{began:?} for client {candidate}, {hold:?}"
             );
         }
-    }
-}
-
-/// The view needs the vote of a seed that has no streams, and its datagrams keep everybody in contact.
-#[test]
-//= docs/protocol.md#st-6
-fn a_restarted_seed_outvotes_one_without_streams() {
-    let link = Link { streams: StreamMode::Hang, ..Link::default() };
-    for seeds in 3..=5 {
-        for (mute, restarted) in (0..3).flat_map(|mute| [1, 2].map(|step| (mute, (mute + step) % 3))) {
-            let is_mute = |host: usize| host == mute || seeds == 5 && host == 4;
-            let pairs = (0..7).flat_map(|from| (0..7).map(move |to| (from, to)));
-            let pairs = pairs.filter(|(from, to)| from != to && (is_mute(*from) || is_mute(*to)));
-            let mut faults = vec![keeps(0, 5, Takes::Role), keeps(2, 6, Takes::Role)];
-            faults.extend(pairs.map(|(from, to)| at(4, Fault::Link { from, to, link: link.clone() })));
-            faults.push(at(5, Fault::Restart { host: restarted, elsewhere: false }));
-            let kill = at(10, Fault::KillClients { host: 5, proof: true });
-            for faults in [faults.clone(), [faults, vec![kill]].concat()] {
-                let outcome = run(Scenario { seeds, member_timeout: seconds(1), ..scenario(7, 16, faults) });
-                let all = outcome.world.look().truth.client_work();
-                let next_starts = all.iter().skip(1).map(|work| work.began).chain([outcome.world.now()]);
-                let gap = all.iter().zip(next_starts).map(|(work, next)| next.since(work.ends)).max();
-                let case = format!("{seeds} seeds, m{mute} without streams, m{restarted} restarted");
-                assert!(gap.is_some_and(|gap| gap < seconds(3)), "{gap:?} without an owner: {case}");
-            }
-        }
-    }
-}
-
-/// The first seed shares a view with too few others. They vote over streams, and never get contact.
-#[test]
-//= docs/protocol.md#st-6
-fn a_seed_without_datagrams_starves_no_majority() {
-    // No datagram fits into one byte, and streams have a limit of their own.
-    let link = Link { mtu: Some(1), ..Link::default() };
-    for (seeds, seed) in [3, 5].into_iter().flat_map(|seeds| (0..16).map(move |seed| (seeds, seed))) {
-        let (early, late) = (1..=seeds / 2, seeds / 2 + 1..seeds);
-        let pairs = (1..seeds).flat_map(|other| [(0, other), (other, 0)]);
-        let mut faults = vec![keeps(0, 1, Takes::Role)];
-        faults.extend(late.clone().map(|host| at(2, Fault::Crash { host })));
-        faults.extend(pairs.map(|(from, to)| at(3, Fault::Link { from, to, link: link.clone() })));
-        // In half of the runs, it founds that view with them.
-        faults.extend(
-            early.filter(|_| seed % 2 == 0).map(|host| at(4, Fault::Restart { host, elsewhere: false })),
-        );
-        faults.extend(late.map(|host| at(6, Fault::Start { host })));
-        let outcome =
-            run(Scenario { seeds, seed, member_timeout: seconds(1), ..scenario(seeds, 16, faults) });
-        let began = work(&outcome, 0).get(1).map(|work| work.began.since(outcome.world.look().began));
-        assert!(
-            began.is_some_and(|began| began < seconds(6 + 3)),
-            "{began:?} with {seeds} seeds, run {seed}"
-        );
     }
 }

@@ -4,6 +4,7 @@ mod agreement;
 mod clients;
 mod coverage;
 mod files;
+mod letting_go;
 mod machines;
 mod members;
 mod network;

@@ -276,3 +276,44 @@ fn one_seat_has_one_companion() {
     assert_eq!([1, 11, 5].map(known), [false, true, false]);
     assert_eq!(founding.companions.len(), crate::seeds::SEEDS_MAX);
 }
+
+#[test]
+//= docs/protocol.md#st-5
+fn a_founder_whose_companion_lacks_a_channel_comes_last() {
+    for channel in [Channel::Datagram, Channel::Stream] {
+        let mut desk = Desk::new(0);
+        desk.founding.handle_join(&seated(1), &TimingOverrides::default());
+        let founded = (1_000..9_000).find(|now| {
+            let info = answer(stranger(1), 1, *now);
+            desk.joiner.seeds.note_question(info.asked);
+            desk.joiner.seeds.note_channel(&info, channel);
+            assert!(desk.joiner.seeds.record(at(*now), &info));
+            desk.advance(*now).is_some()
+        });
+        assert!(
+            founded.is_some_and(|now| (3_500..=5_000).contains(&now)),
+            "{founded:?} by {channel:?} alone"
+        );
+    }
+}
+
+#[test]
+//= docs/protocol.md#st-5
+fn a_seed_that_would_have_no_contact_stays_free_for_others() {
+    let of_five = |me, reached: &[u8]| {
+        let mut desk = Desk::new(me);
+        desk.joiner.seeds = SeedTable::new(&member(me), "test", &seeds_of(5), None);
+        for n in reached {
+            desk.answers(1_000, *n, ClusterInfo { seeds: seeds_of(5), ..stranger(*n) });
+            desk.founding.handle_join(&seated(*n), &TimingOverrides::default());
+        }
+        desk
+    };
+    let mut founder = of_five(0, &[1, 2]);
+    let first =
+        [1_000, 1_100].into_iter().find_map(|now| founder.advance(now)).expect("a majority asks").view;
+    for (reached, stays_free) in [(&[0, 3][..], false), (&[0, 3, 4], true), (&[2, 3, 4], false)] {
+        let desk = of_five(1, reached);
+        assert_eq!(can_do_better(at(1_100), &desk.joiner, &first), stays_free, "it reaches {reached:?}");
+    }
+}

@@ -52,12 +52,13 @@ impl Desk {
     fn answers(&mut self, now: u64, seat: usize, info: ClusterInfo) {
         let answer = answer(info, seat, now);
         self.joining.joiner.seeds.note_question(answer.asked);
-        self.joining.handle_cluster_info(at(now), &answer, &mut self.out);
+        self.joining.joiner.seeds.note_channel(&answer, Channel::Stream);
+        self.joining.handle_cluster_info(at(now), &answer, Channel::Datagram, &mut self.out);
     }
 
     /// Somebody says this unasked.
     fn hears(&mut self, now: u64, info: &ClusterInfo) {
-        self.joining.handle_cluster_info(at(now), info, &mut self.out);
+        self.joining.handle_cluster_info(at(now), info, Channel::Stream, &mut self.out);
     }
 
     /// Addresses to which joins went.
@@ -181,7 +182,7 @@ fn a_free_process_says_what_it_knows() {
     );
     let named = answer(ClusterInfo { token: Token(80), ..stranger(0) }, 0, START);
     joining.joiner.seeds.note_question(named.asked);
-    joining.handle_cluster_info(at(START), &named, &mut Outbox::default());
+    joining.handle_cluster_info(at(START), &named, Channel::Stream, &mut Outbox::default());
     let past = joining.joiner.past();
     assert_eq!((past.token, past.seeds, past.leases_end), (Token(80), Some(seeds_of(3)), at(5_000)));
 }
@@ -541,7 +542,7 @@ fn a_free_process_installs_first_views_only() {
     };
     let with = |other: Member| vec![seated(0), other];
     let desk = Desk::new(1);
-    let accepts = |view: &View| desk.joining.accepts(view);
+    let accepts = |view: &View| desk.joining.accepts(at(START), view);
     assert!(accepts(&first(seeds_of(3), "test", with(seated(1)))));
     assert!(!accepts(&view), "nobody asked that cluster");
     assert!(!accepts(&first(seeds_of(4), "test", with(seated(1)))), "a near list is another one");
@@ -553,7 +554,7 @@ fn a_free_process_installs_first_views_only() {
     desk.answers(1_010, 0, in_cluster(0, CLUSTER, 0, 2));
     desk.passes(1_060);
     assert_eq!(desk.joins(), [addr(0)]);
-    assert!(desk.joining.accepts(&view), "it asked to be let in");
+    assert!(desk.joining.accepts(at(START), &view), "it asked to be let in");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 use super::*;
 use crate::member::{ClusterId, Member};
+use crate::membership::seed_table::Channel;
 use crate::message::ClusterInfo;
 use crate::testing::{
     CLUSTER, answer, first_view, in_cluster, isolated, leave, member, seeds_of, stranger, timing, view_of,
@@ -174,4 +175,23 @@ fn a_member_that_lost_its_name_gives_up() {
     assert_eq!(desk.in_contact(), None, "nobody answers there");
     desk.answers(1, stranger(11));
     assert_eq!(desk.in_contact(), Some(ExclusionCause::SeatTaken));
+}
+
+#[test]
+//= docs/protocol.md#st-6
+fn only_seats_with_streams_can_found_anew() {
+    let mut desk = Desk::new(view_of(5), 0);
+    let is_wedged_without = |desk: &Desk, silent: &[u8]| {
+        let silent: Vec<_> = silent.iter().map(|n| member(*n).id).collect();
+        is_wedged(&desk.facts, &desk.seeds, &silent)
+    };
+    let info = answer(ClusterInfo { seeds: seeds_of(5), ..stranger(11) }, 1, 10_000);
+    desk.seeds.note_question(info.asked);
+    desk.seeds.note_channel(&info, Channel::Datagram);
+    assert!(desk.seeds.record(desk.facts.now, &info));
+    assert!(!is_wedged_without(&desk, &[1, 3, 4]), "the new process answers by datagram alone");
+    desk.seeds.note_channel(&info, Channel::Stream);
+    assert!(is_wedged_without(&desk, &[1, 3, 4]));
+    assert!(!is_wedged_without(&desk, &[1, 4]), "three holders vote");
+    assert!(!is_wedged_without(&desk, &[2, 3, 4]), "the old and the new process share one seat");
 }

@@ -94,6 +94,21 @@ fn a_waiting_plan_is_looked_at_again() {
 }
 
 #[test]
+//= docs/protocol.md#st-6
+fn each_phase_gives_voters_time_again() {
+    let mut desk = Desk::successor();
+    desk.sends(100);
+    assert!(!desk.proposer.are_votes_overdue(desk.facts.at(599)));
+    assert!(desk.proposer.are_votes_overdue(desk.facts.at(600)));
+    for voter in [1, 2] {
+        desk.proposer.handle_promised(id(voter), Ballot { round: 1, place: 1 }, None);
+    }
+    desk.sends(2000);
+    assert_eq!(desk.proposer.busy_since(), Some(at(100)));
+    assert!(!desk.proposer.are_votes_overdue(&desk.facts));
+}
+
+#[test]
 //= docs/protocol.md#vw-1
 fn one_ballot_carries_one_value() {
     let mut desk = Desk::coordinator();

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use crate::event::Event;
 use crate::facts::Facts;
 use crate::member::{MemberId, ShortId};
-use crate::message::{Asked, DatagramBody, FrameBody, Zeros};
+use crate::message::{Asked, DatagramBody, Zeros};
 use crate::outbox::Outbox;
 use crate::output::FrameToken;
 use crate::seeds::{SEEDS_MAX, SeedList};
@@ -80,11 +80,8 @@ impl SeedTable {
         let own = self.own_seat();
         for seat in (0..self.seeds.len()).filter(|seat| Some(*seat) != own) {
             self.ask_seat(now, seat, out);
-            if let Some(addr) = self.seeds[seat].addr.filter(|_| on_streams) {
-                let (asked, seeds) = (asked(now, seat), self.list.clone());
-                let (cluster_name, asker) = (self.cluster_name.clone(), self.me);
-                let body = FrameBody::FindCoordinator { cluster_name, asker, asked, seeds };
-                sent.push((out.frame_to(addr, ShortId::default(), body), seat));
+            if on_streams {
+                sent.extend(self.ask_on_stream(asked(now, seat), out).map(|token| (token, seat)));
             }
         }
         sent
@@ -111,12 +108,22 @@ impl SeedTable {
 
     /// Another process than the holder asks from a seat's address: only its answer to a question of this member counts.
     //= docs/protocol.md#st-6
-    pub(crate) fn ask_back(&mut self, facts: &Facts, from: SocketAddr, asker: MemberId, out: &mut Outbox) {
+    pub(crate) fn ask_back(
+        &mut self,
+        facts: &Facts,
+        from: SocketAddr,
+        asker: MemberId,
+        on_stream: bool,
+        out: &mut Outbox,
+    ) {
         let Some(seat) = self.seat_at(from).filter(|_| !facts.view.contains(&asker)) else { return };
         // Two members that ask each other back without a limit would never end.
         if facts.now >= self.questions.ask_back_from[seat] {
             self.questions.ask_back_from[seat] = facts.now + facts.timing().ask_interval();
             self.ask_seat(facts.now, seat, out);
+            if on_stream {
+                self.ask_on_stream(asked(facts.now, seat), out);
+            }
         }
     }
 
@@ -165,10 +172,12 @@ impl SeedTable {
         self.questions.asked.push_back(asked);
     }
 
-    /// Takes an answer as if its question had been asked.
+    /// Takes an answer as if its question had been asked, and answered on both channels.
     #[cfg(test)]
     pub(crate) fn hear(&mut self, now: Timestamp, info: &crate::message::ClusterInfo) {
         self.note_question(info.asked);
+        self.note_channel(info, super::Channel::Datagram);
+        self.note_channel(info, super::Channel::Stream);
         let _ = self.record(now, info);
     }
 

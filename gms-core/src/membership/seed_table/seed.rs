@@ -10,6 +10,7 @@ use crate::seeds::SeedName;
 use crate::time::Timestamp;
 
 use super::KNOWN_FOR;
+use super::channels::Answered;
 
 /// What a process said about itself, and when.
 #[derive(Clone, Debug)]
@@ -41,6 +42,7 @@ pub(super) struct Seed {
     pub(super) answered_at: Timestamp,
     pub(super) speaker: Option<Speaker>,
     pub(super) heard: Option<Heard>,
+    pub(super) answered: Answered,
     /// What its datagrams say without being understood, and when: they may do so although its streams are.
     pub(super) misfit: Option<(Timestamp, Misfit)>,
     /// Whether it last answered from a working cluster with this name and other seeds. Silence does not end that: the cluster may
@@ -62,6 +64,7 @@ impl Seed {
             answered_at: Timestamp::ZERO,
             speaker: None,
             heard: None,
+            answered: Answered::default(),
             misfit: None,
             is_rival: false,
             is_told: false,

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use crate::input::{Input, ReplyHandle};
 use crate::member::{MemberId, canonical};
 use crate::membership::admission::{AfterJoin, Join};
+use crate::membership::seed_table::Channel;
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody, Head, Membership};
 use crate::outbox::Outbox;
 use crate::view::ViewId;
@@ -46,16 +47,19 @@ impl InView {
                 self.ask_for_seat();
             }
             DatagramBody::FindCoordinator { asker, asked, cluster_name, seeds, padding } => {
-                if self.seeds.may_answer((cluster_name, seeds), *padding) {
+                let may_answer = self.seeds.may_answer((cluster_name, seeds), *padding);
+                if may_answer {
                     let info = Box::new(self.cluster_info(*asked));
                     out.datagram_to(from, asker.short(), DatagramBody::Coordinator(info));
                 }
                 self.handle_asked_as_seed(cluster_name, seeds);
                 self.found_again(*asker, out);
-                self.seeds.ask_back(&self.facts, from, *asker, out);
+                // If the next view is stuck, it matters whether a cluster could be founded with the asker.
+                let on_stream = may_answer && !self.agreement.proposer.is_idle();
+                self.seeds.ask_back(&self.facts, from, *asker, on_stream, out);
                 self.meet(from, *asker, out);
             }
-            DatagramBody::Coordinator(info) => self.handle_cluster_info(info),
+            DatagramBody::Coordinator(info) => self.handle_cluster_info(info, Channel::Datagram),
             _ => return false,
         }
         true
@@ -77,7 +81,7 @@ impl InView {
             FrameBody::FindCoordinator { asked, .. } => {
                 out.reply(reply, head.sender, FrameBody::Coordinator(self.cluster_info(*asked)));
             }
-            FrameBody::Coordinator(info) => self.handle_cluster_info(info),
+            FrameBody::Coordinator(info) => self.handle_cluster_info(info, Channel::Stream),
             FrameBody::Join { cluster_name, member, timing, seeds } => {
                 self.handle_join(Join { from, reply, cluster_name, member, timing, seeds }, out);
             }
@@ -135,7 +139,8 @@ impl InView {
 
     /// Takes what a process says about itself and its cluster, if this member has asked it.
     //= docs/protocol.md#wr-9
-    fn handle_cluster_info(&mut self, info: &ClusterInfo) {
+    fn handle_cluster_info(&mut self, info: &ClusterInfo, channel: Channel) {
+        self.seeds.note_channel(info, channel);
         if !self.seeds.record(self.facts.now, info) {
             return;
         }

@@ -1,0 +1,82 @@
+//! Views that can't change any more, because a seed lacks streams or datagrams.
+
+use gms_sim::network::{Link, StreamMode};
+use gms_sim::{Fault, Scenario, Takes};
+
+use crate::clients::{keeps, work};
+use crate::{at, run, scenario, seconds};
+
+/// The view needs the vote of a seed that has no streams, and its datagrams keep everybody in contact.
+#[test]
+//= docs/protocol.md#st-6
+fn a_restarted_seed_outvotes_one_without_streams() {
+    let link = Link { streams: StreamMode::Hang, ..Link::default() };
+    for seeds in 3..=5 {
+        for (mute, restarted) in (0..3).flat_map(|mute| [1, 2].map(|step| (mute, (mute + step) % 3))) {
+            let is_mute = |host: usize| host == mute || seeds == 5 && host == 4;
+            let pairs = (0..7).flat_map(|from| (0..7).map(move |to| (from, to)));
+            let pairs = pairs.filter(|(from, to)| from != to && (is_mute(*from) || is_mute(*to)));
+            let mut faults = vec![keeps(0, 5, Takes::Role), keeps(2, 6, Takes::Role)];
+            faults.extend(pairs.map(|(from, to)| at(4, Fault::Link { from, to, link: link.clone() })));
+            faults.push(at(5, Fault::Restart { host: restarted, elsewhere: false }));
+            let kill = at(10, Fault::KillClients { host: 5, proof: true });
+            for faults in [faults.clone(), [faults, vec![kill]].concat()] {
+                let outcome = run(Scenario { seeds, member_timeout: seconds(1), ..scenario(7, 16, faults) });
+                let all = outcome.world.look().truth.client_work();
+                let next_starts = all.iter().skip(1).map(|work| work.began).chain([outcome.world.now()]);
+                let gap = all.iter().zip(next_starts).map(|(work, next)| next.since(work.ends)).max();
+                let case = format!("{seeds} seeds, m{mute} without streams, m{restarted} restarted");
+                assert!(gap.is_some_and(|gap| gap < seconds(3)), "{gap:?} without an owner: {case}");
+            }
+        }
+    }
+}
+
+/// The first seed shares a view with too few others. They vote over streams, and never get contact.
+#[test]
+//= docs/protocol.md#st-6
+fn a_seed_without_datagrams_starves_no_majority() {
+    // No datagram fits into one byte, and streams have a limit of their own.
+    let link = Link { mtu: Some(1), ..Link::default() };
+    for (seeds, seed) in [3, 5].into_iter().flat_map(|seeds| (0..16).map(move |seed| (seeds, seed))) {
+        let (early, late) = (1..=seeds / 2, seeds / 2 + 1..seeds);
+        let pairs = (1..seeds).flat_map(|other| [(0, other), (other, 0)]);
+        let mut faults = vec![keeps(0, 1, Takes::Role)];
+        faults.extend(late.clone().map(|host| at(2, Fault::Crash { host })));
+        faults.extend(pairs.map(|(from, to)| at(3, Fault::Link { from, to, link: link.clone() })));
+        // In half of the runs, it founds that view with them.
+        faults.extend(
+            early.filter(|_| seed % 2 == 0).map(|host| at(4, Fault::Restart { host, elsewhere: false })),
+        );
+        faults.extend(late.map(|host| at(6, Fault::Start { host })));
+        let outcome =
+            run(Scenario { seeds, seed, member_timeout: seconds(1), ..scenario(seeds, 16, faults) });
+        let began = work(&outcome, 0).get(1).map(|work| work.began.since(outcome.world.look().began));
+        assert!(
+            began.is_some_and(|began| began < seconds(6 + 3)),
+            "{began:?} with {seeds} seeds, run {seed}"
+        );
+    }
+}
+
+/// The coordinator m0 restarts. A new cluster would end the turns of m4's client, and either no role needs it, or too few seeds
+/// have streams to found it.
+#[test]
+//= docs/protocol.md#st-6
+fn a_stuck_view_stays_unless_a_new_cluster_helps() {
+    let link = Link { streams: StreamMode::Hang, ..Link::default() };
+    for (mute, is_role_idle) in [(&[1][..], false), (&[2], false), (&[0, 1], true), (&[0, 2], true)] {
+        let pairs = (0..5).flat_map(|from| (0..5).map(move |to| (from, to)));
+        let pairs = pairs.filter(|(from, to)| from != to && (mute.contains(from) || mute.contains(to)));
+        let mut faults = vec![keeps(0, 4, Takes::Shards), keeps(0, 3, Takes::Role), keeps(2, 4, Takes::Role)];
+        faults.extend(pairs.map(|(from, to)| at(4, Fault::Link { from, to, link: link.clone() })));
+        faults.push(at(5, Fault::Restart { host: 0, elsewhere: false }));
+        faults.extend(is_role_idle.then(|| at(6, Fault::KillClients { host: 3, proof: true })));
+        let outcome = run(Scenario { member_timeout: seconds(1), ..scenario(5, 16, faults) });
+        let ends = work(&outcome, 0).iter().map(|work| work.ends).min();
+        assert!(
+            ends.is_some_and(|ends| ends > outcome.world.now()),
+            "a turn ends at {ends:?} with {mute:?} mute"
+        );
+    }
+}
