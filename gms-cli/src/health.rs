@@ -115,6 +115,13 @@ fn standing(view: &View, problems: &mut Vec<Problem>) -> bool {
     let me = &view.me;
     let mut problem = |what, next: &str| problems.push(Problem { what, next: next.into() });
     match &view.state {
+        // Their datagrams arrive, so they run.
+        State::Isolated if view.quorum.reachable >= view.quorum.needed => problem(
+            format!(
+                "{me} hears a majority of the seeds, but they don't renew its lease, so it must not act for the cluster."
+            ),
+            &check_ports("the seeds", me),
+        ),
         State::Isolated => problem(
             format!("{me} has no contact with a majority of the seeds, so it must not act for the cluster."),
             "start the seeds below, or repair the network between them and this member",
@@ -189,6 +196,8 @@ fn missing_seeds(view: &View, seeds: &Seeds, is_stuck: bool, problems: &mut Vec<
             )
         } else if seed.misfit {
             format!("give {name} and this member the same --join, --cluster and --key")
+        } else if seed.answer.is_some() && seed.kind() == Some(AnswerKind::Running) {
+            check_ports(name, &view.me)
         } else if seed.kind() == Some(AnswerKind::Silent) {
             // A member with another key drops the question.
             format!("start the member at {name}, repair its network, or correct its --key")
@@ -197,6 +206,10 @@ fn missing_seeds(view: &View, seeds: &Seeds, is_stuck: bool, problems: &mut Vec<
         };
         problems.push(Problem { what: format!("Seed {name}{holder} {answer}.{left}"), next });
     }
+}
+
+fn check_ports(others: &str, me: &str) -> String {
+    format!("check that UDP and TCP pass both ways between {others} and {me}")
 }
 
 /// Members that were removed as failed a short time ago, and are not back.

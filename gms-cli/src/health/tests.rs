@@ -156,3 +156,19 @@ fn old_members_show_jobs_without_an_owner() {
     let problems = with_roles(view("member"), seeds(), roles).problems;
     assert_eq!(problems, [Problem { what: "b has no owner.".into(), next: "gms roles".into() }]);
 }
+
+#[test]
+fn nobody_is_told_to_start_a_seed_that_runs() {
+    let (_, problems) = judged(&view("isolated"), &seeds(), &json!({}));
+    assert!(
+        problems[0].ends_with("-> check that UDP and TCP pass both ways between the seeds and a"),
+        "{problems:?}"
+    );
+    let mut seeds = seeds();
+    seeds["seeds"][2] = json!({ "name": "c:1", "reachable": false, "answer": "is in a cluster" });
+    let (_, problems) = judged(&view("joining"), &seeds, &json!({}));
+    assert!(
+        problems[1].ends_with("-> check that UDP and TCP pass both ways between c:1 and a"),
+        "{problems:?}"
+    );
+}
