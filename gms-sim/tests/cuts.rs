@@ -156,7 +156,6 @@ fn draw(cluster: Cluster, rng: &mut Rng) -> Case {
 
 #[test]
 //= docs/protocol.md#st-6
-#[expect(clippy::print_stdout, reason = "the sweep says how much it covered")]
 fn members_restart_under_any_cuts() {
     let sizes = [(3, 3), (5, 3), (4, 4), (6, 5)];
     let clusters: Vec<_> =
