@@ -7,7 +7,9 @@
 use std::time::Duration;
 
 use crate::event::ExclusionCause;
+use crate::evidence::Verdict;
 use crate::facts::Facts;
+use crate::health::VerdictInForce;
 use crate::member::{Member, MemberId};
 use crate::quorum;
 
@@ -71,7 +73,23 @@ pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[Membe
     !quorum::is_majority(voters, view.seats()) && quorum::is_majority(voters + founders, view.seats())
 }
 
-/// Whether processes without contact answer from a majority of seats, while those of them that hold seats in this view are none.
+/// The members whose verdicts show that they can't work on a role. One that is only silent here may keep its lease through the
+/// other holders.
+//= docs/protocol.md#st-6
+pub(crate) fn unable_to_work<'a>(
+    facts: &Facts,
+    seeds: &SeedTable,
+    verdicts: impl Iterator<Item = (&'a MemberId, &'a VerdictInForce)>,
+) -> Vec<MemberId> {
+    let other_holders = facts.view.seats().saturating_sub(seeds.lost_seats(facts.now, &facts.view) + 1);
+    let is_needed = !quorum::is_majority(other_holders, facts.view.seats());
+    verdicts
+        .filter(|(_, its)| is_needed || its.evidence.verdict == Verdict::Gone)
+        .map(|(id, _)| *id)
+        .collect()
+}
+
+/// Whether processes without contact answer from a majority of the seats, but too few of them hold seats in this view.
 fn is_majority_up_without_view(facts: &Facts, seeds: &SeedTable) -> bool {
     let view = &facts.view;
     let is_alone = |info: &crate::message::ClusterInfo| info.membership.as_ref().is_none_or(|m| m.isolated);

@@ -1,14 +1,13 @@
 //! What a member does by time alone, and when it is due next.
 
 use crate::event::ExclusionCause;
-use crate::evidence::Verdict;
 use crate::member::MemberId;
 use crate::membership::{letting_go, succession};
 use crate::outbox::Outbox;
+use crate::roles;
 use crate::time::Timestamp;
 use crate::timer::{Earliest, WakeReason};
 use crate::view::Change;
-use crate::{quorum, roles};
 
 use super::{End, InView};
 
@@ -95,13 +94,7 @@ impl InView {
     /// Gives up a view that can't be changed. A new cluster ends all turns, so the view stays while every role has a working owner.
     fn let_go_if_wedged(&mut self, silent_voters: &[MemberId]) {
         let facts = &self.facts;
-        // An owner that is only silent here may keep its lease through the other holders.
-        let other_holders =
-            facts.view.seats().saturating_sub(self.seeds.lost_seats(facts.now, &facts.view) + 1);
-        let is_needed = !quorum::is_majority(other_holders, facts.view.seats());
-        let verdicts =
-            self.health.verdicts().filter(|(_, its)| is_needed || its.evidence.verdict == Verdict::Gone);
-        let condemned: Vec<MemberId> = verdicts.map(|(id, _)| *id).collect();
+        let condemned = letting_go::unable_to_work(facts, &self.seeds, self.health.verdicts());
         if letting_go::is_wedged(facts, &self.seeds, silent_voters)
             && roles::has_idle_role(facts, &self.asked_records(), &self.roles, &condemned)
         {
