@@ -5,7 +5,7 @@ use std::hint::black_box;
 
 use gms_core::View;
 use gms_core::protocol::codec;
-use gms_core::protocol::message::{DATAGRAM_BYTES_MAX, FRAME_BYTES_MAX, FrameBody, Installation};
+use gms_core::protocol::message::{DATAGRAM_BYTES_MAX, FRAME_BYTES_MAX, FrameBody, Installation, Message};
 
 use super::memory;
 use frames::{Assembler, HEAD_BYTES};
@@ -64,6 +64,16 @@ pub fn frame(bytes: &[u8]) {
 }
 
 fn one_frame(bytes: &[u8]) {
+    decodes_to_one_form(bytes, FRAME_BYTES_MAX, codec::decode_message, |message| {
+        let mut out = Vec::new();
+        match message {
+            Message::Datagram(datagram) => codec::encode_datagram(datagram, &mut out),
+            Message::Frame(frame) => codec::encode_frame(frame, &mut out),
+            Message::Note(note) => codec::encode_note(note, &mut out),
+        }
+        .expect("what was decoded fits its channel");
+        out
+    });
     decodes_to_one_form(bytes, FRAME_BYTES_MAX, codec::decode_frame, |frame| {
         let mut out = Vec::new();
         codec::encode_frame(frame, &mut out).expect("what was decoded fits its channel");

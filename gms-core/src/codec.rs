@@ -8,6 +8,7 @@
 //! are refused, lists grow only as their elements arrive (`wire/decode.rs`), and a limit is always set.
 
 mod head;
+mod note;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -19,11 +20,11 @@ use strum::EnumCount as _;
 
 use crate::message::{
     AccusationId, Answers, CheckAnswer, CheckRequest, DATAGRAM_BYTES_MAX, Datagram, DatagramBody,
-    FRAME_BYTES_MAX, Frame, FrameBody, RequestId,
+    FRAME_BYTES_MAX, Frame, FrameBody, Message, Note, RequestId,
 };
 use crate::wire::WireVersion;
 use crate::wire::decode::decode;
-use head::{Channel, Reader};
+use head::{Family, Reader};
 
 pub use crate::wire::decode::DecodeError;
 
@@ -61,7 +62,7 @@ pub enum EncodeError {
 /// [`EncodeError::TooLarge`]; `out` is as before.
 pub fn encode_datagram(datagram: &Datagram, out: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = out.len();
-    head::write(out, &datagram.head, Channel::Datagram);
+    head::write(out, &datagram.head, Family::Datagram);
     if let DatagramBody::Heartbeat { answers } = datagram.body {
         write_heartbeat(out, answers);
         return Ok(());
@@ -80,7 +81,7 @@ pub fn decode_datagram(bytes: &[u8]) -> Result<Datagram, DecodeError> {
         return Err(DecodeError::TooLong(bytes.len()));
     }
     let mut reader = Reader::new(bytes);
-    let head = head::read(&mut reader, Channel::Datagram)?;
+    let head = head::read(&mut reader, Family::Datagram)?;
     let body = match known_kind(&reader, DatagramBody::COUNT)? {
         HEARTBEAT_KIND => DatagramBody::Heartbeat { answers: read_heartbeat(&mut reader)? },
         _ => decode_rest::<_, { DATAGRAM_BYTES_MAX * CLAIM_FACTOR }>(reader.rest())?,
@@ -95,7 +96,7 @@ pub fn decode_datagram(bytes: &[u8]) -> Result<Datagram, DecodeError> {
 /// [`EncodeError::TooLarge`]; `out` is as before.
 pub fn encode_frame(frame: &Frame, out: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = out.len();
-    head::write(out, &frame.head, Channel::Stream);
+    head::write(out, &frame.head, Family::Frame);
     append(&frame.body, out, start, FRAME_BYTES_MAX, frame.body.name())
 }
 
@@ -110,10 +111,50 @@ pub fn decode_frame(bytes: &[u8]) -> Result<Frame, DecodeError> {
         return Err(DecodeError::TooLong(bytes.len()));
     }
     let mut reader = Reader::new(bytes);
-    let head = head::read(&mut reader, Channel::Stream)?;
+    let head = head::read(&mut reader, Family::Frame)?;
     known_kind(&reader, FrameBody::COUNT)?;
     let body: FrameBody = decode_rest::<_, { FRAME_BYTES_MAX * CLAIM_FACTOR }>(reader.rest())?;
     Ok(Frame { head, body })
+}
+
+/// Appends a note's bytes, without a length, to `out`.
+///
+/// # Errors
+///
+/// [`EncodeError::TooLarge`]; `out` is as before.
+#[doc(hidden)]
+pub fn encode_note(note: &Note, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+    let start = out.len();
+    head::write(out, &note.head, Family::Note);
+    note::write(out, &note.body);
+    if out.len() - start > FRAME_BYTES_MAX {
+        out.truncate(start);
+        return Err(EncodeError::TooLarge { name: note.body.name(), limit: FRAME_BYTES_MAX });
+    }
+    Ok(())
+}
+
+fn decode_note(bytes: &[u8]) -> Result<Note, DecodeError> {
+    if bytes.len() > FRAME_BYTES_MAX {
+        return Err(DecodeError::TooLong(bytes.len()));
+    }
+    let mut reader = Reader::new(bytes);
+    let head = head::read(&mut reader, Family::Note)?;
+    Ok(Note { head, body: note::read(reader)? })
+}
+
+/// The message that `bytes` stand for, whichever channel brought them. The head's flags tell its family.
+///
+/// # Errors
+///
+/// [`DecodeError`]: the bytes are no message.
+#[doc(hidden)]
+pub fn decode_message(bytes: &[u8]) -> Result<Message, DecodeError> {
+    match head::family(bytes) {
+        Family::Datagram => decode_datagram(bytes).map(Message::Datagram),
+        Family::Frame => decode_frame(bytes).map(Message::Frame),
+        Family::Note => decode_note(bytes).map(Message::Note),
+    }
 }
 
 /// The bytes of a check's question.

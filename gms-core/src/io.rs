@@ -7,7 +7,7 @@ pub use crate::event::Misfit;
 use crate::event::{Event, StopReason};
 use crate::evidence::{ProbeOutcome, Verdict};
 use crate::member::{Endpoint, MemberId, RecordFault};
-use crate::message::{CheckAnswer, CheckRequest, Datagram, Frame};
+use crate::message::{CheckAnswer, CheckRequest, Datagram, Frame, Note, NoteBody};
 use crate::model::claim::{ClaimId, ClaimState};
 use crate::model::refusals::{ClaimError, MoveRefusal};
 use crate::proof::WatchReport;
@@ -42,6 +42,15 @@ pub enum Input {
     },
     /// A frame was read from a datagram.
     FrameInDatagram(Frame),
+    /// A note was read.
+    Note(Note),
+    /// The application has a question or an answer for a member. It is dropped where no note can go there.
+    Tell {
+        /// The recipient.
+        to: MemberId,
+        /// The question or answer.
+        body: NoteBody,
+    },
     /// A frame could not be delivered.
     FrameFailed {
         /// The token of the frame.
@@ -134,6 +143,22 @@ pub enum Output {
         to: Endpoint,
         /// The frame.
         frame: Box<Frame>,
+    },
+    /// Send a note on a stream. Nothing is reported.
+    SendNote {
+        /// The recipient's stream address.
+        to: SocketAddr,
+        /// The message.
+        note: Box<Note>,
+        /// Give up after this time.
+        deadline: Duration,
+    },
+    /// A member has a question or an answer for the application.
+    Told {
+        /// The sender.
+        from: MemberId,
+        /// The question or answer.
+        body: NoteBody,
     },
     /// Make a fresh connection and put the check's question; report
     /// [`Input::ProbeDone`].

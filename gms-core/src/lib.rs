@@ -96,6 +96,9 @@ pub use runtime::{
     JobResult, JoinError, Lease, Measured, MoveError, Reporter, Role, RoleError, SeedsError, Shards,
     StampedEvent, StartError, Stats, Turn, Watchdog, metrics, trace,
 };
+#[cfg(feature = "runtime")]
+#[doc(hidden)]
+pub use runtime::{AskError, Question};
 #[doc(inline)]
 pub use time::Timestamp;
 pub use token::Token;

@@ -10,6 +10,7 @@ mod datagram;
 mod frame;
 mod head;
 mod ids;
+mod note;
 mod refusal;
 mod v2;
 mod zeros;
@@ -21,6 +22,8 @@ pub use datagram::{Answers, Asked, ClusterInfo, Datagram, DatagramBody, Membersh
 pub use frame::{Frame, FrameBody};
 pub use head::{Echo, Flags, Head};
 pub use ids::{AccusationId, CheckId, RequestId};
+#[doc(hidden)]
+pub use note::{Note, NoteBody};
 pub use refusal::JoinRefusal;
 pub use zeros::Zeros;
 
@@ -32,3 +35,15 @@ pub const DATAGRAM_BYTES_MAX: usize = 1200;
 pub const FRAME_BYTES_MAX: usize = 4 << 20;
 /// Most suspect requests that one datagram carries; the stream carries all.
 pub const SUSPECT_REQUESTS_PER_DATAGRAM: usize = 16;
+
+/// A message of any family.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Message {
+    /// A datagram.
+    Datagram(Datagram),
+    /// A frame.
+    Frame(Frame),
+    /// A note.
+    Note(Note),
+}

@@ -11,7 +11,7 @@ use crate::io::{
     ProbeId, ReplyHandle, WatchId,
 };
 use crate::member::{MemberId, ShortId};
-use crate::message::{CheckAnswer, DatagramBody, FrameBody};
+use crate::message::{CheckAnswer, DatagramBody, FrameBody, NoteBody};
 
 /// One thing that a sub-machine wants done.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -26,6 +26,8 @@ pub(crate) enum Action {
     FrameInDatagram { to: MemberId, body: FrameBody },
     /// A frame to an address or on a connection, to a member or not; `recipient` is all zero where unknown.
     FrameTo { to: Destination, recipient: ShortId, body: FrameBody, token: FrameToken },
+    /// A note to another member of the installed view; dropped if it is none, or if the view has no notes.
+    Note { to: MemberId, body: NoteBody },
     /// What needs no head: it goes out as it is.
     Output(Output),
 }
@@ -78,6 +80,16 @@ impl Outbox {
     pub(crate) fn reply(&mut self, to: ReplyHandle, recipient: ShortId, body: FrameBody) {
         let token = self.next_token();
         self.actions.push_back(Action::FrameTo { to: Destination::Reply(to), recipient, body, token });
+    }
+
+    /// A note to another member of the view. It may be lost or come twice.
+    pub(crate) fn note(&mut self, to: MemberId, body: NoteBody) {
+        self.actions.push_back(Action::Note { to, body });
+    }
+
+    /// A member's question or answer, for the application.
+    pub(crate) fn told(&mut self, from: MemberId, body: NoteBody) {
+        self.output(Output::Told { from, body });
     }
 
     /// A fresh connection; its result comes under the name returned.

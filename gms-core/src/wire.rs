@@ -18,12 +18,14 @@ impl WireVersion {
     //= docs/protocol.md#wr-7
     pub const COMMON: Self = Self(1);
     const V2: Self = Self(2);
+    const V3: Self = Self(3);
 
     /// Whether members that use this version may rely on the feature.
     pub(crate) fn has(self, feature: Feature) -> bool {
         use Feature::*;
         self >= match feature {
             ProofOfDeath | FramesInDatagrams | Clients | Requests | Jobs | LargeRecords => Self::V2,
+            Notes | Memos => Self::V3,
         }
     }
 }
@@ -43,6 +45,10 @@ pub(crate) enum Feature {
     Jobs,
     /// A record can have many wishes, and long requests.
     LargeRecords,
+    /// Members exchange notes, and either channel stands in for the other.
+    Notes,
+    /// Seeds keep memos, from which a new cluster restores its schedules.
+    Memos,
 }
 
 impl Default for WireVersion {
@@ -69,8 +75,8 @@ pub struct WireVersions {
 impl WireVersions {
     /// What this build speaks.
     pub fn of_this_build() -> Self {
-        planted!(NextBuild => return Self { oldest: WireVersion(1), newest: WireVersion(3) });
-        Self { oldest: WireVersion(1), newest: WireVersion::V2 }
+        planted!(NextBuild => return Self { oldest: WireVersion(1), newest: WireVersion(4) });
+        Self { oldest: WireVersion(1), newest: WireVersion::V3 }
     }
 
     /// Whether `version` is one of these.

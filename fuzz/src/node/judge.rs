@@ -190,6 +190,10 @@ impl Judge {
             Output::SendFrameInDatagram { frame, .. } => {
                 assert!(matches!(frame.body, FrameBody::Install(_)), "{frame:?} goes in a datagram");
             }
+            Output::SendNote { note, .. } => {
+                codec::encode_note(note, &mut Vec::new()).expect("what is sent fits its channel");
+            }
+            Output::Told { .. } => {}
             Output::Ended(_) => self.has_stopped = true,
             Output::StoreSeeds(_) | Output::StoreRest(_) | Output::Claim(..) => {}
             other => panic!("nothing explains {other:?}"),

@@ -6,13 +6,13 @@
 //!
 //! `n` is a number of variable length: one byte up to 250, else 251, 252 or 253 and 2, 4 or 8 bytes, little endian.
 //! Bits of the flags: 0 isolated, 1 sick, 2 paused, 3 leaving, 4 accepted is present, 5 echo is present, 6 stream
-//! channel, 7 reserved.
+//! channel, 7 note.
 
 use crate::codec::DecodeError;
 use crate::member::{ClusterTag, ShortId};
 use crate::message::{Echo, Flags, Head};
 use crate::view::{DigestTag, ViewId};
-use crate::wire::{WireVersion, WireVersions};
+use crate::wire::{Feature, WireVersion, WireVersions};
 
 const ISOLATED: u8 = 1 << 0;
 const SICK: u8 = 1 << 1;
@@ -21,8 +21,7 @@ const LEAVING: u8 = 1 << 3;
 const HAS_ACCEPTED: u8 = 1 << 4;
 const HAS_ECHO: u8 = 1 << 5;
 const STREAM: u8 = 1 << 6;
-/// Not used: a head that sets it is from a program that knows more.
-const RESERVED: u8 = 1 << 7;
+const NOTE: u8 = 1 << 7;
 
 /// A field that the build after this one adds to every head, for tests.
 const NEXT_FIELD: u8 = 42;
@@ -33,18 +32,28 @@ const TWO_BYTES: u8 = 251;
 const FOUR_BYTES: u8 = 252;
 const EIGHT_BYTES: u8 = 253;
 
-/// Which channel a message travels on.
+/// Which family a message belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Channel {
+pub(super) enum Family {
     Datagram,
-    Stream,
+    Frame,
+    Note,
+}
+
+/// The family that the head at the front of `bytes` claims. [`read`] refuses a head that is cut short.
+pub(super) fn family(bytes: &[u8]) -> Family {
+    match bytes.get(1) {
+        Some(bits) if bits & STREAM != 0 => Family::Frame,
+        Some(bits) if bits & NOTE != 0 => Family::Note,
+        _ => Family::Datagram,
+    }
 }
 
 /// Appends a head.
-pub(super) fn write(out: &mut Vec<u8>, head: &Head, channel: Channel) {
+pub(super) fn write(out: &mut Vec<u8>, head: &Head, family: Family) {
     let mut fixed = [0; 26];
     fixed[0] = head.wire.0;
-    fixed[1] = flag_bits(head, channel);
+    fixed[1] = flag_bits(head, family);
     fixed[2..10].copy_from_slice(&head.cluster.0);
     fixed[10..18].copy_from_slice(&head.sender.0);
     fixed[18..26].copy_from_slice(&head.recipient.0);
@@ -58,17 +67,18 @@ pub(super) fn write(out: &mut Vec<u8>, head: &Head, channel: Channel) {
         write_number(out, echo.number);
         write_number(out, u64::from(echo.age_us));
     }
-    planted!(NextBuild => out.extend((head.wire > WireVersion(2)).then_some(NEXT_FIELD)));
+    planted!(NextBuild => out.extend((head.wire > WireVersion(3)).then_some(NEXT_FIELD)));
 }
 
-/// Reads a head of `channel`.
-pub(super) fn read(reader: &mut Reader<'_>, channel: Channel) -> Result<Head, DecodeError> {
+/// Reads a head of `family`.
+pub(super) fn read(reader: &mut Reader<'_>, family: Family) -> Result<Head, DecodeError> {
     let wire = reader.version()?;
     let [bits] = reader.array()?;
-    if (bits & STREAM != 0) != (channel == Channel::Stream) {
+    if (bits & STREAM != 0) != (family == Family::Frame) {
         return Err(DecodeError::OtherChannel);
     }
-    if bits & RESERVED != 0 {
+    let is_note = family == Family::Note;
+    if (bits & NOTE != 0) != is_note || is_note && !wire.has(Feature::Notes) {
         return Err(DecodeError::Malformed);
     }
     let cluster = ClusterTag(reader.array()?);
@@ -84,7 +94,7 @@ pub(super) fn read(reader: &mut Reader<'_>, channel: Channel) -> Result<Head, De
     } else {
         None
     };
-    planted!(NextBuild => if wire > WireVersion(2) && reader.array()? != [NEXT_FIELD] { return Err(DecodeError::Malformed) });
+    planted!(NextBuild => if wire > WireVersion(3) && reader.array()? != [NEXT_FIELD] { return Err(DecodeError::Malformed) });
     let flags = Flags {
         isolated: bits & ISOLATED != 0,
         sick: bits & SICK != 0,
@@ -94,7 +104,7 @@ pub(super) fn read(reader: &mut Reader<'_>, channel: Channel) -> Result<Head, De
     Ok(Head { wire, cluster, sender, recipient, view, accepted, flags, number, echo })
 }
 
-fn flag_bits(head: &Head, channel: Channel) -> u8 {
+fn flag_bits(head: &Head, family: Family) -> u8 {
     let Flags { isolated, sick, paused, leaving } = head.flags;
     let bit = |set: bool, bit: u8| if set { bit } else { 0 };
     bit(isolated, ISOLATED)
@@ -103,7 +113,8 @@ fn flag_bits(head: &Head, channel: Channel) -> u8 {
         | bit(leaving, LEAVING)
         | bit(head.accepted.is_some(), HAS_ACCEPTED)
         | bit(head.echo.is_some(), HAS_ECHO)
-        | bit(channel == Channel::Stream, STREAM)
+        | bit(family == Family::Frame, STREAM)
+        | bit(family == Family::Note, NOTE)
 }
 
 /// Appends a number in its shortest form.

@@ -174,7 +174,7 @@ fn bytes_that_are_no_message_are_refused() {
     };
     let kind_at = good.len() - 2;
     assert_eq!(decode_datagram(&[]), Err(DecodeError::Truncated));
-    assert_eq!(with(0, 3), DecodeError::UnknownVersion(3));
+    assert_eq!(with(0, 4), DecodeError::UnknownVersion(4));
     assert_eq!(with(26, 254), DecodeError::Malformed);
     assert_eq!(with(kind_at, DATAGRAM_KINDS), DecodeError::UnknownKind(DATAGRAM_KINDS));
     assert_eq!(with(kind_at + 1, 3), DecodeError::Malformed);
@@ -228,7 +228,7 @@ fn nanoseconds_beyond_a_second_are_refused() {
 #[test]
 fn a_list_shorter_than_announced_is_refused() {
     let mut bytes = Vec::new();
-    head::write(&mut bytes, &head(), Channel::Datagram);
+    head::write(&mut bytes, &head(), Family::Datagram);
     bytes.extend([2, 0, 253]);
     bytes.extend((u64::MAX >> 1).to_le_bytes());
     assert_eq!(decode_datagram(&bytes), Err(DecodeError::Truncated));

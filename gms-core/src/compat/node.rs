@@ -42,7 +42,18 @@ impl Node {
 
     /// The next thing to do, in order.
     pub fn poll_output(&mut self) -> Option<Output> {
-        Some(match self.next_output()? {
+        while let Some(output) = self.next_output() {
+            if let Some(output) = self.released(output) {
+                return Some(output);
+            }
+        }
+        None
+    }
+
+    /// `None` for what the released [`Output`] can't say. The protocol does without it.
+    fn released(&self, output: io::Output) -> Option<Output> {
+        Some(match output {
+            io::Output::SendNote { .. } | io::Output::Told { .. } => return None,
             io::Output::Send { to, datagram } => Output::Send { to, datagram },
             io::Output::SendStream { to, frame, deadline, token } => {
                 Output::SendStream { to, frame, deadline, token }

@@ -5,6 +5,7 @@ mod datagrams;
 mod discovery;
 mod frames;
 mod install;
+mod notes;
 
 use std::sync::Arc;
 
@@ -132,6 +133,8 @@ impl InView {
                 self.handle_frame((canonical(from), reply), received_at.min(self.facts.now), frame, out);
             }
             Input::FrameInDatagram(frame) => self.handle_frame_in_datagram(frame, out),
+            Input::Note(note) => self.receive_note(note, out),
+            Input::Tell { to, body } => out.note(to, body),
             Input::ProbeDone { probe, outcome } => {
                 let _ = self.health.handle_probe_done(&self.facts, probe, outcome, out)
                     || self.admission.handle_probe_done(&self.facts, probe, outcome, out);

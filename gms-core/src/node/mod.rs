@@ -435,6 +435,8 @@ impl Node {
             | Input::ProbeDone { .. }
             | Input::WatchEnded { .. }
             | Input::FrameInDatagram(_)
+            | Input::Note(_)
+            | Input::Tell { .. }
             | Input::Unreachable { .. } => {}
             Input::CheckAsked { .. } | Input::AddressChanged(_) | Input::Update(_) | Input::Timeout => {
                 unreachable!("the node takes these in every phase")

@@ -4,9 +4,10 @@ use std::net::SocketAddr;
 
 use crate::config::AUTO_RECIPIENTS_VIEW_MAX;
 use crate::io::{Destination, FrameToken, Output};
-use crate::member::ShortId;
-use crate::message::{Answers, Datagram, DatagramBody, Frame, Head, RequestId};
+use crate::member::{Endpoint, MemberId, ShortId};
+use crate::message::{Answers, Datagram, DatagramBody, Frame, Head, Note, NoteBody, RequestId};
 use crate::outbox::Action;
+use crate::wire::Feature;
 
 use super::{Node, Phase};
 
@@ -67,6 +68,10 @@ impl Node {
                     let head = self.reply_head(recipient);
                     self.stream(to, Frame { head, body }, token)
                 }
+                Action::Note { to, body } => {
+                    let Some((to, note)) = self.note_for(&to, body) else { continue };
+                    Output::SendNote { to: to.check_addr, note, deadline: self.member_timeout() }
+                }
                 Action::Output(output) => output,
             };
             self.outputs.push_back(output);
@@ -111,12 +116,15 @@ impl Node {
         Output::SendStream { to, frame: Box::new(frame), deadline: self.member_timeout(), token }
     }
 
+    /// Endpoint and note for another member of a view that has notes.
+    fn note_for(&self, to: &MemberId, body: NoteBody) -> Option<(Endpoint, Box<Note>)> {
+        let view = self.view_in_place().filter(|view| view.has(Feature::Notes) && *to != self.me.id)?;
+        let head = Head { wire: view.wire_version(), ..self.stranger_head(to.short()) };
+        Some((view.member(to)?.endpoint, Box::new(Note { head, body })))
+    }
+
     /// Endpoint and head for a member of the view; `None` if it is none.
-    fn member_head(
-        &mut self,
-        to: &crate::member::MemberId,
-        channel: Channel,
-    ) -> Option<(crate::member::Endpoint, Head)> {
+    fn member_head(&mut self, to: &MemberId, channel: Channel) -> Option<(Endpoint, Head)> {
         let mut head = self.stranger_head(to.short());
         let Phase::InView(member) = &mut self.phase else { return None };
         let place = member.facts.contacts.place_of(to.short())?;

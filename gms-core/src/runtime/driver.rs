@@ -21,13 +21,14 @@ use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
 use crate::io::{Command, CommandToken, Destination, Input, Output, Update};
 use crate::member::{Member, MemberId};
-use crate::message::DatagramBody;
+use crate::message::{DatagramBody, Message, Note};
 use crate::roles::names_max;
 use crate::runtime::effects::{Effects, Report};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{EventSink, EventStream};
 use crate::runtime::feeding::Watch;
 use crate::runtime::handle::Gms;
+use crate::runtime::questions::Questions;
 use crate::runtime::request::{Grant, GrantSender, Listener, Reply, Request, Requests};
 use crate::runtime::resolve::Resolver;
 use crate::runtime::shared::{Published, Shared};
@@ -77,6 +78,7 @@ pub(super) struct Driver {
     requests_open: bool,
     watch: Watch,
     warnings: Warnings,
+    questions: Questions,
     /// Whether the address was found from the routes, and changes with them.
     pub(super) follows_routes: bool,
     pub(super) state_writer: Option<std::sync::mpsc::Sender<Write>>,
@@ -145,6 +147,7 @@ impl Driver {
             requests_open: true,
             watch: Watch::default(),
             warnings: Warnings::default(),
+            questions: Questions::default(),
             follows_routes: false,
             state_writer: None,
             resolved: Vec::new(),
@@ -286,14 +289,14 @@ impl Driver {
         let counters = &self.shared.counters;
         Ok(match arrival {
             Incoming::Datagram { from, received_at, bytes } => {
-                let datagram = match codec::decode_datagram(&bytes) {
-                    Err(DecodeError::OtherChannel) => {
-                        let frame = codec::decode_frame(&bytes)?;
+                let datagram = match codec::decode_message(&bytes)? {
+                    Message::Datagram(datagram) => datagram,
+                    Message::Frame(frame) => {
                         counters.frames_received.add_one(frame.body.name());
                         self.trace.record(now, &self.me, StepKind::ReceivedFrame { from, frame: &frame });
                         return Ok(Input::FrameInDatagram(frame));
                     }
-                    decoded => decoded?,
+                    Message::Note(note) => return Ok(self.count_note(note)),
                 };
                 counters.datagrams_received.add_one(datagram.body.name());
                 if matches!(datagram.body, DatagramBody::Heartbeat { .. }) {
@@ -307,7 +310,11 @@ impl Driver {
                 Input::Datagram { from, received_at: received_at.min(now), datagram }
             }
             Incoming::Frame { from, reply, received_at, bytes } => {
-                let frame = codec::decode_frame(&bytes)?;
+                let frame = match codec::decode_message(&bytes)? {
+                    Message::Datagram(_) => return Err(DecodeError::OtherChannel),
+                    Message::Frame(frame) => frame,
+                    Message::Note(note) => return Ok(self.count_note(note)),
+                };
                 counters.frames_received.add_one(frame.body.name());
                 self.trace.record(now, &self.me, StepKind::ReceivedFrame { from, frame: &frame });
                 Input::Frame { from, reply, received_at: received_at.min(now), frame }
@@ -323,6 +330,11 @@ impl Driver {
                 Input::CheckAsked { handle, request }
             }
         })
+    }
+
+    fn count_note(&self, note: Note) -> Input {
+        self.shared.counters.frames_received.add_one(note.body.name());
+        Input::Note(note)
     }
 
     /// The driver's own deadlines.
@@ -461,6 +473,11 @@ impl Driver {
                 self.trace.record(now, &self.me, step);
                 self.effects.send_frame_in_datagram(to.addr, &frame);
             }
+            Output::SendNote { to, note, deadline } => {
+                counters.frames_sent.add_one(note.body.name());
+                self.effects.send_note(to, &note, deadline);
+            }
+            Output::Told { from, body } => self.questions.handle_note(from, body),
             Output::StartProbe { probe, target, deadline } => {
                 counters.probes_started.add_one();
                 self.trace.record(now, &self.me, StepKind::ProbeStarted { target: &target });

@@ -14,7 +14,7 @@ use crate::codec::{self, EncodeError};
 use crate::evidence::ProbeOutcome;
 use crate::io::{CheckHandle, CheckTarget, Destination, FrameToken, ProbeId, SendFailure, WatchId};
 use crate::member::MemberId;
-use crate::message::{CheckAnswer, CheckRequest, DATAGRAM_BYTES_MAX, Datagram, Frame};
+use crate::message::{CheckAnswer, CheckRequest, DATAGRAM_BYTES_MAX, Datagram, Frame, Note};
 use crate::proof::{NoProof, WatchReport};
 use crate::transport::{Outgoing, ProbeReply, Transport, TransportError, Watch, WatchEnd};
 
@@ -129,17 +129,35 @@ impl Effects {
     ) {
         let name = frame.body.name();
         let failed = move |failure| Report::FrameFailed { token, to, name, failure };
+        if let Err(failure) =
+            self.stream(to, deadline, |out| codec::encode_frame(frame, out), move |why| Some(failed(why)))
+        {
+            self.refused.push(failed(failure));
+        }
+    }
+
+    /// Sends a note beside the loop, in order with frames. Nobody asks what became of it.
+    pub(super) fn send_note(&mut self, to: SocketAddr, note: &Note, deadline: Duration) {
+        let _ =
+            self.stream(Destination::Address(to), deadline, |out| codec::encode_note(note, out), |_| None);
+    }
+
+    fn stream(
+        &mut self,
+        to: Destination,
+        deadline: Duration,
+        encode: impl FnOnce(&mut Vec<u8>) -> Result<(), EncodeError>,
+        failed: impl FnOnce(SendFailure) -> Option<Report> + Send + 'static,
+    ) -> Result<(), SendFailure> {
         let has_reserve = self.frames_to.get(&to).is_none_or(|frames| *frames < FRAMES_RESERVED);
         let frames_max = FRAMES_IN_FLIGHT_MAX * if has_reserve { FRAMES_RESERVED } else { 1 };
         if self.frames >= frames_max || self.frame_bytes >= FRAME_BYTES_IN_FLIGHT_MAX {
-            self.refused.push(failed(SendFailure::NotQueued));
-            return;
+            return Err(SendFailure::NotQueued);
         }
         let mut encoded = Vec::new();
-        if let Err(error) = codec::encode_frame(frame, &mut encoded) {
+        if let Err(error) = encode(&mut encoded) {
             tracing::error!(target: "gms::frame_too_large", %error);
-            self.refused.push(failed(SendFailure::Local));
-            return;
+            return Err(SendFailure::Local);
         }
         let bytes = encoded.len();
         self.frames += 1;
@@ -150,8 +168,9 @@ impl Effects {
             let sent = transport.send_frame(to, encoded.into(), deadline);
             let sent = timeout(deadline.saturating_add(SLACK), sent).await;
             let failure = sent.unwrap_or(Err(SendFailure::TimedOut)).err();
-            Done::Frame { to, bytes, failed: failure.map(failed) }
+            Done::Frame { to, bytes, failed: failure.and_then(failed) }
         });
+        Ok(())
     }
 
     /// Makes a fresh connection beside the loop.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::engine::{CommandError, SeedsError};
 use crate::event::{State, Status, StopReason, Warning};
@@ -13,6 +13,7 @@ use crate::member::{Member, MemberId};
 use crate::runtime::errors::JoinError;
 use crate::runtime::events::EventStream;
 use crate::runtime::lease::Lease;
+use crate::runtime::questions::{self, AskError, Inbox, Question};
 use crate::runtime::request::{Request, Requests};
 use crate::runtime::shared::{Published, Shared};
 use crate::runtime::stats::Stats;
@@ -20,7 +21,7 @@ use crate::runtime::warnings::similar_roles;
 use crate::runtime::watchdog::Watchdog;
 use crate::seeds::{SeedChange, SeedName};
 use crate::view::View;
-use crate::wire::{WireVersion, WireVersions};
+use crate::wire::{Feature, WireVersion, WireVersions};
 
 /// A handle to a running member, created with [`Gms::builder`].
 ///
@@ -310,6 +311,45 @@ impl Gms {
     /// Returns a snapshot of the member's counters.
     pub fn stats(&self) -> Stats {
         self.inner.shared.counters.snapshot(self.inner.shared.transport.stats())
+    }
+
+    /// Asks the application of `member`, which may be this one, and waits for its answer. The question may arrive twice.
+    ///
+    /// # Errors
+    ///
+    /// See [`AskError`].
+    #[doc(hidden)]
+    pub async fn ask(
+        &self,
+        member: MemberId,
+        question: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, AskError> {
+        if question.len() > questions::BYTES_MAX {
+            return Err(AskError::TooLarge);
+        }
+        if member != self.me().id {
+            let view = self.view().filter(|view| view.contains(&member)).ok_or(AskError::NoSuchMember)?;
+            if !view.has(Feature::Notes) {
+                return Err(AskError::OldWire);
+            }
+        }
+        let (answer, answered) = oneshot::channel();
+        self.inner.requests.tell(Request::Ask { member, question, answer });
+        let answered = tokio::time::timeout(timeout, self.inner.requests.unless_stopped(answered)).await;
+        answered.map_err(|_| AskError::TimedOut)?.map_err(|_| AskError::Stopped)
+    }
+
+    /// Returns the questions of members from now on. It ends when the member stops, or at the next call.
+    ///
+    /// Questions beyond 32 unread ones are dropped.
+    #[doc(hidden)]
+    pub fn questions(&self) -> mpsc::Receiver<Question> {
+        let (queue, questions) = mpsc::channel(questions::WAITING_MAX);
+        let requests = self.inner.requests.clone();
+        let tell = Arc::new(move |to, body| requests.tell(Request::Tell(to, body)));
+        self.inner.requests.tell(Request::TakeQuestions(Inbox(queue, tell)));
+        questions
     }
 
     /// What other handles of this member are made of.

@@ -32,6 +32,7 @@ mod kill_timer;
 mod lease;
 mod lock;
 mod measures;
+mod questions;
 mod request;
 mod resolve;
 mod role;
@@ -55,6 +56,8 @@ pub use events::{EventStream, StampedEvent};
 pub use handle::Gms;
 pub use lease::Lease;
 pub use measures::{Histogram, Measured};
+#[doc(hidden)]
+pub use questions::{AskError, Question};
 pub use role::{JobError, JobResult, Reporter, Role, Shards};
 pub use stats::Stats;
 pub use turn::Turn;

@@ -14,8 +14,10 @@ use crate::evidence::Verdict;
 use crate::io::{Command, Update};
 use crate::member::MemberId;
 use crate::membership::seed_plan::Target;
+use crate::message::NoteBody;
 use crate::runtime::feeding::Feeding;
 use crate::runtime::lease::Lease;
+use crate::runtime::questions::Inbox;
 use crate::runtime::shared::Shared;
 use crate::seeds::SeedProgress;
 use crate::seeds::{SeedChange, SeedName};
@@ -67,6 +69,13 @@ pub(super) enum Request {
     /// The permit travels along, so that a caller which gives up makes no room in the queue.
     /// What can't wait, such as a drop, comes without one.
     Client(ClientCall, Option<OwnedSemaphorePermit>),
+    Ask {
+        member: MemberId,
+        question: Vec<u8>,
+        answer: oneshot::Sender<Vec<u8>>,
+    },
+    Tell(MemberId, NoteBody),
+    TakeQuestions(Inbox),
     AddWatchdog(Arc<Feeding>),
     Wake,
     Leave,

@@ -7,5 +7,6 @@ mod jobs;
 #[cfg(target_os = "linux")]
 mod kill_if_late;
 mod locks;
+mod questions;
 mod roles;
 mod start;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use gms_core::engine::{Input, Update};
 use gms_core::protocol::codec;
 use gms_core::protocol::input::SendFailure;
+use gms_core::protocol::message::Message;
 use gms_core::trace::StepKind;
 
 use crate::network::StreamMode;
@@ -137,10 +138,11 @@ impl World {
         let received_at = self.processes[index].clock.local(self.now);
         let input = match arrival {
             Arrival::Datagram { from, at, bytes } => {
-                let Ok(datagram) = codec::decode_datagram(&bytes) else {
-                    // Observers don't see it arrive, because they would count it as contact.
-                    let frame = codec::decode_frame(&bytes).expect("what was encoded can be decoded");
-                    return self.handle(index, Input::FrameInDatagram(frame));
+                let datagram = match codec::decode_message(&bytes).expect("what was encoded can be decoded") {
+                    Message::Datagram(datagram) => datagram,
+                    // Observers don't see these arrive, because they would count them as contact.
+                    Message::Frame(frame) => return self.handle(index, Input::FrameInDatagram(frame)),
+                    Message::Note(note) => return self.handle(index, Input::Note(note)),
                 };
                 self.recycle(bytes);
                 if let Some(since) = self.processes[index].deceived_since() {
@@ -153,7 +155,11 @@ impl World {
                 Input::Datagram { from, received_at, datagram }
             }
             Arrival::Frame { from, bytes } => {
-                let frame = codec::decode_frame(&bytes).expect("what was encoded can be decoded");
+                let frame = match codec::decode_message(&bytes).expect("what was encoded can be decoded") {
+                    Message::Datagram(_) => unreachable!("no datagram goes on a stream"),
+                    Message::Frame(frame) => frame,
+                    Message::Note(note) => return self.handle(index, Input::Note(note)),
+                };
                 let sender = self.processes[from].member.endpoint.check_addr;
                 self.show(index, &StepKind::ReceivedFrame { from: sender, frame: &frame });
                 let reply = self.streams.open_reply(from);

@@ -18,6 +18,8 @@ use super::{Arrival, Item, Parcel, Route, World};
 
 /// Bytes of a check's question, about.
 const CHECK_BYTES: usize = 60;
+/// No frame has this token, so the report of a failure means nothing to the node.
+const UNREPORTED: FrameToken = FrameToken(0);
 
 impl World {
     /// Carries one output out.
@@ -28,6 +30,11 @@ impl World {
                 self.send_frame(from, to, &frame, deadline, token);
             }
             Output::SendFrameInDatagram { to, frame } => self.send_frame_in_datagram(from, to.addr, &frame),
+            Output::SendNote { to, note, deadline } => {
+                let mut bytes = Vec::new();
+                codec::encode_note(&note, &mut bytes).expect("what a node sends can be encoded");
+                self.send_on_stream(from, Destination::Address(to), bytes, deadline, UNREPORTED);
+            }
             Output::StartProbe { probe, target, deadline } => self.start_probe(from, probe, target, deadline),
             Output::AnswerCheck { handle, answer } => {
                 let Some((asker, probe)) = self.streams.take_check(handle) else { return };
@@ -107,6 +114,17 @@ impl World {
     ) {
         let mut bytes = Vec::new();
         codec::encode_frame(frame, &mut bytes).expect("what a node sends can be encoded");
+        self.send_on_stream(from, to, bytes, deadline, token);
+    }
+
+    fn send_on_stream(
+        &mut self,
+        from: usize,
+        to: Destination,
+        bytes: Vec<u8>,
+        deadline: Duration,
+        token: FrameToken,
+    ) {
         self.metrics.count_frame(bytes.len());
         let route = match to {
             Destination::Address(addr) => host_of(addr).map(|(host, port)| Route::Listener(host, port)),

@@ -145,9 +145,9 @@ fn old_builds_pass_new_fields_on() {
 #[test]
 fn builds_without_a_common_version_stay_apart() {
     let mut nodes = Nodes::formed();
-    nodes.start(&[0, 1, 2], |me| me.wire = WireVersions { oldest: WireVersion(3), newest: WireVersion(4) });
+    nodes.start(&[0, 1, 2], |me| me.wire = WireVersions { oldest: WireVersion(4), newest: WireVersion(5) });
     nodes.wait(|nodes| !nodes.ends.is_empty());
     let [StopReason::JoinFailed(failure)] = &nodes.ends[..] else { panic!("{:?}", nodes.ends) };
     let refusal = failure.refusal.as_ref().unwrap().to_string();
-    assert!(refusal.contains("wire version 3 to 4, and the cluster uses 2"), "{refusal}");
+    assert!(refusal.contains("wire version 4 to 5, and the cluster uses 3"), "{refusal}");
 }

@@ -8,6 +8,8 @@ use crate::clients::{ClaimError, ClaimId, ClaimRequest};
 use crate::engine::{ClaimCall, ClaimRelease, CommandError};
 use crate::event::{Event, StopReason};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
+use crate::member::MemberId;
+use crate::message::NoteBody;
 use crate::roles::{only_locks_differ, overlaps};
 use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request};
 use crate::runtime::warnings;
@@ -48,6 +50,12 @@ impl Driver {
             Request::Update(update) => self.update(now, update),
             Request::ForgetRole { role, reply } => reply.send(self.engine.forget_role(role)),
             Request::Client(call, _permit) => self.handle_client_call(now, call),
+            Request::Ask { member, question, answer } => {
+                let body = self.questions.ask(member, question, answer);
+                self.tell(now, member, body);
+            }
+            Request::Tell(to, body) => self.tell(now, to, body),
+            Request::TakeQuestions(inbox) => self.questions.inbox = Some(inbox),
             Request::AddWatchdog(feeding) => self.watch.add(feeding),
             // Every iteration looks at the watchdogs.
             Request::Wake => {}
@@ -58,6 +66,14 @@ impl Driver {
                 held.recv().unwrap_or_default();
                 self.handle_request(crate::clock::now(), *request);
             }
+        }
+    }
+
+    fn tell(&mut self, now: Timestamp, to: MemberId, body: NoteBody) {
+        if to == self.me.id {
+            self.questions.handle_note(to, body);
+        } else {
+            self.hand_over(now, Input::Tell { to, body });
         }
     }
 

@@ -1,0 +1,52 @@
+//! The notes: what members of one view tell each other from wire version 3 on.
+//!
+//! The released enums of datagrams and frames can't gain variants. Notes can, without another wire version.
+
+use super::Head;
+
+/// A message between two members of one view. It is no contact, and its head has no number and no echo.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Note {
+    /// Who, to whom, in what state.
+    pub head: Head,
+    /// What.
+    pub body: NoteBody,
+}
+
+/// Bodies of notes.
+#[derive(Clone, PartialEq, Eq, Debug, strum::IntoStaticStr)]
+#[non_exhaustive]
+pub enum NoteBody {
+    /// Holder to holder. Answered by `Memo`.
+    AskMemo,
+    /// What a seed remembers of an earlier cluster.
+    Memo(Vec<u8>),
+    /// A question of the sender's application. Answered by `Answer`.
+    Ask {
+        /// Names the answer.
+        id: u64,
+        /// The question.
+        bytes: Vec<u8>,
+    },
+    /// The answer of the sender's application.
+    Answer {
+        /// The question's id.
+        id: u64,
+        /// The answer.
+        bytes: Vec<u8>,
+    },
+    /// A note of a later build. It is ignored.
+    Unknown {
+        /// Its kind.
+        tag: u8,
+        /// What follows the tag.
+        bytes: Vec<u8>,
+    },
+}
+
+impl NoteBody {
+    /// The message's name, as in the catalogue.
+    pub fn name(&self) -> &'static str {
+        self.into()
+    }
+}

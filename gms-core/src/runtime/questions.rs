@@ -1,0 +1,117 @@
+//! Questions that one member's application puts to another's, as opaque bytes.
+
+use std::collections::BTreeMap;
+
+use tokio::sync::{mpsc, oneshot};
+
+use crate::member::MemberId;
+use crate::message::NoteBody;
+
+/// Largest question or answer.
+pub(super) const BYTES_MAX: usize = 256 << 10;
+/// Most questions that wait for the application.
+pub(super) const WAITING_MAX: usize = 32;
+
+/// An error returned by [`Gms::ask`](crate::Gms::ask) and [`Question::answer`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum AskError {
+    /// The question or answer has more than 256 KiB.
+    #[error("a question or an answer can have at most {BYTES_MAX} bytes")]
+    TooLarge,
+    /// The view has no such member, or this member has no view.
+    #[error("that member is not in this member's view")]
+    NoSuchMember,
+    /// The cluster uses a wire version without notes.
+    #[error("members can ask each other only from wire version 3: upgrade all of them")]
+    OldWire,
+    /// No answer came in time.
+    #[error("the member did not answer in time")]
+    TimedOut,
+    /// This member has stopped.
+    #[error("the member has stopped")]
+    Stopped,
+}
+
+/// A member's question. Dropping it lets the asker time out.
+#[non_exhaustive]
+pub struct Question {
+    /// Who asks.
+    pub from: MemberId,
+    /// What it asks.
+    pub bytes: Vec<u8>,
+    id: u64,
+    tell: Tell,
+}
+
+/// Sends a note to a member, through the driver.
+pub(super) type Tell = std::sync::Arc<dyn Fn(MemberId, NoteBody) + Send + Sync>;
+
+impl Question {
+    /// Sends the answer, and does not wait for it to arrive.
+    ///
+    /// # Errors
+    ///
+    /// [`AskError::TooLarge`].
+    pub fn answer(self, bytes: Vec<u8>) -> Result<(), AskError> {
+        if bytes.len() > BYTES_MAX {
+            return Err(AskError::TooLarge);
+        }
+        (self.tell)(self.from, NoteBody::Answer { id: self.id, bytes });
+        Ok(())
+    }
+}
+
+impl std::fmt::Debug for Question {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Question")
+            .field("from", &self.from)
+            .field("bytes", &self.bytes)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Where the application takes questions, and how it answers them.
+pub(super) struct Inbox(pub(super) mpsc::Sender<Question>, pub(super) Tell);
+
+impl std::fmt::Debug for Inbox {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Inbox")
+    }
+}
+
+/// The driver's end of questions in both directions.
+#[derive(Debug, Default)]
+pub(super) struct Questions {
+    pub(super) inbox: Option<Inbox>,
+    asked: BTreeMap<(MemberId, u64), oneshot::Sender<Vec<u8>>>,
+    last_id: u64,
+}
+
+impl Questions {
+    /// Remembers who waits for the answer of `member`, and returns the note that asks it.
+    pub(super) fn ask(
+        &mut self,
+        member: MemberId,
+        bytes: Vec<u8>,
+        answer: oneshot::Sender<Vec<u8>>,
+    ) -> NoteBody {
+        self.asked.retain(|_, waiting| !waiting.is_closed());
+        self.last_id += 1;
+        self.asked.insert((member, self.last_id), answer);
+        NoteBody::Ask { id: self.last_id, bytes }
+    }
+
+    /// Passes a question or an answer on. It is dropped if nobody waits for it, or too many wait.
+    pub(super) fn handle_note(&mut self, from: MemberId, body: NoteBody) {
+        match (body, &self.inbox) {
+            (NoteBody::Ask { id, bytes }, Some(Inbox(queue, tell))) if bytes.len() <= BYTES_MAX => {
+                drop(queue.try_send(Question { from, bytes, id, tell: Tell::clone(tell) }));
+            }
+            (NoteBody::Answer { id, bytes }, _) if bytes.len() <= BYTES_MAX => {
+                drop(self.asked.remove(&(from, id)).map(|waiting| waiting.send(bytes)));
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Applications that ask each other.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::cluster::{LONG, three};
+use crate::runtime::{AskError, Gms};
+use crate::testing::id;
+use crate::transport::memory::MemoryNetwork;
+use crate::wire::WireVersion;
+
+async fn until_version(gms: &Gms, version: u8) {
+    let mut views = gms.watch_view();
+    let uses = views.wait_for(|view| view.as_ref().is_some_and(|view| view.wire_version().0 == version));
+    timeout(LONG, uses).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn a_question_gets_its_answer_or_an_error() {
+    let network = MemoryNetwork::new();
+    let [m0, m1, m2] = three(&network).await;
+    tokio::join!(until_version(&m0.gms, 3), until_version(&m1.gms, 3));
+    let mut questions = m1.gms.questions();
+    // Requests are served in order, so m1 takes questions after this.
+    m1.gms.status().await.unwrap();
+    for asker in [&m0, &m1] {
+        let question = vec![7; 256 << 10];
+        let (answer, ()) = tokio::join!(asker.gms.ask(m1.id(), question.clone(), LONG), async {
+            let asked = questions.recv().await.unwrap();
+            assert!(asked.from == asker.id() && asked.bytes == question);
+            asked.answer(vec![1, 2]).unwrap();
+        });
+        assert_eq!(answer, Ok(vec![1, 2]));
+    }
+    let ask = |member, bytes| m0.gms.ask(member, vec![0; bytes], Duration::from_millis(20));
+    assert_eq!(ask(m1.id(), (256 << 10) + 1).await, Err(AskError::TooLarge));
+    assert_eq!(ask(id(9), 1).await, Err(AskError::NoSuchMember));
+    assert_eq!(ask(m2.id(), 1).await, Err(AskError::TimedOut));
+    m0.gms.limit_wire_version(Some(WireVersion(2))).await.unwrap();
+    until_version(&m0.gms, 2).await;
+    assert_eq!(ask(m1.id(), 1).await, Err(AskError::OldWire));
+    m1.gms.abort();
+    assert!(timeout(LONG, questions.recv()).await.unwrap().is_none());
+}
