@@ -42,6 +42,7 @@ mod openapi;
 mod problem;
 mod roles;
 pub mod routes;
+mod runs;
 mod seeds;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
@@ -69,6 +70,7 @@ pub use monitoring::{Healthy, Ready, Target};
 pub use openapi::openapi;
 pub use problem::Problem;
 pub use roles::{MoveAccepted, MoveRequest, Role, RoleState, Roles, RolesQuery};
+pub use runs::{OutputRequest, PastRun, RunOutput, Runs};
 pub use seeds::{AnswerKind, RecoverRequest, Seed, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest};
 pub use values::{Millis, Tags};
 pub use view::{Member, MemberStatus, Office, Quorum, Seat, State, View, Warning, WireVersions};

@@ -7,6 +7,7 @@ use std::marker::PhantomData;
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
+use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
 use crate::{
     Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Healthy, History,
     HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted,
@@ -121,6 +122,12 @@ routes! {
     ROLE: Get "/v1/roles/{name}", () => 200 JSON Role;
     /// Where a job moved, and why.
     EXPLAIN_ROLE: Get "/v1/roles/{name}/explain", () => 200 JSON JobStory;
+    /// The last runs of a scheduled job, from all its hosts, without their output.
+    RUNS: Get "/v1/roles/{name}/runs", () => 200 JSON Runs;
+    /// Fetches a run's output from its host. It changes nothing, but needs the rights of a write.
+    RUN_OUTPUT: Post "/v1/roles/{name}/output", OutputRequest => 200 JSON RunOutput, or 504;
+    /// A client has the member keep a run that has ended.
+    KEEP_RUN: Post "/v1/roles/{name}/runs", RunOutput => 200 JSON PastRun;
     /// Who owned the jobs when.
     TIMELINE: Get "/v1/timeline", () => 200 JSON Timeline;
     /// 200 if a valid turn runs on this member or one of its clients, else 503. For load balancers.

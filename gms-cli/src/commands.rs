@@ -2,8 +2,10 @@
 
 pub(crate) mod certs;
 pub(crate) mod config;
+pub(crate) mod drain;
 pub(crate) mod events;
 pub(crate) mod keys;
+mod logs;
 pub(crate) mod manual;
 pub(crate) mod orders;
 pub(crate) mod past;

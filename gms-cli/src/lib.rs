@@ -58,7 +58,7 @@ pub fn main() -> ExitCode {
         Command::Guard(args) => lead::guard(&args),
         Command::Roles(args) => commands::roles::command(&args),
         Command::Tag(args) => commands::orders::tag(&args),
-        Command::Drain(args) => commands::orders::drain(&args),
+        Command::Drain(args) => commands::drain::command(&args),
         Command::Undrain(args) => commands::orders::undrain(&args),
         Command::Events(args) => commands::events::command(&args),
         Command::Leave(args) => commands::orders::leave(&args),

@@ -15,10 +15,11 @@ use crate::claims::{Claims, Proofs, open_files_max};
 use crate::control::Control;
 use crate::lookups::Lookups;
 use crate::problem::Problem;
+use crate::runs::RunKeeper;
 
 /// The largest request body: a reason is a sentence.
 pub(crate) const BODY_BYTES_MAX: usize = 16 << 10;
-/// The largest list of turns: all shards of a group, as the member sent them.
+/// The largest list of turns: all shards of a group, as the member sent them. A run's output fits too.
 pub(crate) const TURNS_BYTES_MAX: usize = 1 << 20;
 /// How long the protocol's loop may take to answer.
 const LOOP_ANSWERS_IN: Duration = Duration::from_secs(2);
@@ -30,6 +31,7 @@ pub(crate) struct App {
     pub(crate) cluster: String,
     pub(crate) backlog: Backlog,
     pub(crate) archive: Archive,
+    pub(crate) runs: RunKeeper,
     pub(crate) claims: Claims,
     pub(crate) proofs: Proofs,
     pub(crate) extras: Extras,

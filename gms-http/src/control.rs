@@ -125,24 +125,36 @@ impl Control for Gms {
     }
 
     async fn leave(&self) -> StopReason {
-        hand_over(self).await;
+        hand_over(self, Duration::MAX).await;
         Self::leave(self).await
     }
 }
 
 /// Lets others take over the roles of this member first. Otherwise they wait until it can't be at work any more.
-pub async fn hand_over(gms: &Gms) {
+///
+/// Scheduled runs get `runs_max` to finish.
+pub async fn hand_over(gms: &Gms, runs_max: Duration) {
     let me = gms.me().id;
     let owns_any = |view: &Option<Arc<View>>| {
         view.as_ref().is_some_and(|view| view.roles().iter().any(|role| role.member() == Some(me)))
+    };
+    let runs_any = |view: &Option<Arc<View>>| {
+        let Some(view) = view else { return false };
+        let mut own = view.roles().iter().filter(|role| role.member() == Some(me));
+        own.any(|role| view.role_mark(&role.name).is_some_and(|mark| mark.progress.is_some()))
     };
     let mut views = gms.watch_view();
     let is_owner = owns_any(&views.borrow());
     let lease = gms.lease();
     if is_owner && gms.drain().await.is_ok() {
-        tokio::select! {
+        let handed_over = async {
             // If work takes longer, it ends with the member.
-            _ = timeout(HANDOVER_MAX, views.wait_for(|view| !owns_any(view))) => {}
+            let _ = timeout(HANDOVER_MAX, views.wait_for(|view| !owns_any(view))).await;
+            // The owner of a schedule gives it up as soon as its run has ended.
+            let _ = timeout(runs_max, views.wait_for(|view| !runs_any(view))).await;
+        };
+        tokio::select! {
+            () = handed_over => {}
             // Without a majority, no view will show the handover.
             () = lease.ended() => {}
         }

@@ -37,6 +37,7 @@ mod peer;
 mod problem;
 mod recorder;
 mod routes;
+mod runs;
 mod seat;
 mod server;
 mod sink;
@@ -58,6 +59,7 @@ pub mod daemon {
     pub use crate::control::hand_over;
     pub use crate::files::sync;
     pub use crate::recorder::Recorder;
+    pub use crate::runs::RunKeeper;
     pub use crate::server::Serving;
     pub use crate::sink::{LineSink, Lines};
     pub use crate::start::serve_recorded;

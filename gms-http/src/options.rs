@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crate::archive::{self, Archive};
 use crate::error::Error;
+use crate::runs::Store;
 use crate::tls::Identity;
 
 /// Settings for [`serve`](crate::serve) and [`router`](crate::router).
@@ -13,6 +14,7 @@ pub struct Options {
     pub(crate) secret: Option<String>,
     pub(crate) identity: Option<Identity>,
     pub(crate) archive: Archive,
+    pub(crate) runs: Store,
 }
 
 impl Options {
@@ -54,6 +56,14 @@ impl Options {
     pub fn history_file(self, path: impl AsRef<Path>) -> Result<Self, Error> {
         let path = path.as_ref();
         Ok(Self { archive: archive::open(path).map_err(|error| Error::History(path.into(), error))?, ..self })
+    }
+
+    /// Keeps the last runs of scheduled jobs and their output across restarts, in the folder `path`.
+    ///
+    /// The folder is made with the first run. If it can't be used, the member warns and keeps runs in memory.
+    #[must_use]
+    pub fn runs_folder(self, path: impl AsRef<Path>) -> Self {
+        Self { runs: Store::open(path.as_ref()), ..self }
     }
 }
 

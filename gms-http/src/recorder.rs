@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 use crate::archive::Archive;
 use crate::backlog::Backlog;
 use crate::options::Options;
+use crate::runs::RunKeeper;
 
 /// Events that a reader can catch up with.
 const BACKLOG_EVENTS: usize = 1024;
@@ -28,6 +29,7 @@ pub struct Recorder {
     pub(crate) gms: Gms,
     pub(crate) backlog: Backlog,
     pub(crate) archive: Archive,
+    runs: RunKeeper,
     names: Names,
     /// The view of the last event, which the next one is compared with.
     view: Option<Arc<View>>,
@@ -44,10 +46,20 @@ impl Recorder {
             gms: gms.clone(),
             backlog,
             archive: options.archive.clone(),
+            runs: RunKeeper {
+                control: Arc::new(gms.clone()),
+                name: gms.me().name.clone(),
+                store: options.runs.clone(),
+            },
             names,
             view: None,
             load: Gauge::default(),
         }
+    }
+
+    /// Returns the keeper of this member's runs.
+    pub fn runs(&self) -> RunKeeper {
+        self.runs.clone()
     }
 
     /// Records that the process has started, and returns that event.
@@ -90,6 +102,7 @@ impl Recorder {
     pub fn close(&self, timeout: Duration) {
         self.backlog.close();
         self.archive.flush(timeout);
+        self.runs.store.flush(timeout);
     }
 
     /// Records on a thread, until the member stops or the sender is dropped.

@@ -12,6 +12,7 @@ mod monitoring;
 mod own;
 mod past;
 mod roles;
+mod runs;
 mod seeds;
 mod table;
 
@@ -45,6 +46,9 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::ROLES, roles::list)
         .json(routes::ROLE, roles::one)
         .json(routes::EXPLAIN_ROLE, jobs::why)
+        .json(routes::RUNS, runs::list)
+        .json(routes::RUN_OUTPUT, runs::output)
+        .json(routes::KEEP_RUN, runs::keep)
         .json(routes::TIMELINE, jobs::timeline)
         .json(routes::ACTIVE, roles::active)
         .json(routes::KEYS, keys::list)

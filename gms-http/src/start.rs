@@ -108,6 +108,7 @@ fn app(recorder: &Recorder, extras: Extras) -> App {
         cluster: recorder.gms.cluster_name().into(),
         backlog: recorder.backlog.clone(),
         archive: recorder.archive.clone(),
+        runs: recorder.runs(),
         extras,
         claims: Claims::default(),
         proofs: Proofs::default(),

@@ -20,6 +20,7 @@ use crate::backlog::Backlog;
 use crate::claims::{Claims, Proofs};
 use crate::control::Control;
 use crate::lookups::Lookups;
+use crate::runs::{RunKeeper, Store};
 
 /// What a fake member was asked to do, in words.
 pub(crate) type Asked = Arc<Mutex<Vec<String>>>;
@@ -133,8 +134,10 @@ impl Control for Fake {
 /// The HTTP interface of a fake member, and what it is asked to do.
 pub(crate) fn app(state: State) -> (App, Asked) {
     let asked = Asked::default();
+    let control: Arc<dyn Control> = Arc::new(Fake { state, asked: Arc::clone(&asked) });
     let app = App {
-        control: Arc::new(Fake { state, asked: Arc::clone(&asked) }),
+        runs: RunKeeper { control: Arc::clone(&control), name: "m1".into(), store: Store::default() },
+        control,
         lookups: Lookups::default(),
         cluster: "test".into(),
         backlog: Backlog::new("m1", 4, 0),

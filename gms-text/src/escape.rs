@@ -24,6 +24,12 @@ pub fn escape(text: &str) -> Cow<'_, str> {
     escaped.into()
 }
 
+/// Like [`escape`], but keeps the lines and tabs. A line may end with CR LF.
+pub fn escape_lines(text: &str) -> String {
+    let line = |line: &str| line.split('\t').map(escape).collect::<Vec<_>>().join("\t");
+    text.replace("\r\n", "\n").split('\n').map(line).collect::<Vec<_>>().join("\n")
+}
+
 /// Like [`escape`], and leaves out the middle of a long text. The advice at a message's end stays.
 pub fn excerpt(text: &str) -> String {
     let mut offsets = text.char_indices().map(|(at, _)| at);

@@ -11,7 +11,7 @@ mod lines;
 mod list;
 
 pub use encoding::{decode, pem, transcode};
-pub use escape::{escape, excerpt};
+pub use escape::{escape, escape_lines, excerpt};
 pub use file::{bytes_from, open, open_plain, read, read_from, read_plain};
 pub use lines::{Line, Lines, Skipped};
 pub use list::{addresses, list};

@@ -7,7 +7,8 @@ use super::{Client, Error, ErrorKind};
 use crate::routes::{self, Method, Spec};
 
 /// Writes that mean the same on every member. A `leave` at the next address would end the wrong one.
-const CLUSTER_WRITES: [Spec; 7] = [
+const CLUSTER_WRITES: [Spec; 8] = [
+    routes::RUN_OUTPUT.spec,
     routes::MOVE_ROLE.spec,
     routes::FORGET_ROLE.spec,
     routes::CHANGE_SEEDS.spec,

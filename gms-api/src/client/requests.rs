@@ -1,6 +1,7 @@
 //! One method for each route.
 
 use super::{Client, Error, ErrorKind};
+use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
 use crate::{
     Accepted, Checked, Config, Forgotten, Healthy, History, HistoryQuery, JobStory, Keys, Left,
     LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ready, ReasonRequest,
@@ -81,6 +82,21 @@ impl Client {
     /// Tells where a job moved, and why.
     pub async fn explain_role(&self, name: &str) -> Result<JobStory, Error> {
         self.call(routes::EXPLAIN_ROLE, name, ()).await
+    }
+
+    /// Lists the last runs of a scheduled job, from all its hosts.
+    pub async fn runs(&self, name: &str) -> Result<Runs, Error> {
+        self.call(routes::RUNS, name, ()).await
+    }
+
+    /// Fetches the output of one of those runs. This needs the rights of a write.
+    pub async fn run_output(&self, name: &str, run: OutputRequest) -> Result<RunOutput, Error> {
+        self.call(routes::RUN_OUTPUT, name, run).await
+    }
+
+    /// Has the member keep a run that has ended.
+    pub async fn keep_run(&self, name: &str, run: RunOutput) -> Result<PastRun, Error> {
+        self.call(routes::KEEP_RUN, name, run).await
     }
 
     /// Tells who owned the jobs when.

@@ -29,6 +29,16 @@ pub(crate) struct ScheduleArgs {
     /// By default the next owner starts it again, up to three attempts in all.
     #[arg(long, env = "GMS_NO_RETRY", value_parser = BoolishValueParser::new(), hide_short_help = true)]
     pub(crate) no_retry: bool,
+    /// When gms is stopped, give a run this long to finish before it gets SIGTERM
+    ///
+    /// A second signal ends the wait.
+    #[arg(long, env = "GMS_FINISH_TIMEOUT", value_name = "TIME", default_value = "0s", value_parser = values::duration, hide_short_help = true)]
+    pub(crate) finish_timeout: Duration,
+    /// Count a run as done if it exits with 0 after SIGTERM
+    ///
+    /// By default it is repeated, because a program that gives up may also exit with 0.
+    #[arg(long, env = "GMS_TRUST_EXIT_CODE", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) trust_exit_code: bool,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -107,7 +107,9 @@ pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Res
     let is_of_member =
         |flag: &str| flag == "alone" || run.get_arguments().any(|arg| arg.get_long() == Some(flag));
     let mistake = |flag: &str| match flag {
-        "time-zone" | "no-retry" if !matches.contains_id("schedule") => {
+        "time-zone" | "no-retry" | "finish-timeout" | "trust-exit-code"
+            if !matches.contains_id("schedule") =>
+        {
             Some(format!("--{flag} needs --schedule"))
         }
         _ if flag.starts_with("health-") && !matches.contains_id("health_cmd") => {

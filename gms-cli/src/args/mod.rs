@@ -31,11 +31,11 @@ pub(crate) use client::{
 pub(crate) use config::{ConfigArgs, ConfigCommand, ConfigFileArgs};
 pub(crate) use demo::{DemoArgs, Fault};
 pub(crate) use diagram::DiagramArgs;
-pub(crate) use job::HealthArgs;
+pub(crate) use job::{HealthArgs, ScheduleArgs};
 pub(crate) use keys::{KeyArgs, KeyCommand, KeygenArgs};
 pub(crate) use lead::{GuardArgs, LeadArgs};
 pub(crate) use lock::LockArgs;
-pub(crate) use roles::{DrainArgs, RolesArgs, RolesCommand, TagArgs, TagCommand};
+pub(crate) use roles::{DrainArgs, DrainWaitArgs, LogsArgs, RolesArgs, RolesCommand, TagArgs, TagCommand};
 pub(crate) use run::{DoctorArgs, LogFormat, OutsideArgs, ProfileName, RunArgs, SentinelArgs};
 pub(crate) use seeds::{RecoverArgs, SeedsArgs, SeedsCommand, SetSeedsArgs};
 pub(crate) use simulate::{FaultArgs, SimulateArgs, WorldArgs};
@@ -182,7 +182,7 @@ pub(crate) enum Command {
     /// Change the tags of a member
     Tag(TagArgs),
     /// Hand a member's roles over, so that it can leave
-    Drain(DrainArgs),
+    Drain(DrainWaitArgs),
     /// Let a member have roles again after `gms drain`
     Undrain(DrainArgs),
     /// Follow events: who joined, left or crashed

@@ -10,6 +10,7 @@ const ROLES_EXAMPLES: &str = "\
 Examples:
   gms roles
   gms roles --json
+  gms roles logs backup
   gms roles move backup --to orders-2
   gms roles forget backup
 
@@ -46,6 +47,8 @@ until you forget it. Stop the job on all hosts first.";
 /// What to do with roles.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum RolesCommand {
+    /// Show the last runs of a scheduled job, and their output
+    Logs(LogsArgs),
     /// Give a role to another member
     #[command(after_help = MOVE_EXAMPLES)]
     Move {
@@ -73,11 +76,58 @@ pub(crate) enum RolesCommand {
     },
 }
 
-const DRAIN_EXAMPLES: &str = "\
-Example:
-  gms drain && gms leave";
+const LOGS_EXAMPLES: &str = "\
+Examples:
+  gms roles logs backup
+  gms roles logs backup --failed --last 1
+  gms roles logs backup --list --last 50
 
-/// Arguments of `gms drain` and `gms undrain`.
+Output stays on the host that ran the job, and any member fetches it from there.
+It may hold secrets, so reading it needs the same rights as changing the cluster.
+The exit code is 1 if a host's runs are missing.";
+
+/// Arguments of `gms roles logs`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = LOGS_EXAMPLES)]
+pub(crate) struct LogsArgs {
+    /// The job
+    #[arg(value_name = "ROLE", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) role: String,
+    /// Number of runs to show
+    #[arg(short = 'n', long, value_name = "N", default_value = "5", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
+    pub(crate) last: usize,
+    /// Show only runs that did not succeed
+    #[arg(long)]
+    pub(crate) failed: bool,
+    /// Leave out the output
+    #[arg(long)]
+    pub(crate) list: bool,
+    /// Print one line of JSON for each run
+    #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new())]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) at: At,
+    #[command(flatten)]
+    pub(crate) secret: Secret,
+}
+
+const DRAIN_EXAMPLES: &str = "\
+Examples:
+  gms drain && gms leave
+  gms drain --wait && reboot";
+
+/// Arguments of `gms drain`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = DRAIN_EXAMPLES)]
+pub(crate) struct DrainWaitArgs {
+    /// Return only when the member has no role or lock left, however long that takes
+    #[arg(long)]
+    pub(crate) wait: bool,
+    #[command(flatten)]
+    pub(crate) member: DrainArgs,
+}
+
+/// The member to drain or undrain.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = DRAIN_EXAMPLES)]
 pub(crate) struct DrainArgs {

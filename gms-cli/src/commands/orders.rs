@@ -10,15 +10,6 @@ use crate::exit::{Code, Failure};
 use crate::render::tags_text;
 use crate::{output, remote};
 
-/// `gms drain`: makes a member hand its roles over.
-pub(crate) fn drain(args: &DrainArgs) -> Result<Code, Failure> {
-    let name = remote::writer(&args.at, &args.secret)?.ask(Client::drain)?.member;
-    output::one_line(&format!(
-        "{name} hands its roles over and gets no new ones; gms roles shows who has them"
-    ))?;
-    Ok(Code::Success)
-}
-
 /// `gms undrain`: lets a member have roles again.
 pub(crate) fn undrain(args: &DrainArgs) -> Result<Code, Failure> {
     let name = remote::writer(&args.at, &args.secret)?.ask(Client::undrain)?.member;
@@ -44,8 +35,8 @@ pub(crate) fn tag(args: &TagArgs) -> Result<Code, Failure> {
     Ok(Code::Success)
 }
 
-/// The largest leave timeout.
-const LEAVE_TAKES_MAX: Duration = Duration::from_secs(3600);
+/// A member that leaves lets its scheduled runs finish, however long they take.
+const LEAVE_TAKES_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// `gms leave`: makes a member leave and end.
 pub(crate) fn leave(args: &LeaveArgs) -> Result<Code, Failure> {

@@ -23,6 +23,7 @@ pub(crate) fn command(args: &RolesArgs) -> Result<Code, Failure> {
                 .map_err(job_failure)?;
             output::one_line(&format!("the cluster has forgotten {}", label(role)))?;
         }
+        Some(RolesCommand::Logs(args)) => return super::logs::command(args),
         None => {
             let roles = remote::reader(&args.at)?.ask(Client::roles)?;
             output::line(&show(&roles, args.json, |roles, paint| {

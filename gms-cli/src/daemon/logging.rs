@@ -6,7 +6,7 @@ use gms_http::daemon::LineSink;
 use gms_text::escape;
 use tracing_subscriber::Layer as _;
 use tracing_subscriber::field::RecordFields;
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::filter::{FilterExt as _, Targets, filter_fn};
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -32,12 +32,15 @@ pub(super) fn start(filter: &Targets, format: LogFormat) -> Result<LineSink, Fai
     let writer = sink.clone();
     let layer = tracing_subscriber::fmt::layer();
     let filter = filter.clone();
+    // Scripts read every step of a schedule. People need one line for each run.
+    let wants_routine = filter.would_enable("gms::schedule", &tracing::Level::DEBUG);
+    let for_people = filter_fn(move |line| wants_routine || line.fields().field("routine").is_none());
     let layer = match format {
         LogFormat::Text => layer
             .with_ansi(output::colour_of_log())
             .fmt_fields(EscapedFields)
             .with_writer(move || writer.clone())
-            .with_filter(filter)
+            .with_filter(filter.and(for_people))
             .boxed(),
         LogFormat::Json => {
             layer.json().with_writer(move || EscapedJson(writer.clone())).with_filter(filter).boxed()

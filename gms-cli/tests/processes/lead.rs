@@ -11,6 +11,7 @@ mod inherited;
 mod lock;
 mod names;
 mod realtime;
+mod runs;
 pub(crate) mod scene;
 mod schedules;
 mod standby;

@@ -43,6 +43,12 @@ impl<'a> Backoff<'a> {
         });
     }
 
+    /// Begins a pause that is just long enough for another host to get the role, even one with a lower priority.
+    pub(super) fn step_aside(&mut self) {
+        self.pause_ends = clock::now() + PAUSE_MIN;
+        self.condition.update(|facts| facts.pausing = true);
+    }
+
     /// Ends the pause. Poll it between turns.
     pub(super) async fn while_waiting(&self) -> Infallible {
         sleep(self.pause_ends.since(clock::now())).await;

@@ -110,6 +110,12 @@ impl Caller {
         let _ = self.stop.subscribe().wait_for(|stop| *stop).await;
     }
 
+    /// Waits for a further request to stop. Service managers and shells may send two in a row that mean one.
+    pub(super) async fn stopped_again(&self) {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let _ = self.stop.subscribe().changed().await;
+    }
+
     /// The exit code for the signal that has stopped the command, if one has.
     pub(super) fn stop_code(&self) -> Option<i32> {
         self.is_stopped().then(|| 128 + self.stopped_by.load(SeqCst))

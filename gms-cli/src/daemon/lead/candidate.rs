@@ -1,11 +1,22 @@
 //! Where the supervisor's turns come from: this process's own member, or another one.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
+use gms_api::RunOutput;
 use gms_core::roles::{Entry, Progress};
 use gms_core::{Gms, Role, Token};
+use gms_http::daemon::RunKeeper;
 
 use super::claimant::{Claimant, Loan};
+
+/// That of this process's own member. There is at most one.
+static KEEPER: OnceLock<RunKeeper> = OnceLock::new();
+
+/// Says where this process's member keeps the runs of its own jobs.
+pub(crate) fn keep_runs_in(keeper: RunKeeper) {
+    let _ = KEEPER.set(keeper);
+}
 
 pub(super) enum Candidate<'a> {
     Member(&'a Gms, Role),
@@ -94,6 +105,14 @@ impl Turn {
         match self {
             Self::Own(turn, _) => turn.propose(entry),
             Self::Lent(loan) => loan.propose(entry).await,
+        }
+    }
+
+    /// Has the member keep a run, even if the turn has ended.
+    pub(super) async fn keep(&self, role: &str, run: RunOutput) {
+        match self {
+            Self::Own(..) => _ = KEEPER.get().map(|keeper| keeper.keep(role, run)),
+            Self::Lent(loan) => loan.keep(role, run).await,
         }
     }
 

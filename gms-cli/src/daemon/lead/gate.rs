@@ -1,7 +1,7 @@
 //! Holds back the process that will become the program, until the turn begins.
 
 use std::ffi::OsString;
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, PipeWriter, Read as _, Write as _};
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
@@ -44,10 +44,16 @@ pub(super) struct Gate {
 
 impl Gate {
     /// A closed gate, and the socket for [`wait`]. The program joins `group`, if there is one.
-    pub(super) fn new(passes_input: bool, group: Option<i32>) -> io::Result<(Self, OwnedFd)> {
+    /// The first of the `outputs` becomes its stdout, and the last its stderr.
+    pub(super) fn new(
+        passes_input: bool,
+        outputs: &[PipeWriter],
+        group: Option<i32>,
+    ) -> io::Result<(Self, OwnedFd)> {
         let (near, far) = std::os::unix::net::UnixStream::pair()?;
         let input = io::stdin();
         descriptors::send(&near, passes_input.then(|| input.as_fd()).as_slice())?;
+        descriptors::send(&near, &outputs.iter().map(PipeWriter::as_fd).collect::<Vec<_>>())?;
         near.set_nonblocking(true)?;
         Ok((Self { socket: UnixStream::from_std(near)?, waiting: None, group }, far.into()))
     }
@@ -94,6 +100,10 @@ impl Gate {
 pub(super) fn wait(socket: OwnedFd, mut program: Command) -> Option<Command> {
     let (mut socket, mut message) = (std::os::unix::net::UnixStream::from(socket), Vec::new());
     program.stdin(descriptors::receive(&socket).ok()?.pop().map_or_else(Stdio::null, Stdio::from));
+    let outputs = descriptors::receive(&socket).ok()?;
+    if let Some((first, last)) = outputs.first().zip(outputs.last()) {
+        program.stdout(first.try_clone().ok()?).stderr(last.try_clone().ok()?);
+    }
     socket
         .write_all([Some(getpid()), getppid()].map(|pid| Pid::as_raw(pid).to_ne_bytes()).as_flattened())
         .ok()?;
@@ -128,7 +138,7 @@ mod tests {
     async fn only_a_valid_permission_starts_the_program() {
         let variables = vec![("GMS_TOKEN".as_ref(), Some("7".as_ref()))];
         for (permission, expected) in [(Permission::STANDBY, Some(variables)), (Permission::NONE, None)] {
-            let (mut gate, far) = Gate::new(false, None).unwrap();
+            let (mut gate, far) = Gate::new(false, &[], None).unwrap();
             let waiting = std::thread::spawn(|| wait(far, Command::new("true")));
             gate.reached().await.unwrap();
             gate.open(permission, false, &[("GMS_TOKEN", "7".to_owned())]).await.unwrap();

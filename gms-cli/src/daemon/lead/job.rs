@@ -12,6 +12,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 
 use super::caller::{Caller, Stops};
 use super::condition::Condition;
+use super::handling::Handling;
 use super::{Watches, no_thread};
 use crate::args::{HealthArgs, LeadArgs};
 use crate::daemon::{executable, inherited};
@@ -26,6 +27,8 @@ const JOB_VARIABLES: &[&str] = &[
     "GMS_TIME_ZONE",
     "GMS_RUN_TIMEOUT",
     "GMS_NO_RETRY",
+    "GMS_FINISH_TIMEOUT",
+    "GMS_TRUST_EXIT_CODE",
     "GMS_HEALTH_CMD",
     "GMS_HEALTH_INTERVAL",
     "GMS_HEALTH_TIMEOUT",
@@ -49,6 +52,7 @@ pub(crate) struct Job {
     pub(super) schedule: Option<Schedule>,
     pub(super) attempts: u32,
     pub(super) run_timeout: Option<Duration>,
+    pub(super) handling: Handling,
     /// The command of the health check, and its settings.
     pub(super) health: Option<(String, HealthArgs)>,
     pub(super) condition: Arc<Condition>,
@@ -88,6 +92,7 @@ impl Job {
             schedule: None,
             attempts: 1,
             run_timeout: None,
+            handling: Handling::default(),
             health: None,
             condition: Arc::default(),
             program: program.into(),
@@ -128,6 +133,7 @@ impl Job {
                 .map(|expression| Schedule { expression, zone: when.time_zone.clone() }),
             attempts: if when.no_retry { 1 } else { ATTEMPTS_MAX },
             run_timeout: when.run_timeout,
+            handling: if when.schedule.is_some() { when.into() } else { Handling::default() },
             health: health.health_cmd.clone().map(|command| (command, health.clone())),
             // Scripts for cron often end before their `tee` or `sendmail`.
             linger: if when.schedule.is_some() { args.stop_timeout } else { Duration::ZERO },
@@ -167,6 +173,23 @@ impl Job {
     pub(super) async fn must_stop(&self) {
         tokio::select! {
             () = self.caller.stopped() => {}
+            () = self.condition.unfit() => {}
+        }
+    }
+
+    /// The same for a program that runs, which may get time to finish.
+    pub(super) async fn must_end_run(&self) {
+        let time = self.handling.finish_timeout;
+        let has_had_time = async {
+            self.caller.stopped().await;
+            if !time.is_zero() {
+                let (role, most) = (&self.role, humantime::format_duration(time));
+                tracing::info!(role, "the run gets {most} to finish; another signal stops it");
+                let _ = tokio::time::timeout(time, self.caller.stopped_again()).await;
+            }
+        };
+        tokio::select! {
+            () = has_had_time => {}
             () = self.condition.unfit() => {}
         }
     }

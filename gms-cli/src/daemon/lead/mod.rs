@@ -15,10 +15,12 @@
 //!
 //! In `gms lead --at` and `gms lock`, a [`client`] takes the member's place, and the guardians keep its proof open.
 
+mod attempt;
 mod backoff;
 mod backstop;
 mod caller;
 mod candidate;
+mod capture;
 mod cgroup;
 mod claimant;
 pub(crate) mod client;
@@ -27,6 +29,7 @@ mod descriptors;
 mod exit_notice;
 mod gate;
 mod guardian;
+mod handling;
 mod health;
 mod job;
 mod journal;
@@ -54,6 +57,7 @@ use crate::exit::Failure;
 pub(crate) use backstop::{is_global_root, try_out as try_backstop};
 use caller::Caller;
 use candidate::Candidate;
+pub(crate) use candidate::keep_runs_in;
 pub(crate) use guardian::{command as guard, own_args as guard_args};
 use health::Checker;
 pub(crate) use job::Job;

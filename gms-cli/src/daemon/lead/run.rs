@@ -55,7 +55,7 @@ pub(super) async fn once(
     let told = async {
         tokio::select! {
             () = turn_is_over => {}
-            () = job.must_stop() => {}
+            () = job.must_end_run() => {}
         }
     };
     let (t, mut told) = (turn.member_timeout(), pin!(told));
@@ -80,7 +80,7 @@ pub(super) async fn once(
             break (run, permission);
         }
     };
-    let (guardians, mut gate) = standby.take().expect("they were prepared above");
+    let (guardians, mut gate) = standby.take()?;
     if job.caller.group.is_some() {
         // In the caller's group, the kernel knows only the processes that a guardian has seen.
         job.watches.mean(Meaning::NoProof);
@@ -279,6 +279,8 @@ fn pause(permission: Permission, now: Timestamp, t: Duration) -> Duration {
 /// What the supervisor does after a turn. The numbers are the program's exit codes.
 pub(super) enum Next {
     Wait,
+    /// A scheduled run has failed, so another host should try the next.
+    StepAside,
     Pause(i32),
     Exit(i32),
 }

@@ -4,17 +4,17 @@ use std::io;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use gms_core::Token;
 use gms_core::roles::{Outcome, Planner, Run, Step};
-use gms_core::{Token, clock};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::Job;
-use super::caller::SIGNAL_LAG;
+use super::attempt::{self, Attempt, End, now_ms};
 use super::candidate::Turn;
 use super::journal::Journal;
-use super::run::{self, Ended, Next};
+use super::run::Next;
 use super::standby::Standby;
-use crate::schedule::{Schedule, timestamp};
+use crate::schedule::Schedule;
 
 /// Timers don't notice when the wall clock is set.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
@@ -27,9 +27,7 @@ pub(super) struct Scheduler<'a> {
 
 impl<'a> Scheduler<'a> {
     pub(super) fn new(job: &'a Job, schedule: &'a Schedule) -> Self {
-        let mut journal = Journal::new(&job.role, schedule);
-        journal.announce(schedule.slot_after(now_ms()));
-        Self { job, schedule, journal }
+        Self { job, schedule, journal: Journal::new(&job.role, schedule) }
     }
 
     pub(super) async fn run_during(&mut self, turn: &Turn, standby: &mut Standby) -> io::Result<Next> {
@@ -37,7 +35,7 @@ impl<'a> Scheduler<'a> {
         let mut planner = Planner::new(Token(turn.token()), job.attempts);
         let ask_again = turn.member_timeout() / 10;
         loop {
-            let winds_down = matches!(next, Next::Exit(_)) || turn.should_stop().now_or_never().is_some();
+            let winds_down = !matches!(next, Next::Wait) || turn.should_stop().now_or_never().is_some();
             if winds_down {
                 planner.wind_down();
             }
@@ -56,12 +54,11 @@ impl<'a> Scheduler<'a> {
                     ask_again
                 }
                 Step::Run(run) => {
-                    let (outcome, code) = self.attempt(run, turn, standby).await?;
-                    next = code.filter(|_| job.exit).map_or(Next::Wait, Next::Exit);
-                    let Some(entry) = outcome.and_then(|outcome| planner.finish(outcome)) else {
+                    let goes_on;
+                    (next, goes_on) = self.attempt(run, turn, &mut planner, standby).await?;
+                    if !goes_on {
                         return Ok(next);
-                    };
-                    turn.propose(entry).await;
+                    }
                     ask_again
                 }
             };
@@ -75,34 +72,39 @@ impl<'a> Scheduler<'a> {
         }
     }
 
-    /// Returns the outcome if the run has finished, and the code for `--exit` if that applies.
+    /// Makes the attempt, and tells the cluster how it ended. Returns what follows, and whether the turn goes on.
     async fn attempt(
-        &self,
+        &mut self,
         run: Run,
         turn: &Turn,
+        planner: &mut Planner,
         standby: &mut Standby,
-    ) -> io::Result<(Option<Outcome>, Option<i32>)> {
-        let caller = &self.job.caller;
-        let variables = [
-            ("GMS_SCHEDULED_AT", timestamp(run.slot_ms).to_string()),
-            ("GMS_ATTEMPT", run.attempt.to_string()),
-        ];
-        // A planned handover waits for the run.
-        Ok(match run::once(self.job, standby, turn, &variables, turn.ended()).await? {
-            Ended::ByItself(code) => {
-                // Ctrl-C and some service managers signal the program together with this process. It may handle
-                // the signal and exit with a code of its own. A success is reported without delay.
-                let was_stopped =
-                    caller.is_stopped() || code != 0 && timeout(SIGNAL_LAG, caller.stopped()).await.is_ok();
-                ((!was_stopped).then_some(Outcome::Exited(code)), Some(code))
+    ) -> io::Result<(Next, bool)> {
+        let job = self.job;
+        let Attempt { end, code, ran } = attempt::make(job, run, turn, standby).await?;
+        let outcome = if let End::Finished(outcome) = end { Some(outcome) } else { None };
+        let entry = outcome.and_then(|outcome| planner.finish(outcome));
+        let keep = async {
+            let Some((kept, capture)) = ran else { return };
+            if let Some(hook) = job.handling.on_output.as_ref().filter(|_| outcome.is_some()) {
+                hook.0(&kept);
             }
-            Ended::TimedOut => (Some(Outcome::TimedOut), Some(run::TIMED_OUT)),
-            Ended::Told(code) | Ended::WithGuardian(code) => (None, caller.is_stopped().then_some(code)),
-            Ended::NotStarted => (None, None),
-        })
+            let past = kept.run.clone();
+            turn.keep(&job.role, kept).await;
+            capture.flush().await;
+            self.journal.ended_here(&past);
+        };
+        let tell = async {
+            if let Some(entry) = entry {
+                turn.propose(entry).await;
+            }
+        };
+        tokio::join!(keep, tell);
+        let next = match code.filter(|_| job.exit) {
+            Some(code) => Next::Exit(code),
+            None if outcome.is_some_and(|outcome| outcome != Outcome::Exited(0)) => Next::StepAside,
+            None => Next::Wait,
+        };
+        Ok((next, outcome.is_some()))
     }
-}
-
-fn now_ms() -> u64 {
-    clock::unix_us() / 1000
 }

@@ -10,6 +10,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
+use super::capture::{Capture, Pipes};
 use super::descriptors::Shelf;
 use super::exit_notice::ExitNotice;
 use super::gate::{Gate, Waiting};
@@ -33,17 +34,22 @@ pub(super) struct Guardians {
     /// For the inner guardian, and for the outer one.
     pub(super) links: [ToGuardian; 2],
     pub(super) exit_notice: ExitNotice,
+    /// Those of a scheduled run, until it takes them.
+    pub(super) pipes: Option<Pipes>,
 }
 
 impl Guardians {
     fn start(job: &Job) -> io::Result<(Self, Gate)> {
         let (links, exit_notice) = ([ToGuardian::new()?, ToGuardian::new()?], ExitNotice::new()?);
         links.iter().try_for_each(|link| link.permit(Permission::STANDBY))?;
-        let (gate, far_gate) = Gate::new(job.caller.passes_input, job.caller.group)?;
+        let (pipes, outputs) = job.schedule.as_ref().map(|_| Pipes::new()).transpose()?.unzip();
+        let (gate, far_gate) =
+            Gate::new(job.caller.passes_input, &outputs.unwrap_or_default(), job.caller.group)?;
         let [inner, outer] = links.each_ref().map(ToGuardian::far_end);
         // The watches lie one shelf deeper, so they close last. A watcher that sees its connection end must find the
         // port closed.
-        let held: Vec<_> = job.sockets.iter().map(AsFd::as_fd).chain([job.watches.as_fd()]).collect();
+        let held = pipes.iter().flat_map(Pipes::ends).chain(job.sockets.iter().map(AsFd::as_fd));
+        let held: Vec<_> = held.chain([job.watches.as_fd()]).collect();
         let held = Shelf::new(&held)?;
         let tree = if job.caller.is_client || job.caller.group.is_some() {
             Tree::of_any_group()
@@ -58,7 +64,7 @@ impl Guardians {
         let realtime = job.realtime.then_some((guardian::REALTIME, "1"));
         let linger = (!job.linger.is_zero()).then(|| (guardian::LINGER, job.linger.as_millis().to_string()));
         let outer = Command::from(command).env("GMS_ROLE", &job.role).envs(realtime).envs(linger).spawn()?;
-        Ok((Self { outer, tree, links, exit_notice }, gate))
+        Ok((Self { outer, tree, links, exit_notice, pipes }, gate))
     }
 
     /// Waits until both have said that they are ready. Returns what they said before that.
@@ -112,6 +118,8 @@ pub(super) struct Standby {
     guardians: Option<Guardians>,
     /// `None` once a run has taken it.
     gate: Option<Gate>,
+    /// The output of the last run, if that was a scheduled one.
+    pub(super) capture: Option<Capture>,
 }
 
 impl Standby {
@@ -160,8 +168,10 @@ impl Standby {
     }
 
     /// Hands what [`Self::prepare`] has started to one run.
-    pub(super) fn take(&mut self) -> Option<(&mut Guardians, Gate)> {
-        self.guardians.as_mut().zip(self.gate.take())
+    pub(super) fn take(&mut self) -> io::Result<(&mut Guardians, Gate)> {
+        let (guardians, gate) = self.guardians.as_mut().zip(self.gate.take()).expect("they are prepared");
+        self.capture = guardians.pipes.take().map(Capture::start).transpose()?;
+        Ok((guardians, gate))
     }
 
     /// Ends guardians whose program has ended or never started.

@@ -38,6 +38,10 @@ pub(super) async fn supervise(job: &Job, standby: &mut Standby, mut candidate: C
             Next::Exit(code) => Some(code),
             _ if job.caller.is_stopped() => None,
             Next::Wait => continue,
+            Next::StepAside => {
+                backoff.step_aside();
+                continue;
+            }
             Next::Pause(code) => {
                 backoff.pause(code);
                 continue;

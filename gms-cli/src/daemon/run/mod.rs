@@ -43,6 +43,8 @@ use transport::Opened;
 
 /// How long queued lines may take to be written at the end.
 const FLUSH: Duration = Duration::from_millis(500);
+/// How long scheduled runs may hold up a member that a signal has told to leave.
+const RUNS_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// `gms run`
 pub(crate) fn command(args: RunArgs) -> Result<Code, Failure> {
@@ -113,6 +115,10 @@ async fn prepare(args: &RunArgs, hangup: Signal, watches: Option<Arc<Watches>>) 
     if let Some(file) = &args.outside.history_file {
         options = options.history_file(file)?;
     }
+    let beside_history = || Some(args.outside.history_file.as_ref()?.with_added_extension("runs"));
+    if let Some(folder) = args.member.state_dir.as_ref().map(|dir| dir.join("runs")).or_else(beside_history) {
+        options = options.runs_folder(folder);
+    }
     let bind = binding::choose(&settings::with_stored_seeds(args)?).await;
     let transport = Opened::open_sharing(args, bind, hangup, watches).await?;
     let socket =
@@ -174,6 +180,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
         service::report_to_sentinel(gms.clone(), hang_timeout);
     }
     let recorder = Recorder::new(&gms, &options);
+    crate::daemon::lead::keep_runs_in(recorder.runs());
     let started =
         recorder.started(started_at, http.as_ref().map(|port| port.addr), args.outside.socket.as_deref());
     let config = http::config(&args, bind, &gms.me());
@@ -297,7 +304,7 @@ async fn leave(gms: &Gms) {
         view.roles().iter().any(|role| role.member() == me && view.is_client_turn(&role.name))
     });
     if lends {
-        gms_http::daemon::hand_over(gms).await;
+        gms_http::daemon::hand_over(gms, RUNS_MAX).await;
     }
     gms.leave().await;
 }

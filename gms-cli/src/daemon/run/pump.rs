@@ -4,7 +4,7 @@
 use std::io;
 use std::time::Duration;
 
-use gms_api::Event;
+use gms_api::{Event, EventKind, JobChange};
 use gms_core::StampedEvent;
 use gms_http::daemon::{LineSink, Lines as _, Recorder};
 
@@ -21,6 +21,7 @@ const QUEUE_LINES: usize = 1024;
 /// Where events go.
 pub(super) struct Pump {
     json: bool,
+    has_program: bool,
     stdout: LineSink,
     recorder: Recorder,
     on_event: Option<OnEvent>,
@@ -49,6 +50,7 @@ impl Pump {
         })?;
         let mut pump = Self {
             json: args.json,
+            has_program,
             stdout,
             recorder,
             on_event: args.on_event.clone().map(OnEvent::start),
@@ -72,7 +74,12 @@ impl Pump {
         if let Some(on_event) = &mut self.on_event {
             on_event.push(json(event));
         }
-        self.stdout.push(show(event, self.json, event_line).into_bytes());
+        // Each run takes two views, which would bury the program's own output.
+        let is_routine = matches!(&event.kind, EventKind::ViewInstalled { changes, .. }
+            if changes.has_same_members() && changes.jobs.iter().all(JobChange::is_routine));
+        if self.json || !(self.has_program && is_routine) {
+            self.stdout.push(show(event, self.json, event_line).into_bytes());
+        }
     }
 
     /// Ends readers, and waits for what is queued, at most for `timeout`.

@@ -18,7 +18,7 @@ const PROGRAM: &str =
     r#"--log-format json -- sh -c 'echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs; eval "$WORK"; exit 3'"#;
 
 /// Waits for a line of the journal, and returns its fields.
-fn journal(host: &Host, run: &str) -> Value {
+pub(super) fn journal(host: &Host, run: &str) -> Value {
     let find = || {
         let log = host.read("log");
         log.lines()
@@ -34,14 +34,14 @@ fn second(time: &str) -> i64 {
 }
 
 /// Waits for so many runs, and returns the second and the attempt of each.
-fn runs(host: &Host, count: usize) -> Vec<(i64, u32)> {
+pub(super) fn runs(host: &Host, count: usize) -> Vec<(i64, u32)> {
     wait_until("the program has run", || host.read("runs").lines().count() >= count);
     let run = |(time, attempt): (&str, &str)| (second(time), attempt.parse().unwrap());
     host.read("runs").lines().map(|line| run(line.split_once(' ').unwrap())).collect()
 }
 
 /// A schedule that fires once soon, and then not for ten minutes or more.
-fn once_soon() -> String {
+pub(super) fn once_soon() -> String {
     // A new schedule skips its first 1.25 T.
     let soon = (Timestamp::now() + T * 5 / 4 + Duration::from_secs(4)).as_second();
     let period = (soon..).find_map(|time| (600..1_000_000).find(|period| time % period == 0));

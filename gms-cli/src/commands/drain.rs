@@ -1,0 +1,57 @@
+//! `gms drain`: makes a member hand its roles over, and may wait for that.
+
+use std::time::Duration;
+
+use gms_api::client::Client;
+use gms_core::clock;
+use gms_core::roles::label;
+
+use crate::args::{At, DrainWaitArgs};
+use crate::exit::{Code, Failure};
+use crate::render::words;
+use crate::{output, remote};
+
+const LOOK_AGAIN: Duration = Duration::from_millis(100);
+
+pub(crate) fn command(args: &DrainWaitArgs) -> Result<Code, Failure> {
+    let name = remote::writer(&args.member.at, &args.member.secret)?.ask(Client::drain)?.member;
+    if args.wait {
+        wait(&name, &args.member.at)?;
+        output::one_line(&format!("{name} has no work left, and gets none until gms undrain or a restart"))?;
+    } else {
+        output::one_line(&format!(
+            "{name} hands its roles over and gets no new ones; gms roles shows who has them"
+        ))?;
+    }
+    Ok(Code::Success)
+}
+
+fn wait(name: &str, at: &At) -> Result<(), Failure> {
+    let (member, mut known_at, mut told) = (remote::first_reader(at)?, clock::now(), Vec::new());
+    loop {
+        // In this order: once a view has the drain, no later one gives the member a role.
+        let view = member.ask(Client::view)?;
+        let is_drained = view.members.iter().any(|it| it.name == name && it.drains);
+        let roles = member.ask(Client::owners)?;
+        let is_stale = roles.stale == Some(true);
+        if is_drained && !is_stale {
+            let own = roles.roles.iter().filter(|role| role.owner.as_deref() == Some(name));
+            let left: Vec<_> = own.map(|role| label(&role.role).to_string()).collect();
+            if left.is_empty() {
+                return Ok(());
+            }
+            if left != told {
+                output::one_line(&format!("{name} still works on {}", words::names(&left)))?;
+                told = left;
+            }
+            known_at = clock::now();
+        } else if clock::now().since(known_at) > at.timeout {
+            return Err(Failure::fault(if is_stale {
+                format!("{name} is not in contact with the cluster, so it can't hand over: see gms status")
+            } else {
+                format!("{name} is not drained any more: somebody ran gms undrain, or it has restarted")
+            }));
+        }
+        std::thread::sleep(LOOK_AGAIN);
+    }
+}

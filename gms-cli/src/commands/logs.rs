@@ -1,0 +1,95 @@
+//! `gms roles logs`: the last runs of a job, and their output.
+
+use std::time::Duration;
+
+use gms_api::client::{Error, ErrorKind};
+use gms_api::{PastRun, RunOutput, Runs};
+use gms_core::roles::label;
+use gms_text::{escape, escape_lines};
+
+use crate::args::LogsArgs;
+use crate::exit::{Code, Failure};
+use crate::render::{json, words};
+use crate::schedule::timestamp;
+use crate::{output, remote};
+
+pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
+    let (member, role) = (remote::writer(&args.at, &args.secret)?, args.role.as_str());
+    let mut all = member.ask(async |client| client.runs(role).await).map_err(failure)?;
+    all.runs.retain(|run| !(args.failed && run.has_succeeded()));
+    all.runs.truncate(args.last);
+    let mut is_complete = warn_of_missing(&all);
+    if all.runs.is_empty() && is_complete {
+        let which = if args.failed { "failed" } else { "ended" };
+        output::complain(&format!("no host keeps a run of {} that has {which}", label(role)));
+    }
+    // As in a log, the newest comes last.
+    for run in all.runs.iter().rev() {
+        if args.list {
+            output::one_line(&if args.json { json(run) } else { heading(run) })?;
+            continue;
+        }
+        match member.ask(async |client| client.run_output(role, run.into()).await) {
+            Ok(kept) if args.json => output::one_line(&json(&kept))?,
+            Ok(kept) => output::stdout(text(&kept).as_bytes())?,
+            // The other runs may be on hosts that answer.
+            Err(Error { kind: ErrorKind::Refused(problem), .. }) if matches!(problem.status, 404 | 504) => {
+                output::warn(&problem.detail);
+                is_complete = false;
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(if is_complete { Code::Success } else { Code::Fault })
+}
+
+/// Returns whether all hosts have answered.
+fn warn_of_missing(all: &Runs) -> bool {
+    for name in &all.down {
+        output::warn(&format!("{name} had the newest run, but is down: its output stays there"));
+    }
+    for name in &all.silent {
+        output::warn(&format!(
+            "{name} did not answer, so its runs are missing: see gms status and gms versions"
+        ));
+    }
+    all.down.is_empty() && all.silent.is_empty()
+}
+
+fn text(kept: &RunOutput) -> String {
+    let mut text = format!("==> {}\n", escape(&heading(&kept.run)));
+    if kept.truncated {
+        text.push_str(&format!("[only the end of {} bytes is kept]\n", kept.run.output_bytes));
+    }
+    // The member has escaped it, but the terminal is ours to protect.
+    text.push_str(&escape_lines(&kept.output));
+    if !text.ends_with('\n') {
+        text.push('\n');
+    }
+    text
+}
+
+fn heading(run: &PastRun) -> String {
+    let result = match (run.exit_code, run.outcome.as_str()) {
+        (Some(0), _) => "succeeded".into(),
+        (Some(code), _) => format!("failed with code {code}"),
+        (None, "timed_out") => "timed out".into(),
+        (None, other) => format!("was {other}"),
+    };
+    let took = match run.ended_ms.saturating_sub(run.started_ms) {
+        ms @ ..60_000 => words::time(Duration::from_millis(ms)),
+        ms => humantime::format_duration(Duration::from_secs(ms / 1000)).to_string(),
+    };
+    let manual = if run.manual { ", manual" } else { "" };
+    let attempt = if run.attempt > 1 { format!(", attempt {}", run.attempt) } else { String::new() };
+    format!("{:.0} on {}{manual}{attempt}: {result} after {took}", timestamp(run.slot_ms), run.member)
+}
+
+fn failure(error: Error) -> Failure {
+    match &error.kind {
+        ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => {
+            Failure::fault(format!("the member at {} is too old to keep runs: upgrade it", error.address))
+        }
+        _ => error.into(),
+    }
+}

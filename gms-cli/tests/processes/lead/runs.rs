@@ -1,0 +1,137 @@
+//! The output of scheduled runs, and planned stops during one.
+
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::host::{Host, both_ways, signal};
+use super::scene::{Files as _, expect_end};
+use super::schedules::{journal, once_soon, runs};
+use super::wait_until;
+
+/// Ends with 0 when the file `go` is gone, or at SIGTERM.
+const PROGRAM: &str = r#"--log-format json -- sh -c 'trap "exit 0" TERM; echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs; eval "$WORK"'"#;
+
+#[test]
+fn output_is_passed_on_and_kept() {
+    let host = Host::start();
+    let program = r#"sh -c 'seq 100000; printf "\033[2J\n" >&2; exit 3'"#;
+    let lead = format!("gms lead x --at $GMS_AT --schedule '@every 1s' --exit --log off -- {program}");
+    host.expect(&format!("{lead} > out 2> err"), 3, "");
+    assert_eq!((host.read("out").lines().count(), host.read("err").as_str()), (100_000, "\x1b[2J\n"));
+    let logs = host.expect("gms roles logs x", 0, " on a: failed with code 3 after ");
+    assert!(logs.contains("[only the end of 588900 bytes is kept]\n") && logs.contains("\n100000\n"));
+    assert!(logs.contains("\\u001b[2J\n") && !logs.contains('\x1b') && logs.len() < 66_000);
+}
+
+#[test]
+fn a_flood_that_nobody_reads_is_stopped() {
+    let host = Host::start();
+    let lead = "gms lead x --at $GMS_AT --schedule '@every 1s' --run-timeout 300ms --exit -- yes";
+    host.expect(&format!("mkfifo unread && {lead} 1<> unread"), 124, "");
+    host.expect("gms roles logs x", 0, "y\ny\n");
+}
+
+#[test]
+fn a_program_may_write_after_gms_died() {
+    let host = Host::start();
+    let program = PROGRAM.replace("exit 0", "echo bye; echo yes > cleaned; exit");
+    let job = host.spawn(&format!("gms lead x --at $GMS_AT --schedule '@every 1s' {program}"));
+    let (program, _) = host.program(0);
+    signal(&job, Signal::KILL);
+    expect_end(program);
+    assert_eq!(host.read("cleaned"), "yes\n");
+}
+
+#[test]
+fn a_good_run_logs_one_true_line() {
+    let host = Host::start();
+    let _job = host.spawn(&format!(
+        "{} --schedule '@every 1s' -- sh -c 'echo ran $GMS_SCHEDULED_AT'",
+        host.lead_as_member("b")
+    ));
+    wait_until("it has run four times", || host.read("log").matches("\nran ").count() >= 4);
+    let log = host.read("log");
+    let parts: Vec<_> = log.split("\nran ").collect();
+    assert_eq!(parts[2].lines().count(), 2, "{log}");
+    let announced = parts[0].split("run=\"next\" scheduled_at=").nth(1).unwrap();
+    // A busy machine may start late, and so with a later time.
+    assert!(announced[..20] == parts[1][..20] || log.contains("were missed"), "{log}");
+}
+
+#[test]
+fn another_host_follows_a_failed_run() {
+    let host = Host::start();
+    let _jobs = [("b", 1), ("c", 0)].map(|(name, priority)| {
+        let program = format!("sh -c 'echo {name} >> hosts; test {name} = c'");
+        let job = host.spawn(&format!(
+            "{} --schedule '@every 1s' --priority {priority} -- {program}",
+            host.lead_as_member(name)
+        ));
+        host.wait_for("log", "runs the program");
+        job
+    });
+    host.wait_for("hosts", "b\nc\nc\n");
+}
+
+#[test]
+fn a_stopped_run_may_finish_unsignalled() {
+    both_ways(|host, lead| {
+        let mut job = host.spawn(&format!("{} {} --finish-timeout 1h {PROGRAM}", lead("b"), once_soon()));
+        host.program(0);
+        signal(&job, Signal::TERM);
+        host.wait_for("log", "the run gets 1h to finish");
+        host.expect("gms roles --json", 0, r#""finished":0"#);
+        host.expect("rm go", 0, "");
+        assert!(job.ended().success());
+        expect_success(host);
+    });
+}
+
+#[test]
+fn a_trusted_exit_code_ends_the_run() {
+    both_ways(|host, lead| {
+        let flags = "--finish-timeout 10ms --trust-exit-code";
+        let mut job = host.spawn(&format!("{} {} {flags} {PROGRAM}", lead("b"), once_soon()));
+        host.program(0);
+        signal(&job, Signal::TERM);
+        assert!(job.ended().success());
+        expect_success(host);
+    });
+}
+
+fn expect_success(host: &Host) {
+    assert_eq!(journal(host, "ended")["code"], 0);
+    wait_until("the cluster has the result", || progress(host)["finished"] == 1);
+    assert_eq!((&progress(host)["last"]["exit_code"], runs(host, 1).len()), (&0.into(), 1));
+}
+
+pub(super) fn progress(host: &Host) -> Value {
+    let mut roles: Value = serde_json::from_str(&host.expect("gms roles --json", 0, "")).unwrap();
+    let role = roles["roles"].as_array_mut().unwrap().iter_mut().find(|role| role["role"] == "x");
+    role.map_or(Value::Null, |role| role["job"]["progress"].take())
+}
+
+#[test]
+fn drain_and_leave_wait_for_a_run() {
+    let host = Host::start();
+    let _member = host.join("b", &[]);
+    let _job = host.spawn(&format!("gms lead x --at unix:b.sock --schedule '@every 1s' {PROGRAM}"));
+    host.program(0);
+    let mut drain = host.spawn("gms drain --wait --at unix:b.sock");
+    host.wait_for("log", "b still works on x");
+    host.expect("rm go", 0, "");
+    assert!(drain.ended().success());
+    assert_eq!(progress(&host)["running"], Value::Null);
+
+    host.expect("rm starts; touch go; gms undrain --at unix:b.sock", 0, "");
+    let (program, _) = host.program(0);
+    let (mut leave, asked) = (host.spawn("gms leave --at unix:b.sock"), Instant::now());
+    // Other work gets 15 s.
+    wait_until("the run has lasted longer", || asked.elapsed() > Duration::from_millis(15_500));
+    assert!(super::is_running(program) && leave.0.try_wait().unwrap().is_none());
+    host.expect("rm go", 0, "");
+    assert!(leave.ended().success());
+    assert_eq!((&progress(&host)["running"], &progress(&host)["interrupted"]), (&Value::Null, &0.into()));
+}

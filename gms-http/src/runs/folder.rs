@@ -1,0 +1,131 @@
+//! The kept runs on disk: one file for each, written by a thread of its own.
+
+use std::fs::{self, DirBuilder, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::time::Duration;
+
+use gms_api::RunOutput;
+use serde::{Deserialize, Serialize};
+
+/// JSON makes the longest output at most twice as long.
+const FILE_BYTES_MAX: u64 = 256 << 10;
+
+/// One run, and what its file holds.
+#[derive(PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Kept {
+    /// Grows with each run. It is the file's name.
+    #[serde(skip)]
+    pub(super) number: u64,
+    pub(super) role: String,
+    #[serde(flatten)]
+    pub(super) what: RunOutput,
+}
+
+enum Task {
+    /// Weak, so that a disk that hangs keeps no output in memory.
+    Write(std::sync::Weak<Kept>),
+    Delete(u64),
+    Flush(Sender<()>),
+}
+
+#[derive(Debug)]
+pub(super) struct Folder {
+    path: PathBuf,
+    /// The thread starts with the first task: most members never keep a run.
+    tasks: Option<mpsc::SyncSender<Task>>,
+}
+
+/// More than all runs that a member keeps.
+const TASKS_MAX: usize = 32 << 10;
+
+impl Folder {
+    pub(super) fn new(path: &Path) -> Self {
+        Self { path: path.into(), tasks: None }
+    }
+
+    /// Reads the runs, oldest first. A damaged file is deleted, and costs only its own run.
+    pub(super) fn read(&self) -> impl Iterator<Item = Kept> + use<> {
+        let entries = fs::read_dir(&self.path).inspect_err(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                tracing::warn!(%error, "earlier runs can't be read from {}", self.path.display());
+            }
+        });
+        let number = |entry: fs::DirEntry| entry.file_name().to_str()?.strip_suffix(".json")?.parse().ok();
+        let mut numbers: Vec<u64> = entries.into_iter().flatten().flatten().filter_map(number).collect();
+        numbers.sort_unstable();
+        let folder = self.path.clone();
+        numbers.into_iter().filter_map(move |number| {
+            let path = file(&folder, number);
+            let text = gms_text::read_plain(&path, FILE_BYTES_MAX);
+            let kept = text.and_then(|text| Ok(serde_json::from_str::<Kept>(&text)?)).inspect_err(|error| {
+                tracing::warn!(%error, "the run in {} can't be read, and is dropped", path.display());
+                let _ = fs::remove_file(&path);
+            });
+            Some(Kept { number, ..kept.ok()? })
+        })
+    }
+
+    pub(super) fn write(&mut self, kept: &Arc<Kept>) {
+        self.send(Task::Write(Arc::downgrade(kept)));
+    }
+
+    pub(super) fn delete(&mut self, number: u64) {
+        self.send(Task::Delete(number));
+    }
+
+    /// Returns what waits until the files are written, but at most for `timeout`.
+    pub(super) fn flush(&self, timeout: Duration) -> impl FnOnce() + use<> {
+        let (done, is_done) = mpsc::channel();
+        let _ = self.tasks.as_ref().map(move |tasks| tasks.try_send(Task::Flush(done)));
+        move || _ = is_done.recv_timeout(timeout)
+    }
+
+    fn send(&mut self, task: Task) {
+        if self.tasks.is_none() {
+            let ((tasks, queue), path) = (mpsc::sync_channel(TASKS_MAX), self.path.clone());
+            let thread =
+                std::thread::Builder::new().name("gms-runs".into()).spawn(move || work(&path, queue));
+            self.tasks = thread.ok().map(|_| tasks);
+        }
+        if self.tasks.as_ref().is_none_or(|tasks| tasks.try_send(task).is_err()) {
+            tracing::warn!("{} is not written in time, so it may lack runs", self.path.display());
+        }
+    }
+}
+
+fn work(folder: &Path, queue: Receiver<Task>) {
+    let mut has_failed = false;
+    for task in queue {
+        match task {
+            Task::Write(kept) => {
+                let Some(kept) = kept.upgrade() else { continue };
+                let written = write(folder, &kept);
+                if let Err(error) = &written {
+                    let _ = fs::remove_file(file(folder, kept.number));
+                    if !has_failed {
+                        tracing::warn!(%error, "{} can't be written: runs stay in memory", folder.display());
+                    }
+                }
+                has_failed = written.is_err();
+            }
+            Task::Delete(number) => _ = fs::remove_file(file(folder, number)),
+            Task::Flush(done) => drop(done),
+        }
+    }
+}
+
+fn write(folder: &Path, kept: &Kept) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    // Output may hold secrets. An existing file would keep its own mode.
+    let mut file =
+        OpenOptions::new().write(true).create_new(true).mode(0o600).open(file(folder, kept.number))?;
+    file.write_all(&serde_json::to_vec(kept)?)
+}
+
+fn file(folder: &Path, number: u64) -> PathBuf {
+    folder.join(format!("{number}.json"))
+}
