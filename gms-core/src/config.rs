@@ -119,8 +119,8 @@ impl Timing {
     }
 }
 
-/// Timing values that a user set explicitly. A founder completes them from the other seeds that found with it, and
-/// then from the defaults. A joiner that sets none adopts the cluster's, and one that sets others is refused.
+/// Timing values that a user set explicitly. A founder completes them from the other seeds that found with it, then
+/// from the last cluster, and then from the defaults. A joiner that sets none adopts the cluster's, and one that sets others is refused.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct TimingOverrides {
     /// See [`Timing::member_timeout`].
@@ -152,6 +152,21 @@ impl TimingOverrides {
         };
         timing.validate()?;
         Ok(timing)
+    }
+
+    /// The member timeout of `timing`, and those values that don't derive from it.
+    pub(crate) fn of(timing: &Timing) -> Self {
+        fn unless<T: PartialEq>(value: T, derived: T) -> Option<T> {
+            (value != derived).then_some(value)
+        }
+        let derived = Timing::from_member_timeout(timing.member_timeout);
+        Self {
+            member_timeout: Some(timing.member_timeout),
+            heartbeat_interval: unless(timing.heartbeat_interval, derived.heartbeat_interval),
+            refused_grace: unless(timing.refused_grace, derived.refused_grace),
+            heartbeat_recipients: unless(timing.heartbeat_recipients, derived.heartbeat_recipients),
+            crash_detection: unless(timing.crash_detection, derived.crash_detection),
+        }
     }
 
     /// What is set here, and else what `other` sets.
@@ -283,6 +298,9 @@ pub enum ConfigError {
     /// This process would be a seed that the list does not name, and wait for it for ever.
     #[error("seat {0} is not among the seeds: write it there in the same way, or leave the seat out")]
     Seat(SeedName),
+    /// The member asks for durable schedules, and has nowhere to store them.
+    #[error("durable schedules need a state directory: add --state-dir, or leave --durable-schedules out")]
+    NoStateDir,
 }
 
 /// A duration as people write it: `0s`, where the standard library says `0ns`.

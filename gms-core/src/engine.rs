@@ -6,6 +6,7 @@
 //! A driver calls [`Engine::handle`] for whatever has happened, then [`Engine::advance`], and then drains
 //! [`Engine::poll_output`]. It comes back with [`Input::Timeout`] at [`Engine::poll_timeout`].
 
+mod memo_store;
 mod requests;
 
 use std::collections::VecDeque;
@@ -20,6 +21,8 @@ use crate::event::{Event, State, StopReason, Warning};
 use crate::io::{Command, CommandResult};
 use crate::member::{Endpoint, Member, MemberId, RecordFault};
 use crate::membership::past::Past;
+use crate::memo::TOKEN_HEADROOM;
+use crate::memo::durable::Storage;
 use crate::node::Node;
 use crate::rejoin::RejoinBackoff;
 use crate::seeds::{SeedList, SeedName};
@@ -28,8 +31,10 @@ use crate::token::Token;
 use crate::view::View;
 use crate::wire::WireVersion;
 
-pub use crate::io::{CommandError, ForgetError, Input, MoveError, Output, SeedsError, Update};
+pub use crate::io::{CommandError, ForgetError, Input, MoveError, OrderError, Output, SeedsError, Update};
 pub use crate::membership::seed_plan::Target;
+pub use crate::memo::Memo;
+use memo_store::MemoStore;
 pub use requests::{ClaimCall, ClaimRelease};
 
 /// Time for the last steps beyond the leave timeout, after which a leaving member stops without the node's word.
@@ -53,12 +58,14 @@ pub struct Setup {
     pub wire_limit: Option<WireVersion>,
     /// Whether it comes back after an exclusion.
     pub rejoin: bool,
-    /// Whether the driver carries out [`Output::StoreSeeds`] and [`Output::StoreRest`].
+    /// Whether the driver carries out [`Output::StoreSeeds`] and [`Output::StoreMemo`].
     pub stores_seeds: bool,
     /// The list that was on disk at the start.
     pub stored_seeds: Option<SeedList>,
-    /// How long the leases of the last process's cluster can outlast it, as it was on disk at the start.
-    pub stored_rest: Duration,
+    /// The memo that was on disk at the start.
+    pub stored_memo: Option<Memo>,
+    /// Whether it asks for durable schedules. That needs `stores_seeds`.
+    pub durable_schedules: bool,
     /// The largest token that was on disk at the start.
     pub stored_token: Token,
     /// Most members of a view. Simulated clusters may be larger than real ones.
@@ -93,7 +100,8 @@ impl Setup {
             rejoin: true,
             stores_seeds: false,
             stored_seeds: None,
-            stored_rest: Duration::ZERO,
+            stored_memo: None,
+            durable_schedules: false,
             stored_token: Token::NONE,
             members_max: MEMBERS_MAX,
         }
@@ -107,6 +115,9 @@ impl Setup {
         me.drains = self.drains;
         if self.stores_seeds {
             me.set_stored_stamp(Token::NONE);
+            me.set_extension(
+                self.durable_schedules.then_some(&Storage { wants_durable: true, synced: Token::NONE }),
+            );
         }
         me.wire.newest = self.wire_limit.unwrap_or(me.wire.newest);
         match me.fault() {
@@ -126,8 +137,8 @@ struct SeedStore {
     outcome: Option<Result<SeedList, String>>,
     /// The configured seeds that no stored list has had since the start.
     unused: Vec<SeedName>,
-    /// The rest that this process has had written last.
-    rest: Option<Duration>,
+    /// Why the last write of the memo failed.
+    memo_error: Option<String>,
 }
 
 /// One member. See the [module](self) for how to drive it.
@@ -139,6 +150,7 @@ pub struct Engine {
     node: Node,
     clients: Clients,
     store: SeedStore,
+    memo_store: MemoStore,
     /// The engine's own outputs. They come before the node's.
     outputs: VecDeque<Output>,
     backoff: RejoinBackoff,
@@ -156,9 +168,13 @@ impl Engine {
     pub fn new(now: Timestamp, setup: Setup, id: MemberId, seed: u64) -> Result<Self, SetupError> {
         // Stamps must keep growing even if the clock was set back.
         let token = setup.stored_seeds.as_ref().map_or(Token::NONE, SeedList::stamp).max(setup.stored_token);
-        let leases_end = if setup.stored_rest.is_zero() { Timestamp::ZERO } else { now + setup.stored_rest };
+        let memo = setup.stored_memo.clone();
+        let token = token.max(
+            memo.as_ref().map_or(Token::NONE, |memo| Token(memo.token.0 + TOKEN_HEADROOM).min(Token::MAX)),
+        );
+        let leases_end = memo.as_ref().map_or(Timestamp::ZERO, |memo| now + memo.rest);
         let past = Past { token, seeds: setup.stored_seeds.clone(), leases_end, ..Past::default() };
-        let mut engine = Self::with_past(now, setup, past, id, seed)?;
+        let mut engine = Self::with_past(now, setup, (past, memo), id, seed)?;
         engine.node.note_start();
         Ok(engine)
     }
@@ -166,20 +182,21 @@ impl Engine {
     fn with_past(
         now: Timestamp,
         mut setup: Setup,
-        past: Past,
+        (past, memo): (Past, Option<Memo>),
         id: MemberId,
         seed: u64,
     ) -> Result<Self, SetupError> {
-        let record = setup.record(id)?;
+        let mut record = setup.record(id)?;
+        record.set_extension(memo.as_ref().map(Memo::summary).as_ref());
         let mut node =
             Node::new(setup.config.clone(), record.clone(), past, seed, now).map_err(SetupError::Config)?;
-        node.members_max = setup.members_max;
+        (node.members_max, node.memo) = (setup.members_max, memo);
         let store = SeedStore {
             is_empty: setup.stored_seeds.is_none(),
             // The list that was read counts only once it is written again: the last process may have died before its sync.
             wanted: None,
             outcome: None,
-            rest: None,
+            memo_error: None,
             unused: setup.config.seeds.names().to_vec(),
         };
         Ok(Self {
@@ -189,6 +206,7 @@ impl Engine {
             node,
             clients: Clients::default(),
             store,
+            memo_store: MemoStore::default(),
             outputs: VecDeque::new(),
             backoff: RejoinBackoff::new(),
             rejoin_at: None,
@@ -205,7 +223,7 @@ impl Engine {
         if self.makes_own_list() && self.has_moved() {
             past.seeds = None;
         }
-        let first = Self::with_past(now, self.setup.clone(), past, id, seed)?;
+        let first = Self::with_past(now, self.setup.clone(), (past, self.node.memo.clone()), id, seed)?;
         Ok(Self {
             clients: std::mem::take(&mut self.clients),
             store: self.store.clone(),
@@ -221,7 +239,7 @@ impl Engine {
     pub fn handle(&mut self, now: Timestamp, input: Input) {
         match &input {
             Input::Timeout => {
-                self.store_rest();
+                self.store_memo(now);
                 self.store_seeds(now);
             }
             Input::Command(command) => self.note_command(now, command),
@@ -231,6 +249,12 @@ impl Engine {
                 self.setup.endpoint = *endpoint;
             }
             Input::Update(Update::SeedsStored(outcome)) => self.store.outcome = Some(outcome.clone()),
+            Input::Update(Update::MemoStored(outcome)) => {
+                outcome.iter().for_each(|token| self.memo_store.handle_stored(*token));
+                self.store.memo_error = outcome.clone().err();
+                // The node hears of it with the next timeout, and only if it was for this incarnation.
+                return;
+            }
             _ => {}
         }
         let is_overdue = matches!(input, Input::Timeout) && self.leave_by.is_some_and(|by| now >= by);
@@ -261,17 +285,18 @@ impl Engine {
         }
     }
 
-    /// Has the cluster's R written, because the next process may found a cluster with a shorter one.
-    //= docs/protocol.md#st-7
-    fn store_rest(&mut self) {
-        let Some(view) = self.node.view().filter(|_| self.setup.stores_seeds) else { return };
-        let mut rest = view.timing().removal_silence();
-        // Only a lease shows that those of an earlier cluster are over.
-        if self.node.lease().is_none() {
-            rest = rest.max(self.store.rest.unwrap_or(self.setup.stored_rest));
+    /// Has the memo written if it is new, and tells the node what is on disk.
+    fn store_memo(&mut self, now: Timestamp) {
+        self.write_memo();
+        if let Some(synced) = self.memo_store.synced.take() {
+            self.node.step(now, Input::Update(Update::MemoStored(Ok(synced))));
         }
-        if self.store.rest.replace(rest) != Some(rest) {
-            self.outputs.push_back(Output::StoreRest(rest));
+    }
+
+    fn write_memo(&mut self) {
+        if self.setup.stores_seeds {
+            self.outputs
+                .extend(self.memo_store.poll(&self.node).map(|memo| Output::StoreMemo(Box::new(memo))));
         }
     }
 
@@ -298,6 +323,8 @@ impl Engine {
     /// Does what follows for clients from the inputs and calls since the last time. One call serves any number of them.
     pub fn advance(&mut self, now: Timestamp) {
         self.clients.advance(now, &mut self.node);
+        // Any step may have decided a view, and durable runs wait for this write.
+        self.write_memo();
     }
 
     /// The next thing to do. Clients hear that a turn has ended before anything goes out that lets others act on it.
@@ -404,12 +431,21 @@ impl Engine {
         self.setup.config.seeds.is_empty() && self.store.is_empty
     }
 
-    /// What an operator should know about the stored seeds.
-    pub fn store_warning(&self) -> Option<Warning> {
-        match self.store.outcome.as_ref()? {
-            Err(why) => Some(Warning::SeedsNotStored(why.clone())),
-            Ok(_) => (!self.store.unused.is_empty()).then(|| Warning::UnusedSeeds(self.store.unused.clone())),
-        }
+    /// What an operator should know about the state directory, or its lack.
+    pub fn store_warnings(&self) -> Vec<Warning> {
+        let seeds = match &self.store.outcome {
+            Some(Err(why)) => Some(Warning::SeedsNotStored(why.clone())),
+            Some(Ok(_)) if !self.store.unused.is_empty() => {
+                Some(Warning::UnusedSeeds(self.store.unused.clone()))
+            }
+            _ => None,
+        };
+        let own = self.setup.config.timing.member_timeout.unwrap_or_else(|| Timing::default().member_timeout);
+        let voted_in =
+            self.node.view().filter(|view| view.is_holder(&self.record.id) && !self.setup.stores_seeds);
+        let adopted = voted_in.map(|view| view.timing().member_timeout).filter(|adopted| *adopted > own);
+        let memo = self.store.memo_error.clone().map(Warning::MemoNotStored);
+        [seeds, memo, adopted.map(Warning::TimingNotStored)].into_iter().flatten().collect()
     }
 }
 

@@ -7,6 +7,7 @@ pub use crate::event::Misfit;
 use crate::event::{Event, StopReason};
 use crate::evidence::{ProbeOutcome, Verdict};
 use crate::member::{Endpoint, MemberId, RecordFault};
+use crate::memo::Memo;
 use crate::message::{CheckAnswer, CheckRequest, Datagram, Frame, Note, NoteBody};
 use crate::model::claim::{ClaimId, ClaimState};
 use crate::model::refusals::{ClaimError, MoveRefusal};
@@ -113,6 +114,8 @@ pub enum Update {
     StaggerHeartbeats(bool),
     /// The result of [`Output::StoreSeeds`]: the list that is synced to disk, or why it is not.
     SeedsStored(Result<SeedList, String>),
+    /// The result of [`Output::StoreMemo`]: the token of the memo that is synced to disk, or why it is not.
+    MemoStored(Result<Token, String>),
 }
 
 /// One thing to do.
@@ -208,8 +211,9 @@ pub enum Output {
     },
     /// Write this list to disk and sync it; report [`Update::SeedsStored`].
     StoreSeeds(SeedList),
-    /// Write to disk how long leases can outlast this process, for [`Setup::stored_rest`](crate::engine::Setup::stored_rest).
-    StoreRest(Duration),
+    /// Write this to disk and sync it, for [`Setup::stored_memo`](crate::engine::Setup::stored_memo); report
+    /// [`Update::MemoStored`]. A newer memo takes the place of one that still waits.
+    StoreMemo(Box<Memo>),
     /// Tell a client the state of its claim, or why the claim has ended.
     Claim(ClaimId, Result<ClaimState, ClaimError>),
     /// The incarnation has ended. Drop its connections, and call [`Engine::plan_rejoin`](crate::engine::Engine::plan_rejoin).
@@ -447,6 +451,29 @@ pub enum ForgetError {
     /// Somebody still asks for the role.
     #[error("{0:?} still has candidates: stop them first")]
     Wanted(String),
+    /// This member can't make the request in its current state.
+    #[error(transparent)]
+    Command(#[from] CommandError),
+}
+
+/// An error returned by [`Gms::order`](crate::Gms::order).
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum OrderError {
+    /// The cluster knows no schedule for this role.
+    #[error("{0:?} is no scheduled job, or has not had an owner yet: see `gms roles`")]
+    NoSchedule(String),
+    /// The cluster uses an older wire version, because of the member with this name.
+    #[error("this needs wire version 3, but {0} speaks only an older one: upgrade it, or lift its limit")]
+    OldMember(String),
+    /// An earlier order of this member for the job is still on its way.
+    #[error("an earlier request for this job is still on its way: try again in a moment")]
+    Busy,
+    /// No view has taken the order in time. One may still do so.
+    #[error(
+        "the cluster has not confirmed the request, and may still carry it out: see `gms status` and `gms roles`"
+    )]
+    Unconfirmed,
     /// This member can't make the request in its current state.
     #[error(transparent)]
     Command(#[from] CommandError),

@@ -52,6 +52,7 @@ mod facts;
 mod health;
 mod io;
 mod membership;
+mod memo;
 mod model;
 mod outbox;
 mod proof;
@@ -93,8 +94,8 @@ pub use roles::RoleOptions;
 #[doc(inline)]
 pub use runtime::{
     Advertise, Builder, ClientClaim, CommandError, EventStream, ForgetError, Gms, Histogram, JobError,
-    JobResult, JoinError, Lease, Measured, MoveError, Reporter, Role, RoleError, SeedsError, Shards,
-    StampedEvent, StartError, Stats, Turn, Watchdog, metrics, trace,
+    JobResult, JoinError, Lease, Measured, MoveError, OrderError, Reporter, Role, RoleError, SeedsError,
+    Shards, StampedEvent, StartError, Stats, Turn, Watchdog, metrics, trace,
 };
 #[cfg(feature = "runtime")]
 #[doc(hidden)]

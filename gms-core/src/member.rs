@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::request::RoleWish;
 use crate::seeds::{SeedName, SeedsTag};
 use crate::token::Token;
+use crate::wire::v3::{self, Extension};
 use crate::wire::{Feature, WireVersions, v2};
 
 pub use crate::model::identity::{
@@ -114,6 +115,14 @@ impl Member {
 
     pub(crate) fn set_stored_stamp(&mut self, stamp: Token) {
         v2::write_stored_stamp(&mut self.extensions, stamp);
+    }
+
+    pub(crate) fn extension<T: Extension>(&self) -> Option<T> {
+        v3::read_extension(&self.extensions)
+    }
+
+    pub(crate) fn set_extension<T: Extension>(&mut self, value: Option<&T>) {
+        v3::write_extension(&mut self.extensions, value);
     }
 
     /// How many bytes its extensions take.

@@ -165,6 +165,12 @@ faults! {
     RetryKeepsAttempt,
     /// sc-5: each turn starts the schedule afresh.
     TurnsForgetProgress,
+    /// st-17: a memo has the installed view, and not the vote for the next.
+    VotesAreNotKept,
+    /// sc-8: one intact memo lets schedules go on.
+    OneMemoIsEnough,
+    /// sc-9: a durable run starts before a majority has synced it.
+    RunsDontWaitForDisks,
 }
 
 /// Whether this fault is planted: never, without the feature.

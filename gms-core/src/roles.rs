@@ -14,6 +14,7 @@ mod moves;
 mod overview;
 mod planner;
 mod ranking;
+mod restore;
 mod stopped;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -21,7 +22,9 @@ mod tracker;
 mod turns;
 
 pub use crate::model::candidacy::{Candidacy, Report, Unfit};
-pub use crate::model::job::{Action, Cause, Entry, Outcome, Progress, RoleMark, Run};
+pub use crate::model::job::{
+    Action, Cause, Entry, Gap, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
+};
 pub use crate::model::label::label;
 pub use crate::model::options::{ADDRESS_BYTES_MAX, OptionError, RoleOptions, SCHEDULE_BYTES_MAX};
 pub use crate::model::refusals::{MoveRefusal, ScheduleConflict};
@@ -36,7 +39,7 @@ pub use turns::Turns;
 pub(crate) use crate::model::label::appearance;
 pub(crate) use crate::model::request::shard_of;
 pub(crate) use assignment::{assign, has_idle_role, waiting_roles};
-pub(crate) use jobs::update_jobs;
+pub(crate) use jobs::job_rows;
 #[cfg(feature = "runtime")]
 pub(crate) use limits::overlaps;
 pub(crate) use limits::{is_role_name, names_max};

@@ -173,7 +173,7 @@ impl View {
     fn indexed(mut self) -> Self {
         let mut index = Index::new(&self.members, &self.seeds, &self.coordinator);
         index.requests = index.requests.with(std::iter::empty(), self.members.iter().map(|m| &m.member));
-        index.jobs = self.decode_jobs(None);
+        index.jobs = self.decode_jobs(None, index.wire().newest.has(Feature::Memos));
         self.index = Arc::new(index);
         self
     }

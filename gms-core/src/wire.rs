@@ -4,6 +4,7 @@
 
 pub(crate) mod decode;
 pub(crate) mod v2;
+pub(crate) mod v3;
 
 use std::fmt;
 

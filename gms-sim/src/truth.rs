@@ -225,11 +225,14 @@ impl Truth {
         let founder = self.process_of(&view.coordinator().id).map(|index| processes[index].engine.setup());
         if before.timing().member_timeout > view.timing().member_timeout
             && founder.is_some_and(|setup| setup.config.timing.member_timeout.is_none())
-            && !view
-                .holders()
-                .flatten()
-                .filter_map(|m| self.process_of(&m.id))
-                .any(|index| processes[index].engine.setup().stored_rest >= before.timing().removal_silence())
+            && !view.holders().flatten().filter_map(|m| self.process_of(&m.id)).any(|index| {
+                processes[index]
+                    .engine
+                    .setup()
+                    .stored_memo
+                    .as_ref()
+                    .is_some_and(|memo| memo.rest() >= before.timing().removal_silence())
+            })
         {
             self.timing_forgotten_until = now + before.timing().member_timeout;
         }

@@ -195,7 +195,7 @@ impl Judge {
             }
             Output::Told { .. } => {}
             Output::Ended(_) => self.has_stopped = true,
-            Output::StoreSeeds(_) | Output::StoreRest(_) | Output::Claim(..) => {}
+            Output::StoreSeeds(_) | Output::StoreMemo(_) | Output::Claim(..) => {}
             other => panic!("nothing explains {other:?}"),
         }
     }

@@ -327,20 +327,14 @@ fn a_restart_with_a_shorter_timeout_outlasts_the_old_leases() {
             gms(&["run", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--json", "--log", "warn"]);
         Member::spawn("a", run.args(["--member-timeout", timeout, "--state-dir"]).arg(dir.path()))
     };
-    let file = dir.path().join("rest");
-    let wait_stored =
-        |text: &str| wait_until(text, || fs::read_to_string(&file).is_ok_and(|it| it.contains(text)));
+    let copies = || ["memo.a", "memo.b"].map(|name| fs::read(dir.path().join(name)).unwrap_or_default());
     let first = start("4s");
-    wait_stored("milliseconds 5000\n");
+    wait_until("the memo", || matches!(copies(), [one, other] if !one.is_empty() && one == other));
     drop(first);
+    fs::write(dir.path().join("memo.a"), "gms mem").unwrap();
     let began = Instant::now();
     let mut second = start("400ms");
+    second.wait_log("memo.a is damaged");
     second.wait_lease();
     assert!(began.elapsed() >= Duration::from_secs(5), "it acts after {:?}", began.elapsed());
-    wait_stored("milliseconds 500\n");
-    drop(second);
-    fs::write(&file, "format 1\nmilli").unwrap();
-    let third = start("800ms");
-    third.wait_log("rest is damaged");
-    wait_stored("milliseconds 1000\n");
 }

@@ -37,7 +37,7 @@ pub(super) struct Claim {
     pub(super) renewed_at: Timestamp,
     /// Whether it died or fell silent.
     pub(super) is_lost: bool,
-    /// What held it up and the version of its schedule's progress, when it was last told.
+    /// What held it up and the revision of its schedule's progress, when it was last told.
     pub(super) wait_status: (Option<ClaimError>, Option<Token>),
     /// Its entry among the timers.
     pub(super) timer: Timestamp,
@@ -105,13 +105,13 @@ impl Claim {
 
     /// Returns whether the wait status has changed.
     pub(super) fn refresh_wait_status(&mut self, node: &Node) -> bool {
-        let new = (holdup(node, &self.request), self.progress(node).map(|progress| progress.version));
+        let new = (holdup(node, &self.request), self.progress(node).map(|progress| progress.revision));
         std::mem::replace(&mut self.wait_status, new) != self.wait_status
     }
 
     fn progress(&self, node: &Node) -> Option<Progress> {
         let (role, lease) = self.request.schedule().and_then(|_| self.leases.first_key_value())?;
-        node.view()?.progress(role, lease.token)
+        node.turns().progress(role, lease.token)
     }
 
     /// When time alone changes something.

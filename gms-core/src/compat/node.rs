@@ -73,7 +73,7 @@ impl Node {
             io::Output::CommandDone { token, result } => Output::CommandDone { token, result },
             io::Output::Ended(reason) => Output::Event(Event::Stopped { reason }),
             io::Output::StoreSeeds(_)
-            | io::Output::StoreRest(_)
+            | io::Output::StoreMemo(_)
             | io::Output::Claim(..)
             | io::Output::Stopped(_) => {
                 unreachable!("only the engine makes these")

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use crate::clients::{ClaimError, ClaimId, ClaimRequest, ClaimState};
 use crate::event::State;
-use crate::io::{Command, CommandError, ForgetError, Input, MoveError, SeedsError};
+use crate::io::{Command, CommandError, ForgetError, Input, MoveError, OrderError, SeedsError};
 use crate::member::MemberId;
 use crate::membership::seed_plan::Target;
-use crate::roles::{Entry, Report};
+use crate::roles::{Entry, Order, Report};
 use crate::seeds::SeedProgress;
 use crate::seeds::{SeedChange, SeedName};
 use crate::time::Timestamp;
 use crate::token::Token;
+use crate::wire::Feature;
 
 use super::Engine;
 
@@ -123,6 +124,24 @@ impl Engine {
         }
         self.node.turns_mut().forget(&role);
         Ok(self.node.member_timeout())
+    }
+
+    /// Passes an operator's order for a scheduled job on.
+    pub fn order(&mut self, role: &str, order: Order) -> Result<(), OrderError> {
+        self.can_command(&self.record.id)?;
+        let view = self.node.view().ok_or(CommandError::NotNow)?;
+        if let Some(old) = view.member_without(Feature::Memos) {
+            return Err(OrderError::OldMember(old.name.clone()));
+        }
+        view.job_state(role)
+            .and_then(|mark| mark.progress)
+            .ok_or_else(|| OrderError::NoSchedule(role.to_owned()))?;
+        if self.node.turns_mut().order(role, order) { Ok(()) } else { Err(OrderError::Busy) }
+    }
+
+    /// Whether this member's last order for a job is still on its way.
+    pub fn has_order(&self, role: &str) -> bool {
+        self.node.turns().has_order(role)
     }
 
     /// Puts a client into the queue for a name. The caller uses each `id` once.

@@ -43,6 +43,14 @@ pub enum Warning {
     SeedsNotStored(String),
     /// This member was started with these seeds, which the cluster does not have.
     UnusedSeeds(Vec<SeedName>),
+    /// The memo can't be written to the state directory, for this reason.
+    MemoNotStored(String),
+    /// This seed has adopted this member timeout, and would restart with a shorter one.
+    TimingNotStored(Duration),
+    /// The schedules of a new cluster wait for the memos of these seeds.
+    SchedulesWait(Vec<SeedName>),
+    /// Durable schedules wait, because these seeds have not synced them.
+    SchedulesNotStored(Vec<SeedName>),
 }
 
 impl Warning {
@@ -59,6 +67,16 @@ impl Warning {
             Self::SimilarRoles(..) => "if they are one job, give all members the same role name",
             Self::ClusterFull => "stop members that you don't need, or start a second cluster",
             Self::SeedsNotStored(_) => "repair --state-dir; until then the seeds can't be changed",
+            Self::MemoNotStored(_) => {
+                "repair --state-dir; until then this member may forget its cluster when it restarts"
+            }
+            Self::TimingNotStored(_) => "give this seed --state-dir, or the cluster's --member-timeout",
+            Self::SchedulesWait(_) => {
+                "start those seeds; without them, the schedules soon begin anew and report a gap"
+            }
+            Self::SchedulesNotStored(_) => {
+                "start those seeds or repair their --state-dir; restarting a majority without it lets runs go on, but a time may then repeat"
+            }
             Self::UnusedSeeds(_) => {
                 "change the seeds with `gms seeds set`, or correct --join and restart this member"
             }
@@ -85,6 +103,25 @@ impl fmt::Display for Warning {
                 write!(f, "the cluster has reached its limit of {MEMBERS_MAX} members, so joiners wait")
             }
             Self::SeedsNotStored(why) => write!(f, "the seed list can't be stored ({why})"),
+            Self::MemoNotStored(why) => {
+                write!(f, "the cluster's timing, tokens and schedules can't be stored ({why})")
+            }
+            Self::TimingNotStored(timeout) => {
+                write!(
+                    f,
+                    "this seed has only adopted the member timeout of {timeout:?}, and would forget it in a restart"
+                )
+            }
+            Self::SchedulesWait(seeds) => {
+                write!(f, "scheduled runs wait to learn from {} which times have run", names(seeds))
+            }
+            Self::SchedulesNotStored(seeds) => {
+                write!(
+                    f,
+                    "scheduled runs wait, because a majority of the seeds must store them, and {} did not",
+                    names(seeds)
+                )
+            }
             Self::UnusedSeeds(seeds) => {
                 write!(f, "--join names seeds that the cluster does not have ({})", names(seeds))
             }

@@ -10,6 +10,7 @@ use fastrand::Rng;
 
 use crate::config::{Timing, TimingOverrides};
 use crate::member::{ClusterId, Member, MemberId};
+use crate::memo::Summary;
 use crate::message::{FrameBody, JoinRefusal};
 use crate::outbox::Outbox;
 use crate::quorum;
@@ -161,8 +162,9 @@ fn free_seeds(now: Timestamp, Joiner { seeds, timing, .. }: &Joiner) -> impl Ite
         .filter(|o| o.info.membership.is_none() && o.info.seeds.has_names_of(seeds.list()))
 }
 
-/// This process's timing, with the settings that only its companions have.
+/// This process's timing, with the settings that only its companions have, and then those of the last cluster.
 //= docs/protocol.md#st-5
+//= docs/protocol.md#st-17
 fn common_timing(joiner: &Joiner, companions: &[&Companion]) -> Timing {
     let (mut set, mut common) = (joiner.overrides.clone(), joiner.timing.clone());
     for Companion { timing: theirs, .. } in companions {
@@ -174,7 +176,11 @@ fn common_timing(joiner: &Joiner, companions: &[&Companion]) -> Timing {
             (set, common) = (both, timing);
         }
     }
-    common
+    let members = companions.iter().map(|companion| &companion.member).chain([&joiner.me]);
+    let Some(last) = Summary::newest(members).map(|summary| summary.timing) else { return common };
+    // These two may not fit a new member timeout.
+    let fitting = TimingOverrides { heartbeat_interval: None, refused_grace: None, ..last };
+    [last, fitting].iter().find_map(|inherited| set.or(inherited).resolve().ok()).unwrap_or(common)
 }
 
 /// This process and those companions that fit into one view with it. One with other timing gets a refusal.

@@ -1,6 +1,9 @@
 //! The state of a job: why its last turn ended, how far its schedule has come, and how its owner moves that forward.
 //!
-//! A *slot* is one scheduled time. All times are milliseconds since 1970, in UTC.
+//! A *slot* is one scheduled time. All times are milliseconds since 1970, in UTC. Serde writes the fields of wire
+//! version 2, and `wire/v3.rs` those that it skips.
+
+mod steps;
 
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +24,12 @@ pub struct RoleMark {
     pub schedule: Option<String>,
     /// How far that schedule has come.
     pub progress: Option<Progress>,
+    /// The member that started the newest run.
+    #[serde(skip)]
+    pub ran_on: Option<String>,
+    /// The fields that only a later build can read.
+    #[serde(skip)]
+    pub(crate) unknown: Vec<u8>,
 }
 
 /// Why a turn ended.
@@ -69,6 +78,23 @@ pub(crate) struct JobUpdate {
     /// Whether the wish went because its last client was lost.
     pub(crate) is_orphaned: bool,
     pub(crate) forget: bool,
+    /// An operator's order, with a number that tells it from the member's last.
+    #[serde(skip)]
+    pub(crate) order: Option<(u32, Order)>,
+}
+
+/// What an operator wants of a scheduled job, for [`Gms::order`](crate::Gms::order).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Order {
+    /// One extra run, after the one that is under way. If a scheduled time is due by then, its run serves.
+    Run,
+    /// No scheduled run starts until the job is resumed.
+    Pause,
+    /// Ends a pause, and leaves its times out. It also mends a progress that lies in the future.
+    Resume,
+    /// The last failure and the gap need no attention any more.
+    Acknowledge,
 }
 
 /// The limit that a remembered job counts towards.
@@ -78,16 +104,26 @@ pub(crate) enum Class {
     /// A job without a schedule whose last candidate crashed.
     Orphan,
     Schedule,
+    /// No job, but the [`Terms`] of all schedules.
+    Terms,
+}
+
+/// How a cluster keeps its schedules.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Terms {
+    pub(crate) is_durable: bool,
+    /// The view that turned that on or off. `NONE` once a majority has synced that it is off.
+    pub(crate) since: Token,
 }
 
 /// What the cluster has agreed on about the runs of a scheduled role.
 ///
 /// Each slot after `from_ms`, up to the newest that was started, is running or in exactly one of
-/// the three counts. The counts and runs of an earlier schedule stay. Times are milliseconds since 1970, in UTC.
+/// the three counts. Manual runs are in none. The counts and runs of an earlier schedule stay. Times are milliseconds since 1970, in UTC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Progress {
-    /// The token of the view that last changed it.
+    /// The token of the view that last changed its runs. An [`Entry`] names it.
     pub version: Token,
     /// No slot up to this time starts anew, because an earlier cluster or schedule may have run it.
     pub from_ms: u64,
@@ -103,10 +139,93 @@ pub struct Progress {
     pub missed: u64,
     /// How many slots were started and given up.
     pub interrupted: u64,
+    /// The token of the view that last changed any field.
+    #[serde(skip)]
+    pub revision: Token,
+    /// Whether the cluster takes orders and all actions, as it does from wire version 3. Below that, the fields from here on are empty.
+    #[serde(skip)]
+    pub has_orders: bool,
+    /// Since when the job is paused.
+    #[serde(skip)]
+    pub paused_ms: Option<u64>,
+    /// When an operator asked for a run that has not started yet.
+    #[serde(skip)]
+    pub requested_ms: Option<u64>,
+    /// Times that may or may not have run. It stays until a run succeeds or an operator acknowledges it.
+    #[serde(skip)]
+    pub gap: Option<Gap>,
+    /// Whether an operator has acknowledged the last result.
+    #[serde(skip)]
+    pub is_acknowledged: bool,
+    /// Takes the place of `last` after a gap or a pause, because owners of release 0.1.2 go on from that.
+    #[serde(skip)]
+    pub earlier: Option<(Run, Outcome)>,
+    /// Why the open run waits, and until when.
+    #[serde(skip)]
+    pub retry: Option<Retry>,
+    /// When a run last succeeded.
+    #[serde(skip)]
+    pub succeeded_ms: Option<u64>,
+    /// The failures that no owner has reported yet, oldest first.
+    #[serde(skip)]
+    pub notices: [Option<Notice>; 4],
+    /// How many notices there have been.
+    #[serde(skip)]
+    pub(crate) notices_made: u32,
 }
 
-/// One attempt at one scheduled time.
+/// Scheduled times of which a new cluster can't tell whether they ran. They never run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Gap {
+    /// The first such time.
+    pub from_ms: u64,
+    /// The end of the span.
+    pub until_ms: u64,
+}
+
+/// A failed attempt that is to be repeated.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Retry {
+    /// When the next attempt is due. In an [`Action`], it counts from when the cluster takes the entry.
+    pub at_ms: u64,
+    /// How the last one ended. It is the run's outcome if a newer slot comes first.
+    pub outcome: Outcome,
+}
+
+impl Retry {
+    /// Returns a retry with these fields.
+    pub const fn new(at_ms: u64, outcome: Outcome) -> Self {
+        Self { at_ms, outcome }
+    }
+}
+
+/// A failure that somebody should hear of.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Notice {
+    /// Counts the job's notices, from 1.
+    pub number: u32,
+    /// The scheduled time. Missed times are this one or lie just before it.
+    pub slot_ms: u64,
+    /// The last attempt, or 0 for missed times.
+    pub attempt: u32,
+    /// What went wrong.
+    pub outcome: Outcome,
+    /// How many times it stands for: those that were missed, and those that found the queue full.
+    pub count: u32,
+}
+
+impl Notice {
+    /// Returns a notice with these fields.
+    pub const fn new(number: u32, slot_ms: u64, attempt: u32, outcome: Outcome, count: u32) -> Self {
+        Self { number, slot_ms, attempt, outcome, count }
+    }
+}
+
+/// One attempt at one scheduled time. It compares equal before and after its end.
+#[derive(Clone, Copy, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Run {
     /// The scheduled time.
@@ -117,6 +236,30 @@ pub struct Run {
     pub turn: Token,
     /// How many slots were missed just before this one.
     pub missed: u32,
+    /// Whether an operator asked for it. Its slot is then the time of asking, or just after the last.
+    #[serde(skip)]
+    pub is_manual: bool,
+    /// How many earlier attempts failed.
+    #[serde(skip)]
+    pub failures: u32,
+    /// How many earlier attempts were stopped as planned.
+    #[serde(skip)]
+    pub stops: u32,
+    /// When the cluster granted this attempt, or 0 if that is unknown.
+    #[serde(skip)]
+    pub started_ms: u64,
+    /// When the cluster learned of its end, or 0.
+    #[serde(skip)]
+    pub ended_ms: u64,
+}
+
+impl PartialEq for Run {
+    // Programs look for the run that they started in `Progress::last`.
+    fn eq(&self, other: &Self) -> bool {
+        let key =
+            |it: &Self| (it.slot_ms, it.attempt, it.turn, it.missed, it.is_manual, it.failures, it.stops);
+        key(self) == key(other)
+    }
 }
 
 /// How a run ended. Its slot never runs again.
@@ -130,6 +273,8 @@ pub enum Outcome {
     TimedOut,
     /// Its turn ended first, so nobody knows how far it came.
     Interrupted,
+    /// It never started, because it was too late.
+    Missed,
 }
 
 impl Outcome {
@@ -154,16 +299,19 @@ pub struct Entry {
     pub after: Token,
     /// The step.
     pub action: Action,
+    /// The notices up to this number are delivered.
+    #[serde(skip)]
+    pub noticed: u32,
 }
 
 impl Entry {
     /// Returns an entry with these fields.
     pub const fn new(turn: Token, after: Token, action: Action) -> Self {
-        Self { turn, after, action }
+        Self { turn, after, action, noticed: 0 }
     }
 }
 
-/// What an [`Entry`] does.
+/// What an [`Entry`] does. All but the first three need [`Progress::has_orders`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Action {
@@ -180,50 +328,39 @@ pub enum Action {
     },
     /// Ends the run.
     End(Outcome),
+    /// Starts the run that an operator has asked for.
+    Manual {
+        /// A time after the last slot, and before the next.
+        slot_ms: u64,
+    },
+    /// Counts a slot as missed, because it is too late to start it.
+    Skip {
+        /// The slot.
+        slot_ms: u64,
+        /// How many slots lie between the last one and this one.
+        missed: u32,
+        /// The slot after it.
+        next_ms: Option<u64>,
+    },
+    /// Ends a failed attempt, and keeps the run open.
+    Retry(Retry),
+    /// Ends an attempt that was stopped as planned, and keeps the run open.
+    Stop,
 }
 
-impl Progress {
-    /// The time up to which no further slot can start.
-    pub(crate) fn through_ms(&self) -> u64 {
-        let last = self.last.map(|(run, _)| run);
-        self.running.or(last).map_or(self.from_ms, |run| run.slot_ms)
+impl Action {
+    /// The slot that has to be due for it.
+    pub(crate) const fn due_ms(self) -> Option<u64> {
+        match self {
+            Self::Start { slot_ms, .. } | Self::Manual { slot_ms } | Self::Skip { slot_ms, .. } => {
+                Some(slot_ms)
+            }
+            Self::Announce(_) | Self::End(_) | Self::Retry(_) | Self::Stop => None,
+        }
     }
 
-    /// The progress with `entry` in the view with the token `version`, unless that is no step forward.
-    //= docs/protocol.md#sc-1
-    //= docs/protocol.md#sc-2
-    pub(crate) fn with(mut self, entry: Entry, version: Token) -> Option<Self> {
-        let Entry { turn, after, action } = entry;
-        if after != self.version {
-            return None;
-        }
-        let is_own = self.running.is_some_and(|run| run.turn == turn);
-        match action {
-            Action::End(outcome) if is_own || outcome == Outcome::Interrupted => self.close(outcome)?,
-            Action::Announce(next_ms) if !is_own => self.next_ms = next_ms,
-            Action::Start { slot_ms, missed, next_ms } if !is_own && slot_ms > self.through_ms() => {
-                self.close(Outcome::Interrupted);
-                // An owner of 0.1.2 counts from the last run, even if that belongs to an earlier schedule.
-                let missed = if slot_ms <= self.from_ms { 0 } else { missed };
-                self.missed = self.missed.saturating_add(missed.into());
-                (self.running, self.next_ms) = (Some(Run { slot_ms, attempt: 1, turn, missed }), next_ms);
-            }
-            Action::Start { slot_ms, next_ms, .. } if !is_own => {
-                // A changed schedule has not told it yet.
-                self.next_ms = self.next_ms.or(next_ms);
-                let run = self.running.as_mut().filter(|run| run.slot_ms == slot_ms)?;
-                (run.attempt, run.turn) = (run.attempt.checked_add(1)?, turn);
-                planted!(RetryKeepsAttempt => run.attempt -= 1);
-            }
-            Action::End(_) | Action::Announce(_) | Action::Start { .. } => return None,
-        }
-        Some(Self { version, ..self })
-    }
-
-    pub(crate) fn close(&mut self, outcome: Outcome) -> Option<()> {
-        self.last = Some((self.running.take()?, outcome));
-        let count = if outcome == Outcome::Interrupted { &mut self.interrupted } else { &mut self.finished };
-        *count = count.saturating_add(1);
-        Some(())
+    /// Whether it says how an attempt ended.
+    pub(crate) const fn is_result(self) -> bool {
+        matches!(self, Self::End(_) | Self::Retry(_) | Self::Stop)
     }
 }

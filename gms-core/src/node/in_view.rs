@@ -5,6 +5,7 @@ mod datagrams;
 mod discovery;
 mod frames;
 mod install;
+mod memo;
 mod notes;
 
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use crate::membership::seed_table::SeedTable;
 use crate::membership::shedding::Shedding;
 use crate::membership::view_transfer::ViewTransfer;
 use crate::membership::{letting_go, succession};
+use crate::memo::Heritage;
 use crate::message::{Echo, Flags};
 use crate::outbox::Outbox;
 use crate::roles::RoleTracker;
@@ -76,6 +78,7 @@ pub(super) struct InView {
     // What outlasts the view.
     pub(super) seeds: SeedTable,
     past: Past,
+    pub(super) heritage: Heritage,
     end: Option<End>,
 }
 
@@ -108,6 +111,7 @@ impl InView {
             last_join: now,
             seeds,
             past,
+            heritage: Heritage::default(),
             heartbeats: Heartbeats::new(now, config.take_turns),
             end: None,
         };
@@ -279,6 +283,10 @@ impl InView {
         }
         if beats || self.roles.poll_timeout().is_some_and(|at| at <= self.facts.now) {
             self.look_at_roles(out);
+        }
+        if beats {
+            self.follow_memos();
+            self.fetch_memos(out);
         }
         self.seeds.look_around(&self.facts, out);
         self.consider_letting_go();

@@ -18,6 +18,7 @@ use crate::membership::past::Past;
 use crate::membership::seed_change;
 use crate::membership::seed_plan::Target;
 use crate::membership::seed_table::Channel;
+use crate::memo::{Heritage, Memo};
 use crate::message::{CheckAnswer, DatagramBody, Frame, FrameBody, Installation};
 use crate::outbox::Outbox;
 use crate::roles::Turns;
@@ -40,6 +41,8 @@ pub struct Node {
     config: Config,
     /// The engine sets this before the first input. Simulated clusters may be larger than real ones.
     pub(crate) members_max: usize,
+    /// The same goes for the memo, which the node keeps while it is in no view.
+    pub(crate) memo: Option<Memo>,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
@@ -96,6 +99,7 @@ impl Node {
         Ok(Self {
             config,
             members_max: usize::MAX,
+            memo: None,
             me,
             now,
             rng,
@@ -161,6 +165,18 @@ impl Node {
         Past { turns: self.turns.clone(), ..past }
     }
 
+    /// The memo of the installed view.
+    pub(crate) fn current_memo(&self) -> Option<Memo> {
+        let Phase::InView(member) = &self.phase else { return None };
+        member.memo(false)
+    }
+
+    /// Whether the member has had a lease, and whether its memo has this cluster's schedules.
+    pub(crate) fn memo_stage(&self) -> (bool, bool) {
+        let Phase::InView(member) = &self.phase else { return (false, false) };
+        member.heritage.stage()
+    }
+
     /// Why the message that the last call took was dropped without looking at what it says; `None` if it was not.
     pub const fn dropped(&self) -> Option<DropCause> {
         self.out.dropped()
@@ -217,6 +233,11 @@ impl Node {
                 self.config.take_turns = stagger;
                 if let Phase::InView(member) = &mut self.phase {
                     member.heartbeats.set_take_turns(stagger);
+                }
+            }
+            Update::MemoStored(outcome) => {
+                if let (Ok(token), Phase::InView(member)) = (outcome, &mut self.phase) {
+                    member.handle_memo_stored(token);
                 }
             }
             Update::SeedsStored(outcome) => {
@@ -337,6 +358,9 @@ impl Node {
     /// Keeps what is known at the end of this incarnation.
     fn end(&mut self, state: State) {
         self.me = self.me().clone();
+        if let Phase::InView(member) = &self.phase {
+            self.memo = member.memo(true);
+        }
         self.phase = Phase::Stopped(state, self.past());
     }
 
@@ -368,6 +392,7 @@ impl Node {
         };
         let mut member = InView::new(self.now, &self.config, joining.joiner, first, self.rng.u64(..));
         member.admission.members_max = self.members_max;
+        member.heritage = Heritage::new(self.memo.take());
         self.phase = Phase::InView(Box::new(member));
         self.handle_timeout_in_view();
     }

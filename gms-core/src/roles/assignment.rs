@@ -330,7 +330,13 @@ impl<'a> Next<'a> {
 
     fn suits(&self, member: &Member, role: &str) -> bool {
         let count = shard_of(role).and_then(|(group, _)| self.counts.get(group).copied());
-        member.suits(role, count) && !self.is_barred(member, role) && self.priority(member, role).is_some()
+        //= docs/protocol.md#sc-8
+        let awaits_memos = self.tracker.restorer.is_restoring()
+            && member.job_place(role).is_some_and(|place| member.is_scheduled_at(place));
+        !awaits_memos
+            && member.suits(role, count)
+            && !self.is_barred(member, role)
+            && self.priority(member, role).is_some()
     }
 
     /// `None` if the member has no eligible candidate.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, is_name};
-use crate::model::job::{Action, Cause, Class, JobUpdate, Outcome, Progress, RoleMark};
+use crate::model::job::{Cause, Class, Entry, JobUpdate, Progress, RoleMark};
 use crate::model::request::ROLES_MAX;
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -15,6 +15,7 @@ use crate::view::{Change, View};
 use crate::wire::Feature;
 
 use super::ranking::Ranking;
+use super::restore::Restorer;
 
 /// Most jobs that are remembered after their last candidate crashed.
 const ORPHANS_MAX: usize = 256;
@@ -28,9 +29,38 @@ struct News<'a> {
     quitters: Vec<MemberId>,
 }
 
-/// The jobs that `change` alters. Its roles must be assigned.
+/// The rows with which `change` alters jobs and their terms. Its roles must be assigned.
+pub(crate) fn job_rows(facts: &Facts, change: &Change, restorer: &Restorer) -> Vec<RoleChange> {
+    let (view, mut jobs) = (&facts.view, update_jobs(facts, change));
+    let mut terms = view.terms();
+    if let Some((restored, inherited)) = restorer.restored(facts, next_token(view), beginning(facts)) {
+        jobs.retain(|job| restored.iter().all(|other| other.role != job.role));
+        jobs.extend(restored);
+        terms = Some(inherited);
+    }
+    let mut rows = view.job_rows(&jobs);
+    let is_schedule = |job: &JobChange| matches!(job.state, Some((Class::Schedule, _)));
+    if view.has(Feature::Memos)
+        && (terms.is_some() || jobs.iter().any(is_schedule) || view.has_own_schedules())
+    {
+        let new = view.terms_after(change, terms.unwrap_or_default(), next_token(view));
+        rows.extend(if view.terms() == Some(new) { Vec::new() } else { view.terms_rows(new) });
+    }
+    rows
+}
+
+fn next_token(view: &View) -> Token {
+    Token(view.token().0.saturating_add(1))
+}
+
+/// Where a schedule begins of which an earlier cluster may have run some slots.
+fn beginning(facts: &Facts) -> Option<u64> {
+    let skew = u64::try_from(facts.timing().removal_silence().as_millis()).ok()?;
+    Some(clock_ms(facts).saturating_add(skew))
+}
+
 //= docs/protocol.md#ro-15
-pub(crate) fn update_jobs(facts: &Facts, change: &Change) -> Vec<JobChange> {
+fn update_jobs(facts: &Facts, change: &Change) -> Vec<JobChange> {
     let view = &facts.view;
     let mut new_records = change.updated.iter().chain(&change.joined);
     if !view.has(Feature::Jobs) || new_records.any(|m| !m.supports(Feature::Jobs)) {
@@ -69,10 +99,8 @@ pub(crate) fn update_jobs(facts: &Facts, change: &Change) -> Vec<JobChange> {
 pub(super) fn next_slot_due(facts: &Facts) -> Option<Timestamp> {
     let updates = facts.view.records().flat_map(|m| facts.view.requests().of(&m.id).updates.values());
     let entries = updates.filter_map(|update| update.entry);
-    let waits = entries.filter_map(|entry| match entry.action {
-        Action::Start { slot_ms, .. } => slot_ms.checked_sub(clock_ms(facts)).filter(|wait| *wait > 0),
-        Action::Announce(_) | Action::End(_) => None,
-    });
+    let waits = entries
+        .filter_map(|entry| entry.action.due_ms()?.checked_sub(clock_ms(facts)).filter(|wait| *wait > 0));
     waits.min().map(|wait| facts.now + Duration::from_millis(wait).min(facts.timing().member_timeout))
 }
 
@@ -102,15 +130,22 @@ impl Next<'_> {
         let begins = self.records.iter().any(|m| named == Some(Owner::Member(m.id)) && is_job(m));
         let new = || RoleMark { since_ms: clock_ms(self.facts), ..RoleMark::default() };
         let mut mark = view.role_mark(role).or_else(|| (begins || is_orphaned).then(new))?;
+        mark.progress = mark.progress.map(|old| self.take_late_result(old, role, news).unwrap_or(old));
         if let Some(owner) = view.owner_record(role).filter(is_job) {
             // The result comes first, so the next owner never sees a finished run as running.
             //= docs/protocol.md#sc-2
-            mark.progress = mark.progress.map(|old| self.advance(old, (role, owner), news).unwrap_or(old));
+            if let Some(new) = mark.progress.and_then(|old| self.advance(old, (role, owner), news)) {
+                mark.progress = Some(new);
+                if new.running.is_some_and(|run| Some(run.turn) == view.turn_of(&owner.id, role)) {
+                    mark.ran_on = Some(owner.name.clone());
+                }
+            }
             if named.is_some() {
                 (mark.last_owner, mark.cause) = (Some(owner.name.clone()), self.cause((role, owner), news));
                 mark.since_ms = clock_ms(self.facts);
             }
         }
+        mark.progress.iter_mut().for_each(|progress| self.take_orders(progress, role, news));
         if begins {
             self.begin_turn(&mut mark, role);
         }
@@ -124,15 +159,39 @@ impl Next<'_> {
         Some((class, mark))
     }
 
+    /// The progress with the result of a turn that has ended, if no other attempt has started.
+    //= docs/protocol.md#sc-2
+    fn take_late_result(&self, old: Progress, role: &str, news: &News<'_>) -> Option<Progress> {
+        let (view, turn) = (&self.facts.view, old.running?.turn);
+        let is_over = view.role(role).is_none_or(|role| view.turn_token(role) != turn);
+        let mut entries = news.updates.values().filter_map(|update| update.entry);
+        let entry = entries.find(|entry| is_over && entry.turn == turn && entry.action.is_result())?;
+        old.with(Entry { after: old.version, ..entry }, self.token(), clock_ms(self.facts))
+    }
+
+    /// Carries out the orders that come with this change. Each is in one record first, so it counts once.
+    //= docs/protocol.md#sc-10
+    fn take_orders(&self, progress: &mut Progress, role: &str, news: &News<'_>) {
+        let view = &self.facts.view;
+        let turn = view.role(role).filter(|role| role.member().is_some()).map(|role| view.turn_token(role));
+        for (member, update) in &news.updates {
+            let known = view.requests().of(member).updates.get(role).and_then(|known| known.order);
+            if let Some((_, order)) = update.order.filter(|_| update.order != known && progress.has_orders) {
+                progress.obey(order, (self.token(), clock_ms(self.facts)), turn);
+            }
+        }
+    }
+
     /// The progress with the owner's entry, if that applies now.
     //= docs/protocol.md#sc-1
     //= docs/protocol.md#sc-6
     fn advance(&self, old: Progress, (role, owner): (&str, &Member), news: &News<'_>) -> Option<Progress> {
         let view = &self.facts.view;
         let entry = news.updates.get(&owner.id)?.entry?;
-        let new =
-            old.with(entry, self.token()).filter(|_| view.turn_of(&owner.id, role) == Some(entry.turn))?;
-        let Action::Start { slot_ms, .. } = entry.action else { return Some(new) };
+        let new = old
+            .with(entry, self.token(), clock_ms(self.facts))
+            .filter(|_| view.turn_of(&owner.id, role) == Some(entry.turn))?;
+        let Some(slot_ms) = entry.action.due_ms() else { return Some(new) };
         let owner = self.facts.view.member_after(self.change, &owner.id)?;
         let is_fit =
             self.requests.of(&owner.id).candidates(owner.job_place(role)?).first()?.report.unfit.is_none();
@@ -151,16 +210,17 @@ impl Next<'_> {
         if schedule == mark.schedule {
             return;
         }
-        let skew = u64::try_from(self.facts.timing().removal_silence().as_millis()).unwrap_or(u64::MAX);
-        let from_ms = mark.since_ms.saturating_add(skew).max(mark.progress.map_or(0, |old| old.through_ms()));
+        let from_ms = beginning(self.facts)
+            .unwrap_or(mark.since_ms)
+            .max(mark.progress.map_or(0, |old| old.through_ms()));
         // The results and the open run stay, so the next owner retries that run or reports it.
         let mut kept = mark.progress.unwrap_or_default();
         // The old schedule would not have retried it either.
         if kept.next_ms.is_some_and(|next_ms| next_ms <= mark.since_ms) {
-            kept.close(Outcome::Interrupted);
+            kept.give_up_run();
         }
         mark.progress =
-            schedule.as_ref().map(|_| Progress { version: self.token(), from_ms, next_ms: None, ..kept });
+            schedule.as_ref().map(|_| Progress { from_ms, next_ms: None, ..kept.renewed(self.token()) });
         mark.schedule = schedule;
     }
 
@@ -190,7 +250,7 @@ impl Next<'_> {
     }
 
     fn token(&self) -> Token {
-        Token(self.facts.view.token().0.saturating_add(1))
+        next_token(&self.facts.view)
     }
 }
 
@@ -201,7 +261,7 @@ fn within_limits(view: &View, mut changes: Vec<JobChange>) -> Vec<JobChange> {
     }
     let jobs = view.remembered_jobs();
     let mut schedules = 0..view.room_for_schedules();
-    let others = jobs.iter().filter(|job| job.class != Class::Schedule).count();
+    let others = jobs.iter().filter(|job| matches!(job.class, Class::Job | Class::Orphan)).count();
     let mut others = others.max(jobs.len().saturating_sub(SCHEDULES_MAX))..ROLES_MAX - SCHEDULES_MAX;
     let mut orphans = 0..ORPHANS_MAX;
     for change in &mut changes {

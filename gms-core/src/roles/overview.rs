@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::member::Member;
 use crate::model::candidacy::{Candidacy, Unfit};
-use crate::model::job::{Outcome, Progress, RoleMark};
+use crate::model::job::{Progress, RoleMark};
 use crate::model::request::{RoleRequest, shard_of};
 use crate::token::Token;
 use crate::view::View;
@@ -165,7 +165,7 @@ impl View {
 }
 
 fn has_failed(progress: Option<Progress>) -> bool {
-    progress.and_then(|progress| progress.last).is_some_and(|(_, outcome)| outcome != Outcome::Exited(0))
+    progress.is_some_and(|progress| progress.has_failed())
 }
 
 /// Whether `next` directly follows `view`, and is only about locks. A lock can change hands a thousand times a second,

@@ -1,10 +1,14 @@
 //! The owner's side of a schedule: which slot and attempt come next.
 
-use crate::model::job::{Action, Entry, Outcome, Progress, Run};
+use std::time::Duration;
+
+use crate::model::job::{Action, Entry, Notice, Outcome, Progress, Retry, Run};
 use crate::token::Token;
 
 /// Most missed slots that are counted in one gap. Counting a year of seconds would outlast the turn.
 const MISSED_MAX: u32 = 10_000;
+/// The delay between retries doubles until it is this long.
+const DELAY_MAX_MS: u64 = 60 * 60 * 1_000;
 
 /// Decides what the owner of a scheduled role does next. Make one for each turn.
 ///
@@ -20,6 +24,11 @@ pub struct Planner {
     /// Whether the run of that version was handed out.
     has_started: bool,
     winds_down: bool,
+    /// How often a failed run is repeated, and the first delay.
+    retries: (u32, u64),
+    start_within_ms: u64,
+    /// The number of the last notice that was delivered. `None` if the owner delivers none.
+    noticed: Option<u32>,
 }
 
 /// What to do next, returned by [`Planner::step`].
@@ -39,7 +48,49 @@ impl Planner {
     /// Returns a planner for the turn with this token, which allows so many attempts at one slot.
     pub fn new(turn: Token, attempts: u32) -> Self {
         let progress = Progress::default();
-        Self { turn, attempts, progress, proposed: None, has_started: false, winds_down: false }
+        Self {
+            turn,
+            attempts,
+            progress,
+            proposed: None,
+            has_started: false,
+            winds_down: false,
+            retries: (0, 0),
+            start_within_ms: u64::MAX,
+            noticed: None,
+        }
+    }
+
+    /// Repeats a failed run so many times, unless a newer slot is due. The delay doubles each time, up to an hour.
+    ///
+    /// Like all that follows, this has no effect without [`Progress::has_orders`].
+    #[must_use]
+    pub fn retries(self, count: u32, first_delay: Duration) -> Self {
+        Self { retries: (count, millis(first_delay)), ..self }
+    }
+
+    /// Counts a slot as missed instead of starting it later than this.
+    #[must_use]
+    pub fn start_within(self, time: Duration) -> Self {
+        Self { start_within_ms: millis(time), ..self }
+    }
+
+    /// Keeps each [`notice`](Self::notice) until you have [delivered](Self::noticed) it.
+    #[must_use]
+    pub const fn with_notices(mut self) -> Self {
+        self.noticed = Some(0);
+        self
+    }
+
+    /// Returns the oldest failure that is not reported yet, as of the last step.
+    pub fn notice(&self) -> Option<Notice> {
+        let noticed = self.noticed?;
+        self.progress.notices.into_iter().flatten().find(|notice| notice.number > noticed)
+    }
+
+    /// Says that the notices up to this number are delivered. The next entry tells the cluster.
+    pub fn noticed(&mut self, number: u32) {
+        self.noticed = self.noticed.max(Some(number));
     }
 
     /// Returns what to do now. `slot_after` gives the first slot that is later than its argument.
@@ -52,6 +103,12 @@ impl Planner {
     ) -> Step {
         if progress.version > self.progress.version {
             (self.progress, self.proposed, self.has_started) = (*progress, None, false);
+        } else if progress.version == self.progress.version
+            && progress.revision >= self.progress.revision
+            && *progress != self.progress
+        {
+            // An order changes the plan, but not a result that is on its way.
+            (self.progress, self.proposed) = (*progress, self.proposed.filter(|_| self.has_started));
         }
         if let Some(run) = self.progress.running.filter(|run| run.turn == self.turn) {
             if !std::mem::replace(&mut self.has_started, true) {
@@ -59,23 +116,43 @@ impl Planner {
             }
             return self.entry().map_or(Step::Done, Step::Propose);
         }
+        // Otherwise the next owner would deliver them again.
+        let has_noticed = self.progress.notices[0].is_some_and(|notice| Some(notice.number) <= self.noticed);
+        let receipt = has_noticed.then_some(Action::Announce(self.progress.next_ms));
         if self.winds_down {
-            return Step::Done;
+            self.proposed = receipt;
+            return self.entry().map_or(Step::Done, Step::Propose);
         }
         // A proposal stands unless the clock has stepped back. An owner whose clock is ahead would
         // otherwise replace each slot before it is due for the proposer.
-        self.proposed.take_if(|action| matches!(action, Action::Start { slot_ms, .. } if *slot_ms > now_ms));
+        self.proposed.take_if(|action| action.due_ms() > Some(now_ms));
         if self.proposed.is_none() {
-            self.proposed = self.plan(now_ms, |time| slot_after(time).filter(|slot| *slot > time));
+            self.proposed =
+                self.plan(now_ms, |time| slot_after(time).filter(|slot| *slot > time)).or(receipt);
         }
-        self.entry().map_or(Step::Wait(self.progress.next_ms), Step::Propose)
+        self.entry().map_or_else(|| Step::Wait(self.wakes_at()), Step::Propose)
     }
 
     /// Ends the run, and returns the entry to send before the turn is given up. `None` without a run.
     ///
     /// Don't call it for a run that you stopped because its turn ended.
     pub fn finish(&mut self, outcome: Outcome) -> Option<Entry> {
-        self.proposed = Some(self.has_started.then_some(Action::End(outcome))?);
+        let (run, (retries, first_delay)) =
+            (self.progress.running.filter(|_| self.has_started)?, self.retries);
+        let has_failed = ![Outcome::Exited(0), Outcome::Interrupted].contains(&outcome);
+        self.proposed = Some(if has_failed && run.failures < retries && self.progress.has_orders {
+            let delay =
+                first_delay.saturating_mul(1 << run.failures.min(32)).min(DELAY_MAX_MS.max(first_delay));
+            Action::Retry(Retry::new(delay, outcome))
+        } else {
+            Action::End(outcome)
+        });
+        self.entry()
+    }
+
+    /// Says that the run was stopped as planned, so that it costs no attempt. Send the entry, and give the turn up.
+    pub fn stop(&mut self) -> Option<Entry> {
+        self.proposed = Some((self.has_started && self.progress.has_orders).then_some(Action::Stop)?);
         self.entry()
     }
 
@@ -86,23 +163,59 @@ impl Planner {
     }
 
     fn entry(&self) -> Option<Entry> {
-        self.proposed.map(|action| Entry::new(self.turn, self.progress.version, action))
+        let newest = self.progress.notices.iter().flatten().next_back().map_or(0, |notice| notice.number);
+        let noticed = self.noticed.unwrap_or(newest);
+        self.proposed.map(|action| Entry { noticed, ..Entry::new(self.turn, self.progress.version, action) })
     }
 
     //= docs/protocol.md#sc-4
     fn plan(&self, now_ms: u64, slot_after: impl Fn(u64) -> Option<u64>) -> Option<Action> {
+        let progress = &self.progress;
         // After a change of the schedule, the last run is older than its beginning.
-        let next_ms = slot_after(self.progress.through_ms().max(self.progress.from_ms));
-        if let Some(first) = next_ms.filter(|slot| *slot <= now_ms) {
+        let next_ms = slot_after(progress.through_ms().max(progress.from_ms));
+        if let Some(first) = next_ms.filter(|slot| *slot <= now_ms && progress.paused_ms.is_none()) {
             let (slot_ms, missed) = newest_due(first, now_ms, &slot_after);
-            return Some(Action::Start { slot_ms, missed, next_ms: slot_after(slot_ms) });
+            let next_ms = slot_after(slot_ms);
+            let is_late = progress.has_orders && now_ms.saturating_sub(slot_ms) > self.start_within_ms;
+            return Some(if is_late {
+                Action::Skip { slot_ms, missed, next_ms }
+            } else {
+                Action::Start { slot_ms, missed, next_ms }
+            });
         }
-        match self.progress.running {
-            Some(run) if run.attempt >= self.attempts => Some(Action::End(Outcome::Interrupted)),
+        match self.open_run().filter(|_| progress.retry.is_none_or(|retry| retry.at_ms <= now_ms)) {
+            Some(run)
+                if run.attempt.saturating_sub(run.failures.saturating_add(run.stops))
+                    >= self.attempts.max(1) =>
+            {
+                Some(Action::End(Outcome::Interrupted))
+            }
             Some(Run { slot_ms, missed, .. }) => Some(Action::Start { slot_ms, missed, next_ms }),
-            None => (next_ms != self.progress.next_ms).then_some(Action::Announce(next_ms)),
+            None => match self.manual_slot().filter(|slot| *slot <= now_ms) {
+                Some(slot_ms) => Some(Action::Manual { slot_ms }),
+                None => (next_ms != progress.next_ms).then_some(Action::Announce(next_ms)),
+            },
         }
     }
+
+    /// The run that another attempt may take up.
+    fn open_run(&self) -> Option<Run> {
+        self.progress.running.filter(|run| run.is_manual || self.progress.paused_ms.is_none())
+    }
+
+    fn manual_slot(&self) -> Option<u64> {
+        Some(self.progress.requested_ms?.max(self.progress.through_ms().saturating_add(1)))
+    }
+
+    fn wakes_at(&self) -> Option<u64> {
+        let next = self.progress.next_ms.filter(|_| self.progress.paused_ms.is_none());
+        let retry = self.open_run().and(self.progress.retry).map(|retry| retry.at_ms);
+        [next, retry, self.manual_slot()].into_iter().flatten().min()
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The newest slot from `slot` on that is due, and how many that skips.
@@ -129,103 +242,4 @@ fn newest_due(mut slot: u64, now_ms: u64, slot_after: impl Fn(u64) -> Option<u64
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const FRESH: Progress = Progress {
-        version: Token(1),
-        from_ms: 10,
-        next_ms: Some(20),
-        running: None,
-        last: None,
-        finished: 0,
-        missed: 0,
-        interrupted: 0,
-    };
-
-    fn tens(time: u64) -> Option<u64> {
-        (time / 10 + 1).checked_mul(10)
-    }
-
-    fn take(progress: &mut Progress, entry: Entry) {
-        *progress = progress.with(entry, Token(progress.version.0 + 1)).unwrap();
-    }
-
-    /// The first step that is no proposal, in a cluster that takes them all.
-    fn agreed(planner: &mut Planner, progress: &mut Progress, now: u64) -> Step {
-        loop {
-            match planner.step(progress, now, tens) {
-                Step::Propose(entry) => take(progress, entry),
-                step => return step,
-            }
-        }
-    }
-
-    const fn run(slot_ms: u64, attempt: u32, turn: u64, missed: u32) -> Step {
-        Step::Run(Run { slot_ms, attempt, turn: Token(turn), missed })
-    }
-
-    #[test]
-    //= docs/protocol.md#sc-1
-    //= docs/protocol.md#sc-2
-    fn a_slot_runs_once_whatever_comes_late() {
-        let (mut planner, mut progress) = (Planner::new(Token(1), 3), FRESH);
-        assert_eq!(agreed(&mut planner, &mut progress, 19), Step::Wait(Some(20)));
-        assert_eq!(agreed(&mut planner, &mut progress, 20), run(20, 1, 1, 0));
-        let (late_answer, end) = (progress, planner.finish(Outcome::Exited(1)).unwrap());
-        take(&mut progress, end);
-        for (seen, now) in [(progress, 21), (late_answer, 21), (progress, 5)] {
-            assert_eq!(planner.step(&seen, now, tens), Step::Wait(Some(30)));
-        }
-        let again = Action::Start { slot_ms: 20, missed: 0, next_ms: None };
-        assert_eq!(progress.with(Entry::new(Token(2), progress.version, again), Token(9)), None);
-        assert_eq!(agreed(&mut planner, &mut progress, 30), run(30, 1, 1, 0));
-        assert_eq!(progress.with(end, Token(9)), None);
-    }
-
-    #[test]
-    //= docs/protocol.md#sc-3
-    fn only_the_newest_due_slot_runs() {
-        for (now, step) in [(55, run(50, 1, 1, 3)), (1 << 40, run((1 << 40) - 6, 1, 1, MISSED_MAX))] {
-            assert_eq!(agreed(&mut Planner::new(Token(1), 3), &mut { FRESH }, now), step);
-        }
-    }
-
-    #[test]
-    //= docs/protocol.md#sc-4
-    fn retries_end_with_attempts_or_newer_slots() {
-        let mut progress = FRESH;
-        let steps = [(1, 20), (2, 21), (3, 22), (4, 30), (5, 40)]
-            .map(|(turn, now)| agreed(&mut Planner::new(Token(turn), 2), &mut progress, now));
-        assert_eq!(
-            steps,
-            [run(20, 1, 1, 0), run(20, 2, 2, 0), Step::Wait(Some(30)), run(30, 1, 4, 0), run(40, 1, 5, 0)]
-        );
-        assert_eq!(progress.interrupted, 2);
-    }
-
-    #[test]
-    //= docs/protocol.md#sc-5
-    fn a_changed_schedule_retries_the_open_run_and_catches_nothing_up() {
-        let open = Run { slot_ms: 7, attempt: 1, turn: Token(1), missed: 0 };
-        let mut progress = Progress { from_ms: 45, next_ms: None, running: Some(open), ..FRESH };
-        let mut planner = Planner::new(Token(2), 3);
-        assert_eq!(agreed(&mut planner, &mut progress, 44), run(7, 2, 2, 0));
-        assert_eq!(progress.next_ms, Some(50));
-        planner.finish(Outcome::Exited(0));
-        assert_eq!(agreed(&mut planner, &mut progress, 49), Step::Wait(Some(50)));
-    }
-
-    #[test]
-    //= docs/protocol.md#sc-6
-    fn winding_down_runs_only_the_granted_slot() {
-        let (mut planner, mut progress) = (Planner::new(Token(1), 3), FRESH);
-        let Step::Propose(start) = planner.step(&progress, 20, tens) else { panic!("it is due") };
-        assert_eq!(planner.step(&progress, 50, tens), Step::Propose(start));
-        take(&mut progress, start);
-        planner.wind_down();
-        assert_eq!(agreed(&mut planner, &mut progress, 50), run(20, 1, 1, 0));
-        planner.finish(Outcome::TimedOut);
-        assert_eq!((agreed(&mut planner, &mut progress, 50), progress.finished), (Step::Done, 1));
-    }
-}
+mod tests;

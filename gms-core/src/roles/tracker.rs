@@ -13,11 +13,13 @@ use crate::view::{View, ViewId};
 
 use super::absence::{Absences, is_heard};
 use super::jobs::next_slot_due;
+use super::restore::Restorer;
 
 /// What one member remembers about the roles.
 #[derive(Debug, Default)]
 pub(crate) struct RoleTracker {
     pub(crate) absences: Absences,
+    pub(crate) restorer: Restorer,
     /// When the views of the last moments were installed, oldest first.
     recent: Vec<(ViewId, Timestamp)>,
     /// The newest view that was installed R ago or earlier.
@@ -39,6 +41,7 @@ impl RoleTracker {
     /// Notes that a view has taken the place of `old`, or is the first.
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts, old: Option<&View>) {
         let view = &facts.view;
+        self.restorer.handle_view_installed(facts);
         let r = facts.timing().removal_silence();
         let settled = self.recent.iter().take_while(|(_, at)| facts.now.since(*at) >= r).count();
         self.settled = self.recent.drain(..settled).map(|(id, _)| id).next_back().unwrap_or(self.settled);
@@ -104,6 +107,11 @@ impl RoleTracker {
     /// Whether somebody should see if roles need another owner.
     pub(crate) const fn is_due(&self) -> bool {
         self.is_due
+    }
+
+    /// Has the proposer look whether the schedules can be restored.
+    pub(crate) const fn look_at_memos(&mut self) {
+        self.is_due |= self.restorer.is_restoring();
     }
 
     /// Somebody has seen to it, until the next look.

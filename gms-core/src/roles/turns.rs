@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::event::{Event, Lease};
 use crate::member::{Member, MemberId};
 use crate::model::candidacy::{Candidacy, Report};
-use crate::model::job::{Cause, Entry, JobUpdate};
+use crate::model::job::{Cause, Entry, JobUpdate, Order, Progress};
 use crate::model::options::RoleOptions;
 use crate::model::request::{Kind, shard_names, shard_of};
 use crate::time::Timestamp;
@@ -41,6 +41,8 @@ struct Wanted {
     turn: Option<Turn>,
     /// The address of the client that took the turn.
     address: Option<String>,
+    /// The newest progress on which the turn may act.
+    progress: Option<Box<Progress>>,
 }
 
 /// All of them. They outlive the incarnation: an application that still works on a role of the last one takes no new turn.
@@ -56,6 +58,8 @@ pub struct Turns {
     changed: BTreeSet<String>,
     /// What the record says for the state of jobs.
     updates: BTreeMap<String, JobUpdate>,
+    /// How many orders operators have given here.
+    orders: u32,
 }
 
 /// A group that the application wants a share of.
@@ -201,6 +205,7 @@ impl Turns {
             self.note_shards(facts);
         }
         let taken = facts.as_ref().map(TurnFacts::taken).unwrap_or_default();
+        let safe = facts.map_or(Token::NONE, |facts| facts.view.safe_revision());
         for (role, wanted) in &mut self.roles {
             let kind = || kind_of(&self.asked, wish_name(&self.groups, role));
             let before = events.len();
@@ -208,6 +213,7 @@ impl Turns {
                 now,
                 (role, kind, self.asked.get(role)),
                 facts.filter(|_| !taken.contains(role.as_str())),
+                safe,
                 events,
             );
             let is_claimed = || self.asked.get(wish_name(&self.groups, role)).is_some_and(|it| it.is_claimed);
@@ -282,6 +288,26 @@ impl Turns {
         Some(turn.token)
     }
 
+    /// The progress on which this turn may act.
+    pub(crate) fn progress(&self, role: &str, turn: Token) -> Option<Progress> {
+        self.roles.get(role)?.progress.as_deref().copied().filter(|_| self.current(role) == Some(turn))
+    }
+
+    /// Passes an order on, unless one for this role is still on its way. Returns whether it did.
+    pub(crate) fn order(&mut self, role: &str, order: Order) -> bool {
+        let is_free = !self.has_order(role);
+        if is_free {
+            self.orders = self.orders.wrapping_add(1);
+            self.update(role).order = Some((self.orders, order));
+        }
+        is_free
+    }
+
+    /// Whether no view has taken this member's last order for a role yet.
+    pub(crate) fn has_order(&self, role: &str) -> bool {
+        self.updates.get(role).is_some_and(|update| update.order.is_some())
+    }
+
     /// Takes a report of the member's own application.
     pub(crate) fn report(&mut self, role: &str, report: Report) {
         if let Some(asked_as) = self.asked.get_mut(role) {
@@ -335,17 +361,30 @@ impl Turns {
             let waits = self.roles.get(role).is_some_and(|wanted| wanted.turn.is_none());
             asked_as.options.candidate.count_standby(now, is_able && waits);
         }
-        let Some((TurnFacts { view, .. }, me)) = facts.zip(me) else { return };
+        let Some((TurnFacts { view, .. }, me)) = facts.zip(me) else {
+            // The last incarnation's record may have made it into a view, and an order must not count twice.
+            return self.updates.values_mut().for_each(|update| update.order = None);
+        };
         self.updates.retain(|role, update| {
             // An entry that a view has taken stays until the next. Removing it would cost a view.
             let turn = view.turn_of(&me.id, role);
-            update.entry.take_if(|entry| Some(entry.turn) != turn);
+            update.entry.take_if(|entry| Some(entry.turn) != turn && !is_awaited(view, role, entry));
+            let told = view.requests().of(&me.id).updates.get(role).and_then(|told| told.order);
+            update.order.take_if(|order| Some(*order) == told);
             update.ended.take_if(|(ended, _)| Some(*ended) != turn);
             update.is_orphaned &= !self.asked.contains_key(role) && me.job_place(role).is_some();
             update.forget = update.forget && view.can_forget(role);
             *update != JobUpdate::default()
         });
     }
+}
+
+/// Whether `entry` is the result of a run that the cluster still takes for open, or may yet restore.
+//= docs/protocol.md#sc-2
+fn is_awaited(view: &View, role: &str, entry: &Entry) -> bool {
+    let running = view.job_state(role).and_then(|mark| mark.progress?.running);
+    entry.action.is_result()
+        && (running.is_some_and(|run| run.turn == entry.turn) || view.is_restoring_schedules())
 }
 
 fn wish_name<'a>(groups: &BTreeMap<String, Group>, role: &'a str) -> &'a str {
@@ -363,6 +402,7 @@ impl Wanted {
         now: Timestamp,
         (role, kind, asked_as): (&str, impl Fn() -> Kind, Option<&RequestOptions>),
         facts: Option<TurnFacts<'_>>,
+        safe: Token,
         events: &mut Vec<Event>,
     ) {
         let owned = facts.and_then(|facts| Some((facts.view.turn_of(&facts.me, role)?, facts.lease?.number)));
@@ -373,7 +413,15 @@ impl Wanted {
             events.push(Event::RoleLost { role: role.to_owned(), token: turn.token });
         }
         let Some((facts, (token, lease))) = facts.zip(owned) else { return };
-        if self.may_begin(token) {
+        let is_scheduled =
+            asked_as.is_some_and(|it| it.candidacies().iter().any(|said| said.schedule.is_some()));
+        let progress = if is_scheduled { facts.view.progress(role, token) } else { None };
+        //= docs/protocol.md#sc-9
+        let unsafe_progress = progress.filter(|progress| progress.revision > safe);
+        if unsafe_progress.is_none() && progress.as_ref() != self.progress.as_deref() {
+            self.progress = progress.map(Box::new);
+        }
+        if self.may_begin(token) && unsafe_progress.is_none() {
             // The proposer may have judged by an older report or schedule.
             let schedule = facts.view.job_state(role).and_then(|mark| mark.schedule.as_deref());
             let is_eligible = asked_as.is_none_or(|asked_as| asked_as.is_eligible(schedule));
@@ -385,8 +433,11 @@ impl Wanted {
             events.push(Event::RoleAcquired { role: role.to_owned(), token });
         }
         let is_unfit = asked_as.is_some_and(|asked_as| asked_as.candidacies()[0].report.unfit.is_some());
+        // An owner that hands over before it has seen its run would waste an attempt.
+        let awaits_run = unsafe_progress.and_then(|it| it.running).is_some_and(|run| run.turn == token);
         //= docs/protocol.md#ro-8
         if let Some(turn) = self.turn.as_mut().filter(|turn| turn.ended.is_none() && !turn.is_asked)
+            && !awaits_run
             && (is_unfit || facts.is_wanted_elsewhere(role))
         {
             turn.is_asked = true;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::config::{Config, TimingOverrides};
+use crate::config::{Config, ConfigError, TimingOverrides};
 use crate::engine::Setup;
 use crate::member::{Endpoint, MemberId};
 use crate::runtime::advertise::{self, Advertise};
@@ -133,14 +133,22 @@ impl Builder {
         self
     }
 
-    /// Stores the cluster's seed list in this directory, which is created if it is missing.
+    /// Stores the cluster's seed list, timing, tokens and schedules in this directory, which is created if it is missing.
     ///
     /// A stored list wins over [`join`](Self::join), so [`Gms::step_seeds`] needs no restarts. Each
-    /// member needs its own directory, on a disk that outlasts a reboot. After a restart with a shorter
-    /// member timeout, it also makes a new cluster wait for the leases of the old one.
+    /// member needs its own directory, on a disk that outlasts a reboot.
     pub fn state_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.setup.stores_seeds = true;
         self.state_dir = Some(path.into());
+        self
+    }
+
+    /// Asks for schedules that survive a restart of every member and a power cut. This needs a
+    /// [state directory](Self::state_dir).
+    ///
+    /// It holds once a majority of the seeds asks for it. Each scheduled run then waits until a majority has synced it.
+    pub const fn durable_schedules(mut self, durable: bool) -> Self {
+        self.setup.durable_schedules = durable;
         self
     }
 
@@ -279,7 +287,7 @@ impl Builder {
         let mut setup = self.complete_setup()?;
         let state_dir = self.in_state_dir(StateDir::open)?;
         setup.stored_seeds = state_dir.as_ref().and_then(|dir| dir.stored.clone());
-        setup.stored_rest = state_dir.as_ref().map(|dir| dir.rest).unwrap_or_default();
+        setup.stored_memo = state_dir.as_ref().and_then(|dir| dir.memo.clone());
         let configured = setup.config.seeds.clone();
         let lookup = if self.prefers_ipv4 { resolve::ipv4_first_lookup() } else { resolve::system_lookup() };
         let bound = transport.endpoint();
@@ -313,6 +321,9 @@ impl Builder {
         config.seat = self.seat.as_deref().map(SeedName::parse).transpose()?;
         config.timing.member_timeout = self.member_timeout.or(config.timing.member_timeout).or(self.preset);
         config.validate()?;
+        if setup.durable_schedules && !setup.stores_seeds {
+            return Err(ConfigError::NoStateDir.into());
+        }
         Ok(setup)
     }
 }

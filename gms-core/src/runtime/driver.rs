@@ -16,13 +16,13 @@ use tokio::time::{sleep, timeout};
 use crate::clients::{ClaimError, ClaimId};
 use crate::clock;
 use crate::codec::{self, DecodeError};
-use crate::engine::{CommandError, Engine, Setup};
+use crate::engine::{CommandError, Engine, OrderError, Setup};
 use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
 use crate::io::{Command, CommandToken, Destination, Input, Output, Update};
 use crate::member::{Member, MemberId};
 use crate::message::{DatagramBody, Message, Note};
-use crate::roles::names_max;
+use crate::roles::{Progress, names_max};
 use crate::runtime::effects::{Effects, Report};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{EventSink, EventStream};
@@ -87,6 +87,7 @@ pub(super) struct Driver {
     token_file: Option<TokenFile>,
     /// Who waits for which result.
     awaiting: BTreeMap<CommandToken, Reply<Result<Verdict, CommandError>>>,
+    orders: Vec<(String, Reply<Result<Progress, OrderError>>)>,
     commands: u64,
     last_now: Timestamp,
     incoming: Vec<Incoming>,
@@ -153,6 +154,7 @@ impl Driver {
             resolved: Vec::new(),
             token_file,
             awaiting: BTreeMap::new(),
+            orders: Vec::new(),
             commands: 0,
             last_now: now,
             incoming: Vec::new(),
@@ -202,6 +204,7 @@ impl Driver {
         self.engine.advance(now);
         self.free_names();
         self.publish();
+        self.answer_orders();
         self.carry_out(now).await
     }
 
@@ -504,7 +507,7 @@ impl Driver {
             Output::StoreSeeds(list) => {
                 drop(self.state_writer.as_ref().map(|to| to.send(Write::Seeds(list))))
             }
-            Output::StoreRest(rest) => drop(self.state_writer.as_ref().map(|to| to.send(Write::Rest(rest)))),
+            Output::StoreMemo(memo) => drop(self.state_writer.as_ref().map(|to| to.send(Write::Memo(memo)))),
             Output::Claim(id, state) => self.tell_listener(now, id, state),
             Output::Ended(reason) => self.node_ended(now, reason),
             Output::Stopped(reason) => drop(self.ended.get_or_insert(reason)),

@@ -47,7 +47,7 @@ mod turn;
 mod warnings;
 mod watchdog;
 
-pub use crate::io::{CommandError, ForgetError, MoveError, SeedsError};
+pub use crate::io::{CommandError, ForgetError, MoveError, OrderError, SeedsError};
 pub use advertise::Advertise;
 pub use builder::Builder;
 pub use client::ClientClaim;

@@ -8,13 +8,14 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 use crate::clients::{ClaimError, ClaimId, ClaimRequest, ClaimState};
-use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, SeedsError};
+use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError, SeedsError};
 use crate::event::{Status, Warning};
 use crate::evidence::Verdict;
 use crate::io::{Command, Update};
 use crate::member::MemberId;
 use crate::membership::seed_plan::Target;
 use crate::message::NoteBody;
+use crate::roles::{Order, Progress};
 use crate::runtime::feeding::Feeding;
 use crate::runtime::lease::Lease;
 use crate::runtime::questions::Inbox;
@@ -65,6 +66,11 @@ pub(super) enum Request {
     ForgetRole {
         role: String,
         reply: Reply<Result<Duration, ForgetError>>,
+    },
+    Order {
+        role: String,
+        order: Order,
+        reply: Reply<Result<Progress, OrderError>>,
     },
     /// The permit travels along, so that a caller which gives up makes no room in the queue.
     /// What can't wait, such as a drop, comes without one.
@@ -180,12 +186,19 @@ pub(super) struct Grant {
     pub(super) token: Token,
     pub(super) lease: Lease,
     /// The driver closes this channel when the turn ends.
-    pub(super) handover_asked: watch::Receiver<bool>,
+    pub(super) news: watch::Receiver<TurnNews>,
+}
+
+/// What changes during a turn.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct TurnNews {
+    pub(super) handover_asked: bool,
+    pub(super) progress: Option<Progress>,
 }
 
 impl Grant {
     pub(super) fn is_over(&self) -> bool {
-        self.handover_asked.has_changed().is_err()
+        self.news.has_changed().is_err()
     }
 }
 
@@ -231,7 +244,7 @@ pub(super) struct Task {
     ticket: Weak<Ticket>,
     pub(super) grants: GrantSender,
     /// The turns that go on.
-    turns: BTreeMap<(String, Token), watch::Sender<bool>>,
+    turns: BTreeMap<(String, Token), watch::Sender<TurnNews>>,
     /// The conflict with the cluster that was told last.
     conflict: Option<ClaimError>,
 }
@@ -241,16 +254,15 @@ impl Task {
     pub(super) fn follow(&mut self, state: ClaimState, shared: &Arc<Shared>) -> Vec<Grant> {
         let (mut known, mut grants) = (std::mem::take(&mut self.turns), Vec::new());
         for turn in state.turns {
+            let new = TurnNews { handover_asked: turn.handover_asked, progress: turn.progress };
             let key = (turn.role, turn.token);
             let sender = known.remove(&key).unwrap_or_else(|| {
-                let (sender, handover_asked) = watch::channel(false);
+                let (sender, news) = watch::channel(new);
                 let (ticket, lease) = (Weak::clone(&self.ticket), Lease::current(shared));
-                grants.push(Grant { ticket, role: key.0.clone(), token: key.1, lease, handover_asked });
+                grants.push(Grant { ticket, role: key.0.clone(), token: key.1, lease, news });
                 sender
             });
-            if turn.handover_asked && !*sender.borrow() {
-                sender.send_replace(true);
-            }
+            sender.send_if_modified(|known| std::mem::replace(known, new) != new);
             self.turns.insert(key, sender);
         }
         self.tell_conflict(state.obstacle);

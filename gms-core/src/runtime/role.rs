@@ -11,10 +11,10 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use crate::clients::{ClaimError, ClaimRequest};
-use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError};
+use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError};
 use crate::event::StopReason;
 use crate::member::MemberId;
-use crate::roles::{ROLES_MAX, Report, RoleOptions, appearance, is_role_name, shard_of};
+use crate::roles::{Order, Progress, ROLES_MAX, Report, RoleOptions, appearance, is_role_name, shard_of};
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
 use crate::runtime::handle::Gms;
@@ -158,6 +158,21 @@ impl Gms {
         let request = ClaimRequest::own_role(name, shards).options(options);
         let (ticket, grants) = Ticket::open_own(self.parts(), request, None);
         Ok(Role { ticket, grants })
+    }
+
+    /// Runs, pauses, resumes or acknowledges a scheduled job, and returns its progress once a view has the order.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the role has no schedule, or the cluster uses a wire version below 3. Also fails if the cluster
+    /// has not decided within the member timeout, though it may still do so.
+    pub async fn order(&self, role: impl Into<String>, order: Order) -> Result<Progress, OrderError> {
+        let (role, (_, requests)) = (role.into(), self.parts());
+        let patience = self.view().ok_or(CommandError::NotNow)?.timing().member_timeout;
+        tokio::select! {
+            answer = requests.ask(|reply| Request::Order { role, order, reply }) => answer?,
+            () = alarm::sleep(patience) => Err(OrderError::Unconfirmed),
+        }
     }
 
     /// Drops the [mark](crate::View::role_marks) of a schedule or a crashed job that nobody asks for.

@@ -1,7 +1,8 @@
 //! The state directory: the cluster's seed list on disk, so that a restart can't bring an old one back, and
-//! the cluster's R, so that a restart can't cut the rest short.
+//! the member's memo, so that a new cluster inherits from the last.
 
 mod format;
+mod memo_files;
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -11,12 +12,20 @@ use std::time::Duration;
 
 use crate::clock;
 use crate::io::Update;
+use crate::memo::Memo;
 use crate::runtime::durable;
 use crate::runtime::request::{Request, Requests};
 use crate::seeds::SeedList;
 
+use memo_files::MemoFiles;
+
 const SEEDS_FILE: &str = "seeds";
-const REST_FILE: &str = "rest";
+const FORMAT_FILE: &str = "format";
+/// The format of the directory as a whole. Format 1 had only the seeds, and no file that says so.
+const FORMAT: u32 = 2;
+const LOCK_FILE: &str = "in-use";
+/// Release 0.1.2 creates this and knows no memo. So if it is there, a cluster may have gone on without writing one.
+const OLD_LOCK_FILE: &str = "lock";
 /// How long a start waits for the lock. The member before may still be ending.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
 const LOCK_AGAIN: Duration = Duration::from_millis(10);
@@ -27,7 +36,7 @@ const WRITE_AGAIN: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) enum Write {
     Seeds(SeedList),
-    Rest(Duration),
+    Memo(Box<Memo>),
 }
 
 /// A directory that this member has locked.
@@ -36,8 +45,11 @@ pub(super) struct StateDir {
     file: PathBuf,
     cluster: String,
     pub(super) stored: Option<SeedList>,
-    pub(super) rest: Duration,
-    _lock: File,
+    pub(super) memo: Option<Memo>,
+    memo_files: MemoFiles,
+    /// Whether another release used it last. That stays visible until a memo of this one is on disk.
+    is_foreign: bool,
+    _locks: (File, Option<File>),
 }
 
 impl StateDir {
@@ -51,13 +63,22 @@ impl StateDir {
         }
         fs::create_dir_all(&dir)?;
         missing.into_iter().try_for_each(durable::sync_folder_of)?;
-        let lock = lock(&dir)?;
+        let old_lock = dir.join(OLD_LOCK_FILE);
+        let locks = (lock(&dir.join(LOCK_FILE))?, old_lock.exists().then(|| lock(&old_lock)).transpose()?);
+        let stored = read(&dir, cluster)?;
+        let (memo_files, mut memo) = MemoFiles::open(&dir, cluster);
+        let format = read_format(&dir.join(FORMAT_FILE));
+        //= docs/protocol.md#sc-9
+        memo.iter_mut().filter(|_| locks.1.is_some() || format > Some(FORMAT)).for_each(Memo::distrust);
+        let is_foreign = locks.1.is_some() || format != Some(FORMAT);
         Ok(Self {
             file: dir.join(SEEDS_FILE),
             cluster: cluster.into(),
-            stored: read(&dir, cluster)?,
-            rest: read_rest(&dir.join(REST_FILE)),
-            _lock: lock,
+            stored,
+            memo,
+            memo_files,
+            is_foreign,
+            _locks: locks,
         })
     }
 
@@ -73,25 +94,23 @@ impl StateDir {
         Ok(writer)
     }
 
-    fn keep(self, writes: &mpsc::Receiver<Write>, driver: &Requests) {
-        let rest_file = self.file.with_file_name(REST_FILE);
-        let (mut list, mut rest, mut has_warned) = (None, None, false);
+    fn keep(mut self, writes: &mpsc::Receiver<Write>, driver: &Requests) {
+        let (mut list, mut memo) = (None, None);
         loop {
-            let wait = if list.is_some() || rest.is_some() { WRITE_AGAIN } else { Duration::MAX };
-            match writes.recv_timeout(wait) {
-                Ok(Write::Seeds(newer)) => list = Some(newer),
-                Ok(Write::Rest(newer)) => rest = Some(newer),
-                Err(RecvTimeoutError::Timeout) => {}
+            let wait = if list.is_some() || memo.is_some() { WRITE_AGAIN } else { Duration::MAX };
+            let first = match writes.recv_timeout(wait) {
                 Err(RecvTimeoutError::Disconnected) => return,
-            }
-            rest.take_if(|rest| {
-                let error = durable::replace(&rest_file, &format::write_rest(*rest)).err();
-                if let Some(error) = error.as_ref().filter(|_| !has_warned) {
-                    tracing::warn!(target: "gms::stored_seeds", file = %rest_file.display(), %error, "the member timeout is not stored: set it on every seed");
+                first => first.ok(),
+            };
+            // Only the newest matter, so all runs that are due together share one sync.
+            for write in first.into_iter().chain(writes.try_iter()) {
+                match write {
+                    Write::Seeds(newer) => list = Some(newer),
+                    Write::Memo(newer) => memo = Some(newer),
                 }
-                has_warned = error.is_some();
-                error.is_none()
-            });
+            }
+            // Before the list, so that `gms seeds set` waits for the schedules too.
+            memo.take_if(|memo| self.write_memo(memo, driver));
             list.take_if(|list| {
                 let written = durable::replace(&self.file, &format::write(&self.cluster, list));
                 let is_written = written.is_ok();
@@ -103,24 +122,40 @@ impl StateDir {
             });
         }
     }
+
+    /// Returns whether all is on disk.
+    fn write_memo(&mut self, memo: &Memo, driver: &Requests) -> bool {
+        let tell = |outcome| driver.tell(Request::Update(Update::MemoStored(outcome)));
+        let written = self.memo_files.write(memo, || tell(Ok(memo.token())));
+        if written.is_ok() && self.is_foreign {
+            // If this fails, the next start distrusts a good memo, which is safe.
+            let _ = fs::remove_file(self.file.with_file_name(OLD_LOCK_FILE));
+            self.is_foreign =
+                durable::replace(&self.file.with_file_name(FORMAT_FILE), &format!("{FORMAT}\n")).is_err();
+        }
+        written.map_err(|why| tell(Err(why))).is_ok()
+    }
 }
 
-/// The stored rest. A member is better off without it than not running, and its next view replaces the file.
-fn read_rest(file: &Path) -> Duration {
-    let why = match gms_text::read_plain(file, gms_text::limits::STATE) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Duration::ZERO,
-        Err(error) => format!("can't be read ({error})"),
-        Ok(text) => match format::parse_rest(&text) {
-            Ok(rest) => return rest,
-            Err(fault) => fault.to_string(),
-        },
+/// The format that the directory says it has.
+fn read_format(file: &Path) -> Option<u32> {
+    let text = match gms_text::read_plain(file, gms_text::limits::STATE) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return None,
+        text => text.unwrap_or_default(),
     };
-    tracing::warn!(target: "gms::stored_seeds", "{} {why}: a new cluster may not wait for the leases of one with a longer member timeout", file.display());
-    Duration::ZERO
+    let (format, file) = (text.trim().parse().ok(), file.display());
+    match format {
+        None => tracing::warn!(target: "gms::stored_seeds", "{file} is damaged: the member replaces it"),
+        Some(newer) if newer > FORMAT => {
+            tracing::warn!(target: "gms::stored_seeds", "{file} says {newer}, and this release writes format {FORMAT}: the stored schedules don't count as intact");
+        }
+        Some(_) => {}
+    }
+    format
 }
 
-fn lock(dir: &Path) -> io::Result<File> {
-    let file = File::options().read(true).append(true).create(true).open(dir.join("lock"))?;
+fn lock(path: &Path) -> io::Result<File> {
+    let file = File::options().read(true).append(true).create(true).open(path)?;
     let until = clock::now() + LOCK_WAIT;
     loop {
         match file.try_lock() {

@@ -6,9 +6,8 @@ use std::time::Duration;
 use crate::engine::ClaimCall;
 use crate::roles::{Entry, Progress};
 use crate::runtime::kill_timer::Guard;
-use crate::runtime::request::{Grant, Ticket};
+use crate::runtime::request::{Grant, Ticket, TurnNews};
 use crate::token::Token;
-use crate::view::View;
 
 /// One period in which this member owns a role, returned by [`Role::next`](crate::Role::next),
 /// [`Shards::next`](crate::Shards::next) or [`Gms::lock`](crate::Gms::lock).
@@ -34,7 +33,7 @@ impl Turn {
     pub(super) fn begin(ticket: &Arc<Ticket>, grant: Grant) -> Option<Self> {
         let mut guard = None;
         if ticket.kill_if_late {
-            let channel = grant.handover_asked.clone();
+            let channel = grant.news.clone();
             let is_over = Box::new(move || channel.has_changed().is_err());
             guard = Some(ticket.shared.kill_timer.guard(grant.lease.name?, is_over)?);
         }
@@ -64,7 +63,7 @@ impl Turn {
     /// Returns `true` if the cluster has [asked for a handover](Self::handover_asked), or the turn
     /// has ended. Check it between two pieces of work.
     pub fn should_stop(&self) -> bool {
-        !self.is_valid() || *self.grant.handover_asked.borrow()
+        !self.is_valid() || self.grant.news.borrow().handover_asked
     }
 
     /// Returns how long the turn lasts unless its lease is renewed, or zero if it has ended.
@@ -75,21 +74,16 @@ impl Turn {
     /// Returns how far the role's [schedule](crate::RoleOptions::schedule) has come, for a
     /// [`Planner`](crate::roles::Planner). Returns `None` without a schedule, or once the turn has ended.
     pub fn progress(&self) -> Option<Progress> {
-        let published = self.grant.lease.shared.published();
-        published.view.as_ref()?.progress(self.role(), self.token()).filter(|_| self.is_valid())
+        let progress = self.grant.news.borrow().progress;
+        progress.filter(|_| self.is_valid())
     }
 
-    /// Waits until the progress is newer than the version `seen`, or the turn has ended. This method
+    /// Waits until the progress is newer than the version or revision `seen`, or the turn has ended. This method
     /// is cancel safe.
     pub async fn progress_changed(&self, seen: Token) {
-        let mut views = self.grant.lease.shared.watch_view();
-        let is_newer =
-            |view: &View| view.progress(self.role(), self.token()).is_some_and(|it| it.version > seen);
-        tokio::select! {
-            // An error says that the member has stopped.
-            _ = views.wait_for(|view| view.as_deref().is_some_and(is_newer)) => {}
-            () = self.ended() => {}
-        }
+        // A caller that knows only versions must not wake again and again for one order.
+        let seen = self.progress().filter(|it| it.version == seen).map_or(seen, |it| it.revision);
+        self.ended_or(|news| news.progress.is_some_and(|it| it.revision > seen)).await;
     }
 
     /// Asks the cluster to take an entry. A run's result counts even if you drop the turn right after.
@@ -122,14 +116,14 @@ impl Turn {
     /// you can finish your work before you drop it. Keep waiting for [`ended`](Self::ended)
     /// meanwhile. This method is cancel safe.
     pub async fn handover_asked(&self) {
-        self.ended_or(|is_asked| *is_asked).await;
+        self.ended_or(|news| news.handover_asked).await;
     }
 
-    async fn ended_or(&self, is_enough: fn(&bool) -> bool) {
-        let mut handover_asked = self.grant.handover_asked.clone();
+    async fn ended_or(&self, is_enough: impl FnMut(&TurnNews) -> bool) {
+        let mut news = self.grant.news.clone();
         tokio::select! {
             // An error says that the turn has ended.
-            _ = handover_asked.wait_for(is_enough) => {}
+            _ = news.wait_for(is_enough) => {}
             () = self.grant.lease.ended() => {}
         }
     }

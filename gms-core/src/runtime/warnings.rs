@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use crate::config::MEMBERS_MAX;
 use crate::event::{SharedSeedName, Status, Warning};
+use crate::member::Member;
+use crate::memo::durable::Storage;
 use crate::message::DatagramBody;
 use crate::roles::{Role, appearance};
-use crate::seeds::SeedList;
+use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::View;
@@ -38,6 +40,8 @@ pub(super) struct Warnings {
     shared_names: Vec<Warning>,
     /// Since when each turn has been asked to end.
     handovers: BTreeMap<(String, Token), Timestamp>,
+    /// The oldest view for whose sync runs wait, and since when.
+    unsynced: Option<(Token, Timestamp)>,
 }
 
 impl Warnings {
@@ -80,6 +84,9 @@ impl Warnings {
     /// Notes which owners a new view asks to hand over.
     pub(super) fn handle_view(&mut self, now: Timestamp, view: &View) {
         let drains = |role: &Role| role.member().and_then(|id| view.member(&id)).is_some_and(|m| m.drains);
+        let needed = view.token_to_sync().map(|token| (token, now));
+        self.unsynced =
+            [self.unsynced, needed].into_iter().flatten().find(|(token, _)| *token > view.safe_revision());
         let known = std::mem::take(&mut self.handovers);
         for role in view.roles().iter().filter(|role| role.to.is_some() || drains(role)) {
             let turn = (role.name.clone(), view.turn_token(role));
@@ -95,6 +102,17 @@ impl Warnings {
         if let Some(view) = status.view.as_deref().filter(|_| !status.is_stale()) {
             warnings.extend((view.len() >= MEMBERS_MAX).then_some(Warning::ClusterFull));
             warnings.extend(self.stuck_handovers(now, view).take(KIND_MAX));
+            if status.rest_left.is_zero() && view.is_restoring_schedules() {
+                let vacant = seeds_where(view, |_| false);
+                warnings.extend((!vacant.is_empty()).then_some(Warning::SchedulesWait(vacant)));
+            }
+            if let Some((token, _)) =
+                self.unsynced.filter(|(_, since)| now.since(*since) >= view.timing().member_timeout)
+            {
+                warnings.push(Warning::SchedulesNotStored(seeds_where(view, |it| {
+                    Storage::of(it).synced < token
+                })));
+            }
         }
         warnings
     }
@@ -112,6 +130,12 @@ impl Warnings {
             })
         })
     }
+}
+
+/// The seats that are vacant, or whose holders `lag`.
+fn seeds_where(view: &View, lag: impl Fn(&Member) -> bool) -> Vec<SeedName> {
+    let seats = view.seeds().names().iter().zip(view.holders());
+    seats.filter(|(_, holder)| holder.is_none_or(&lag)).map(|(name, _)| name.clone()).collect()
 }
 
 /// Whether a process with one list can join a cluster with the other. A single seed may go by any of its names.

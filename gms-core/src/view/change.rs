@@ -214,7 +214,12 @@ impl View {
             // An old build would take the rows of jobs for roles.
             next.roles = Arc::new(next.roles().to_vec());
         }
-        (index.requests, index.jobs) = (self.requests_after(change), next.decode_jobs(Some(self)));
+        let has_fields = index.wire().newest.has(Feature::Memos);
+        if self.has(Feature::Memos) && !has_fields {
+            next.drop_job_fields();
+        }
+        let base = Some(self).filter(|base| base.has(Feature::Memos) == has_fields);
+        (index.requests, index.jobs) = (self.requests_after(change), next.decode_jobs(base, has_fields));
         next.index = Arc::new(index);
         let claims = next.members.iter().filter(|m| next.claims_seat(&m.member)).count();
         if claims != next.holders().flatten().count() {

@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
-use crate::member::{Member, MemberId};
-use crate::model::job::{Class, Progress, RoleMark};
+use crate::member::{Member, MemberId, is_name};
+use crate::model::job::{Class, Progress, RoleMark, Terms};
 use crate::model::request::{ROLES_MAX, Requests, RoleRequest};
 use crate::token::Token;
-use crate::wire::v2;
+use crate::wire::{Feature, v2, v3};
 
 use super::table::{Owner, Role, RoleChange};
 use super::{View, ViewId};
@@ -91,11 +91,18 @@ pub(crate) struct JobChange {
 impl JobChange {
     /// Whether a view has room for a state of this size.
     pub(crate) fn fits(&self) -> bool {
-        self.row().is_none_or(|row| row.len() <= v2::JOB_ROW_BYTES_MAX)
+        let fits = |has_fields, max| self.row(has_fields).is_none_or(|row| row.len() <= max);
+        fits(false, v2::JOB_ROW_BYTES_MAX) && fits(true, v3::JOB_ROW_BYTES_MAX)
     }
 
-    fn row(&self) -> Option<String> {
-        self.state.as_ref().map(|(class, mark)| v2::job_row(&self.role, *class, mark))
+    /// The schedule in a row of a memo.
+    pub(crate) fn read_schedule(row: &str) -> Option<(&str, RoleMark)> {
+        let (role, class, mark) = v2::read_job_row(row, true);
+        Some((role, mark?)).filter(|_| class == Class::Schedule && is_name(role))
+    }
+
+    fn row(&self, has_fields: bool) -> Option<String> {
+        self.state.as_ref().map(|(class, mark)| v2::job_row(&self.role, *class, mark, has_fields))
     }
 }
 
@@ -160,7 +167,7 @@ impl View {
 
     /// Whether it remembers a job that nobody asks for.
     pub(crate) fn can_forget(&self, role: &str) -> bool {
-        self.job_index(role).is_some() && self.records().all(|m| m.job_place(role).is_none())
+        is_name(role) && self.job_index(role).is_some() && self.records().all(|m| m.job_place(role).is_none())
     }
 
     pub(crate) fn room_for_schedules(&self) -> usize {
@@ -173,10 +180,42 @@ impl View {
         let mut rows = BTreeMap::new();
         for change in changes {
             let old = self.job_index(&change.role).map(|index| self.roles[index].name.clone());
-            rows.extend(old.map(|old| (old, Owner::Free)));
-            rows.extend(change.row().map(|new| (new, Owner::Blocked)));
+            let new = change.row(self.has(Feature::Memos));
+            if old != new {
+                rows.extend(old.map(|old| (old, Owner::Free)));
+                rows.extend(new.map(|new| (new, Owner::Blocked)));
+            }
         }
         rows.into_iter().map(|(row, owner)| RoleChange::owner(row, owner)).collect()
+    }
+
+    /// How it keeps its schedules. A view has terms from its first schedule on, or once it has restored the memos.
+    pub(crate) fn terms(&self) -> Option<Terms> {
+        v2::read_terms_row(&self.roles.first()?.name)
+    }
+
+    /// New terms, as a change carries them.
+    pub(crate) fn terms_rows(&self, terms: Terms) -> Vec<RoleChange> {
+        let old = self.roles.first().filter(|row| v2::is_terms_row(&row.name));
+        let old = old.map(|row| RoleChange::owner(&row.name, Owner::Free));
+        old.into_iter().chain([RoleChange::owner(v2::terms_row(terms), Owner::Blocked)]).collect()
+    }
+
+    /// The rows of its schedules, for a memo.
+    pub(crate) fn schedule_rows(&self) -> impl Iterator<Item = &str> {
+        let jobs = self.index.jobs.iter().zip(self.roles.iter());
+        jobs.filter(|(job, _)| job.class == Class::Schedule).map(|(_, row)| row.name.as_str())
+    }
+
+    /// Leaves only what version 2 knows of jobs.
+    //= docs/protocol.md#wr-20
+    pub(super) fn drop_job_fields(&mut self) {
+        let plain = |row: &Role| {
+            let (role, class, mark) = v2::read_job_row(&row.name, false);
+            Some(Role { name: v2::job_row(role, class, &mark?, false), ..row.clone() })
+        };
+        self.roles =
+            Arc::new(self.mark_rows().iter().filter_map(plain).chain(self.roles().iter().cloned()).collect());
     }
 
     /// The rows that hold the state of jobs. Only for the simulator, which recomputes digests.
@@ -186,7 +225,7 @@ impl View {
     }
 
     /// Decodes one job for each of its rows. `base` lends those that are unchanged.
-    pub(super) fn decode_jobs(&self, base: Option<&Self>) -> Arc<[Arc<Job>]> {
+    pub(super) fn decode_jobs(&self, base: Option<&Self>, has_fields: bool) -> Arc<[Arc<Job>]> {
         let rows = self.mark_rows();
         if let Some(base) =
             base.filter(|base| Arc::ptr_eq(&base.roles, &self.roles) || base.mark_rows() == rows)
@@ -199,7 +238,7 @@ impl View {
                 base.index.jobs.get(index).filter(|job| job.since == row.since).cloned()
             });
             known.unwrap_or_else(|| {
-                let (role, class, mark) = v2::read_job_row(&row.name);
+                let (role, class, mark) = v2::read_job_row(&row.name, has_fields);
                 Arc::new(Job { role: role.to_owned(), class, mark, since: row.since })
             })
         });

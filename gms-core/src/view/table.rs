@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::member::{Member, MemberId, NAME_BYTES_MAX};
 use crate::model::request::{ROLES_MAX, shard_names, shard_of};
 use crate::token::Token;
-use crate::wire::v2::{JOB_ROW_BYTES_MAX, is_job_row};
+use crate::wire::v2::{is_job_row, is_terms_row};
+use crate::wire::v3::JOB_ROW_BYTES_MAX;
 
 use super::{View, ViewId, ViewMember};
 
@@ -209,7 +210,7 @@ pub(super) fn is_plausible(roles: &[Role], id: ViewId, members: &[ViewMember]) -
         (1..=longest).contains(&row.name.len())
     };
     let marks = roles.iter().filter(|row| is_job_row(&row.name)).count();
-    marks.max(roles.len() - marks) <= ROLES_MAX
+    (marks - usize::from(is_terms_row(&roles[0].name))).max(roles.len() - marks) <= ROLES_MAX
         && roles.is_sorted_by(|one, next| one.name < next.name)
         && roles.iter().all(|role| is_named(role) && role.since <= id && is_owned(role))
 }

@@ -9,7 +9,8 @@ use std::cell::Cell;
 use std::fmt;
 use std::marker::PhantomData;
 
-use bincode::config::Config;
+use bincode::config::{Config, standard};
+use serde::Serialize;
 use serde::de::{
     DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, SeqAccess, VariantAccess, Visitor,
 };
@@ -72,6 +73,19 @@ pub(crate) fn decode<T: DeserializeOwned, C: Config>(
         bincode::error::DecodeError::LimitExceeded => DecodeError::TooMuchMemory,
         _ => DecodeError::Malformed,
     })
+}
+
+/// Most memory for a value inside a record or a row: a candidate, an update or a job's state.
+const VALUE_BYTES_MAX: usize = 1_024;
+
+pub(crate) fn value_bytes<T: Serialize>(value: &T) -> Vec<u8> {
+    bincode::serde::encode_to_vec(value, standard()).expect("these values have no field that bincode refuses")
+}
+
+/// The value at the start of `bytes`, and what later builds have appended.
+pub(super) fn read_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
+    let (value, used) = decode(bytes, standard().with_limit::<VALUE_BYTES_MAX>(), VALUE_BYTES_MAX).ok()?;
+    Some((value, &bytes[used..]))
 }
 
 /// Any of serde's actors, with the budget that it passes on to those that it creates.

@@ -3,18 +3,14 @@
 //! Those types are public and can't gain fields. So requests are an extension of a member's record, and a
 //! job's state is the name of a hidden row in the role table. `message/v2.rs` does the like for messages.
 
-use bincode::config::standard;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-
 use crate::model::candidacy::Candidacy;
-use crate::model::job::{Class, JobUpdate, RoleMark};
+use crate::model::job::{Class, JobUpdate, RoleMark, Terms};
 use crate::model::options::{is_address, is_schedule};
 use crate::model::request::{Kind, Requests, RoleRequest, WISHES_MAX};
 use crate::token::Token;
 
-use super::decode::decode;
-use super::{WireVersion, WireVersions};
+use super::decode::{read_value, value_bytes};
+use super::{WireVersion, WireVersions, v3};
 
 /// Longest extension, in bytes. From wire version 2, extension 1 may be longer.
 pub const EXTENSION_BYTES_MAX: usize = 64;
@@ -22,8 +18,6 @@ pub const EXTENSION_BYTES_MAX: usize = 64;
 const REQUESTS_BYTES_MAX: usize = 2 << 20;
 /// Room for a job's name and its largest state, at two bytes for each.
 pub(crate) const JOB_ROW_BYTES_MAX: usize = 768;
-/// Largest candidate, update or state.
-const VALUE_BYTES_MAX: usize = 1_024;
 
 /// The extension with a byte of flags for each wish, and then notes. Readers skip flags and notes that they don't know.
 const REQUESTS: u8 = 1;
@@ -125,7 +119,7 @@ fn read_note(request: &mut RoleRequest, number: u8, value: &[u8]) {
         NOTE_WEIGHT => request.weight = value.first_chunk().map(|weight| u16::from_be_bytes(*weight).max(1)),
         NOTE_ADDRESS => request.addresses.extend(read_address(value)),
         _ => {
-            let said = read_value::<Candidacy>(value);
+            let said = read_value::<Candidacy>(value).map(|(said, _)| said);
             let said = said.filter(|said| said.schedule.as_deref().is_none_or(is_schedule));
             request.candidates.get_or_insert_default().extend(said);
         }
@@ -144,7 +138,9 @@ fn read_address(value: &[u8]) -> Option<(String, Vec<(u16, Token)>)> {
 
 fn read_update(value: &[u8]) -> Option<(String, JobUpdate)> {
     let mut parts = value.splitn(2, |byte| *byte == 0);
-    Some((str::from_utf8(parts.next()?).ok()?.to_owned(), read_value(parts.next()?)?))
+    let (role, (mut update, fields)) = (str::from_utf8(parts.next()?).ok()?, read_value(parts.next()?)?);
+    v3::read_update_fields(&mut update, fields);
+    Some((role.to_owned(), update))
 }
 
 pub(crate) fn write_requests(extensions: &mut Vec<Extension>, kinds: &[Kind], requests: &Requests) {
@@ -184,7 +180,9 @@ fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u8>> {
         }
     }
     for (role, update) in &requests.updates {
-        write_note(&mut bytes, NO_WISH, NOTE_UPDATE, &[role.as_bytes(), &[0], &value_bytes(update)].concat());
+        let mut value = [role.as_bytes(), &[0], &value_bytes(update)].concat();
+        v3::write_update_fields(&mut value, update);
+        write_note(&mut bytes, NO_WISH, NOTE_UPDATE, &value);
     }
     bytes.iter().any(|byte| *byte != 0).then_some(bytes)
 }
@@ -201,39 +199,65 @@ pub(crate) fn is_job_row(name: &str) -> bool {
     name.starts_with('\0')
 }
 
-/// The name of the row with a job's state. Names are text, so each byte becomes the character with that number.
-pub(crate) fn job_row(role: &str, class: Class, mark: &RoleMark) -> String {
+/// The name of the row with a job's state, with or without the fields of version 3.
+pub(crate) fn job_row(role: &str, class: Class, mark: &RoleMark, has_fields: bool) -> String {
+    let mut bytes = value_bytes(&v3::plain_mark(mark));
+    if has_fields {
+        v3::write_mark_fields(&mut bytes, mark);
+    }
+    row(role, class, bytes)
+}
+
+/// The name of the row with the terms. No job has an empty name, so it comes first.
+pub(crate) fn terms_row(terms: Terms) -> String {
+    row("", Class::Terms, value_bytes(&terms))
+}
+
+/// Names are text, so each byte becomes the character with that number.
+fn row(role: &str, class: Class, bytes: Vec<u8>) -> String {
     let class = match class {
         Class::Job => 'j',
         Class::Orphan => 'o',
         Class::Schedule => 's',
+        Class::Terms => 't',
     };
     let mut row = format!("\0{role}\0{class}");
-    row.extend(value_bytes(mark).into_iter().map(char::from));
+    row.extend(bytes.into_iter().map(char::from));
     row
 }
 
-/// The job's name, its class, and its state if this build can read that.
-pub(crate) fn read_job_row(row: &str) -> (&str, Class, Option<RoleMark>) {
+fn read_row(row: &str) -> (&str, Class, Vec<u8>) {
     let row = row.strip_prefix('\0').unwrap_or(row);
     let (role, rest) = row.split_once('\0').unwrap_or((row, ""));
     let mut rest = rest.chars();
     let class = match rest.next() {
         Some('s') => Class::Schedule,
         Some('o') => Class::Orphan,
+        Some('t') if role.is_empty() => Class::Terms,
         _ => Class::Job,
     };
-    let bytes: Option<Vec<u8>> = rest.map(|c| u8::try_from(c).ok()).collect();
-    (role, class, bytes.and_then(|bytes| read_value(&bytes)))
+    (role, class, rest.map(|c| u8::try_from(c).ok()).collect::<Option<_>>().unwrap_or_default())
 }
 
-fn value_bytes<T: Serialize>(value: &T) -> Vec<u8> {
-    bincode::serde::encode_to_vec(value, standard()).expect("these values have no field that bincode refuses")
+/// The job's name, its class, and its state if this build can read that.
+pub(crate) fn read_job_row(row: &str, has_fields: bool) -> (&str, Class, Option<RoleMark>) {
+    let (role, class, bytes) = read_row(row);
+    let mark = read_value::<RoleMark>(&bytes).filter(|_| class != Class::Terms).map(|(mut mark, fields)| {
+        mark.progress = mark.progress.map(|progress| progress.renewed(progress.version));
+        if has_fields {
+            v3::read_mark_fields(&mut mark, fields);
+        }
+        mark
+    });
+    (role, class, mark)
 }
 
-/// The value at the start of `bytes`. Later builds may append fields.
-fn read_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    decode(bytes, standard().with_limit::<VALUE_BYTES_MAX>(), VALUE_BYTES_MAX).ok().map(|(value, _)| value)
+pub(crate) fn is_terms_row(row: &str) -> bool {
+    row.starts_with("\0\0t")
+}
+
+pub(crate) fn read_terms_row(row: &str) -> Option<Terms> {
+    Some(read_value(&read_row(Some(row).filter(|row| is_terms_row(row))?).2)?.0)
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ impl World {
             Item::Move { role } => self.move_role(role),
             Item::WorkEnds { process, role, token } => self.end_work(process, role, token),
             Item::Synced { process } => self.finish_write(process),
-            Item::RestSynced { process } => self.finish_rest(process),
+            Item::MemoSynced { process } => self.finish_memo(process),
             Item::Awake { host } => self.wake_machine(host),
             Item::WatchOpens { process, watch, host, port } => {
                 self.open_watch(process, watch, (host, port));

@@ -120,7 +120,7 @@ enum Item {
         process: usize,
     },
     /// The same for its rest.
-    RestSynced {
+    MemoSynced {
         process: usize,
     },
     /// A machine that slept wakes.

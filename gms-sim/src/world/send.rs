@@ -60,7 +60,7 @@ impl World {
             }
             Output::StopWatch { watch } => self.watches.stop(from, watch),
             Output::StoreSeeds(list) => self.store_seeds(from, list),
-            Output::StoreRest(rest) => self.store_rest(from, rest),
+            Output::StoreMemo(memo) => self.store_memo(from, *memo),
             Output::Claim(id, state) if id >= super::roles::OWN_SHARDS => self.take_offers(from, id, state),
             Output::Claim(id, state) => self.tell_client(id, state),
             Output::Ended(reason) => self.end_incarnation(from, &reason),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
-use gms_core::engine::{Input, Setup, Update};
+use gms_core::engine::{Input, Memo, Setup, Update};
 use gms_core::protocol::Command;
 use gms_core::seeds::SeedList;
 use gms_core::wire::WireVersion;
@@ -30,9 +30,9 @@ pub(super) struct Installation {
     /// The list on its way to the disk, and the one that is there.
     writing: Option<SeedList>,
     stored: Option<SeedList>,
-    /// The same for the rest.
-    writing_rest: Duration,
-    stored_rest: Duration,
+    /// The same for the memo, and the process that writes it.
+    writing_memo: Option<(usize, Memo)>,
+    stored_memo: Option<Memo>,
     /// `--join`, which only healing updates on a host with a state directory.
     join: Option<SeedList>,
 }
@@ -45,7 +45,7 @@ impl World {
             Fault::FullDisk { host, on } => self.installation(host).is_full = on,
             Fault::LoseStateDir { host } => {
                 let installation = self.installation(host);
-                (installation.stored, installation.stored_rest) = (None, Duration::ZERO);
+                (installation.stored, installation.stored_memo) = (None, None);
             }
             Fault::LimitWire { host, version } => {
                 self.installation(host).wire_limit = Some(WireVersion(version));
@@ -79,23 +79,32 @@ impl World {
         self.queue.push(self.now + sync, Item::Synced { process });
     }
 
-    /// A process begins to write its rest.
-    pub(super) fn store_rest(&mut self, process: usize, rest: Duration) {
+    /// A process begins to write its memo. A newer one takes the place of one that is on its way.
+    pub(super) fn store_memo(&mut self, process: usize, memo: Memo) {
         let installation = self.installation(self.processes[process].host);
         let sync = installation.sync.expect("only a process with a state directory stores");
-        installation.writing_rest = rest;
-        self.queue.push(self.now + sync, Item::RestSynced { process });
+        if installation.writing_memo.replace((process, memo)).is_none_or(|(writer, _)| writer != process) {
+            self.queue.push(self.now + sync, Item::MemoSynced { process });
+        }
     }
 
     /// That write ends, unless its process has died.
-    pub(super) fn finish_rest(&mut self, process: usize) {
+    pub(super) fn finish_memo(&mut self, process: usize) {
         let Some(index) = self.owner_of(process) else { return };
         let installation = self.installation(self.processes[index].host);
-        if installation.is_full {
-            self.queue.push(self.now + WRITE_AGAIN, Item::RestSynced { process });
+        let Some((_, memo)) = installation.writing_memo.clone().filter(|(writer, _)| *writer == process)
+        else {
+            return;
+        };
+        let outcome = if installation.is_full && installation.stored_memo.is_none() {
+            // The first write reserves the space for all others.
+            self.queue.push(self.now + WRITE_AGAIN, Item::MemoSynced { process });
+            Err(String::from("the disk is full"))
         } else {
-            installation.stored_rest = installation.writing_rest;
-        }
+            installation.writing_memo = None;
+            Ok(installation.stored_memo.insert(memo).token())
+        };
+        self.report_write(index, Update::MemoStored(outcome));
     }
 
     /// The write of a list ends, unless its process has died.
@@ -110,9 +119,13 @@ impl World {
             installation.stored = installation.writing.take();
             Ok(list)
         };
+        self.report_write(index, Update::SeedsStored(outcome));
+    }
+
+    fn report_write(&mut self, index: usize, update: Update) {
         // An update takes no step, so a process that is held sees it only when it runs again.
         let process = &mut self.processes[index];
-        process.engine.handle(process.clock.local(self.now), Input::Update(Update::SeedsStored(outcome)));
+        process.engine.handle(process.clock.local(self.now), Input::Update(update));
         if process.is_up() && !process.is_held(self.now) {
             self.timeout(index);
         }
@@ -150,7 +163,7 @@ impl World {
         if let Some(installation) = self.installations.get(&host) {
             (setup.stores_seeds, setup.wire_limit) = (installation.sync.is_some(), installation.wire_limit);
             setup.stored_seeds.clone_from(&installation.stored);
-            setup.stored_rest = installation.stored_rest;
+            setup.stored_memo.clone_from(&installation.stored_memo);
             setup.config.timing = installation.timing.clone().unwrap_or(setup.config.timing);
         }
         change(&mut setup);

@@ -19,7 +19,8 @@ impl InView {
 
     fn handle_note(&mut self, from: MemberId, body: NoteBody, out: &mut Outbox) {
         match body {
-            NoteBody::AskMemo | NoteBody::Memo(_) => {}
+            NoteBody::AskMemo => self.handle_ask_memo(from, out),
+            NoteBody::Memo(bytes) => self.handle_memo(from, &bytes),
             NoteBody::Ask { .. } | NoteBody::Answer { .. } => out.told(from, body),
             NoteBody::Unknown { .. } => {}
         }

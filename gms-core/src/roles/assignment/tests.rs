@@ -5,7 +5,7 @@ use super::*;
 use crate::evidence::{Accusation, Evidence, Reason, Verdict};
 use crate::model::request::{Kind, Requests, RoleRequest};
 use crate::roles::testing::Fixture;
-use crate::roles::{Candidacy, RoleWish, update_jobs};
+use crate::roles::{Candidacy, RoleWish, job_rows};
 use crate::testing::id;
 use crate::view::{Crashed, Expelled};
 use crate::wire::WireVersion;
@@ -226,7 +226,7 @@ fn scheduled(text: &str) -> Candidacy {
 fn decide_with_state(test: &mut Fixture, change: impl FnOnce(&Fixture) -> Change) {
     let mut change = change(test);
     change.roles = test.assign(&change);
-    change.roles.extend(test.facts.view.job_rows(&update_jobs(&test.facts, &change)));
+    change.roles.extend(job_rows(&test.facts, &change, &test.tracker.restorer));
     test.install(change);
 }
 

@@ -1,10 +1,7 @@
-//! The text of the stored seed list and rest.
+//! The text of the stored seed list.
 //!
 //! A wrong list can found a second cluster, so a checksum covers the values. White space and comments don't matter.
 
-use std::time::Duration;
-
-use crate::config::MEMBER_TIMEOUT_MAX;
 use crate::seeds::{SeedList, SeedName};
 use crate::token::Token;
 
@@ -38,28 +35,6 @@ fn values(cluster: &str, list: &SeedList) -> String {
 
 fn checksum(values: &str) -> String {
     blake3::hash(values.as_bytes()).to_hex()[..16].to_owned()
-}
-
-pub(super) fn write_rest(rest: Duration) -> String {
-    let values = rest_values(rest.as_micros().div_ceil(1_000));
-    format!(
-        "# Written by GMS: a new cluster waits this long for the leases of the last one.\n{values}checksum {}\n",
-        checksum(&values)
-    )
-}
-
-fn rest_values(millis: u128) -> String {
-    format!("format {VERSION}\nmilliseconds {millis}\n")
-}
-
-pub(super) fn parse_rest(text: &str) -> Result<Duration, FormatError> {
-    let mut lines = after_version(text)?;
-    let rest = field(lines.next(), "milliseconds", |value| {
-        // Other seeds would not believe a longer one.
-        value.parse().ok().map(Duration::from_millis).filter(|rest| *rest <= MEMBER_TIMEOUT_MAX * 2)
-    })?;
-    let is_whole = field(lines.next(), "checksum", Some)? == checksum(&rest_values(rest.as_millis()));
-    if is_whole && lines.next().is_none() { Ok(rest) } else { Err(FormatError::Checksum) }
 }
 
 /// The lines that matter, after the first has named this format.
@@ -114,17 +89,6 @@ mod tests {
         assert_eq!(parse(&written.replace('\n', " \n\n\t"), "test"), Ok(list));
         assert_eq!(parse(FORMAT_1, "other"), Err(FormatError::Cluster("test".into())));
         assert_eq!(parse("format 2\nanything", "test"), Err(FormatError::Version(2)));
-    }
-
-    #[test]
-    fn a_rest_is_read_whole_or_not_at_all() {
-        const REST_1: &str = "format 1\nmilliseconds 18750\nchecksum ae4bc9fe35f5333d";
-        let written = write_rest(Duration::from_micros(18_749_001));
-        assert!(written.contains(REST_1), "{written}");
-        assert_eq!(parse_rest(&written.replace('\n', " \r\n")), Ok(Duration::from_millis(18_750)));
-        assert!((0..REST_1.len()).all(|cut| parse_rest(&REST_1[..cut]).is_err()));
-        assert_eq!(parse_rest(&REST_1.replace("18750", "1875")), Err(FormatError::Checksum));
-        assert_eq!(parse_rest("format 2"), Err(FormatError::Version(2)));
     }
 
     #[test]

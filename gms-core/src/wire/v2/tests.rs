@@ -1,6 +1,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
+
 use super::*;
 use crate::codec::{decode_frame, encode_frame};
 use crate::member::Member;
@@ -132,15 +134,15 @@ fn a_view_decodes_only_what_changed_and_a_joiner_decodes_the_same() {
 }
 
 /// A released build drops a job's state or a candidate with a variant that it doesn't know. So a new variant needs a
-/// new wire version, although these types are non-exhaustive.
+/// new wire version, although these types are non-exhaustive. Version 2 has three outcomes and three actions.
 #[test]
-fn version_two_has_no_further_variants() {
+fn version_three_has_no_further_variants() {
     fn variants<T: DeserializeOwned>() -> usize {
         (0..=250).filter(|variant| read_value::<T>(&[*variant, 0, 0, 0, 0]).is_some()).count()
     }
     assert_eq!(
         [variants::<Cause>(), variants::<Unfit>(), variants::<Outcome>(), variants::<Action>()],
-        [11, 2, 3, 3]
+        [11, 2, 4, 7]
     );
 }
 
@@ -148,13 +150,40 @@ fn version_two_has_no_further_variants() {
 #[test]
 fn the_state_of_a_job_keeps_its_bytes() {
     let row = "\0job\0s\x07\x01\x01m\x01\x07\x01\x01s\x01\x02\x03\x01\x04\x01\x05\x01\x02\0\0\x06\x07\x08";
-    let (role, class, mark) = read_job_row(row);
+    let (role, class, mark) = read_job_row(row, false);
     let mark = mark.unwrap();
     assert_eq!((role, class, mark.cause), ("job", Class::Schedule, Some(Cause::Crashed)));
     assert_eq!(
         mark.progress.map(|it| (it.running.map(|run| run.slot_ms), it.interrupted)),
         Some((Some(5), 8))
     );
-    assert_eq!(job_row(role, class, &mark), row);
-    assert_eq!(read_job_row(&format!("{row}later")).2, Some(mark));
+    assert_eq!(job_row(role, class, &mark, false), row);
+    assert_eq!(read_job_row(&format!("{row}later"), false).2, Some(mark));
+}
+
+#[test]
+//= docs/protocol.md#wr-20
+fn fields_keep_their_bytes_pass_unknown_ones_on_and_go_with_version_three() {
+    let plain =
+        "\0job\0s\x07\0\0\x01\x01s\x01\x02\x03\x01\x04\x01\x05\x01\x02\0\x01\x04\0\x02\0\x02\x06\x07\x08";
+    let fields = "\x01\x01\x09\x02\x01\x0a\x03\x01\x0b\x04\x02\x01\x02\x05\x01\x01\x06\x0a\x01\x01\x01\0\x01\0\0\0\x01\x02\
+                  \x07\x02\x0c\x01\x08\x01\x0d\x09\x07\x01\x01\x01\x04\0\x03\x01\x0a\x05\x01\x02\x03\x04\x05\x0b\x06\x03\0\0\0\0\0\
+                  \x0c\x02\x01h\x63\x03new";
+    let row = format!("{plain}{fields}");
+    let (role, class, mark) = read_job_row(&row, true);
+    let (mark, progress) = (mark.clone().unwrap(), mark.unwrap().progress.unwrap());
+    assert_eq!(
+        (progress.revision, progress.paused_ms, mark.ran_on.as_deref()),
+        (Token(9), Some(10), Some("h"))
+    );
+    assert_eq!((progress.last.unwrap().1, progress.running.unwrap().stops), (Outcome::Missed, 3));
+    assert_eq!(job_row(role, class, &mark, true), row);
+
+    let mut test = Fixture::new(4, &RoleWish::new("job"));
+    let rows = [terms_row(Terms::default()), row].map(|row| RoleChange::owner(row, Owner::Blocked));
+    test.install(Change { roles: rows.into(), ..test.empty() });
+    assert_eq!(sent(&test.facts.view).role_marks().collect::<Vec<_>>(), [("job", mark)]);
+    test.install(test.amended(&id(1), |member| member.wire.newest = WireVersion(2)));
+    assert_eq!(test.facts.view.mark_rows().iter().map(|row| &row.name).collect::<Vec<_>>(), [plain]);
+    assert_eq!(sent(&test.facts.view), *test.facts.view);
 }

@@ -1,0 +1,243 @@
+//! What a member remembers of its cluster for the next one: the timing, the wire version, the tokens and the schedules.
+//!
+//! A memo outlives the incarnation, and with a state directory the process. Its [`Summary`] is in the member's record,
+//! where a founder finds it. The schedules are too large for that, so the holders fetch them after the founding.
+
+pub(crate) mod durable;
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::{MEMBER_TIMEOUT_MAX, Timing, TimingOverrides};
+use crate::member::Member;
+use crate::message::{Ballot, FRAME_BYTES_MAX};
+use crate::seeds::{SeedName, SeedsTag};
+use crate::token::Token;
+use crate::view::View;
+use crate::wire::decode::{decode, value_bytes};
+use crate::wire::v3::{self, Extension};
+use crate::wire::{Feature, WireVersion};
+
+/// How far a cluster's tokens may have passed those of a memo on disk. Locks make views faster than a disk writes.
+pub(crate) const TOKEN_HEADROOM: u64 = 100_000;
+
+/// What a member remembers of its last cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Memo {
+    pub(crate) token: Token,
+    pub(crate) timing: Timing,
+    /// How long the leases of that cluster, or of one before it, can outlast the member.
+    pub(crate) rest: Duration,
+    pub(crate) wire: WireVersion,
+    pub(crate) schedules: Option<Schedules>,
+}
+
+/// The schedules of one view, and how far they can be trusted.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Schedules {
+    token: Token,
+    /// The ballot in which the member voted for that view, unless it installed it.
+    vote: Option<Ballot>,
+    seeds: SeedsTag,
+    /// The seat whose votes it has all of.
+    seat: Option<SeedName>,
+    /// A disk may lack the last votes.
+    is_from_disk: bool,
+    pub(crate) is_durable: bool,
+    /// Whether some disks may still say that they are durable.
+    pub(crate) was_durable: bool,
+    pub(crate) rows: Vec<String>,
+}
+
+/// What a record says of the memo with which its incarnation began.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    pub(crate) token: Token,
+    pub(crate) timing: TimingOverrides,
+    wire: WireVersion,
+    pub(crate) has_schedules: bool,
+}
+
+impl Extension for Summary {
+    const NUMBER: u8 = v3::MEMO_SUMMARY;
+}
+
+impl Summary {
+    pub(crate) fn of(member: &Member) -> Option<Self> {
+        member.extension::<Self>().filter(|summary| summary.token <= Token::MAX)
+    }
+
+    /// That of the newest memo that these members have brought.
+    pub(crate) fn newest<'a>(members: impl Iterator<Item = &'a Member>) -> Option<Self> {
+        members.filter_map(Self::of).max_by_key(|summary| summary.token)
+    }
+}
+
+impl Memo {
+    /// The token of its view, for [`Update::MemoStored`](crate::engine::Update::MemoStored).
+    pub const fn token(&self) -> Token {
+        self.token
+    }
+
+    /// How long a new cluster has to wait for the leases of its cluster.
+    pub const fn rest(&self) -> Duration {
+        self.rest
+    }
+
+    pub(crate) fn summary(&self) -> Summary {
+        let has_schedules = self.schedules.as_ref().is_some_and(|it| !it.rows.is_empty());
+        Summary {
+            token: self.token,
+            timing: TimingOverrides::of(&self.timing),
+            wire: self.wire,
+            has_schedules,
+        }
+    }
+
+    /// The memo as the next process may believe it. A member without a seat stores no schedules.
+    pub(crate) fn for_disk(mut self) -> Self {
+        self.schedules.take_if(|schedules| schedules.seat.is_none());
+        self.schedules.iter_mut().for_each(|schedules| schedules.is_from_disk = true);
+        self
+    }
+
+    /// Takes it that a cluster has gone on without writing here.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn distrust(&mut self) {
+        self.schedules
+            .iter_mut()
+            .for_each(|schedules| (schedules.seeds, schedules.is_durable) = (SeedsTag::default(), false));
+    }
+
+    /// Whether a disk that has `stored` needs this one.
+    pub(crate) fn outdates(&self, stored: &Self) -> bool {
+        fn content(memo: &Memo) -> impl PartialEq {
+            let schedules = memo.schedules.as_ref();
+            let schedules = schedules.map(|it| (it.seeds, &it.seat, it.is_durable, it.was_durable, &it.rows));
+            (&memo.timing, memo.rest, memo.wire, schedules)
+        }
+        content(self) != content(stored) || self.token.0.abs_diff(stored.token.0) >= TOKEN_HEADROOM / 2
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        value_bytes(self)
+    }
+
+    /// The memo in `bytes`, if a cluster could have left it. Later builds may append fields.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let config = bincode::config::standard().with_limit::<{ FRAME_BYTES_MAX * 2 }>();
+        let (memo, _) = decode::<Self, _>(bytes, config, FRAME_BYTES_MAX).ok()?;
+        let is_plausible = memo.token <= Token::MAX && memo.rest <= MEMBER_TIMEOUT_MAX * 2;
+        (is_plausible && memo.timing.validate().is_ok()).then_some(memo)
+    }
+}
+
+impl Schedules {
+    /// Those of `view` as `me` has them. With a ballot, it has only voted for that view in `base`.
+    fn of(view: &View, me: &Member, base: &View, vote: Option<Ballot>) -> Self {
+        Self {
+            token: view.token(),
+            vote,
+            seeds: base.seeds().tag(),
+            seat: me.seat.clone().filter(|_| base.is_holder(&me.id)),
+            is_from_disk: false,
+            // The vote may have lost.
+            is_durable: base.has_durable_schedules() && view.has_durable_schedules(),
+            was_durable: [base, view]
+                .iter()
+                .any(|it| it.terms().is_some_and(|terms| terms.since != Token::NONE)),
+            rows: view.schedule_rows().map(str::to_owned).collect(),
+        }
+    }
+
+    /// Orders memos by age, as Paxos orders votes.
+    pub(crate) fn rank(&self) -> impl Ord + use<> {
+        (self.token, self.vote.is_none(), self.vote)
+    }
+
+    /// Whether it has all that the seat of `holder` has agreed to, or on disk all that the seat has called synced.
+    //= docs/protocol.md#sc-8
+    pub(crate) fn is_intact(&self, holder: &Member, view: &View, trusts_disks: bool) -> bool {
+        self.seat.is_some()
+            && self.seat == holder.seat
+            && self.seeds == view.seeds().tag()
+            && (trusts_disks || !self.is_from_disk)
+    }
+}
+
+/// The memo with which an incarnation began, and how much of it still holds.
+#[derive(Debug, Default)]
+pub(crate) struct Heritage {
+    pub(crate) memo: Option<Memo>,
+    /// Whether the member has had a lease, which shows that those of earlier clusters are over.
+    has_acted: bool,
+    /// Whether this cluster's schedules have taken the place of the inherited ones.
+    pub(crate) is_outdated: bool,
+}
+
+impl Heritage {
+    pub(crate) fn new(memo: Option<Memo>) -> Self {
+        Self { memo, ..Self::default() }
+    }
+
+    pub(crate) fn follow(&mut self, view: &View, has_lease: bool, is_restoring: bool) {
+        self.has_acted |= has_lease;
+        self.is_outdated |= view.has_own_schedules() || has_lease && !is_restoring;
+    }
+
+    /// Changes whenever the next memo may, apart from a new view.
+    pub(crate) const fn stage(&self) -> (bool, bool) {
+        (self.has_acted, self.is_outdated)
+    }
+
+    /// The memo of `me`, which has installed `view` and may have voted for the next.
+    //= docs/protocol.md#st-17
+    pub(crate) fn next(
+        &self,
+        me: &Member,
+        view: &View,
+        vote: Option<(&View, Ballot)>,
+        has_joined: bool,
+    ) -> Option<Memo> {
+        planted!(VotesAreNotKept => if vote.is_some() { return self.next(me, view, None, has_joined) });
+        let newest = vote.map_or(view, |(next, _)| next);
+        let is_own = self.is_outdated || newest.has_own_schedules();
+        if !has_joined && !is_own {
+            // The founding may have failed.
+            return self.memo.clone();
+        }
+        let inherited = self.memo.as_ref();
+        let older_rest = inherited.filter(|_| !self.has_acted).map_or(Duration::ZERO, |memo| memo.rest);
+        let own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
+        Some(Memo {
+            token: view.token(),
+            timing: view.timing().clone(),
+            rest: view.timing().removal_silence().max(older_rest),
+            // Until the rest is over, members of an older version may still come back.
+            wire: inherited
+                .filter(|_| !self.has_acted)
+                .map_or_else(|| view.wire_version(), |memo| memo.wire.min(view.wire_version())),
+            schedules: own.or_else(|| inherited?.schedules.clone()),
+        })
+    }
+}
+
+impl View {
+    /// Whether the cluster is new, and still collects the schedules of the one before. Until then, no schedule has an owner.
+    pub fn is_restoring_schedules(&self) -> bool {
+        self.has(Feature::Memos)
+            && !self.has_own_schedules()
+            && self.records().filter_map(Summary::of).any(|summary| summary.has_schedules)
+    }
+
+    /// Whether this cluster has had a schedule, or has restored those of the last.
+    pub(crate) fn has_own_schedules(&self) -> bool {
+        self.terms().is_some() || self.schedule_rows().next().is_some()
+    }
+
+    /// The version of the last cluster, to which a joiner may bring this one down while it rests.
+    pub(crate) fn wire_floor(&self) -> WireVersion {
+        Summary::newest(self.records()).map_or(WireVersion::COMMON, |summary| summary.wire)
+    }
+}

@@ -1,0 +1,207 @@
+//! How entries, orders and foundings move a schedule's progress.
+
+use crate::token::Token;
+
+use super::{Action, Entry, Gap, Notice, Order, Outcome, Progress, Retry, Run};
+
+impl Progress {
+    /// Returns the newest run that has an outcome, even from before a gap or a pause.
+    pub fn last_result(&self) -> Option<(Run, Outcome)> {
+        self.last.or(self.earlier)
+    }
+
+    /// Returns whether there is a gap or the last run failed, and no operator has acknowledged that.
+    pub fn has_failed(&self) -> bool {
+        let is_bad = self.last_result().is_some_and(|(_, outcome)| outcome != Outcome::Exited(0));
+        self.gap.is_some() || is_bad && !self.is_acknowledged
+    }
+
+    /// The time up to which no further slot can start.
+    pub(crate) fn through_ms(&self) -> u64 {
+        let last = self.last.map(|(run, _)| run);
+        self.running.or(last).map_or(self.from_ms, |run| run.slot_ms)
+    }
+
+    /// Grows with every step towards the end of a slot, in whichever cluster.
+    pub(crate) fn reach(&self) -> impl Ord + use<> {
+        let attempt = self.running.map(|run| (run.attempt, run.turn == Token::NONE));
+        (self.through_ms().max(self.from_ms), self.through_ms(), attempt.is_none(), attempt)
+    }
+
+    /// The same in the view with the token `version`. Entries for earlier versions no longer apply.
+    pub(crate) const fn renewed(self, version: Token) -> Self {
+        Self { version, revision: version, ..self }
+    }
+
+    /// The progress with `entry` in the view with the token `version`, unless that is no step forward.
+    //= docs/protocol.md#sc-1
+    //= docs/protocol.md#sc-2
+    pub(crate) fn with(mut self, entry: Entry, version: Token, now_ms: u64) -> Option<Self> {
+        let Entry { turn, after, action, noticed } = entry;
+        if after != self.version {
+            return None;
+        }
+        while self.notices[0].take_if(|notice| notice.number <= noticed).is_some() {
+            self.notices.rotate_left(1);
+        }
+        if self.running.is_some_and(|run| run.turn == turn) {
+            self.end_attempt(action, now_ms)?;
+        } else {
+            self.go_on(action, Run { turn, started_ms: now_ms, ..Run::default() })?;
+        }
+        Some(self.renewed(version))
+    }
+
+    //= docs/protocol.md#sc-4
+    fn end_attempt(&mut self, action: Action, now_ms: u64) -> Option<()> {
+        let run = self.running.as_mut()?;
+        run.ended_ms = now_ms;
+        match action {
+            Action::End(Outcome::Missed) => return None,
+            Action::End(outcome) => self.close(outcome),
+            Action::Retry(retry) if self.has_orders => {
+                (run.turn, run.failures) = (Token::NONE, run.failures.saturating_add(1));
+                self.retry = Some(Retry::new(now_ms.saturating_add(retry.at_ms), retry.outcome));
+            }
+            Action::Stop if self.has_orders => {
+                (run.turn, run.stops) = (Token::NONE, run.stops.saturating_add(1))
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Takes the action of a turn that has no run. `new` has that turn and the time.
+    fn go_on(&mut self, action: Action, new: Run) -> Option<()> {
+        let is_newer = action.due_ms().is_some_and(|slot_ms| slot_ms > self.through_ms());
+        let is_paused = self.paused_ms.is_some();
+        match action {
+            Action::Announce(next_ms) => self.next_ms = next_ms,
+            Action::End(Outcome::Interrupted) if self.running.is_some() => self.give_up_run(),
+            Action::Start { slot_ms, missed, next_ms } if is_newer && !is_paused => {
+                // An owner of 0.1.2 counts from the last run, even if that belongs to an earlier schedule.
+                let missed = if slot_ms <= self.from_ms { 0 } else { missed };
+                self.begin(Run { slot_ms, missed, ..new });
+                self.miss(slot_ms, missed);
+                self.next_ms = next_ms;
+            }
+            Action::Start { slot_ms, next_ms, .. } => {
+                // A changed schedule has not told it yet.
+                self.next_ms = self.next_ms.or(next_ms);
+                let run = self
+                    .running
+                    .as_mut()
+                    .filter(|run| run.slot_ms == slot_ms && (run.is_manual || !is_paused))?;
+                (run.attempt, run.turn) = (run.attempt.checked_add(1)?, new.turn);
+                (run.started_ms, run.ended_ms, self.retry) = (new.started_ms, 0, None);
+                planted!(RetryKeepsAttempt => run.attempt -= 1);
+            }
+            //= docs/protocol.md#sc-10
+            Action::Manual { slot_ms } if is_newer && self.requested_ms.is_some() => {
+                self.begin(Run { slot_ms, is_manual: true, ..new });
+            }
+            Action::Skip { slot_ms, missed, next_ms } if is_newer && !is_paused && self.has_orders => {
+                self.give_up_run();
+                self.miss(slot_ms, missed.saturating_add(1));
+                self.set_result(Run { slot_ms, missed, turn: new.turn, ..Run::default() }, Outcome::Missed);
+                self.next_ms = next_ms;
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn begin(&mut self, run: Run) {
+        self.give_up_run();
+        (self.running, self.requested_ms) = (Some(Run { attempt: 1, ..run }), None);
+    }
+
+    fn miss(&mut self, slot_ms: u64, count: u32) {
+        self.missed = self.missed.saturating_add(count.into());
+        if count > 0 {
+            self.notify(Notice::new(0, slot_ms, 0, Outcome::Missed, count));
+        }
+    }
+
+    /// Closes the open run, if there is one, without a further attempt.
+    pub(crate) fn give_up_run(&mut self) {
+        self.close(self.retry.map_or(Outcome::Interrupted, |retry| retry.outcome));
+    }
+
+    fn close(&mut self, outcome: Outcome) {
+        let Some(run) = self.running.take() else { return };
+        self.set_result(run, outcome);
+        let count = if outcome == Outcome::Interrupted { &mut self.interrupted } else { &mut self.finished };
+        *count = count.saturating_add((!run.is_manual).into());
+        if outcome == Outcome::Exited(0) {
+            (self.succeeded_ms, self.gap) = (Some(run.ended_ms), None);
+        } else {
+            self.notify(Notice::new(0, run.slot_ms, run.attempt, outcome, 1));
+        }
+    }
+
+    const fn set_result(&mut self, run: Run, outcome: Outcome) {
+        (self.last, self.earlier, self.retry, self.is_acknowledged) =
+            (Some((run, outcome)), None, None, false);
+    }
+
+    /// Queues a notice. In a full queue it takes the last place, and stands for that one too.
+    //= docs/protocol.md#sc-11
+    fn notify(&mut self, notice: Notice) {
+        self.notices_made = self.notices_made.saturating_add(1);
+        let place = self.notices.iter().position(Option::is_none).unwrap_or(self.notices.len() - 1);
+        let count = notice.count.saturating_add(self.notices[place].map_or(0, |folded| folded.count));
+        self.notices[place] = Some(Notice { number: self.notices_made, count, ..notice });
+    }
+
+    /// Leaves out all slots up to `from_ms`.
+    fn begin_at(&mut self, from_ms: u64) {
+        (self.from_ms, self.next_ms) = (from_ms, self.next_ms.filter(|next_ms| *next_ms > from_ms));
+        self.earlier = self.last.take().or(self.earlier);
+    }
+
+    /// Begins anew at `from_ms`, because an earlier cluster may have come further than this.
+    //= docs/protocol.md#sc-8
+    pub(crate) fn begin_after_gap(&mut self, from_ms: u64) {
+        let until_ms = from_ms.max(self.through_ms()).max(self.from_ms);
+        if let Some(first) = self.next_ms.filter(|next_ms| *next_ms <= until_ms && self.paused_ms.is_none()) {
+            self.gap = Some(Gap { from_ms: self.gap.map_or(first, |older| older.from_ms), until_ms });
+        }
+        self.give_up_run();
+        self.begin_at(until_ms);
+    }
+
+    /// Carries an order out in the view with the token `revision`. `turn` is that of the owner.
+    //= docs/protocol.md#sc-10
+    pub(crate) fn obey(&mut self, order: Order, (revision, now_ms): (Token, u64), turn: Option<Token>) {
+        let before = *self;
+        match order {
+            Order::Run => self.requested_ms = self.requested_ms.or(Some(now_ms)),
+            Order::Pause => self.paused_ms = self.paused_ms.or(Some(now_ms)),
+            Order::Acknowledge => (self.is_acknowledged, self.gap) = (true, None),
+            Order::Resume => self.resume((revision, now_ms), turn),
+        }
+        if *self != before {
+            self.revision = revision;
+        }
+    }
+
+    fn resume(&mut self, (version, now_ms): (Token, u64), turn: Option<Token>) {
+        // A young schedule begins a little in the future on purpose. No cluster's R comes near this.
+        let is_ahead = self.from_ms > now_ms.saturating_add(30 * 60 * 1_000)
+            || self.through_ms() > now_ms.max(self.from_ms);
+        if self.paused_ms.take().is_none() && !is_ahead {
+            return;
+        }
+        // An owner takes each version with a run of its turn for a new attempt.
+        let is_working = self.running.is_some_and(|run| Some(run.turn) == turn);
+        if is_ahead && !is_working {
+            self.give_up_run();
+        }
+        self.next_ms.take_if(|_| is_ahead);
+        self.begin_at(if is_ahead { now_ms } else { now_ms.max(self.from_ms) });
+        if !is_working {
+            self.version = version;
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! How a new cluster takes over the schedules of the last one, from the memos of its members.
+//!
+//! Every holder collects them, because any may have to propose. One change then writes all schedules.
+
+use std::collections::BTreeMap;
+
+use crate::facts::Facts;
+use crate::member::{Member, MemberId};
+use crate::memo::{Memo, Schedules, Summary};
+use crate::message::NoteBody;
+use crate::model::job::{Class, Progress, RoleMark, Terms};
+use crate::outbox::Outbox;
+use crate::quorum;
+use crate::time::Timestamp;
+use crate::token::Token;
+use crate::view::View;
+use crate::view::decoded::{JobChange, SCHEDULES_MAX};
+
+/// Member timeouts for which schedules wait for a seed whose memo would make a majority.
+const WAIT: u32 = 12;
+/// The same for durable schedules. Their memos outlast a reboot, which may take minutes.
+const DURABLE_WAIT: u32 = 60;
+
+/// The memos that this member has fetched.
+#[derive(Debug, Default)]
+pub(crate) struct Restorer {
+    /// Since when the cluster restores, as this member has seen it.
+    since: Option<Timestamp>,
+    memos: BTreeMap<MemberId, Option<Schedules>>,
+}
+
+impl Restorer {
+    pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
+        self.since = facts.view.is_restoring_schedules().then(|| self.since.unwrap_or(facts.now));
+        self.memos.retain(|id, _| self.since.is_some() && facts.view.contains(id));
+    }
+
+    pub(crate) const fn is_restoring(&self) -> bool {
+        self.since.is_some()
+    }
+
+    /// Asks for the memos that are missing. `own` is this member's.
+    pub(crate) fn fetch(&mut self, facts: &Facts, own: Option<&Memo>, out: &mut Outbox) {
+        if self.is_restoring() && facts.view.is_holder(&facts.me.id) {
+            self.memos.entry(facts.me.id).or_insert_with(|| own?.schedules.clone());
+            self.missing(&facts.view).for_each(|member| out.note(member.id, NoteBody::AskMemo));
+        }
+    }
+
+    pub(crate) fn handle_memo(&mut self, facts: &Facts, from: MemberId, bytes: &[u8]) {
+        if self.is_restoring() && self.missing(&facts.view).any(|member| member.id == from) {
+            self.memos.insert(from, Memo::decode(bytes).and_then(|memo| memo.schedules));
+        }
+    }
+
+    /// The holders that have a memo, and the member with the newest schedules, unless they have answered.
+    fn missing<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Member> {
+        let token = |m: &Member| Summary::of(m).filter(|it| it.has_schedules).map(|it| it.token);
+        let witness = view.records().max_by_key(|m| token(m)).filter(|m| !view.is_holder(&m.id));
+        let sources = view.office().filter(|m| Summary::of(m).is_some()).chain(witness);
+        sources.filter(|m| !self.memos.contains_key(&m.id))
+    }
+
+    /// Whether the schedules go on or begin anew. `None` while it is worth waiting.
+    //= docs/protocol.md#sc-8
+    fn is_intact(&self, facts: &Facts, newest: Option<&Schedules>) -> Option<bool> {
+        let (view, timing) = (&facts.view, facts.timing());
+        // A memo that says otherwise shows that runs may have started without waiting for disks.
+        let is_durable = newest.is_some_and(|newest| newest.is_durable);
+        let is_intact = |holder: &&Member| {
+            let memo = self.memos.get(&holder.id).and_then(Option::as_ref);
+            memo.is_some_and(|memo| memo.is_intact(holder, view, is_durable))
+        };
+        let intact = view.office().filter(is_intact).count();
+        planted!(OneMemoIsEnough => if intact > 0 { return Some(true) });
+        if quorum::is_majority(intact, view.seats()) {
+            return Some(true);
+        }
+        let vacant = view.holders().filter(Option::is_none).count();
+        let to_come = vacant + self.missing(view).filter(|m| view.is_holder(&m.id)).count();
+        let patience = if quorum::is_majority(intact + to_come, view.seats()) {
+            timing.member_timeout * if is_durable { DURABLE_WAIT } else { WAIT }
+        } else {
+            timing.removal_silence() * u32::from(self.missing(view).next().is_some())
+        };
+        // During the rest, members without a seat come back with what they know.
+        (facts.now >= facts.rest_ends && facts.now.since(self.since?) >= patience).then_some(false)
+    }
+
+    /// The schedules and the terms for the view with this token, once they can be told. `from_ms` is where a
+    /// schedule would begin anew.
+    pub(super) fn restored(
+        &self,
+        facts: &Facts,
+        token: Token,
+        from_ms: Option<u64>,
+    ) -> Option<(Vec<JobChange>, Terms)> {
+        self.since?;
+        let mut memos: Vec<&Schedules> = self.memos.values().flatten().collect();
+        memos.sort_by_key(|memo| std::cmp::Reverse(memo.rank()));
+        let gap_until = if self.is_intact(facts, memos.first().copied())? { None } else { Some(from_ms?) };
+        let jobs = merge(&memos).into_iter().map(|(role, mut mark)| {
+            if let Some(progress) = &mut mark.progress {
+                gap_until.into_iter().for_each(|from_ms| progress.begin_after_gap(from_ms));
+                *progress = progress.renewed(token);
+            }
+            JobChange { role: role.to_owned(), state: Some((Class::Schedule, mark)) }
+        });
+        let is_durable = memos.first().is_some_and(|newest| newest.is_durable);
+        let since = if memos.iter().any(|memo| memo.was_durable) { token } else { Token::NONE };
+        Some((jobs.filter(JobChange::fits).take(SCHEDULES_MAX).collect(), Terms { is_durable, since }))
+    }
+}
+
+/// The schedules of the first memo, each as far as any memo has it.
+///
+/// A cluster that never ran anything can leave the largest token, if its founder's clock was ahead.
+fn merge<'a>(memos: &[&'a Schedules]) -> BTreeMap<&'a str, RoleMark> {
+    let jobs = |memo: &&'a Schedules| memo.rows.iter().filter_map(|row| JobChange::read_schedule(row));
+    let mut marks: BTreeMap<_, _> = memos.iter().take(1).flat_map(jobs).collect();
+    for (role, other) in memos.iter().skip(1).flat_map(jobs) {
+        let known = marks.get_mut(role).and_then(|mark| mark.progress.as_mut());
+        if let Some((known, other)) =
+            known.zip(other.progress).filter(|(known, other)| other.reach() > known.reach())
+        {
+            *known = Progress { paused_ms: known.paused_ms, ..other };
+        }
+    }
+    marks
+}
+
+#[cfg(test)]
+mod tests;

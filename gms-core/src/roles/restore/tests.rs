@@ -1,0 +1,148 @@
+use super::*;
+use crate::memo::Heritage;
+use crate::memo::durable::Storage;
+use crate::message::Ballot;
+use crate::roles::testing::Fixture;
+use crate::roles::{Gap, Outcome, RoleWish, Run, job_rows};
+use crate::testing::id;
+use crate::view::Change;
+
+fn cluster() -> Fixture {
+    Fixture::new(3, &RoleWish::new("service"))
+}
+
+/// The change in which the run of this slot starts.
+fn start(test: &Fixture, slot_ms: u64) -> Change {
+    let running = Some(Run { slot_ms, attempt: 1, turn: Token(1), ..Run::default() });
+    let progress =
+        Progress { running, next_ms: Some(slot_ms + 10), finished: slot_ms, ..Progress::default() };
+    let progress = Some(progress.renewed(Token(test.facts.view.token().0 + 1)));
+    let mark = RoleMark { schedule: Some("s".into()), progress, ..RoleMark::default() };
+    let job = JobChange { role: "job".into(), state: Some((Class::Schedule, mark)) };
+    Change { roles: test.facts.view.job_rows(&[job]), ..test.empty() }
+}
+
+fn decide(test: &mut Fixture, mut change: Change) {
+    change.roles.extend(job_rows(&test.facts, &change, &test.tracker.restorer));
+    test.install(change);
+}
+
+fn store(test: &mut Fixture, n: u8, wants_durable: bool) {
+    let storage = Storage { wants_durable, synced: test.facts.view.token() };
+    let change = test.amended(&id(n), |member| {
+        member.set_stored_stamp(Token::NONE);
+        member.set_extension(Some(&storage));
+    });
+    decide(test, change);
+}
+
+/// A cluster that has started the slot 10.
+fn running(is_durable: bool) -> Fixture {
+    let mut test = cluster();
+    test.install(start(&test, 10));
+    (0..3).for_each(|n| store(&mut test, n, is_durable));
+    test
+}
+
+fn memo(test: &Fixture, n: u8, vote: Option<&Change>) -> Memo {
+    let view = &test.facts.view;
+    let next = vote.map(|change| view.apply(change).unwrap());
+    let vote = next.as_ref().map(|next| (next, Ballot { round: 0, place: 0 }));
+    Heritage::default().next(view.member(&id(n)).unwrap(), view, vote, true).unwrap()
+}
+
+/// A new cluster whose members have brought these memos.
+fn heir(memos: &[(u8, Memo)]) -> Fixture {
+    let mut test = cluster();
+    for (n, memo) in memos {
+        test.install(test.amended(&id(*n), |member| member.set_extension(Some(&memo.summary()))));
+    }
+    for (n, memo) in memos {
+        test.tracker.restorer.handle_memo(&test.facts, id(*n), &memo.encode());
+    }
+    test
+}
+
+/// The job's progress, if the schedules can be told now. They would begin anew at 100.
+fn restored(test: &Fixture) -> Option<Progress> {
+    let (jobs, _) = test.tracker.restorer.restored(&test.facts, Token(1), Some(100))?;
+    jobs[0].state.as_ref()?.1.progress
+}
+
+fn open_slot(memos: &[(u8, Memo)]) -> Option<u64> {
+    restored(&heir(memos)).unwrap().running.map(|run| run.slot_ms)
+}
+
+#[test]
+//= docs/protocol.md#st-17
+//= docs/protocol.md#sc-8
+fn a_majority_goes_on_from_the_newest_vote() {
+    let old = running(false);
+    let memos = [(0, memo(&old, 0, None)), (1, memo(&old, 1, Some(&start(&old, 20))))];
+    assert_eq!(open_slot(&memos), Some(20));
+    let mut new = heir(&memos);
+    assert!(new.facts.view.is_restoring_schedules());
+    let change = new.empty();
+    decide(&mut new, change);
+    let progress = new.facts.view.role_mark("job").unwrap().progress.unwrap();
+    assert_eq!((progress.version, progress.finished, progress.gap), (new.facts.view.token(), 20, None));
+    assert!(!new.facts.view.is_restoring_schedules());
+}
+
+#[test]
+fn the_largest_token_takes_no_run_back() {
+    let (mut ahead, mut further) = (running(false), running(false));
+    further.install(start(&further, 20));
+    (0..3).for_each(|_| ahead.install(ahead.empty()));
+    assert_eq!(open_slot(&[(0, memo(&ahead, 0, None)), (1, memo(&further, 1, None))]), Some(20));
+}
+
+#[test]
+//= docs/protocol.md#sc-8
+fn a_minority_keeps_the_counts_and_reports_the_gap() {
+    let old = running(false);
+    let of_another_seat = (1, memo(&old, 2, None));
+    let progress = restored(&heir(&[(0, memo(&old, 0, None)), of_another_seat])).unwrap();
+    assert_eq!((progress.gap, progress.through_ms()), (Some(Gap { from_ms: 20, until_ms: 100 }), 100));
+    assert_eq!((progress.finished, progress.interrupted), (10, 1));
+    assert_eq!(progress.last_result().unwrap().1, Outcome::Interrupted);
+}
+
+#[test]
+fn schedules_wait_a_while_for_a_seed_that_may_make_a_majority() {
+    let mut new = heir(&[(0, memo(&running(false), 0, None))]);
+    new.install(Change { left: vec![id(2)], ..new.empty() });
+    let wait = (new.facts.timing().member_timeout * WAIT).as_millis() as u64;
+    new.hear(wait - 1, None);
+    assert_eq!(restored(&new), None);
+    new.hear(wait + 100, None);
+    assert!(restored(&new).unwrap().gap.is_some());
+}
+
+#[test]
+//= docs/protocol.md#sc-9
+fn disks_count_only_while_the_newest_memo_is_durable() {
+    let on_disk = |test: &Fixture, n| (n, memo(test, n, None).for_disk());
+    let mut old = running(true);
+    let durable = [on_disk(&old, 0), on_disk(&old, 1)];
+    assert_eq!(open_slot(&durable), Some(10));
+    [1, 2].into_iter().for_each(|n| store(&mut old, n, false));
+    assert_eq!(open_slot(&[durable[0].clone(), on_disk(&old, 1)]), None);
+    assert_eq!(open_slot(&[durable[0].clone(), (1, memo(&old, 1, None))]), None);
+}
+
+#[test]
+//= docs/protocol.md#sc-9
+fn runs_wait_for_a_majority_of_disks_until_that_has_synced_the_end_of_durability() {
+    let mut test = running(true);
+    test.install(start(&test, 20));
+    let started = test.facts.view.token();
+    let safe = |test: &mut Fixture, n, wants_durable| {
+        store(test, n, wants_durable);
+        test.facts.view.safe_revision()
+    };
+    assert!(safe(&mut test, 0, true) < started);
+    assert_eq!(safe(&mut test, 1, false), started);
+    assert_eq!([2, 2, 1].map(|n| safe(&mut test, n, false)), [Token::NONE, Token::NONE, Token::MAX]);
+    assert_eq!(test.facts.view.token_to_sync(), None);
+}

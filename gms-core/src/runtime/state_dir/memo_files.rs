@@ -1,0 +1,169 @@
+//! The memo on disk: two equal files, each written in place.
+//!
+//! In place, because a full disk must not stop the job that cleans it. Twice, so that a torn write or a damaged file
+//! leaves a copy with all that the member has called synced.
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::memo::Memo;
+use crate::runtime::durable;
+
+const NAMES: [&str; 2] = ["memo.a", "memo.b"];
+/// A file has this, its format, a serial number, the length of the memo and a checksum, and then the memo.
+const MAGIC: &[u8; 8] = b"gms memo";
+const FORMAT: u32 = 1;
+const HEAD_BYTES: usize = 8 + 4 + 8 + 4 + 16;
+/// Space that a file takes at least, which is room for about 300 schedules.
+const RESERVED: usize = 64 << 10;
+
+#[derive(PartialEq, Eq, Debug, thiserror::Error)]
+enum Fault {
+    #[error("does not exist")]
+    Missing,
+    #[error("can't be read ({0})")]
+    Unreadable(String),
+    #[error("is damaged, cut short, or belongs to another cluster")]
+    Damaged,
+    #[error("has format {0}, and this release reads format {FORMAT}")]
+    Format(u32),
+}
+
+#[derive(Debug)]
+pub(super) struct MemoFiles {
+    /// The copy that is not known to be the newest comes first.
+    paths: [PathBuf; 2],
+    cluster: String,
+    serial: u64,
+}
+
+impl MemoFiles {
+    /// Returns the newest memo too. A member is better off without one than not running, so faults are only logged.
+    pub(super) fn open(dir: &Path, cluster: &str) -> (Self, Option<Memo>) {
+        let mut copies = NAMES.map(|name| (dir.join(name), read(&dir.join(name), cluster)));
+        copies.sort_by_key(|(_, copy)| copy.as_ref().ok().map(|(serial, _)| *serial));
+        let [(older, spare), (newer, best)] = copies;
+        // A later release may have gone on in that copy.
+        let is_outdated = matches!(spare, Err(Fault::Format(_)));
+        for (path, copy) in [(&older, &spare), (&newer, &best)] {
+            let loss = match &best {
+                Ok(_) if is_outdated => "its schedules don't count as intact",
+                Ok(_) => "the member goes on with the other copy",
+                Err(_) => "the member starts without its last cluster's timing, tokens and schedules",
+            };
+            if let Some(fault) = copy.as_ref().err().filter(|fault| **fault != Fault::Missing) {
+                tracing::warn!(target: "gms::stored_seeds", "{} {fault}: {loss}, and replaces the file", path.display());
+            }
+        }
+        let (serial, mut memo) = best.ok().unzip();
+        memo.iter_mut().filter(|_| is_outdated).for_each(Memo::distrust);
+        (Self { paths: [older, newer], cluster: cluster.into(), serial: serial.unwrap_or(0) }, memo)
+    }
+
+    /// Writes both copies, and calls `synced` after the first.
+    pub(super) fn write(&mut self, memo: &Memo, synced: impl FnOnce()) -> Result<(), String> {
+        self.serial = self.serial.saturating_add(1);
+        let bytes = encode(&self.cluster, self.serial, &memo.encode());
+        self.write_copy(&bytes)?;
+        synced();
+        self.write_copy(&bytes)
+    }
+
+    fn write_copy(&mut self, bytes: &[u8]) -> Result<(), String> {
+        overwrite(&self.paths[0], bytes).map_err(|error| format!("{}: {error}", self.paths[0].display()))?;
+        self.paths.swap(0, 1);
+        Ok(())
+    }
+}
+
+fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    // With read access, opening a FIFO does not block.
+    let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+    let had = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
+    file.write_all_at(bytes, 0)?;
+    let used = had.max(bytes.len());
+    if used < (bytes.len() * 3 / 2).max(RESERVED) {
+        // Zeros, because a hole reserves nothing. The memo itself fits, so a full disk is no error here.
+        let _ = file.write_all_at(&vec![0; (bytes.len() * 2).max(RESERVED) - used], used as u64);
+    }
+    file.sync_data()?;
+    if had == 0 { durable::sync_folder_of(path) } else { Ok(()) }
+}
+
+fn encode(cluster: &str, serial: u64, memo: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(memo.len()).expect("a view has room for fewer schedules");
+    let head = [&MAGIC[..], &FORMAT.to_be_bytes(), &serial.to_be_bytes(), &length.to_be_bytes()].concat();
+    let hash = blake3::Hasher::new().update(&head).update(memo).update(cluster.trim().as_bytes()).finalize();
+    [&head, &hash.as_bytes()[..16], memo].concat()
+}
+
+fn read(path: &Path, cluster: &str) -> Result<(u64, Memo), Fault> {
+    match gms_text::open_plain(path).and_then(|file| gms_text::bytes_from(file, gms_text::limits::TEXT)) {
+        Ok(bytes) => parse(&bytes, cluster),
+        Err(error) if error.kind() == ErrorKind::NotFound => Err(Fault::Missing),
+        Err(error) => Err(Fault::Unreadable(error.to_string())),
+    }
+}
+
+fn parse(bytes: &[u8], cluster: &str) -> Result<(u64, Memo), Fault> {
+    let (format, rest) =
+        bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk).ok_or(Fault::Damaged)?;
+    if u32::from_be_bytes(*format) > FORMAT {
+        return Err(Fault::Format(u32::from_be_bytes(*format)));
+    }
+    let whole = || {
+        let (serial, rest) = rest.split_first_chunk()?;
+        let (serial, length) = (u64::from_be_bytes(*serial), u32::from_be_bytes(*rest.first_chunk()?));
+        let memo = bytes.get(HEAD_BYTES..)?.get(..usize::try_from(length).ok()?)?;
+        Some((serial, Memo::decode(memo).filter(|_| bytes.starts_with(&encode(cluster, serial, memo)))?))
+    };
+    whole().ok_or(Fault::Damaged)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Timing;
+    use crate::token::Token;
+    use crate::wire::WireVersion;
+
+    fn memo(token: u64) -> Memo {
+        let timing = Timing::default();
+        Memo {
+            token: Token(token),
+            rest: timing.removal_silence(),
+            timing,
+            wire: WireVersion::COMMON,
+            schedules: None,
+        }
+    }
+
+    #[test]
+    fn every_cut_and_wrong_byte_is_noticed() {
+        let good = encode("test", 7, &memo(9).encode());
+        assert_eq!((parse(&good, "test"), parse(&good, "other")), (Ok((7, memo(9))), Err(Fault::Damaged)));
+        for place in 0..good.len() {
+            let mut wrong = good.clone();
+            wrong[place] ^= 1;
+            assert!(parse(&good[..place], "test").is_err() && parse(&wrong, "test").is_err(), "{place}");
+        }
+    }
+
+    #[test]
+    fn one_damaged_copy_loses_nothing_and_is_written_first() {
+        for name in NAMES {
+            let dir = std::env::temp_dir().join(format!("gms-{name}-{}", std::process::id()));
+            std::fs::create_dir_all(&dir).unwrap();
+            let (mut files, none) = MemoFiles::open(&dir, "test");
+            [1, 2].into_iter().for_each(|token| files.write(&memo(token), || ()).unwrap());
+            assert!(none.is_none() && std::fs::metadata(dir.join(name)).unwrap().len() >= RESERVED as u64);
+            std::fs::write(dir.join(name), "gms memo").unwrap();
+            let (mut files, stored) = MemoFiles::open(&dir, "test");
+            assert_eq!(stored, Some(memo(2)));
+            files.write(&memo(3), || assert_eq!(read(&dir.join(name), "test"), Ok((3, memo(3))))).unwrap();
+            std::fs::remove_dir_all(dir).unwrap();
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! What version 3 adds to job state and records.
+//!
+//! A value keeps the bytes of version 2, whose readers ignore what follows. Then come *fields*: a tag, a length and
+//! a value each. A build passes those of a job that it doesn't know on untouched, so a new one needs no new version.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::model::job::{JobUpdate, Notice, Outcome, Progress, RoleMark, Run};
+
+use super::decode::{read_value, value_bytes};
+
+/// Room for a job's row with all its fields.
+pub(crate) const JOB_ROW_BYTES_MAX: usize = 1_536;
+
+const REVISION: u8 = 1;
+const PAUSED: u8 = 2;
+const REQUESTED: u8 = 3;
+const GAP: u8 = 4;
+const ACKNOWLEDGED: u8 = 5;
+const EARLIER: u8 = 6;
+const RETRY: u8 = 7;
+const SUCCEEDED: u8 = 8;
+const NOTICES: u8 = 9;
+const RUNNING: u8 = 10;
+const LAST: u8 = 11;
+const RAN_ON: u8 = 12;
+
+const UPDATE_NOTICED: u8 = 1;
+const UPDATE_ORDER: u8 = 2;
+
+/// A value that a record carries as a numbered extension of at most 64 bytes.
+pub(crate) trait Extension: Serialize + DeserializeOwned {
+    const NUMBER: u8;
+}
+
+/// The number of the extension that sums a member's memo up.
+pub(crate) const MEMO_SUMMARY: u8 = 3;
+/// The number of the extension that says what a member has synced.
+pub(crate) const STORAGE: u8 = 4;
+
+pub(crate) fn read_extension<T: Extension>(extensions: &[(u8, Vec<u8>)]) -> Option<T> {
+    let (_, bytes) = extensions.iter().find(|(number, _)| *number == T::NUMBER)?;
+    Some(read_value(bytes)?.0)
+}
+
+pub(crate) fn write_extension<T: Extension>(extensions: &mut Vec<(u8, Vec<u8>)>, value: Option<&T>) {
+    let place = extensions.iter().position(|(number, _)| *number == T::NUMBER);
+    // Requests stay at the end. Another order would look like a new record.
+    extensions.splice(place.map_or(0..0, |at| at..at + 1), value.map(|it| (T::NUMBER, value_bytes(it))));
+}
+
+/// What version 2 lacks of a run.
+type Details = (bool, u32, u32, u64, u64);
+
+const fn details(run: Run) -> Details {
+    (run.is_manual, run.failures, run.stops, run.started_ms, run.ended_ms)
+}
+
+const fn with_details(run: Run, (is_manual, failures, stops, started_ms, ended_ms): Details) -> Run {
+    Run { is_manual, failures, stops, started_ms, ended_ms, ..run }
+}
+
+fn write_field(bytes: &mut Vec<u8>, tag: u8, value: Option<impl Serialize>) {
+    let Some(value) = value.map(|value| value_bytes(&value)) else { return };
+    bytes.extend([tag, u8::try_from(value.len()).expect("no field is that long")]);
+    bytes.extend(value);
+}
+
+/// Each field's tag, and all its bytes.
+fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
+    std::iter::from_fn(move || {
+        let [tag, length] = *bytes.first_chunk()?;
+        let (field, rest) = bytes.split_at_checked(2 + usize::from(length))?;
+        bytes = rest;
+        Some((tag, field))
+    })
+}
+
+fn value_of<T: DeserializeOwned>(field: &[u8]) -> Option<T> {
+    Some(read_value(&field[2..])?.0)
+}
+
+/// The state as version 2 can say it.
+pub(super) fn plain_mark(mark: &RoleMark) -> RoleMark {
+    let mut plain = mark.clone();
+    let last = plain.progress.as_mut().and_then(|progress| progress.last.as_mut());
+    if let Some((_, outcome @ Outcome::Missed)) = last {
+        *outcome = Outcome::Interrupted;
+    }
+    plain
+}
+
+//= docs/protocol.md#wr-20
+pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
+    if let Some(it) = &mark.progress {
+        let notices: Vec<Notice> = it.notices.into_iter().flatten().collect();
+        write_field(bytes, REVISION, (it.revision > it.version).then_some(it.revision));
+        write_field(bytes, PAUSED, it.paused_ms);
+        write_field(bytes, REQUESTED, it.requested_ms);
+        write_field(bytes, GAP, it.gap);
+        write_field(bytes, ACKNOWLEDGED, it.is_acknowledged.then_some(true));
+        write_field(bytes, EARLIER, it.earlier.map(|(run, outcome)| (run, outcome, details(run))));
+        write_field(bytes, RETRY, it.retry);
+        write_field(bytes, SUCCEEDED, it.succeeded_ms);
+        write_field(bytes, NOTICES, (it.notices_made > 0).then_some((it.notices_made, notices)));
+        write_field(bytes, RUNNING, it.running.map(details));
+        write_field(bytes, LAST, it.last.map(|(run, outcome)| (outcome, details(run))));
+    }
+    write_field(bytes, RAN_ON, mark.ran_on.as_ref());
+    bytes.extend(&mark.unknown);
+}
+
+pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
+    mark.progress.iter_mut().for_each(|progress| progress.has_orders = true);
+    for (tag, field) in fields(bytes) {
+        match (tag, &mut mark.progress) {
+            (RAN_ON, _) => mark.ran_on = value_of(field),
+            (REVISION..=LAST, Some(progress)) => drop(read_progress_field(progress, tag, field)),
+            _ => mark.unknown.extend(field),
+        }
+    }
+}
+
+fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
+    match tag {
+        REVISION => it.revision = it.version.max(value_of(field)?),
+        PAUSED => it.paused_ms = value_of(field),
+        REQUESTED => it.requested_ms = value_of(field),
+        GAP => it.gap = value_of(field),
+        ACKNOWLEDGED => it.is_acknowledged = value_of(field)?,
+        EARLIER => {
+            it.earlier = value_of(field).map(|(run, outcome, more)| (with_details(run, more), outcome))
+        }
+        RETRY => it.retry = value_of(field),
+        SUCCEEDED => it.succeeded_ms = value_of(field),
+        NOTICES => {
+            let (made, notices): (u32, Vec<Notice>) = value_of(field)?;
+            (it.notices_made, it.notices) = (made, std::array::from_fn(|place| notices.get(place).copied()));
+        }
+        RUNNING => it.running = Some(with_details(it.running?, value_of(field)?)),
+        _ => {
+            let (outcome, more) = value_of(field)?;
+            it.last = Some((with_details(it.last?.0, more), outcome));
+        }
+    }
+    Some(())
+}
+
+pub(super) fn write_update_fields(bytes: &mut Vec<u8>, update: &JobUpdate) {
+    write_field(
+        bytes,
+        UPDATE_NOTICED,
+        update.entry.map(|entry| entry.noticed).filter(|noticed| *noticed > 0),
+    );
+    write_field(bytes, UPDATE_ORDER, update.order);
+}
+
+pub(super) fn read_update_fields(update: &mut JobUpdate, bytes: &[u8]) {
+    for (tag, field) in fields(bytes) {
+        match (tag, &mut update.entry) {
+            (UPDATE_NOTICED, Some(entry)) => entry.noticed = value_of(field).unwrap_or(0),
+            (UPDATE_ORDER, _) => update.order = value_of(field),
+            _ => {}
+        }
+    }
+}
