@@ -45,6 +45,33 @@ pub struct Progress {
     pub missed: u64,
     /// How many slots were started and given up.
     pub interrupted: u64,
+    /// Grows with each change of any field. Absent below wire version 3, as are all that follow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// Since when the job is paused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused_ms: Option<u64>,
+    /// When an operator asked for a run that has not started yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requested_ms: Option<u64>,
+    /// Times that may or may not have run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gap: Option<Gap>,
+    /// True if an operator has acknowledged the last result.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<bool>,
+    /// Takes the place of `last` after a gap or a pause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<Run>,
+    /// Why `running` waits, and until when.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<Retry>,
+    /// When a run last succeeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub succeeded_ms: Option<u64>,
+    /// The failures that no owner has reported yet, oldest first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notices: Option<Vec<Notice>>,
 }
 
 /// One attempt at one scheduled time.
@@ -59,13 +86,70 @@ pub struct Run {
     pub token: u64,
     /// How many slots were missed just before this one.
     pub missed: u32,
-    /// `exited`, `timed_out` or `interrupted`.
+    /// `exited`, `timed_out`, `interrupted`, or `missed` if it was too late to start.
     pub outcome: Option<String>,
     /// The exit code, if it has exited.
     pub exit_code: Option<i32>,
+    /// True if an operator asked for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manual: Option<bool>,
+    /// How many earlier attempts failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures: Option<u32>,
+    /// How many earlier attempts were stopped as planned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stops: Option<u32>,
+    /// When the cluster granted this attempt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_ms: Option<u64>,
+    /// When the cluster learned of its end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended_ms: Option<u64>,
+}
+
+/// Scheduled times of which a new cluster can't tell whether they ran. They never run.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Gap {
+    /// The first such time.
+    pub from_ms: u64,
+    /// The end of the span.
+    pub until_ms: u64,
+}
+
+/// A failed attempt that is to be repeated.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Retry {
+    /// When the next attempt is due.
+    pub at_ms: u64,
+    /// How the last one ended: `exited` or `timed_out`.
+    pub outcome: String,
+    /// Its exit code.
+    pub exit_code: Option<i32>,
+}
+
+/// A failure that somebody should hear of.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Notice {
+    /// Counts the job's notices, from 1.
+    pub number: u32,
+    /// The scheduled time. Missed times are this one or lie just before it.
+    pub slot_ms: u64,
+    /// The last attempt, or 0 for missed times.
+    pub attempt: u32,
+    /// `exited`, `timed_out`, `interrupted` or `missed`.
+    pub outcome: String,
+    /// The exit code, if it has exited.
+    pub exit_code: Option<i32>,
+    /// How many failures or missed times it stands for.
+    pub count: u32,
 }
 
 /// One step of a schedule. Give `start_ms`, or `outcome`, or only `next_ms`.
+///
+/// `stopped` and the fields from `manual` on need a progress that has a `revision`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -81,8 +165,20 @@ pub struct Entry {
     pub missed: u32,
     /// The next slot.
     pub next_ms: Option<u64>,
-    /// Ends the run as `exited`, `timed_out` or `interrupted`.
+    /// Ends the run as `exited`, `timed_out` or `interrupted`. `stopped` ends only the attempt, at no cost.
     pub outcome: Option<String>,
     /// The exit code, with `exited`.
     pub exit_code: Option<i32>,
+    /// True, with only `start_ms`: starts the run that an operator has asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manual: Option<bool>,
+    /// True, with `start_ms`: counts that slot as missed instead of starting it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub skip: Option<bool>,
+    /// With `outcome`: keeps the run open, and has it repeated after this long.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry_after_ms: Option<u64>,
+    /// The notices up to this number are delivered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub noticed: Option<u32>,
 }

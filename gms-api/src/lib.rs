@@ -51,7 +51,7 @@ mod values;
 mod view;
 mod writes;
 
-pub use candidates::{Entry, Progress, Report, Run};
+pub use candidates::{Entry, Gap, Notice, Progress, Report, Retry, Run};
 pub use claims::{
     Claim, ClaimQuery, ClaimRequest, ClientTurn, Proof, ProofRequest, Released, TurnId, TurnsRequest,
 };

@@ -12,7 +12,7 @@ use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::view::View;
 use gms_core::wire::WireVersion;
 use gms_core::{
-    ClaimError, ClientClaim, CommandError, ForgetError, Gms, MoveError, SeedsError, Stats, Token,
+    AskError, ClaimError, ClientClaim, CommandError, ForgetError, Gms, MoveError, SeedsError, Stats, Token,
 };
 use tokio::time::timeout;
 
@@ -54,6 +54,8 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError>;
     /// The turn in which work on a role may run here now.
     async fn active_turn(&self, role: &str) -> Option<Token>;
+    /// Puts a question to another member.
+    async fn ask(&self, member: MemberId, question: Vec<u8>, time: Duration) -> Result<Vec<u8>, AskError>;
     /// Leaves; returns when the member stopped.
     async fn leave(&self) -> StopReason;
 }
@@ -122,6 +124,10 @@ impl Control for Gms {
 
     async fn active_turn(&self, role: &str) -> Option<Token> {
         Self::active_turn(self, role).await
+    }
+
+    async fn ask(&self, member: MemberId, question: Vec<u8>, time: Duration) -> Result<Vec<u8>, AskError> {
+        Self::ask(self, member, question, time).await
     }
 
     async fn leave(&self) -> StopReason {

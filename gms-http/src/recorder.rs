@@ -113,7 +113,9 @@ impl Recorder {
     ) -> std::io::Result<(oneshot::Sender<()>, JoinHandle<()>)> {
         let (wanted, mut unwanted) = oneshot::channel();
         let mut start = Some(clock::wall());
+        let answer = self.runs.answer(&self.gms);
         let work = async move {
+            tokio::spawn(answer);
             while let Some(stamped) = tokio::select! {
                 biased;
                 next = events.next_stamped() => next,

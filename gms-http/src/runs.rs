@@ -3,15 +3,41 @@
 mod folder;
 mod store;
 
+use std::cmp::Reverse;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::StatusCode;
 use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
+use gms_core::member::MemberId;
+use gms_core::roles::label;
+use gms_core::{AskError, Gms};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
 
+use crate::app::in_time;
 use crate::control::Control;
 use crate::problem::Problem;
 pub(crate) use store::Store;
+
+/// How long a host of the job may take to answer.
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// Up to this size, the other members are asked too: they may have had the job before.
+const SMALL_CLUSTER: usize = 16;
+/// Those may have no HTTP interface, and never answer.
+const OTHERS_MAX: Duration = Duration::from_millis(500);
+/// Anyone may ask for a list, so it must not cause questions without bound.
+const ASKED_MAX: usize = 64;
+
+/// What one member asks another. The answer is JSON too.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "ask", rename_all = "snake_case")]
+enum Question {
+    Runs { role: String },
+    Output { role: String, id: String },
+}
 
 /// A member's access to the runs of the whole cluster.
 #[derive(Clone)]
@@ -35,20 +61,110 @@ impl RunKeeper {
         run
     }
 
+    /// Fetches the newest run that `is_wanted`, if its host answers.
+    pub async fn find(&self, role: &str, is_wanted: impl Fn(&PastRun) -> bool) -> Option<RunOutput> {
+        let run = self.list(role).await.ok()?.runs.into_iter().find(is_wanted)?;
+        self.output(role, &(&run).into()).await.ok()
+    }
+
+    /// Answers the other members until `gms` stops. It holds no handle, which would keep the member alive.
+    pub fn answer(&self, gms: &Gms) -> impl Future<Output = ()> + use<> {
+        let (store, mut questions) = (self.store.clone(), gms.questions());
+        async move {
+            while let Some(question) = questions.recv().await {
+                let answer = match serde_json::from_slice(&question.bytes) {
+                    Ok(Question::Runs { role }) => serde_json::to_vec(&store.list(&role)),
+                    Ok(Question::Output { role, id }) => serde_json::to_vec(&store.output(&role, &id)),
+                    // A later release asks for something else.
+                    Err(_) => continue,
+                };
+                let _ = question.answer(answer.expect("all keys are text"));
+            }
+        }
+    }
+
     pub(crate) async fn list(&self, role: &str) -> Result<Runs, Problem> {
-        let mut all = Runs::default();
+        let (mut all, mut asking) = (Runs::default(), JoinSet::new());
         (all.role, all.runs) = (role.into(), self.store.list(role));
-        all.runs.reverse();
+        let view = in_time(self.control.status()).await?.view;
+        if let Some(view) = &view {
+            let ran_on = view.role_mark(role).and_then(|mark| mark.ran_on);
+            let candidates: Vec<_> =
+                view.candidacies(role).into_iter().map(|(member, _)| member.id).collect();
+            let mut others = Vec::new();
+            for member in view.members().iter().map(|it| &it.member).filter(|it| it.name != self.name) {
+                let ran_last = ran_on.as_ref() == Some(&member.name);
+                let is_host = ran_last || candidates.contains(&member.id);
+                if is_host || view.members().len() <= SMALL_CLUSTER {
+                    others.push((!ran_last, member.id, member.name.clone(), is_host));
+                }
+            }
+            others.sort_unstable();
+            for (_, id, name, is_host) in others.into_iter().take(ASKED_MAX) {
+                let (keeper, question) = (self.clone(), Question::Runs { role: role.into() });
+                let time = if is_host { ANSWER_MAX } else { OTHERS_MAX };
+                asking.spawn(async move {
+                    (name, is_host, keeper.ask::<Vec<PastRun>>(id, &question, time).await)
+                });
+            }
+            all.down.extend(ran_on.filter(|name| view.members().iter().all(|it| it.member.name != *name)));
+        }
+        for (name, is_host, answer) in asking.join_all().await {
+            match answer {
+                Ok(runs) => all.runs.extend(runs),
+                Err(_) => all.silent.extend(is_host.then_some(name)),
+            }
+        }
+        if all.runs.is_empty()
+            && view.is_some_and(|view| view.role(role).is_none() && view.role_mark(role).is_none())
+        {
+            let detail = format!("there is no job {}: gms roles lists the jobs", label(role));
+            return Err(Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_role"));
+        }
+        // The hosts' clocks may differ, but tokens grow.
+        all.runs.sort_by_key(|run| Reverse((run.token, run.slot_ms, run.attempt)));
+        all.silent.sort_unstable();
         Ok(all)
     }
 
     pub(crate) async fn output(&self, role: &str, request: &OutputRequest) -> Result<RunOutput, Problem> {
-        self.store.output(role, &request.id).ok_or_else(|| {
-            let detail =
-                format!("{} does not keep that run: gms roles logs lists those there are", request.member);
+        let OutputRequest { member: name, id, .. } = request;
+        let kept = if let Some(own) = self.store.output(role, id) {
+            Some(own)
+        } else if *name == self.name {
+            None
+        } else {
+            let view = in_time(self.control.status()).await?.view;
+            let member = view.iter().flat_map(|view| view.members()).find(|it| it.member.name == *name);
+            let member = member.ok_or_else(|| unreachable(name, AskError::NoSuchMember))?.member.id;
+            let question = Question::Output { role: role.into(), id: id.clone() };
+            self.ask(member, &question, ANSWER_MAX).await.map_err(|error| unreachable(name, error))?
+        };
+        kept.ok_or_else(|| {
+            let detail = format!("{name} does not keep that run: gms roles logs lists those there are");
             Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_run")
         })
     }
+
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        id: MemberId,
+        question: &Question,
+        time: Duration,
+    ) -> Result<T, AskError> {
+        let question = serde_json::to_vec(question).expect("all keys are text");
+        // An answer that makes no sense is as good as none.
+        serde_json::from_slice(&self.control.ask(id, question, time).await?).map_err(|_| AskError::TimedOut)
+    }
+}
+
+fn unreachable(name: &str, error: AskError) -> Problem {
+    let why = match error {
+        AskError::NoSuchMember => "it is down: try again when it is back".into(),
+        error => format!("{error}: ask that member itself with --at"),
+    };
+    let detail = format!("the output is on {name}, but {why}");
+    Problem::new(StatusCode::GATEWAY_TIMEOUT, detail).with_code("host_unreachable")
 }
 
 impl fmt::Debug for RunKeeper {

@@ -1,6 +1,7 @@
 //! A member that is none, for tests and for the fuzz target `http`.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use gms_api::testing::{alone, sample};
@@ -11,7 +12,9 @@ use gms_core::member::MemberId;
 use gms_core::roles::MoveRefusal;
 use gms_core::seeds::{RecoveryRefusal, SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::wire::WireVersion;
-use gms_core::{ClaimError, ClientClaim, CommandError, ForgetError, MoveError, SeedsError, Stats, Token};
+use gms_core::{
+    AskError, ClaimError, ClientClaim, CommandError, ForgetError, MoveError, SeedsError, Stats, Token,
+};
 use serde_json::json;
 
 use crate::app::{App, Extras};
@@ -123,6 +126,10 @@ impl Control for Fake {
 
     async fn active_turn(&self, _: &str) -> Option<Token> {
         None
+    }
+
+    async fn ask(&self, _: MemberId, _: Vec<u8>, _: Duration) -> Result<Vec<u8>, AskError> {
+        Err(AskError::TimedOut)
     }
 
     async fn leave(&self) -> StopReason {

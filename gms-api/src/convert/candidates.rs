@@ -3,7 +3,7 @@
 use gms_core::Token;
 use gms_core::roles::{self, Action, Outcome, Unfit};
 
-use crate::{Entry, Progress, Report, Run};
+use crate::{Entry, Gap, Notice, Progress, Report, Retry, Run};
 
 /// A client's report, unless it has an unknown word.
 pub fn read_report(report: Report) -> Option<roles::Report> {
@@ -16,21 +16,42 @@ pub fn read_report(report: Report) -> Option<roles::Report> {
     Some(read)
 }
 
+/// The outcome with which an entry ends only the attempt.
+const STOPPED: &str = "stopped";
+
 /// A client's entry, unless its fields contradict each other.
 pub fn read_entry(entry: &Entry) -> Option<roles::Entry> {
-    let action = match (entry.start_ms, &entry.outcome) {
-        (Some(slot_ms), _) => Action::Start { slot_ms, missed: entry.missed, next_ms: entry.next_ms },
-        (None, Some(word)) => Action::End(read_outcome(word, entry.exit_code)?),
-        (None, None) => Action::Announce(entry.next_ms),
+    let Entry { missed, next_ms, .. } = *entry;
+    let action = match (entry.start_ms, entry.outcome.as_deref()) {
+        (Some(slot_ms), _) if entry.manual.is_some() => Action::Manual { slot_ms },
+        (Some(slot_ms), _) if entry.skip.is_some() => Action::Skip { slot_ms, missed, next_ms },
+        (Some(slot_ms), _) => Action::Start { slot_ms, missed, next_ms },
+        (None, Some(STOPPED)) => Action::Stop,
+        (None, Some(word)) => {
+            let outcome = read_outcome(word, entry.exit_code).filter(|it| *it != Outcome::Missed)?;
+            let retry = |after| Action::Retry(roles::Retry::new(after, outcome));
+            entry.retry_after_ms.map_or(Action::End(outcome), retry)
+        }
+        (None, None) => Action::Announce(next_ms),
     };
-    let read = roles::Entry::new(Token(entry.token), Token(entry.after), action);
-    (Entry::from(read) == *entry).then_some(read)
+    let mut read = roles::Entry::new(Token(entry.token), Token(entry.after), action);
+    read.noticed = entry.noticed.unwrap_or(0);
+    (Entry::from(read) == Entry { noticed: entry.noticed.and_then(given), ..entry.clone() }).then_some(read)
 }
 
 fn read_outcome(word: &str, exit_code: Option<i32>) -> Option<Outcome> {
-    let mut known =
-        [Outcome::TimedOut, Outcome::Interrupted].into_iter().chain(exit_code.map(Outcome::Exited));
-    known.find(|outcome| outcome.code() == word)
+    let known = [Outcome::TimedOut, Outcome::Interrupted, Outcome::Missed];
+    known.into_iter().chain(exit_code.map(Outcome::Exited)).find(|outcome| outcome.code() == word)
+}
+
+/// A slot is closed even if a later release has a new word for how.
+fn read_any_outcome(word: &str, exit_code: Option<i32>) -> Outcome {
+    read_outcome(word, exit_code).unwrap_or(Outcome::Interrupted)
+}
+
+/// Leaves a default out. A member of 0.1.2 refuses an entry with a field that it does not know.
+fn given<T: Default + PartialEq>(value: T) -> Option<T> {
+    (value != T::default()).then_some(value)
 }
 
 impl From<roles::Report> for Report {
@@ -42,13 +63,25 @@ impl From<roles::Report> for Report {
 
 impl From<roles::Entry> for Entry {
     fn from(entry: roles::Entry) -> Self {
-        let bare = Self { token: entry.turn.0, after: entry.after.0, ..Self::default() };
+        let (token, after, noticed) = (entry.turn.0, entry.after.0, given(entry.noticed));
+        let bare = Self { token, after, noticed, ..Self::default() };
+        let ended = |end: Outcome| Self {
+            outcome: Some(end.code().into()),
+            exit_code: end.exit_code(),
+            ..bare.clone()
+        };
         match entry.action {
             Action::Announce(next_ms) => Self { next_ms, ..bare },
             Action::Start { slot_ms, missed, next_ms } => {
                 Self { start_ms: Some(slot_ms), missed, next_ms, ..bare }
             }
-            Action::End(end) => Self { outcome: Some(end.code().into()), exit_code: end.exit_code(), ..bare },
+            Action::Skip { slot_ms, missed, next_ms } => {
+                Self { start_ms: Some(slot_ms), missed, next_ms, skip: Some(true), ..bare }
+            }
+            Action::Manual { slot_ms } => Self { start_ms: Some(slot_ms), manual: Some(true), ..bare },
+            Action::End(end) => ended(end),
+            Action::Retry(retry) => Self { retry_after_ms: Some(retry.at_ms), ..ended(retry.outcome) },
+            Action::Stop => Self { outcome: Some(STOPPED.into()), ..bare },
             _ => bare,
         }
     }
@@ -56,40 +89,93 @@ impl From<roles::Entry> for Entry {
 
 impl From<roles::Progress> for Progress {
     fn from(progress: roles::Progress) -> Self {
-        let roles::Progress { from_ms, next_ms, finished, missed, interrupted, .. } = progress;
-        let write = |run: roles::Run, outcome: Option<Outcome>| Run {
-            slot_ms: run.slot_ms,
-            attempt: run.attempt,
-            token: run.turn.0,
-            missed: run.missed,
-            outcome: outcome.map(|outcome| outcome.code().into()),
-            exit_code: outcome.and_then(Outcome::exit_code),
-        };
-        let running = progress.running.map(|run| write(run, None));
-        let last = progress.last.map(|(run, outcome)| write(run, Some(outcome)));
-        Self { version: progress.version.0, from_ms, next_ms, running, last, finished, missed, interrupted }
+        let ended = |(run, outcome)| write_run(run, Some(outcome));
+        let notices = progress.notices.into_iter().flatten().map(|it| Notice {
+            number: it.number,
+            slot_ms: it.slot_ms,
+            attempt: it.attempt,
+            outcome: it.outcome.code().into(),
+            exit_code: it.outcome.exit_code(),
+            count: it.count,
+        });
+        Self {
+            version: progress.version.0,
+            from_ms: progress.from_ms,
+            next_ms: progress.next_ms,
+            running: progress.running.map(|run| write_run(run, None)),
+            last: progress.last.map(ended),
+            finished: progress.finished,
+            missed: progress.missed,
+            interrupted: progress.interrupted,
+            revision: progress.has_orders.then_some(progress.revision.0),
+            paused_ms: progress.paused_ms,
+            requested_ms: progress.requested_ms,
+            gap: progress.gap.map(|gap| Gap { from_ms: gap.from_ms, until_ms: gap.until_ms }),
+            acknowledged: given(progress.is_acknowledged),
+            earlier: progress.earlier.map(ended),
+            retry: progress.retry.map(|it| Retry {
+                at_ms: it.at_ms,
+                outcome: it.outcome.code().into(),
+                exit_code: it.outcome.exit_code(),
+            }),
+            succeeded_ms: progress.succeeded_ms,
+            notices: given(notices.collect()),
+        }
     }
 }
 
 impl From<Progress> for roles::Progress {
     fn from(told: Progress) -> Self {
+        let ended = |run: Run| {
+            (read_run(&run), read_any_outcome(run.outcome.as_deref().unwrap_or(""), run.exit_code))
+        };
         let mut read = Self::default();
         (read.version, read.from_ms, read.next_ms) = (Token(told.version), told.from_ms, told.next_ms);
         (read.finished, read.missed, read.interrupted) = (told.finished, told.missed, told.interrupted);
+        (read.revision, read.has_orders) =
+            (Token(told.revision.unwrap_or(told.version)), told.revision.is_some());
+        (read.paused_ms, read.requested_ms, read.succeeded_ms) =
+            (told.paused_ms, told.requested_ms, told.succeeded_ms);
+        read.is_acknowledged = told.acknowledged == Some(true);
         read.running = told.running.as_ref().map(read_run);
-        read.last = told.last.map(|run| {
-            // The slot is closed even if a later release has a new word for how.
-            let outcome = run.outcome.as_ref().and_then(|word| read_outcome(word, run.exit_code));
-            (read_run(&run), outcome.unwrap_or(Outcome::Interrupted))
+        (read.last, read.earlier) = (told.last.map(ended), told.earlier.map(ended));
+        read.retry =
+            told.retry.map(|it| roles::Retry::new(it.at_ms, read_any_outcome(&it.outcome, it.exit_code)));
+        read.gap = told.gap.map(|told| {
+            let mut gap = roles::Gap::default();
+            (gap.from_ms, gap.until_ms) = (told.from_ms, told.until_ms);
+            gap
         });
+        for (place, it) in read.notices.iter_mut().zip(told.notices.into_iter().flatten()) {
+            let outcome = read_any_outcome(&it.outcome, it.exit_code);
+            *place = Some(roles::Notice::new(it.number, it.slot_ms, it.attempt, outcome, it.count));
+        }
         read
+    }
+}
+
+fn write_run(run: roles::Run, outcome: Option<Outcome>) -> Run {
+    Run {
+        slot_ms: run.slot_ms,
+        attempt: run.attempt,
+        token: run.turn.0,
+        missed: run.missed,
+        outcome: outcome.map(|outcome| outcome.code().into()),
+        exit_code: outcome.and_then(Outcome::exit_code),
+        manual: given(run.is_manual),
+        failures: given(run.failures),
+        stops: given(run.stops),
+        started_ms: given(run.started_ms),
+        ended_ms: given(run.ended_ms),
     }
 }
 
 fn read_run(run: &Run) -> roles::Run {
     let mut read = roles::Run::default();
     (read.slot_ms, read.attempt) = (run.slot_ms, run.attempt);
-    (read.turn, read.missed) = (Token(run.token), run.missed);
+    (read.turn, read.missed, read.is_manual) = (Token(run.token), run.missed, run.manual == Some(true));
+    (read.failures, read.stops) = (run.failures.unwrap_or(0), run.stops.unwrap_or(0));
+    (read.started_ms, read.ended_ms) = (run.started_ms.unwrap_or(0), run.ended_ms.unwrap_or(0));
     read
 }
 
@@ -105,11 +191,36 @@ mod tests {
             Action::Announce(Some(5)),
             Action::End(Outcome::Exited(3)),
             Action::End(Outcome::TimedOut),
+            Action::Manual { slot_ms: 5 },
+            Action::Skip { slot_ms: 5, missed: 1, next_ms: None },
+            Action::Retry(roles::Retry::new(7, Outcome::Exited(3))),
+            Action::Stop,
         ] {
             let entry = roles::Entry::new(Token(1), Token(2), action);
             assert_eq!(read_entry(&entry.into()), Some(entry));
             let wrong = Entry { outcome: Some("exited".into()), exit_code: None, ..entry.into() };
             assert_eq!(read_entry(&wrong), None);
+        }
+    }
+
+    #[test]
+    fn old_actions_have_only_old_fields() {
+        let entry = Entry::from(roles::Entry::new(Token(1), Token(2), Action::End(Outcome::Exited(0))));
+        let old = r#"{"token":1,"after":2,"start_ms":null,"missed":0,"next_ms":null,"outcome":"exited","exit_code":0}"#;
+        assert_eq!(serde_json::to_string(&entry).unwrap(), old);
+    }
+
+    #[test]
+    fn a_client_reads_the_whole_progress() {
+        let run = r#"{"slot_ms":1,"attempt":2,"token":3,"missed":4,"outcome":"missed","exit_code":null,
+            "manual":true,"failures":5,"stops":6,"started_ms":7,"ended_ms":8}"#;
+        let old = r#""version":1,"from_ms":2,"next_ms":3,"finished":4,"missed":5,"interrupted":6"#;
+        let new = r#""revision":7,"paused_ms":8,"requested_ms":9,"gap":{"from_ms":1,"until_ms":2},
+            "acknowledged":true,"retry":{"at_ms":1,"outcome":"timed_out"},"succeeded_ms":3,
+            "notices":[{"number":1,"slot_ms":2,"attempt":3,"outcome":"exited","exit_code":4,"count":5}]"#;
+        for json in [format!("{{{old}}}"), format!(r#"{{{old},{new},"last":{run},"earlier":{run}}}"#)] {
+            let told: Progress = serde_json::from_str(&json).unwrap();
+            assert_eq!(Progress::from(roles::Progress::from(told.clone())), told);
         }
     }
 }

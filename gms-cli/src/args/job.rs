@@ -24,6 +24,21 @@ pub(crate) struct ScheduleArgs {
     /// Stop a run that takes longer than this [default: never]
     #[arg(long, env = "GMS_RUN_TIMEOUT", value_name = "TIME", value_parser = some_time, hide_short_help = true)]
     pub(crate) run_timeout: Option<Duration>,
+    /// Repeat a run that fails or times out so many times, on another host if there is one
+    #[arg(long, env = "GMS_RETRIES", value_name = "N", default_value = "0", value_parser = value_parser!(u32).range(..=1000), hide_short_help = true)]
+    pub(crate) retries: u32,
+    /// Pause before the first retry; it doubles each time, up to an hour [default: 10s]
+    #[arg(long, env = "GMS_RETRY_DELAY", value_name = "TIME", value_parser = some_time, hide_short_help = true)]
+    pub(crate) retry_delay: Option<Duration>,
+    /// Count a time as missed instead of starting it later than this [default: never]
+    #[arg(long, env = "GMS_START_WITHIN", value_name = "TIME", value_parser = some_time, hide_short_help = true)]
+    pub(crate) start_within: Option<Duration>,
+    /// Shell command that one host runs for each failed, timed-out, interrupted or missed run
+    ///
+    /// It gets the end of the output on stdin, and GMS_JOB, GMS_SCHEDULED_AT, GMS_OUTCOME and GMS_EXIT_CODE.
+    /// It is tried again if it fails or takes more than 30s.
+    #[arg(long, env = "GMS_ON_FAILURE", value_name = "COMMAND", value_parser = notice_command, hide_short_help = true)]
+    pub(crate) on_failure: Option<String>,
     /// Don't repeat a scheduled run whose host failed
     ///
     /// By default the next owner starts it again, up to three attempts in all.
@@ -74,4 +89,8 @@ fn shell_command(text: &str) -> Result<String, String> {
     } else {
         Ok(text.into())
     }
+}
+
+fn notice_command(text: &str) -> Result<String, String> {
+    shell_command(text).map_err(|_| "an empty command would tell nobody: write a command".into())
 }

@@ -31,9 +31,9 @@ Examples:
     gms roles
 
 The program finds GMS_ROLE, GMS_TOKEN and GMS_MEMBER_TIMEOUT_MS in its
-environment, and with a schedule GMS_SCHEDULED_AT and GMS_ATTEMPT. It gets
-SIGTERM when it should hand over, and SIGKILL when its time is over, even if gms
-is frozen. gms passes SIGQUIT, SIGUSR1 and SIGUSR2 on to it.";
+environment, and with a schedule GMS_SCHEDULED_AT, GMS_ATTEMPT and GMS_MANUAL.
+It gets SIGTERM when it should hand over, and SIGKILL when its time is over, even
+if gms is frozen. gms passes SIGQUIT, SIGUSR1 and SIGUSR2 on to it.";
 
 /// Arguments of `gms lead`.
 #[derive(Args, Clone, Debug)]
@@ -107,7 +107,8 @@ pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Res
     let is_of_member =
         |flag: &str| flag == "alone" || run.get_arguments().any(|arg| arg.get_long() == Some(flag));
     let mistake = |flag: &str| match flag {
-        "time-zone" | "no-retry" | "finish-timeout" | "trust-exit-code"
+        "time-zone" | "no-retry" | "retries" | "retry-delay" | "start-within" | "on-failure"
+        | "finish-timeout" | "trust-exit-code"
             if !matches.contains_id("schedule") =>
         {
             Some(format!("--{flag} needs --schedule"))

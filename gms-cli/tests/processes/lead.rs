@@ -10,6 +10,7 @@ mod host;
 mod inherited;
 mod lock;
 mod names;
+mod notices;
 mod realtime;
 mod runs;
 pub(crate) mod scene;

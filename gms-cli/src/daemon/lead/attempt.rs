@@ -35,12 +35,13 @@ pub(super) struct Attempt {
 
 pub(super) async fn make(job: &Job, run: Run, turn: &Turn, standby: &mut Standby) -> io::Result<Attempt> {
     let variables = [
-        ("GMS_SCHEDULED_AT", format!("{:.0}", timestamp(run.slot_ms))),
+        ("GMS_SCHEDULED_AT", timestamp(run.slot_ms).to_string()),
         ("GMS_ATTEMPT", run.attempt.to_string()),
+        ("GMS_MANUAL", run.is_manual.to_string()),
     ];
     let mut past = PastRun::default();
     (past.slot_ms, past.attempt, past.token) = (run.slot_ms, run.attempt, run.turn.0);
-    past.started_ms = now_ms();
+    (past.manual, past.started_ms) = (run.is_manual, now_ms());
     // A planned handover waits for the run.
     let ended = run::once(job, standby, turn, &variables, turn.ended()).await?;
     past.ended_ms = now_ms();

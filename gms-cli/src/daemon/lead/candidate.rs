@@ -3,7 +3,8 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use gms_api::RunOutput;
+use gms_api::client::Client;
+use gms_api::{PastRun, RunOutput};
 use gms_core::roles::{Entry, Progress};
 use gms_core::{Gms, Role, Token};
 use gms_http::daemon::RunKeeper;
@@ -16,6 +17,25 @@ static KEEPER: OnceLock<RunKeeper> = OnceLock::new();
 /// Says where this process's member keeps the runs of its own jobs.
 pub(crate) fn keep_runs_in(keeper: RunKeeper) {
     let _ = KEEPER.set(keeper);
+}
+
+/// Where the runs of all hosts can be fetched.
+pub(super) enum Archive {
+    Own(RunKeeper),
+    Lent(Box<Client>),
+}
+
+impl Archive {
+    pub(super) async fn fetch(&self, role: &str, slot_ms: u64, attempt: u32) -> Option<RunOutput> {
+        let is_wanted = |run: &PastRun| (run.slot_ms, run.attempt) == (slot_ms, attempt);
+        match self {
+            Self::Own(keeper) => keeper.find(role, is_wanted).await,
+            Self::Lent(member) => {
+                let run = member.runs(role).await.ok()?.runs.into_iter().find(is_wanted)?;
+                member.run_output(role, (&run).into()).await.ok()
+            }
+        }
+    }
 }
 
 pub(super) enum Candidate<'a> {
@@ -85,7 +105,7 @@ impl Turn {
         }
     }
 
-    /// The schedule's progress, or `None` once the turn has ended.
+    /// The schedule's progress, or `None` until it is stored and once the turn has ended.
     pub(super) fn progress(&self) -> Option<Progress> {
         match self {
             Self::Own(turn, _) => turn.progress(),
@@ -93,7 +113,7 @@ impl Turn {
         }
     }
 
-    /// Waits until the progress has another version, or the turn has ended.
+    /// Waits until the progress has another revision, or the turn has ended.
     pub(super) async fn progress_changed(&self, seen: Token) {
         match self {
             Self::Own(turn, _) => turn.progress_changed(seen).await,
@@ -108,11 +128,21 @@ impl Turn {
         }
     }
 
-    /// Has the member keep a run, even if the turn has ended.
-    pub(super) async fn keep(&self, role: &str, run: RunOutput) {
+    /// Has the member keep a run, even if the turn has ended. The run gets its id and the member's name.
+    pub(super) async fn keep(&self, role: &str, kept: &mut RunOutput) {
+        let named = match self {
+            Self::Own(..) => KEEPER.get().map(|keeper| keeper.keep(role, kept.clone())),
+            Self::Lent(loan) => loan.keep(role, kept.clone()).await,
+        };
+        if let Some(run) = named {
+            kept.run = run;
+        }
+    }
+
+    pub(super) fn archive(&self) -> Option<Archive> {
         match self {
-            Self::Own(..) => _ = KEEPER.get().map(|keeper| keeper.keep(role, run)),
-            Self::Lent(loan) => loan.keep(role, run).await,
+            Self::Own(..) => KEEPER.get().cloned().map(Archive::Own),
+            Self::Lent(loan) => Some(Archive::Lent(loan.patient_member().into())),
         }
     }
 

@@ -159,6 +159,11 @@ impl Claimant {
     async fn wait_with(&mut self, mut claim: Claim, place: usize) -> Result<Loan, WaitReason> {
         let t = member_timeout(&claim);
         let member = self.members[place].client.clone().with_timeout(t);
+        let unconfirmed = *self.condition.unconfirmed();
+        if let Some(entry) = unconfirmed {
+            // It does nothing once another attempt has started.
+            let _ = member.propose(&claim.id, entry.into()).await;
+        }
         loop {
             self.answer_due = clock::now() + t / 2;
             self.note(WaitReason::of_claim(&claim));

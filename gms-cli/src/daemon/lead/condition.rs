@@ -1,9 +1,9 @@
 //! How this host and its program are doing, and the report that tells the cluster.
 
-use std::sync::OnceLock;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use gms_core::Reporter;
-use gms_core::roles::{Report, Unfit};
+use gms_core::roles::{Entry, Report, Unfit};
 use tokio::sync::watch;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -42,6 +42,7 @@ pub(super) struct Condition {
     facts: watch::Sender<Facts>,
     /// Set if this process is the member. A client follows [`Self::changes`] instead.
     pub(super) reporter: OnceLock<Reporter>,
+    unconfirmed: Mutex<Option<Entry>>,
 }
 
 impl Condition {
@@ -60,6 +61,11 @@ impl Condition {
 
     pub(super) fn report(&self) -> Report {
         self.facts.borrow().report()
+    }
+
+    /// The result of the last run, until a progress shows it. A client repeats it with each new claim.
+    pub(super) fn unconfirmed(&self) -> MutexGuard<'_, Option<Entry>> {
+        self.unconfirmed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn changes(&self) -> watch::Receiver<Facts> {

@@ -32,7 +32,7 @@ impl<'a> Journal<'a> {
             (self.role, timestamp(run.slot_ms), run.attempt, run.token);
         let (outcome, code) = (run.outcome.as_str(), run.exit_code);
         let took_ms = run.ended_ms.saturating_sub(run.started_ms);
-        info!(target: TARGET, role, run = "ended", %scheduled_at, attempt, token, outcome, code, took_ms, "a run ended here");
+        info!(target: TARGET, role, run = "ended", %scheduled_at, attempt, token, manual = flag(run.manual), outcome, code, took_ms, "a run ended here");
     }
 
     fn announce(&mut self, slot: Option<u64>) {
@@ -49,25 +49,51 @@ impl<'a> Journal<'a> {
     }
 
     pub(super) fn note(&mut self, progress: &Progress) {
-        let seen = self.seen.replace(*progress).filter(|seen| seen.from_ms == progress.from_ms);
-        if seen == Some(*progress) {
+        let before = self.seen.replace(*progress);
+        if before == Some(*progress) {
             return;
         }
         let (role, since) = (self.role, timestamp(progress.from_ms));
-        if seen.is_none() {
+        let seen = before.unwrap_or_default();
+        if before.is_none_or(|seen| seen.from_ms != progress.from_ms) {
             info!(target: TARGET, role, run = "unknown", until = %since, routine = Empty, "earlier times start no new run, and may be unknown here");
         }
-        let (seen_running, seen_last) = seen.map_or((None, None), |seen| (seen.running, seen.last));
-        if let Some((run, outcome)) = progress.last.filter(|last| Some(*last) != seen_last) {
-            self.started(run, seen_running);
+        self.orders(&seen, progress);
+        if let Some((run, outcome)) = progress.last_result().filter(|last| Some(*last) != seen.last_result())
+        {
+            self.started(run, seen.running);
             self.ended(run, outcome);
         }
         match progress.running {
-            Some(run) => self.started(run, seen_running),
-            None => self.announce(progress.next_ms),
+            Some(run) => self.started(run, seen.running),
+            None => self.announce(progress.next_ms.filter(|_| progress.paused_ms.is_none())),
+        }
+        if let Some((run, retry)) =
+            progress.running.zip(progress.retry).filter(|_| seen.retry != progress.retry)
+        {
+            let (scheduled_at, attempt, at) = (timestamp(run.slot_ms), run.attempt, timestamp(retry.at_ms));
+            let (outcome, code, manual) =
+                (retry.outcome.code(), retry.outcome.exit_code(), flag(run.is_manual));
+            warn!(target: TARGET, role, run = "retry", %scheduled_at, attempt, manual, outcome, code, %at, "a run failed, and will be tried again");
         }
         let Progress { finished, missed, interrupted, .. } = *progress;
         debug!(target: TARGET, role, run = "totals", %since, finished, missed, interrupted, "scheduled times so far");
+    }
+
+    /// Logs why times were left out.
+    fn orders(&self, seen: &Progress, progress: &Progress) {
+        let role = self.role;
+        if let Some(gap) = progress.gap.filter(|_| seen.gap != progress.gap) {
+            let (from, until) = (timestamp(gap.from_ms), timestamp(gap.until_ms));
+            warn!(target: TARGET, role, run = "gap", %from, %until, "the cluster does not know whether these times ran, and won't run them");
+        }
+        match (seen.paused_ms, progress.paused_ms) {
+            (old, Some(ms)) if old != Some(ms) => {
+                info!(target: TARGET, role, run = "paused", since = %timestamp(ms), "the job is paused until gms roles resume");
+            }
+            (Some(_), None) => info!(target: TARGET, role, run = "resumed", "the job is resumed"),
+            _ => {}
+        }
     }
 
     fn started(&self, run: Run, seen: Option<Run>) {
@@ -76,25 +102,35 @@ impl<'a> Journal<'a> {
         if run.missed > 0 && seen.is_none_or(|seen| seen.slot_ms != run.slot_ms) {
             warn!(target: TARGET, role, run = "missed", before = %scheduled_at, count = run.missed, "scheduled times were missed");
         }
-        if seen != Some(run) {
-            info!(target: TARGET, role, run = "started", %scheduled_at, attempt, token, routine = Empty, "a run started");
+        // A skipped time has no attempt, and a run that waits for the next has no turn.
+        let is_new = seen.is_none_or(|seen| (seen.slot_ms, seen.attempt) != (run.slot_ms, attempt));
+        if is_new && attempt > 0 && token > 0 {
+            info!(target: TARGET, role, run = "started", %scheduled_at, attempt, token, manual = flag(run.is_manual), routine = Empty, "a run started");
         }
     }
 
     fn ended(&self, run: Run, ended: Outcome) {
         let (role, scheduled_at, attempt, token) =
             (self.role, timestamp(run.slot_ms), run.attempt, run.turn.0);
-        let (outcome, code) = (ended.code(), ended.exit_code());
+        let (outcome, code, manual) = (ended.code(), ended.exit_code(), flag(run.is_manual));
         match ended {
+            Outcome::Missed => {
+                warn!(target: TARGET, role, run = "skipped", %scheduled_at, "a time was missed, because --start-within had passed");
+            }
             Outcome::Interrupted => {
-                warn!(target: TARGET, role, run = "interrupted", %scheduled_at, attempt, token, "a run was interrupted, and won't be repeated");
+                warn!(target: TARGET, role, run = "interrupted", %scheduled_at, attempt, token, manual, "a run was interrupted, and won't be repeated");
             }
             Outcome::Exited(0) => {
-                info!(target: TARGET, role, run = "finished", %scheduled_at, attempt, token, outcome, code, routine = Empty, "a run succeeded");
+                info!(target: TARGET, role, run = "finished", %scheduled_at, attempt, token, manual, outcome, code, routine = Empty, "a run succeeded");
             }
             _ => {
-                warn!(target: TARGET, role, run = "finished", %scheduled_at, attempt, token, outcome, code, "a run failed")
+                warn!(target: TARGET, role, run = "finished", %scheduled_at, attempt, token, manual, outcome, code, "a run failed");
             }
         }
     }
+}
+
+/// A field that shows only if it is true.
+fn flag(is_set: bool) -> Option<bool> {
+    is_set.then_some(true)
 }

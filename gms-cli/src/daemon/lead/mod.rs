@@ -34,6 +34,7 @@ mod health;
 mod job;
 mod journal;
 mod link;
+mod notices;
 mod orphans;
 mod procfs;
 mod reach;

@@ -2,9 +2,44 @@
 //!
 //! Waiting for any child would take the exit code of a guardian, a check or a hook from the task that started it.
 
-use rustix::process::{WaitOptions, getpid, waitpid};
+use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use rustix::process::{Pid, WaitOptions, getpid, waitpid};
+use tokio::process::{Child, Command};
 
 use super::procfs::{Children, Stat};
+
+static AWAITED: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
+
+/// A child that may run beside checks and hooks, and whose exit code nobody else takes.
+pub(super) struct Awaited(pub(super) Pid);
+
+impl Awaited {
+    pub(super) fn spawn(command: &mut Command) -> io::Result<(Child, Self)> {
+        let mut all = awaited();
+        let child = command.spawn()?;
+        let pid =
+            child.id().and_then(|id| Pid::from_raw(id.cast_signed())).expect("nobody has waited for it");
+        all.push(pid);
+        Ok((child, Self(pid)))
+    }
+}
+
+impl Drop for Awaited {
+    fn drop(&mut self) {
+        awaited().retain(|pid| *pid != self.0);
+    }
+}
+
+fn awaited() -> MutexGuard<'static, Vec<Pid>> {
+    AWAITED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Call it at any time. Nothing that this process starts has a session of its own.
+pub(super) fn reap_daemons() {
+    reap(|its, ours| its.session != ours.session);
+}
 
 /// Call it while no check runs. Hooks run in this process's group.
 pub(super) fn reap_after_checks() {
@@ -19,7 +54,9 @@ pub(crate) fn reap_after_hooks() {
 fn reap(is_orphan: fn(&Stat, &Stat) -> bool) {
     let (Ok(mut children), Some(ours)) = (Children::look(), Stat::of(getpid())) else { return };
     for child in children.take(getpid()) {
-        if Stat::of(child).is_some_and(|its| its.is_zombie && !its.is_self_exe && is_orphan(&its, &ours)) {
+        if Stat::of(child).is_some_and(|its| its.is_zombie && !its.is_self_exe && is_orphan(&its, &ours))
+            && !awaited().contains(&child)
+        {
             let _ = waitpid(Some(child), WaitOptions::NOHANG);
         }
     }

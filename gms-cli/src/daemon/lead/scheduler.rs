@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use gms_core::Token;
-use gms_core::roles::{Outcome, Planner, Run, Step};
+use gms_core::roles::{Action, Outcome, Planner, Progress, Run, Step};
 use tokio::time::sleep;
 
 use super::Job;
 use super::attempt::{self, Attempt, End, now_ms};
 use super::candidate::Turn;
 use super::journal::Journal;
+use super::notices::{Failure, Notices};
 use super::run::Next;
 use super::standby::Standby;
 use crate::schedule::Schedule;
@@ -23,29 +24,61 @@ pub(super) struct Scheduler<'a> {
     job: &'a Job,
     schedule: &'a Schedule,
     journal: Journal<'a>,
+    has_warned: bool,
+}
+
+/// What lasts for one turn.
+struct Shift<'a> {
+    turn: &'a Turn,
+    planner: Planner,
+    notices: Notices,
+    next: Next,
+    /// Whether a run was cut short, and needs another turn.
+    is_over: bool,
 }
 
 impl<'a> Scheduler<'a> {
     pub(super) fn new(job: &'a Job, schedule: &'a Schedule) -> Self {
-        Self { job, schedule, journal: Journal::new(&job.role, schedule) }
+        Self { job, schedule, journal: Journal::new(&job.role, schedule), has_warned: false }
     }
 
     pub(super) async fn run_during(&mut self, turn: &Turn, standby: &mut Standby) -> io::Result<Next> {
-        let (job, mut next) = (self.job, Next::Wait);
-        let mut planner = Planner::new(Token(turn.token()), job.attempts);
-        let ask_again = turn.member_timeout() / 10;
+        let (job, ask_again) = (self.job, turn.member_timeout() / 10);
+        let planner = job.handling.planner(Token(turn.token()), job.attempts);
+        let mut shift =
+            Shift { turn, planner, notices: Notices::default(), next: Next::Wait, is_over: false };
         loop {
-            let winds_down = !matches!(next, Next::Wait) || turn.should_stop().now_or_never().is_some();
+            let must_stop = job.must_stop().now_or_never().is_some();
+            let winds_down =
+                must_stop || !matches!(shift.next, Next::Wait) || turn.should_stop().now_or_never().is_some();
             if winds_down {
-                planner.wind_down();
+                shift.planner.wind_down();
             }
-            let Some(progress) = turn.progress() else { return Ok(next) };
-            self.journal.note(&progress);
-            if job.must_stop().now_or_never().is_some() {
-                return Ok(next);
-            }
-            let pause = match planner.step(&progress, now_ms(), |ms| self.schedule.slot_after(ms)) {
-                Step::Done => return Ok(next),
+            let Some(progress) = turn.progress() else {
+                // With durable schedules, it is missing until a majority has stored it.
+                tokio::select! {
+                    biased;
+                    () = turn.ended() => return Ok(shift.next),
+                    () = job.must_stop() => return Ok(shift.next),
+                    () = turn.progress_changed(Token(0)) => continue,
+                }
+            };
+            self.note(&progress);
+            let step = shift.planner.step(&progress, now_ms(), |ms| self.schedule.slot_after(ms));
+            shift.notices.advance(job, turn, shift.planner.notice().map(Failure::from));
+            // A result that was sent counts without this host. Only a notice needs it to wait for the cluster.
+            let has_notices = job.handling.on_failure.is_some() && job.caller.is_stopped();
+            let pause = match step {
+                Step::Run(run) => {
+                    self.attempt(run, &mut shift, standby).await?;
+                    if shift.is_over {
+                        return Ok(shift.next);
+                    }
+                    ask_again
+                }
+                _ if must_stop && !has_notices => return Ok(shift.next),
+                Step::Done if shift.notices.is_busy() => SLEEP_MAX,
+                Step::Done => return Ok(shift.next),
                 Step::Wait(until) => {
                     until.map_or(SLEEP_MAX, |ms| Duration::from_millis(ms.saturating_sub(now_ms())))
                 }
@@ -53,58 +86,83 @@ impl<'a> Scheduler<'a> {
                     turn.propose(entry).await;
                     ask_again
                 }
-                Step::Run(run) => {
-                    let goes_on;
-                    (next, goes_on) = self.attempt(run, turn, &mut planner, standby).await?;
-                    if !goes_on {
-                        return Ok(next);
-                    }
-                    ask_again
-                }
             };
             tokio::select! {
-                () = turn.progress_changed(progress.version) => {}
+                () = turn.progress_changed(progress.revision) => {}
                 () = turn.should_stop(), if !winds_down => {}
-                () = job.must_stop() => {}
+                () = job.must_stop(), if !must_stop => {}
+                number = shift.notices.ended(&job.role) => number.into_iter().for_each(|it| shift.planner.noticed(it)),
                 () = sleep(pause.min(SLEEP_MAX)) => {}
                 never = standby.keep_ready(job) => match never {},
             }
         }
     }
 
-    /// Makes the attempt, and tells the cluster how it ended. Returns what follows, and whether the turn goes on.
-    async fn attempt(
-        &mut self,
-        run: Run,
-        turn: &Turn,
-        planner: &mut Planner,
-        standby: &mut Standby,
-    ) -> io::Result<(Next, bool)> {
+    fn note(&mut self, progress: &Progress) {
         let job = self.job;
+        self.journal.note(progress);
+        job.condition.unconfirmed().take_if(|entry| entry.after != progress.version);
+        if !progress.has_orders
+            && job.handling.needs_orders()
+            && !std::mem::replace(&mut self.has_warned, true)
+        {
+            tracing::warn!(
+                role = job.role,
+                "--retries and --start-within have no effect, and --on-failure hears only of runs that end here, \
+                 until all members are upgraded: see gms versions"
+            );
+        }
+    }
+
+    /// Makes the attempt, and tells the cluster how it ended, even if the turn has ended too.
+    async fn attempt(&self, run: Run, shift: &mut Shift<'_>, standby: &mut Standby) -> io::Result<()> {
+        let (job, turn) = (self.job, shift.turn);
         let Attempt { end, code, ran } = attempt::make(job, run, turn, standby).await?;
-        let outcome = if let End::Finished(outcome) = end { Some(outcome) } else { None };
-        let entry = outcome.and_then(|outcome| planner.finish(outcome));
+        let (outcome, entry) = match end {
+            End::Finished(outcome) => (Some(outcome), shift.planner.finish(outcome)),
+            End::Stopped => (None, shift.planner.stop()),
+            End::Interrupted => (None, None),
+        };
+        *job.condition.unconfirmed() = entry;
         let keep = async {
-            let Some((kept, capture)) = ran else { return };
-            if let Some(hook) = job.handling.on_output.as_ref().filter(|_| outcome.is_some()) {
-                hook.0(&kept);
-            }
-            let past = kept.run.clone();
-            turn.keep(&job.role, kept).await;
+            let (mut kept, capture) = ran?;
+            // Before the turn is given up, because the next owner may fetch it.
+            turn.keep(&job.role, &mut kept).await;
             capture.flush().await;
-            self.journal.ended_here(&past);
+            self.journal.ended_here(&kept.run);
+            Some(kept)
         };
         let tell = async {
             if let Some(entry) = entry {
                 turn.propose(entry).await;
             }
         };
-        tokio::join!(keep, tell);
-        let next = match code.filter(|_| job.exit) {
+        let (kept, ()) = tokio::join!(keep, tell);
+        if let Some((hook, kept)) =
+            job.handling.on_output.as_ref().zip(kept.as_ref()).filter(|_| outcome.is_some())
+        {
+            hook.0(kept);
+        }
+        let failure = outcome.filter(|outcome| *outcome != Outcome::Exited(0));
+        if let Some(outcome) = failure {
+            shift.notices.own = kept;
+            if turn.progress().is_some_and(|progress| !progress.has_orders) {
+                let Run { slot_ms, attempt, .. } = run;
+                shift.notices.advance(
+                    job,
+                    turn,
+                    Some(Failure { number: None, slot_ms, attempt, outcome, count: 1 }),
+                );
+            }
+        }
+        // `--exit` waits for the last retry, which may be this host's.
+        let is_open = entry.is_some_and(|entry| matches!(entry.action, Action::Retry(_)));
+        shift.next = match code.filter(|_| job.exit && !is_open) {
             Some(code) => Next::Exit(code),
-            None if outcome.is_some_and(|outcome| outcome != Outcome::Exited(0)) => Next::StepAside,
+            None if failure.is_some() => Next::StepAside,
             None => Next::Wait,
         };
-        Ok((next, outcome.is_some()))
+        shift.is_over = outcome.is_none();
+        Ok(())
     }
 }

@@ -180,6 +180,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
         service::report_to_sentinel(gms.clone(), hang_timeout);
     }
     let recorder = Recorder::new(&gms, &options);
+    tokio::spawn(recorder.runs().answer(&gms));
     crate::daemon::lead::keep_runs_in(recorder.runs());
     let started =
         recorder.started(started_at, http.as_ref().map(|port| port.addr), args.outside.socket.as_deref());

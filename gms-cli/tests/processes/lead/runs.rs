@@ -11,7 +11,7 @@ use super::schedules::{journal, once_soon, runs};
 use super::wait_until;
 
 /// Ends with 0 when the file `go` is gone, or at SIGTERM.
-const PROGRAM: &str = r#"--log-format json -- sh -c 'trap "exit 0" TERM; echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs; eval "$WORK"'"#;
+pub(super) const PROGRAM: &str = r#"--log-format json -- sh -c 'trap "exit 0" TERM; echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs; eval "$WORK"'"#;
 
 #[test]
 fn output_is_passed_on_and_kept() {
@@ -134,4 +134,53 @@ fn drain_and_leave_wait_for_a_run() {
     host.expect("rm go", 0, "");
     assert!(leave.ended().success());
     assert_eq!((&progress(&host)["running"], &progress(&host)["interrupted"]), (&Value::Null, &0.into()));
+}
+
+#[test]
+fn a_planned_stop_costs_no_attempt() {
+    both_ways(|host, lead| {
+        let schedule = once_soon();
+        let start = |name| host.spawn(&format!("{} {schedule} --no-retry {PROGRAM}", lead(name)));
+        let mut first = start("b");
+        host.program(0);
+        signal(&first, Signal::TERM);
+        assert!(first.ended().success());
+        assert_eq!(journal(host, "ended")["outcome"], "stopped");
+        let _second = start("c");
+        assert_eq!(runs(host, 2)[1].1, 2);
+    });
+}
+
+#[test]
+fn any_member_fetches_output_that_lasts() {
+    let host = Host::start();
+    host.expect("echo sesame > secret; chmod 600 secret", 0, "");
+    let flags = ["--state-dir", "state", "--http-secret", "secret"];
+    let member = host.join("b", &flags);
+    host.expect("gms lead x --at unix:b.sock --schedule '@every 1s' --exit -- echo hello", 0, "hello");
+    host.expect("gms roles logs x", 0, " on b: succeeded after ");
+    let over_tcp = format!("gms roles logs x --at {}", member.http);
+    host.expect(&over_tcp, 1, "need the member's secret");
+    host.expect(&format!("{over_tcp} --list"), 0, "succeeded");
+    host.expect(&format!("{over_tcp} --http-secret secret"), 0, "\nhello\n");
+    host.expect("gms roles logs y", 1, "there is no job y");
+    host.expect("gms leave --at unix:b.sock; gms roles logs x", 1, "b had the newest run, but is down");
+    drop(member);
+    let _member = host.join("b", &flags);
+    host.expect("gms roles logs x", 0, "\nhello\n");
+}
+
+#[test]
+fn a_result_outlasts_a_frozen_member() {
+    let host = Host::start();
+    let member = host.join("b", &[]);
+    // It ends by itself or at the SIGTERM before its turn's end, and the member hears of neither.
+    let _job = host.spawn(&format!(
+        "gms lead x --at unix:b.sock,unix:a.sock {} --trust-exit-code {PROGRAM}",
+        once_soon()
+    ));
+    host.program(0);
+    member.signal(Signal::STOP);
+    host.expect("rm go", 0, "");
+    expect_success(&host);
 }

@@ -53,10 +53,10 @@ fn an_interrupted_run_is_tried_three_times() {
     both_ways(|host, lead| {
         let schedule = once_soon();
         let start = |name| host.spawn(&format!("{} {schedule} {PROGRAM}", lead(name)));
-        let _ended = [(0, "b", Signal::KILL), (1, "c", Signal::TERM)].map(|(nth, name, sent)| {
+        let _ended = [(0, "b"), (1, "c")].map(|(nth, name)| {
             let job = start(name);
             host.program(nth);
-            signal(&job, sent);
+            signal(&job, Signal::KILL);
             job
         });
         let last = start("d");

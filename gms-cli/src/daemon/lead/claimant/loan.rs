@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gms_api::client::{Client, Error, ErrorKind};
-use gms_api::{Claim, ClientTurn, RunOutput, TurnId};
+use gms_api::{Claim, ClientTurn, PastRun, RunOutput, TurnId};
 use gms_core::clients::TurnDeadline;
 use gms_core::roles::{Entry, Progress};
 use gms_core::{Timestamp, Token, clock};
@@ -74,16 +74,23 @@ impl Loan {
     }
 
     pub(crate) async fn progress_changed(&self, seen: Token) {
-        let _ = self.terms.clone().wait_for(|terms| terms.progress.is_none_or(|it| it.version != seen)).await;
+        let _ =
+            self.terms.clone().wait_for(|terms| terms.progress.is_some_and(|it| it.revision != seen)).await;
     }
 
-    pub(crate) async fn keep(&self, role: &str, run: RunOutput) {
-        match self.member.keep_run(role, run).await {
-            Ok(_) => {}
+    pub(crate) async fn keep(&self, role: &str, run: RunOutput) -> Option<PastRun> {
+        let kept = self.member.keep_run(role, run).await.inspect_err(|error| {
             // A member of 0.1.2 keeps no runs.
-            Err(Error { kind: ErrorKind::Refused(problem), .. }) if problem.status == 404 => {}
-            Err(error) => tracing::warn!(role, %error, "gms roles logs may lack this run"),
-        }
+            if !matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 404) {
+                tracing::warn!(role, %error, "gms roles logs may lack this run");
+            }
+        });
+        kept.ok()
+    }
+
+    /// A client that waits while the member asks others.
+    pub(crate) fn patient_member(&self) -> Client {
+        self.member.clone().with_timeout(Duration::from_secs(5))
     }
 
     /// Tries until the turn ends: if a result is lost, its run is repeated.

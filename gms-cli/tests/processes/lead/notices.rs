@@ -1,0 +1,90 @@
+//! `--retries`, `--start-within`, `--on-failure`, and the orders of operators.
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::host::{Host, both_ways, signal};
+use super::runs::{PROGRAM, progress};
+use super::scene::Files as _;
+use super::schedules::{journal, once_soon, runs};
+use super::wait_until;
+
+const NOTE: &str = r#"echo $GMS_JOB $GMS_ATTEMPT $GMS_OUTCOME ${GMS_EXIT_CODE:--} $(cat) >> notices"#;
+
+#[test]
+fn retries_move_and_end_in_one_notice() {
+    both_ways(|host, lead| {
+        let flags = format!(
+            "{} --retries 2 --retry-delay 100ms --on-failure '{NOTE}' --log-format json",
+            once_soon()
+        );
+        let _jobs = ["b", "c"].map(|name| {
+            let program = format!("sh -c 'echo {name} >> hosts; echo try $GMS_ATTEMPT; exit 3'");
+            host.spawn(&format!("{} {flags} -- {program}", lead(name)))
+        });
+        host.wait_for("notices", "\n");
+        wait_until("the cluster knows", || progress(host)["notices"] == Value::Null);
+        assert_eq!(host.read("notices"), "x 3 exited 3 try 3\n");
+        assert!(["b\nc\nb\n", "c\nb\nc\n"].contains(&host.read("hosts").as_str()), "{}", host.read("hosts"));
+        assert_eq!(
+            (&journal(host, "retry")["attempt"], &journal(host, "finished")["attempt"]),
+            (&1.into(), &3.into())
+        );
+    });
+}
+
+#[test]
+fn a_notice_outlasts_its_sender() {
+    let host = Host::start();
+    let _member = host.join("b", &[]);
+    let schedule = once_soon();
+    let lead = |at, command: &str| {
+        host.spawn(&format!(
+            "gms lead x --at {at} {schedule} --on-failure '{command}' -- sh -c 'echo why; exit 3'"
+        ))
+    };
+    let first = lead("unix:b.sock", r#"eval "$WORK""#);
+    wait_until("it sends", || !host.read("starts").is_empty());
+    signal(&first, Signal::KILL);
+    host.expect("rm go", 0, "");
+    // The first try fails.
+    let _second = lead("unix:a.sock", &format!("test -e tried && {NOTE}; code=$?; touch tried; exit $code"));
+    host.wait_for("notices", "x 1 exited 3 why\n");
+}
+
+#[test]
+fn a_late_time_is_reported_as_missed() {
+    both_ways(|host, lead| {
+        let flags = format!("{} --start-within 1s --on-failure '{NOTE}' {PROGRAM}", once_soon());
+        let mut first = host.spawn(&format!("{} {flags}", lead("b")));
+        let due: jiff::Timestamp = journal(host, "next")["scheduled_at"].as_str().unwrap().parse().unwrap();
+        signal(&first, Signal::TERM);
+        first.ended();
+        wait_until("it is too late", || {
+            jiff::Timestamp::now().as_millisecond() > due.as_millisecond() + 1000
+        });
+        let _second = host.spawn(&format!("{} {flags}", lead("c")));
+        host.wait_for("notices", "x 0 missed -\n");
+        assert_eq!(journal(host, "skipped")["scheduled_at"], due.to_string());
+        assert_eq!((&progress(host)["missed"], host.read("runs").as_str()), (&1.into(), ""));
+    });
+}
+
+#[test]
+fn owners_obey_pauses_and_manual_runs() {
+    both_ways(|host, lead| {
+        host.expect("rm go", 0, "");
+        let _job = host.spawn(&format!("{} --schedule '@every 1s' {PROGRAM}", lead("b")));
+        runs(host, 1);
+        host.expect("gms roles pause x", 0, "");
+        journal(host, "paused");
+        wait_until("no run is going", || progress(host)["running"] == Value::Null);
+        let before = runs(host, 1).len();
+        host.expect("gms roles run x --wait", 0, "");
+        host.expect("gms roles logs x --last 1", 0, ", manual: succeeded");
+        assert_eq!(runs(host, 1).len(), before + 1);
+        host.expect("gms roles resume x", 0, "");
+        journal(host, "resumed");
+        runs(host, before + 2);
+    });
+}
