@@ -75,6 +75,9 @@ pub struct ClientTurn {
     /// How far the schedule has come, if the claim has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
+    /// The time by which the schedule is due, as of this answer, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_time_ms: Option<u64>,
 }
 
 /// Names one turn.

@@ -2,6 +2,8 @@
 //!
 //! Times are Unix milliseconds, as in the view.
 
+mod zone_rules;
+
 use std::time::Duration;
 
 use croner::Cron;
@@ -125,7 +127,7 @@ impl Schedule {
     }
 
     pub(crate) fn local(&self, ms: u64) -> ZonedDateTime {
-        ZonedDateTime::new(timestamp(ms), self.zone.clone())
+        ZonedDateTime::new(timestamp(ms), self.present_zone())
     }
 
     /// What candidates compare to find out whether they have the same schedule.

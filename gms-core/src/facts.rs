@@ -8,6 +8,7 @@ use crate::contacts::Contacts;
 use crate::event::Subject;
 use crate::member::{Member, MemberId};
 use crate::reach;
+use crate::seat_clocks::{Clocks, SeatClocks};
 use crate::time::{Timestamp, WallClock};
 use crate::view::View;
 
@@ -16,6 +17,7 @@ use crate::view::View;
 pub(crate) struct Facts {
     pub(crate) now: Timestamp,
     pub(crate) clock: WallClock,
+    pub(crate) seat_clocks: SeatClocks,
     pub(crate) me: Member,
     pub(crate) view: Arc<View>,
     pub(crate) contacts: Contacts,
@@ -42,6 +44,7 @@ impl Facts {
         Self {
             now,
             clock: WallClock::default(),
+            seat_clocks: SeatClocks::default(),
             me,
             view,
             contacts,
@@ -64,6 +67,20 @@ impl Facts {
     pub(crate) fn rest_for(&mut self, rest: Duration) {
         planted!(JoinersDontRest => if self.view.number() > 1 { return; });
         self.rest_ends = self.now + rest;
+    }
+
+    /// The latest time that the clocks of a majority of the seats have reached, if this member knows enough of them.
+    pub(crate) fn cluster_time_ms(&self) -> Option<u64> {
+        Some(self.clocks().cluster_time_us()? / 1_000)
+    }
+
+    /// Where a schedule without a known past begins, if the clocks of a majority agree.
+    pub(crate) fn schedules_begin_ms(&self) -> Option<u64> {
+        Some(self.clocks().beginning_us()? / 1_000)
+    }
+
+    fn clocks(&self) -> Clocks {
+        self.seat_clocks.read(self.now, &self.view, &self.me.id, self.clock)
     }
 
     /// Whether `id` is this member.

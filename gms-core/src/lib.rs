@@ -58,6 +58,7 @@ mod outbox;
 mod proof;
 mod reach;
 mod rejoin;
+mod seat_clocks;
 mod token;
 
 // Public only because an earlier release exported these paths. `#[deprecated]` on a module would also mark its

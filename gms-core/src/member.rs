@@ -125,6 +125,17 @@ impl Member {
         v3::write_extension(&mut self.extensions, value);
     }
 
+    /// How many milliseconds its wall clock is ahead of the seeds', or behind if negative, if it has found that clock wrong.
+    ///
+    /// Only members that ask for a scheduled role, and the seeds of their cluster, compare their clocks.
+    pub fn clock_error_ms(&self) -> Option<i64> {
+        self.extension().map(|v3::ClockError(ms)| ms)
+    }
+
+    pub(crate) fn set_clock_error_ms(&mut self, error_ms: Option<i64>) {
+        self.set_extension(error_ms.map(v3::ClockError).as_ref());
+    }
+
     /// How many bytes its extensions take.
     pub(crate) fn extension_bytes(&self) -> usize {
         self.extensions.iter().map(|(_, bytes)| bytes.len()).sum()

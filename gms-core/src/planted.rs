@@ -159,6 +159,8 @@ faults! {
     PrioritiesIgnored,
     /// sc-1: a slot starts as soon as the owner's clock says so.
     OwnersClockDecides,
+    /// sc-12: each member takes its own clock for cluster time.
+    OwnClockIsClusterTime,
     /// sc-3: skipped slots are not counted as missed.
     MissedSlotsUncounted,
     /// sc-4: a retry has the number of the attempt before it.

@@ -14,6 +14,7 @@ use crate::membership::seed_table;
 use crate::message::{Answers, Asked, ClusterInfo, Decided, FrameBody, Head, Membership};
 use crate::outbox::{Action, Outbox};
 use crate::reach;
+use crate::seat_clocks::SeatClocks;
 use crate::seeds::{SeedList, SeedName};
 use crate::time::{Timestamp, WallClock};
 use crate::token::Token;
@@ -154,6 +155,7 @@ impl Facts {
         let place = view.place(&id(me)).expect("a member");
         let member = Member::clone(&view.members()[place].member);
         let mut facts = Self { isolated: false, ..Self::new(now, member, Arc::new(view)) };
+        facts.seat_clocks = SeatClocks::in_sync(&facts.view);
         facts.contacts.expect(reach::senders(&facts.view, place), now);
         facts
     }
@@ -163,6 +165,7 @@ impl Facts {
         Self {
             now,
             clock: WallClock::default(),
+            seat_clocks: SeatClocks::in_sync(view),
             me: me.clone(),
             view: Arc::clone(view),
             contacts,

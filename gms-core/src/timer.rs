@@ -23,7 +23,7 @@ pub enum WakeReason {
     Sweep,
     /// To see two-way contact lapse.
     Isolation,
-    /// To ask the seeds, because contact to a majority is lost.
+    /// To ask the seeds, because contact to a majority is lost, or for their clocks.
     Seeds,
     /// To close the window in which changes are collected, or to repeat a proposal's requests.
     Proposal,

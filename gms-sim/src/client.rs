@@ -102,7 +102,7 @@ impl Client {
             number,
             host,
             takes,
-            job: (takes == Takes::Job).then(Job::default),
+            job: (takes == Takes::Job).then(|| Job::new(number)),
             hold,
             clock,
             is_alive: true,
@@ -152,7 +152,7 @@ impl Client {
     ) -> bool {
         let Some((id, _)) = self.claim.filter(|(_, version)| *version <= state.version) else { return false };
         self.claim = Some((id, state.version));
-        self.job.iter_mut().for_each(|job| job.hear(state));
+        self.job.iter_mut().for_each(|job| job.hear(now, state));
         let (known, local) = (self.turns.len(), self.clock.local(now));
         for told in state.turns.iter().filter(|told| self.released.get(&told.role) < Some(&told.token)) {
             let new = Turn { deadline: TurnDeadline::default(), done_at: Timestamp::FAR_FUTURE, work: None };

@@ -79,6 +79,7 @@ pub fn claim(id: String, state: ClaimState) -> Claim {
         valid_for_ms: turn.valid_for.map(whole_millis),
         handover_asked: turn.handover_asked,
         progress: turn.progress.map(Into::into),
+        cluster_time_ms: turn.cluster_time_ms,
     };
     Claim {
         id,

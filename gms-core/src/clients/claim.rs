@@ -136,6 +136,7 @@ impl Claim {
             valid_for: None,
             handover_asked: lease.is_recalled || is_wanted_elsewhere(node, role),
             progress: self.progress(node),
+            cluster_time_ms: self.request.schedule().and_then(|_| node.cluster_time_ms(now)),
         });
         Ok(ClaimState {
             version: self.version,

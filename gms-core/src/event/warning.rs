@@ -37,6 +37,22 @@ pub enum Warning {
     },
     /// Two roles differ only in spaces or invisible characters.
     SimilarRoles(String, String),
+    /// A member's wall clock is more than a member timeout from those of the seeds.
+    #[non_exhaustive]
+    WrongClock {
+        /// Its name.
+        member: String,
+        /// How far its clock is ahead, or behind if negative.
+        ahead_ms: i64,
+    },
+    /// A schedule has come further than the seeds' clocks, so nothing runs until they have caught up.
+    #[non_exhaustive]
+    ScheduleInFuture {
+        /// The role.
+        role: String,
+        /// How far its progress is ahead.
+        ahead: Duration,
+    },
     /// The cluster has [`MEMBERS_MAX`] members.
     ClusterFull,
     /// The seed list can't be written to the state directory, for this reason.
@@ -65,6 +81,12 @@ impl Warning {
                 "look at the owner's program: it must end on SIGTERM, or drop its turn when `handover_asked` returns"
             }
             Self::SimilarRoles(..) => "if they are one job, give all members the same role name",
+            Self::WrongClock { .. } => {
+                "synchronise the clocks, with chrony for example; runs may wait unless most seeds agree"
+            }
+            Self::ScheduleInFuture { .. } => {
+                "if the seeds' clocks are right now, go on from the present with `gms roles resume NAME`"
+            }
             Self::ClusterFull => "stop members that you don't need, or start a second cluster",
             Self::SeedsNotStored(_) => "repair --state-dir; until then the seeds can't be changed",
             Self::MemoNotStored(_) => {
@@ -99,6 +121,15 @@ impl fmt::Display for Warning {
                     None => f.write_str("its drain is stuck"),
                 }
             }
+            Self::WrongClock { member, ahead_ms } => {
+                let by = rounded(Duration::from_millis(ahead_ms.unsigned_abs()));
+                let side = if *ahead_ms < 0 { "behind" } else { "ahead of" };
+                write!(f, "the clock of {member} is {by} {side} the cluster's other clocks")
+            }
+            Self::ScheduleInFuture { role, ahead } => {
+                let (role, by) = (label(role), rounded(*ahead));
+                write!(f, "the schedule of {role} is {by} ahead of the seeds' clocks, so it does not run")
+            }
             Self::ClusterFull => {
                 write!(f, "the cluster has reached its limit of {MEMBERS_MAX} members, so joiners wait")
             }
@@ -130,6 +161,13 @@ impl fmt::Display for Warning {
             }
         }
     }
+}
+
+/// A span in the largest unit that it fills twice.
+fn rounded(span: Duration) -> String {
+    let units = [(86_400_000, "days"), (3_600_000, "h"), (60_000, "min"), (1_000, "s")];
+    let (size, unit) = units.into_iter().find(|(size, _)| span.as_millis() >= 2 * size).unwrap_or((1, "ms"));
+    format!("{} {unit}", (span.as_millis() + size / 2) / size)
 }
 
 /// A seed's name that leads to this member and to another host or process. Each of them could take the seat.

@@ -89,6 +89,11 @@ impl Member {
         v2::read_is_scheduled(&self.extensions, place)
     }
 
+    /// Whether any of its candidates has a schedule.
+    pub(crate) fn has_schedule(&self) -> bool {
+        !self.has_only_bare_jobs() && (0..self.roles.len()).any(|place| self.is_scheduled_at(place))
+    }
+
     /// Whether all its wishes have the default kind, and it has no requests.
     pub(crate) fn has_only_bare_jobs(&self) -> bool {
         !v2::has_any_requests(&self.extensions)

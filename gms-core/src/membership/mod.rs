@@ -4,6 +4,7 @@ pub(crate) mod acceptor;
 pub(crate) mod admission;
 pub(crate) mod agreement;
 pub(crate) mod catch_up;
+pub(crate) mod clock_poll;
 pub(crate) mod fence_requests;
 pub(crate) mod fence_votes;
 pub(crate) mod founding;

@@ -19,11 +19,11 @@ use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::View;
 
-use questions::{Questions, seat_of};
+use questions::Questions;
 use seed::{Heard, Seed, Speaker};
 
-pub(super) use questions::time_of;
 pub(crate) use questions::{Channel, asked};
+pub(super) use questions::{seat_of, time_of};
 
 /// How long an answer is good enough to join a cluster by it. Whoever is not a seed asks less often.
 const KNOWN_FOR: Duration = Duration::from_secs(5);

@@ -102,4 +102,6 @@ pub struct ClientTurn {
     pub handover_asked: bool,
     /// How far the schedule has come, if the claim has one.
     pub progress: Option<Progress>,
+    /// The [time by which the schedule is due](crate::protocol::Node::cluster_time_ms), as of this answer.
+    pub cluster_time_ms: Option<u64>,
 }

@@ -41,7 +41,7 @@ pub enum Cause {
     Released,
     /// An operator moved the role.
     Moved,
-    /// A candidate with a higher priority took over, or one with a schedule from an owner without.
+    /// A candidate with a higher priority took over, or one with a schedule or a right clock from an owner without.
     Preempted,
     /// The member was drained.
     Drained,

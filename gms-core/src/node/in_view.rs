@@ -1,5 +1,6 @@
 //! A member in a view: the state of all machines, and the order in which inputs and time reach them.
 
+mod clocks;
 mod commands;
 mod datagrams;
 mod discovery;
@@ -22,6 +23,7 @@ use crate::member::{Member, MemberId, canonical};
 use crate::membership::admission::Admission;
 use crate::membership::agreement::Agreement;
 use crate::membership::catch_up::CatchUp;
+use crate::membership::clock_poll::ClockPoll;
 use crate::membership::founding::FirstView;
 use crate::membership::joiner::Joiner;
 use crate::membership::leaving::Leaving;
@@ -73,6 +75,7 @@ pub(super) struct InView {
     own_requests: OwnRequests,
     leaving: Leaving,
     catch_up: CatchUp,
+    clock_poll: ClockPoll,
     views: ViewTransfer,
 
     // What outlasts the view.
@@ -101,6 +104,7 @@ impl InView {
             standing: Standing::new(now),
             views: ViewTransfer::default(),
             catch_up: CatchUp::default(),
+            clock_poll: ClockPoll::default(),
             own_requests: OwnRequests::default(),
             requests: OpenRequests::default(),
             leaving: Leaving::new(config.leave_timeout),
@@ -119,6 +123,7 @@ impl InView {
         member.seeds.adopt(now, member.facts.view.seeds());
         member.seeds.ask_anew(now);
         member.roles.handle_view_installed(&member.facts, None);
+        member.follow_schedules();
         member.agreement.delay_fence_votes(&member.facts);
         member.heartbeats.settle_recipients(&mut member.facts);
         member
@@ -289,6 +294,7 @@ impl InView {
             self.fetch_memos(out);
         }
         self.seeds.look_around(&self.facts, out);
+        self.clock_poll.handle_timeout(&self.facts, &self.seeds, out);
         self.consider_letting_go();
         if self.agreement.proposer.are_votes_overdue(&self.facts)
             && let Some(silent_voters) = self.agreement.missing_voters(&self.facts)
@@ -322,6 +328,7 @@ impl InView {
         self.health.watch_links(&self.facts, out);
         self.views.keep_connections(&self.facts, out);
         self.seeds.ask_vacant_seats(&self.facts, out);
+        self.check_clocks();
     }
 
     /// Every holder looks, because the coordinator may be the one that is cut off.
@@ -363,6 +370,7 @@ impl InView {
         next.note(self.standing.renewal_at(&self.facts), WakeReason::Isolation);
         next.note(self.roles.poll_timeout(), WakeReason::Proposal);
         next.note(self.seeds.poll_timeout(&self.facts), WakeReason::Seeds);
+        next.note(self.clock_poll.poll_timeout(&self.facts), WakeReason::Seeds);
         next.note_pair(self.health.poll_timeout());
         next.note_pair(self.agreement.poll_timeout(&self.facts));
         next.note(self.catch_up.poll_timeout(), WakeReason::CatchUp);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::event::Event;
+use crate::event::{Event, Warning};
 use crate::io::{Output, RoleCommand};
 use crate::member::MemberId;
 use crate::roles::{self, MoveRefusal, Turns};
@@ -55,6 +55,27 @@ impl Node {
     /// Why [`Command::MoveRole`](crate::protocol::Command::MoveRole) would be refused now.
     pub fn refuses_move(&self, role: &str, to: &MemberId) -> Option<MoveRefusal> {
         roles::can_move(self.view()?, role, to).err()
+    }
+
+    /// The time by which schedules are due, in milliseconds since 1970: the latest that the wall clocks of a majority of the
+    /// seeds have reached.
+    ///
+    /// Only members that ask for a scheduled role, and the seeds of their cluster, keep track of it. `None` on other members,
+    /// and until the seeds have answered.
+    pub fn cluster_time_ms(&self, now: Timestamp) -> Option<u64> {
+        Some(self.cluster_time_us(now)? / 1_000)
+    }
+
+    pub(crate) fn cluster_time_us(&self, now: Timestamp) -> Option<u64> {
+        let Phase::InView(member) = &self.phase else { return None };
+        member.clocks(now)?.cluster_time_us()
+    }
+
+    /// A warning for each schedule whose progress lies in the future.
+    #[doc(hidden)]
+    pub fn future_schedules(&self, now: Timestamp) -> Vec<Warning> {
+        let Phase::InView(member) = &self.phase else { return Vec::new() };
+        member.future_schedules(now).collect()
     }
 
     pub(crate) const fn turns(&self) -> &Turns {

@@ -14,7 +14,7 @@ use crate::wire::Feature;
 
 use super::absence::is_heard;
 use super::loads::{Held, Loads, even_out};
-use super::ranking::Ranking;
+use super::ranking::{Merit, Ranking};
 use super::stopped::has_stopped;
 use super::tracker::RoleTracker;
 
@@ -32,7 +32,7 @@ enum Fate {
 /// How good a member is for an open role. The smallest wins, field by field.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Preference {
-    priority: Reverse<Option<i32>>,
+    priority: Reverse<Option<Merit>>,
     /// Its shards of the role's group. The last owner has just lost one, so the shard usually stays with its data.
     shards: usize,
     /// A program that fails on the last owner may do better elsewhere.
@@ -140,7 +140,7 @@ pub(crate) fn has_idle_role(
     let is_orphan =
         |name| facts.view.role(name).and_then(Role::member).is_some_and(|owner| condemned.contains(&owner));
     let is_idle = |name| next.fate(name) != Fate::Stays || is_orphan(name);
-    names.any(|name| is_idle(name) && next.records.iter().any(|m| next.suits(m, name)))
+    names.any(|name| is_idle(name) && next.records.iter().any(|m| next.would_take(m, name)))
 }
 
 /// What the next view will know: the records of those who stay, and how many shards each group has. Joiners have no view yet in which
@@ -329,20 +329,35 @@ impl<'a> Next<'a> {
     }
 
     fn suits(&self, member: &Member, role: &str) -> bool {
-        let count = shard_of(role).and_then(|(group, _)| self.counts.get(group).copied());
         //= docs/protocol.md#sc-8
         let awaits_memos = self.tracker.restorer.is_restoring()
             && member.job_place(role).is_some_and(|place| member.is_scheduled_at(place));
         !awaits_memos
-            && member.suits(role, count)
-            && !self.is_barred(member, role)
-            && self.priority(member, role).is_some()
+            && self.would_take(member, role)
+            && !(member.job_place(role).is_some() && self.awaits_clocks(role))
+    }
+
+    /// Whether a new schedule can't begin yet. A beginning by a slow clock could repeat a finished slot.
+    //= docs/protocol.md#sc-12
+    fn awaits_clocks(&self, role: &str) -> bool {
+        let Some(schedule) = self.rankings.get(role).and_then(|ranking| ranking.schedule) else {
+            return false;
+        };
+        let mark = self.facts.view.job_state(role).filter(|mark| mark.progress.is_some());
+        mark.is_none_or(|mark| mark.schedule.as_deref() != Some(schedule))
+            && self.facts.schedules_begin_ms().is_none()
+    }
+
+    fn would_take(&self, member: &Member, role: &str) -> bool {
+        let count = shard_of(role).and_then(|(group, _)| self.counts.get(group).copied());
+        member.suits(role, count) && !self.is_barred(member, role) && self.priority(member, role).is_some()
     }
 
     /// `None` if the member has no eligible candidate.
-    fn priority(&self, member: &Member, role: &str) -> Option<i32> {
-        let priority = self.rankings.get(role).map_or(Some(0), |ranking| ranking.priority(member, role));
-        planted!(PrioritiesIgnored => return priority.map(|_| 0));
+    fn priority(&self, member: &Member, role: &str) -> Option<Merit> {
+        let priority =
+            self.rankings.get(role).map_or(Some(Merit::PLAIN), |ranking| ranking.priority(member, role));
+        planted!(PrioritiesIgnored => return priority.map(|_| Merit::PLAIN));
         priority
     }
 

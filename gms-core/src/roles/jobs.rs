@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, is_name};
-use crate::model::job::{Cause, Class, Entry, JobUpdate, Progress, RoleMark};
+use crate::model::job::{Cause, Class, Entry, JobUpdate, Order, Progress, RoleMark};
 use crate::model::request::ROLES_MAX;
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -33,7 +33,9 @@ struct News<'a> {
 pub(crate) fn job_rows(facts: &Facts, change: &Change, restorer: &Restorer) -> Vec<RoleChange> {
     let (view, mut jobs) = (&facts.view, update_jobs(facts, change));
     let mut terms = view.terms();
-    if let Some((restored, inherited)) = restorer.restored(facts, next_token(view), beginning(facts)) {
+    if let Some((restored, inherited)) =
+        restorer.restored(facts, next_token(view), facts.schedules_begin_ms())
+    {
         jobs.retain(|job| restored.iter().all(|other| other.role != job.role));
         jobs.extend(restored);
         terms = Some(inherited);
@@ -51,12 +53,6 @@ pub(crate) fn job_rows(facts: &Facts, change: &Change, restorer: &Restorer) -> V
 
 fn next_token(view: &View) -> Token {
     Token(view.token().0.saturating_add(1))
-}
-
-/// Where a schedule begins of which an earlier cluster may have run some slots.
-fn beginning(facts: &Facts) -> Option<u64> {
-    let skew = u64::try_from(facts.timing().removal_silence().as_millis()).ok()?;
-    Some(clock_ms(facts).saturating_add(skew))
 }
 
 //= docs/protocol.md#ro-15
@@ -95,7 +91,7 @@ fn update_jobs(facts: &Facts, change: &Change) -> Vec<JobChange> {
     within_limits(view, changes.collect())
 }
 
-/// When a slot that an owner has proposed comes due by this member's clock.
+/// When a slot that an owner has proposed comes due.
 pub(super) fn next_slot_due(facts: &Facts) -> Option<Timestamp> {
     let updates = facts.view.records().flat_map(|m| facts.view.requests().of(&m.id).updates.values());
     let entries = updates.filter_map(|update| update.entry);
@@ -105,7 +101,7 @@ pub(super) fn next_slot_due(facts: &Facts) -> Option<Timestamp> {
 }
 
 fn clock_ms(facts: &Facts) -> u64 {
-    facts.clock.unix_us(facts.now) / 1_000
+    facts.cluster_time_ms().unwrap_or_else(|| facts.clock.unix_us(facts.now) / 1_000)
 }
 
 /// The view to come.
@@ -177,7 +173,12 @@ impl Next<'_> {
         for (member, update) in &news.updates {
             let known = view.requests().of(member).updates.get(role).and_then(|known| known.order);
             if let Some((_, order)) = update.order.filter(|_| update.order != known && progress.has_orders) {
-                progress.obey(order, (self.token(), clock_ms(self.facts)), turn);
+                let mut now_ms = clock_ms(self.facts);
+                if order == Order::Resume && self.facts.schedules_begin_ms().is_none() {
+                    // The clock may be what is wrong, and going back would repeat runs.
+                    now_ms = now_ms.max(progress.through_ms()).max(progress.from_ms);
+                }
+                progress.obey(order, (self.token(), now_ms), turn);
             }
         }
     }
@@ -197,7 +198,7 @@ impl Next<'_> {
             self.requests.of(&owner.id).candidates(owner.job_place(role)?).first()?.report.unfit.is_none();
         let stays = news.change.is_none() && view.role(role)?.to.is_none() && !owner.drains && is_fit;
         planted!(OwnersClockDecides => return stays.then_some(new));
-        (stays && slot_ms <= clock_ms(self.facts)).then_some(new)
+        (stays && Some(slot_ms) <= self.facts.cluster_time_ms()).then_some(new)
     }
 
     //= docs/protocol.md#sc-5
@@ -210,9 +211,8 @@ impl Next<'_> {
         if schedule == mark.schedule {
             return;
         }
-        let from_ms = beginning(self.facts)
-            .unwrap_or(mark.since_ms)
-            .max(mark.progress.map_or(0, |old| old.through_ms()));
+        let begins_ms = self.facts.schedules_begin_ms().unwrap_or(mark.since_ms);
+        let from_ms = begins_ms.max(mark.progress.map_or(0, |old| old.through_ms()));
         // The results and the open run stay, so the next owner retries that run or reports it.
         let mut kept = mark.progress.unwrap_or_default();
         // The old schedule would not have retried it either.

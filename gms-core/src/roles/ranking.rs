@@ -11,6 +11,20 @@ use crate::view::decoded::RequestTable;
 use crate::view::table::Role;
 use crate::wire::Feature;
 
+/// How good a candidate is. The largest wins, field by field.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Merit {
+    /// A scheduled program on a host with a wrong clock would name and expire its files by that clock.
+    //= docs/protocol.md#sc-13
+    has_right_clock: bool,
+    priority: i32,
+}
+
+impl Merit {
+    /// That of a candidate without options.
+    pub(super) const PLAIN: Self = Self { has_right_clock: true, priority: 0 };
+}
+
 /// All who ask for one role as a job, and not as a lock or a shard.
 pub(super) struct Ranking<'a> {
     /// Oldest member first.
@@ -18,6 +32,7 @@ pub(super) struct Ranking<'a> {
     /// The schedule in force.
     pub(super) schedule: Option<&'a str>,
     has_room: bool,
+    wrong_clocks: Vec<MemberId>,
 }
 
 impl<'a> Ranking<'a> {
@@ -33,10 +48,11 @@ impl<'a> Ranking<'a> {
         requests: &'a RequestTable,
         role: &str,
     ) -> Self {
-        let (mut candidates, mut drained) = (Vec::new(), Vec::new());
+        let (mut candidates, mut drained, mut wrong_clocks) = (Vec::new(), Vec::new(), Vec::new());
         for (record, place) in records.filter_map(|m| Some((m, m.job_place(role)?))) {
             candidates.extend(requests.of(&record.id).candidates(place).iter().map(|said| (record.id, said)));
             drained.extend(record.drains.then_some(record.id));
+            wrong_clocks.extend(record.clock_error_ms().map(|_| record.id));
         }
         let remembered = view.job_state(role).map(|mark| &mark.schedule);
         let owner = view.role(role).and_then(Role::member);
@@ -52,7 +68,7 @@ impl<'a> Ranking<'a> {
         });
         let schedule = leading.and_then(|(_, said)| said.schedule.as_deref());
         let has_room = fits || schedule.is_none();
-        Self { candidates, schedule, has_room }
+        Self { candidates, schedule, has_room, wrong_clocks }
     }
 
     /// Ranks the candidates of each role for which somebody has more than a bare wish.
@@ -70,26 +86,34 @@ impl<'a> Ranking<'a> {
             .collect()
     }
 
-    /// The priority of the member's best eligible candidate.
-    pub(super) fn priority(&self, member: &Member, role: &str) -> Option<i32> {
+    /// The merit of the member's best eligible candidate.
+    pub(super) fn priority(&self, member: &Member, role: &str) -> Option<Merit> {
         if member.job_place(role).is_none() {
             // A lock on a job's name runs no schedule, and only keeps the job waiting.
-            return Some(0);
+            return Some(Merit::PLAIN);
         }
-        self.eligible().filter(|(id, _)| *id == member.id).map(|(_, said)| said.priority).max()
+        self.eligible().filter(|(id, _)| *id == member.id).map(|it| self.merit(it)).max()
     }
 
-    /// The members that may take the role from `owner`, with their priorities. The owner is among them if it has a better client.
+    /// The members that may take the role from `owner`, with their merits. The owner is among them if it has a better client.
     //= docs/protocol.md#ro-14
-    pub(super) fn challengers(&self, owner: MemberId) -> impl DoubleEndedIterator<Item = (MemberId, i32)> {
+    pub(super) fn challengers(&self, owner: MemberId) -> impl DoubleEndedIterator<Item = (MemberId, Merit)> {
         let holder = self.candidates.iter().find(|(id, _)| *id == owner);
-        let to_beat = holder.map_or(i32::MAX, |(_, said)| said.priority);
+        let to_beat = holder.map_or(Merit { priority: i32::MAX, ..Merit::PLAIN }, |it| self.merit(it));
         let lacks_schedule =
             self.schedule.is_some() && holder.is_some_and(|(_, said)| said.schedule.is_none());
-        let better = self
-            .eligible()
-            .filter(move |(_, said)| lacks_schedule || said.preempts && said.priority > to_beat);
-        better.map(|(id, said)| (*id, said.priority))
+        self.eligible().filter_map(move |candidate| {
+            let ((id, said), merit) = (candidate, self.merit(candidate));
+            let has_better_clock = merit.has_right_clock && !to_beat.has_right_clock && !said.report.failing;
+            (lacks_schedule || has_better_clock || said.preempts && merit > to_beat).then_some((*id, merit))
+        })
+    }
+
+    fn merit(&self, (id, said): &(MemberId, &Candidacy)) -> Merit {
+        Merit {
+            has_right_clock: self.schedule.is_none() || !self.wrong_clocks.contains(id),
+            priority: said.priority,
+        }
     }
 
     fn eligible(&self) -> impl DoubleEndedIterator<Item = &(MemberId, &'a Candidacy)> {

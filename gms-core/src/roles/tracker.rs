@@ -94,6 +94,13 @@ impl RoleTracker {
         self.look_at = soon.into_iter().chain(next_slot_due(facts)).min();
     }
 
+    /// Asks for a look at once.
+    pub(crate) fn look_now(&mut self, facts: &Facts) {
+        if facts.view.has_roles() && facts.view.is_holder(&facts.me.id) {
+            self.look_at = Some(facts.now);
+        }
+    }
+
     /// When to call [`RoleTracker::look`] between two heartbeats.
     pub(crate) const fn poll_timeout(&self) -> Option<Timestamp> {
         self.look_at

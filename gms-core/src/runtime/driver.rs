@@ -37,7 +37,7 @@ use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{StepKind, Tracer};
 use crate::runtime::warnings::Warnings;
 use crate::seeds::SeedName;
-use crate::time::Timestamp;
+use crate::time::{Timestamp, WallClock};
 use crate::token::Token;
 use crate::transport::{Incoming, Transport, TransportError};
 use crate::view::View;
@@ -414,13 +414,15 @@ impl Driver {
             self.seeds_changed = true;
         }
         let (me, view, lease) = (Arc::clone(&self.me), view.cloned(), self.engine.node().lease());
-        self.show(Published { me, view, state, lease, stopped: None });
+        let cluster_time =
+            self.engine.node().cluster_time_us(self.last_now).map(|us| WallClock::new(us, self.last_now));
+        self.show(Published { me, view, state, lease, cluster_time, stopped: None });
     }
 
     /// Tells handles that the member is in no view.
     fn publish_out(&self, state: State, stopped: Option<StopReason>) {
         let me = Arc::clone(&self.me);
-        self.show(Published { me, view: None, state, lease: None, stopped });
+        self.show(Published { me, view: None, state, lease: None, cluster_time: None, stopped });
     }
 
     fn show(&self, published: Published) {

@@ -15,6 +15,7 @@ use crate::runtime::errors::RoleError;
 use crate::runtime::events::Subscriptions;
 use crate::runtime::kill_timer::{Cover, KillTimer};
 use crate::runtime::stats::Counters;
+use crate::time::WallClock;
 use crate::token::Token;
 use crate::transport::Transport;
 use crate::view::View;
@@ -27,6 +28,7 @@ pub(super) struct Published {
     pub(super) view: Option<Arc<View>>,
     pub(super) state: State,
     pub(super) lease: Option<Lease>,
+    pub(super) cluster_time: Option<WallClock>,
     /// Set once, at the end.
     pub(super) stopped: Option<StopReason>,
 }
@@ -81,7 +83,14 @@ impl Shared {
         transport: Arc<dyn Transport>,
         views: watch::Receiver<Option<Arc<View>>>,
     ) -> Self {
-        let published = Published { me, view: None, state: State::Joining, lease: None, stopped: None };
+        let published = Published {
+            me,
+            view: None,
+            state: State::Joining,
+            lease: None,
+            cluster_time: None,
+            stopped: None,
+        };
         Self {
             published: ArcSwap::from_pointee(published),
             changes: watch::Sender::new(()),

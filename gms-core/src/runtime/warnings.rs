@@ -16,7 +16,7 @@ use crate::token::Token;
 use crate::view::View;
 
 /// Most warnings of one kind.
-const KIND_MAX: usize = 16;
+pub(super) const KIND_MAX: usize = 16;
 /// How long a process must keep asking. A single look, such as that of `gms doctor`, is no mistake.
 const ASKS_FOR: Duration = Duration::from_secs(1);
 /// A process is forgotten when it has not asked for this long, or for the member timeout if that is longer.
@@ -38,6 +38,7 @@ struct Stranger {
 pub(super) struct Warnings {
     strangers: BTreeMap<SocketAddr, Stranger>,
     shared_names: Vec<Warning>,
+    wrong_clocks: Vec<Warning>,
     /// Since when each turn has been asked to end.
     handovers: BTreeMap<(String, Token), Timestamp>,
     /// The oldest view for whose sync runs wait, and since when.
@@ -81,7 +82,7 @@ impl Warnings {
         self.shared_names = warnings;
     }
 
-    /// Notes which owners a new view asks to hand over.
+    /// Notes which owners a new view asks to hand over, and whose clocks it calls wrong.
     pub(super) fn handle_view(&mut self, now: Timestamp, view: &View) {
         let drains = |role: &Role| role.member().and_then(|id| view.member(&id)).is_some_and(|m| m.drains);
         let needed = view.token_to_sync().map(|token| (token, now));
@@ -93,6 +94,13 @@ impl Warnings {
             let since = known.get(&turn).copied().unwrap_or(now);
             self.handovers.insert(turn, since);
         }
+        let wrong = view.records().filter_map(|m| {
+            let ahead_ms = m.clock_error_ms()?;
+            Some(Warning::WrongClock { member: m.name.clone(), ahead_ms })
+        });
+        let wrong: Vec<Warning> = wrong.take(KIND_MAX).collect();
+        wrong.iter().filter(|warning| !self.wrong_clocks.contains(warning)).for_each(log);
+        self.wrong_clocks = wrong;
     }
 
     pub(super) fn list(&self, now: Timestamp, status: &Status) -> Vec<Warning> {
@@ -101,6 +109,7 @@ impl Warnings {
         warnings.extend(strangers.filter_map(|stranger| stranger.warning.clone()));
         if let Some(view) = status.view.as_deref().filter(|_| !status.is_stale()) {
             warnings.extend((view.len() >= MEMBERS_MAX).then_some(Warning::ClusterFull));
+            warnings.extend_from_slice(&self.wrong_clocks);
             warnings.extend(self.stuck_handovers(now, view).take(KIND_MAX));
             if status.rest_left.is_zero() && view.is_restoring_schedules() {
                 let vacant = seeds_where(view, |_| false);

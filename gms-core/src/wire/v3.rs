@@ -39,6 +39,14 @@ pub(crate) const MEMO_SUMMARY: u8 = 3;
 /// The number of the extension that says what a member has synced.
 pub(crate) const STORAGE: u8 = 4;
 
+/// How many milliseconds a member's wall clock is ahead, if it is wrong.
+#[derive(Serialize, serde::Deserialize)]
+pub(crate) struct ClockError(pub(crate) i64);
+
+impl Extension for ClockError {
+    const NUMBER: u8 = 5;
+}
+
 pub(crate) fn read_extension<T: Extension>(extensions: &[(u8, Vec<u8>)]) -> Option<T> {
     let (_, bytes) = extensions.iter().find(|(number, _)| *number == T::NUMBER)?;
     Some(read_value(bytes)?.0)

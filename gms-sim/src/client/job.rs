@@ -1,4 +1,4 @@
-//! A client's scheduled job. It uses the same planner as `gms lead`, with a wall clock that is wrong and steps.
+//! A client's scheduled job. It uses the same planner as `gms lead`, with cluster time or with a wall clock that is wrong and steps.
 
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ pub(crate) struct Job {
     pub(crate) every: Option<Duration>,
     heals_at: Timestamp,
     wall_shift_ms: i64,
+    /// Whether it plans by its own clock, as release 0.1.2 does.
+    ignores_cluster_time: bool,
     turn: Option<Turn>,
 }
 
@@ -39,10 +41,16 @@ struct Turn {
     token: Token,
     planner: Planner,
     progress: Progress,
+    /// Cluster time, and when the client was told it.
+    cluster_time: Option<(u64, Timestamp)>,
     run_ends: Option<Timestamp>,
 }
 
 impl Job {
+    pub(super) fn new(client: usize) -> Self {
+        Self { ignores_cluster_time: client % 2 == 1, ..Self::default() }
+    }
+
     pub(crate) fn schedule(&self) -> String {
         self.every.map_or_else(|| String::from("often"), |every| every.as_millis().to_string())
     }
@@ -66,15 +74,22 @@ impl Job {
         self.report.unfit = (now < self.heals_at).then_some(Unfit::Unhealthy);
     }
 
-    pub(super) fn hear(&mut self, state: &ClaimState) {
+    pub(super) fn hear(&mut self, now: Timestamp, state: &ClaimState) {
         let Some((told, progress)) = state.turns.first().and_then(|it| Some((it, it.progress?))) else {
             return;
         };
         let token = told.token;
         self.turn.take_if(|turn| turn.token != token);
-        let new = Turn { token, planner: Planner::new(token, ATTEMPTS), progress, run_ends: None };
+        let new = Turn {
+            token,
+            planner: Planner::new(token, ATTEMPTS),
+            progress,
+            cluster_time: None,
+            run_ends: None,
+        };
         let turn = self.turn.get_or_insert(new);
         turn.progress = progress;
+        turn.cluster_time = told.cluster_time_ms.filter(|_| !self.ignores_cluster_time).map(|ms| (ms, now));
         if told.handover_asked {
             turn.planner.wind_down();
         }
@@ -88,7 +103,8 @@ impl Job {
             turn.planner.finish(Outcome::Exited(rng.i32(0..2)));
         }
         let wall_ms = Clock::new(now, self.wall_shift_ms).unix_us(now) / 1_000;
-        let step = turn.planner.step(&turn.progress, wall_ms, |time| Some((time / period + 1) * period));
+        let now_ms = turn.cluster_time.map_or(wall_ms, |(ms, at)| ms + now.since(at).as_millis() as u64);
+        let step = turn.planner.step(&turn.progress, now_ms, |time| Some((time / period + 1) * period));
         if matches!(step, Step::Run(_)) {
             turn.run_ends = Some(now + t.mul_f64(3.5 * rng.f64().powi(3)));
         }

@@ -51,6 +51,8 @@ pub enum Exemption {
     Unobserved,
     /// A process had settings that the cluster refuses.
     WrongSettings,
+    /// No majority of the seeds was running with a right wall clock.
+    WrongClocks,
     /// A known fault: a founding forgot the member timeout.
     ForgottenTiming,
     /// A known fault: a founding forgot the wire version.
@@ -90,6 +92,7 @@ impl fmt::Display for Exemption {
             Self::SenderLeaves => "the member that sent the view was leaving too",
             Self::Unobserved => "the simulator could not see the step before",
             Self::WrongSettings => "a process had settings that the cluster refuses",
+            Self::WrongClocks => "no majority of the seeds was running with a right wall clock",
             Self::ForgottenTiming => "a founding forgot the member timeout",
             Self::ForgottenWireVersion => "a founding forgot the wire version",
             Self::ForgottenSchedule => "a founding forgot the schedule",

@@ -1,5 +1,5 @@
 //! A role goes only to a fit candidate (ro-13). Where all is well, that is the one with the highest priority, and a candidate that
-//! preempts has the owner asked (ro-14).
+//! preempts has the owner asked (ro-14). A right clock counts before the priority (sc-13).
 
 use gms_core::roles::Role;
 use gms_core::{Timestamp, Token};
@@ -53,8 +53,14 @@ impl Observer for BestCandidateOwns {
             return Ok(());
         }
         let schedule = view.role_mark(JOB).and_then(|mark| mark.schedule);
-        let better = fit
-            .find(|(_, said)| said.schedule == schedule && said.priority > own && (is_new || said.preempts));
+        let has_right_clock = view.member(&owner).is_some_and(|m| m.clock_error_ms().is_none());
+        let better = fit.find(|(m, said)| {
+            let is_better = match (m.clock_error_ms().is_none(), has_right_clock) {
+                (other, own_is_right) if other != own_is_right => other,
+                _ => said.priority > own && (is_new || said.preempts),
+            };
+            said.schedule == schedule && is_better
+        });
         better.map_or(Ok(()), |(m, said)| {
             Err(format!(
                 "{name} has the job with priority {own}, and {} waits with {}",

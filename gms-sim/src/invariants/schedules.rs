@@ -1,5 +1,5 @@
 //! Each scheduled time is counted once, never starts early, and repeats only with a higher attempt (sc-1 to sc-5). Where all is
-//! well, the schedule goes on.
+//! well, the schedule goes on. A minority of wrong clocks changes neither (sc-12).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use gms_core::roles::{Outcome, Progress};
 use crate::client::job::{ATTEMPTS, JOB, SCHEDULES_SINCE, period_ms};
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
-use crate::process::seed_host;
+use crate::process::{Process, seed_host};
 
 use super::clients::is_waiting;
 use super::progress::{are_together, time_limit};
@@ -39,6 +39,20 @@ fn through_ms(progress: &Progress) -> u64 {
     progress.running.or(last).map_or(0, |run| run.slot_ms).max(progress.from_ms)
 }
 
+/// The newest process of each seed, dead or alive. It has the host's clock.
+fn seed_hosts<'a>(look: Look<'a>) -> impl Iterator<Item = &'a Process> {
+    let hosts = look.truth.seeds.names().iter().map(seed_host);
+    hosts.filter_map(move |host| look.processes.iter().rfind(|it| it.host == host))
+}
+
+/// Whether a majority of the seeds runs with clocks within T/2 of the true time, and so within T of each other.
+fn have_right_clocks(look: Look<'_>) -> Result<(), Exemption> {
+    let limit_ms = look.scenario.member_timeout.as_millis() as u64 / 2;
+    let is_right = |seed: &&Process| seed.clock.wall_shift_ms().unsigned_abs() <= limit_ms;
+    let right = seed_hosts(look).filter(is_right).filter(|it| it.is_running() && it.view().is_some()).count();
+    Exemption::WrongClocks.when(2 * right <= look.truth.seeds.len())
+}
+
 /// Compares what views say about the job with what its clients really ran.
 #[derive(Debug, Default)]
 pub(crate) struct SlotsAreCounted {
@@ -47,6 +61,8 @@ pub(crate) struct SlotsAreCounted {
     closed_ms: u64,
     /// The latest time that any member's wall clock has shown.
     wall_ms: u64,
+    /// The latest time that the wall clocks of a majority of the seeds have reached together.
+    majority_ms: u64,
     /// The slots and attempts that clients started.
     started: BTreeSet<(u64, u32)>,
     moved_at: Timestamp,
@@ -89,6 +105,10 @@ impl SlotsAreCounted {
     fn check_view(&mut self, look: Look<'_>, by: usize) -> Result<(), String> {
         let process = &look.processes[by];
         self.wall_ms = self.wall_ms.max(process.clock.unix_us(look.now) / 1_000);
+        let mut clocks: Vec<u64> = seed_hosts(look).map(|it| it.clock.unix_us(look.now) / 1_000).collect();
+        clocks.sort_unstable();
+        let reached = clocks.iter().rev().nth(look.truth.seeds.len() / 2);
+        self.majority_ms = self.majority_ms.max(reached.copied().unwrap_or(self.wall_ms));
         let Some(view) = process.view() else { return Ok(()) };
         let (cluster, mark) = (view.cluster(), view.role_mark(JOB).unwrap_or_default());
         let is_older = |version| self.newest.get(&cluster).is_none_or(|old| old.progress.version < version);
@@ -116,10 +136,14 @@ impl SlotsAreCounted {
         self.newest.insert(cluster, seen);
         self.closed_ms = self.closed_ms.max(new.last.map_or(0, |(run, _)| run.slot_ms));
         let finished = new.last.filter(|(_, outcome)| *outcome != Outcome::Interrupted);
-        let fault = if from_ms / period + counted(&new) != through_ms(&new) / period + earlier {
-            "the counts don't add up"
-        } else if new.running.is_some_and(|run| run.slot_ms > self.wall_ms) {
+        // A member carries readings forward by its own clock, which may drift, and right clocks differ too.
+        let due_ms = self.majority_ms + view.timing().removal_silence().as_millis() as u64;
+        let fault = if new.running.is_some_and(|run| run.slot_ms > self.wall_ms) {
             "a slot starts before it is due on any member"
+        } else if new.running.is_some_and(|run| run.slot_ms > due_ms) {
+            "a slot starts before it is due on a majority of the seeds"
+        } else if from_ms / period + counted(&new) != through_ms(&new) / period + earlier {
+            "the counts don't add up"
         } else if finished.is_some_and(|(run, _)| !self.started.contains(&(run.slot_ms, run.attempt))) {
             "a run that never began has finished"
         } else {
@@ -156,7 +180,8 @@ impl SlotsAreCounted {
         }
         self.next_look = look.now + look.scenario.member_timeout / 4;
         let mut jobs = look.truth.clients.iter().filter(|client| client.job.is_some());
-        if !jobs.any(|client| is_waiting(look, client)) || self.tally.admit(are_together(look)).is_none() {
+        let is_well = || are_together(look).and_then(|_| have_right_clocks(look));
+        if !jobs.any(|client| is_waiting(look, client)) || self.tally.admit(is_well()).is_none() {
             self.moved_at = look.now;
         }
         let since = self.moved_at.max(look.truth.changed_at());

@@ -15,7 +15,8 @@ use super::{HEAL_FOR, member_timeout, recipients, transport};
 /// The member timeout of `--profile wan`. It is longer than the default, so a founder that lacks it waits too little.
 const LONG_TIMEOUT: Duration = Duration::from_secs(15);
 /// Farthest that a wall clock is wrong, in seconds. The world begins an hour after the Unix epoch.
-const CLOCK_ERROR_MAX: f64 = 3_000.0;
+const CLOCK_BEHIND_MAX: f64 = 3_000.0;
+const CLOCK_AHEAD_MAX: f64 = 12.0 * 3_600.0;
 
 /// The day of maintenance of a seed. Seeds take turns among changes of the seed list, upgrades, changed schedules,
 /// members with different settings, and wrong wall clocks.
@@ -148,21 +149,27 @@ fn vary_settings(site: &mut Site<'_>) {
     }
 }
 
-/// Wall clocks are wrong by minutes, and some are corrected. The job runs only where those of the seeds are right.
+/// Wall clocks are wrong by up to hours, and some are corrected. Of the seeds' clocks, one is wrong at a time.
 fn set_clocks(site: &mut Site<'_>) {
-    let hosts: Vec<Host> = (0..site.scenario.members).filter(|_| site.rng.u32(0..3) == 0).collect();
-    if hosts.iter().all(|host| *host >= site.scenario.seeds) {
-        add_job(site);
-    } else {
+    add_job(site);
+    let mut seeds_right_at = Duration::ZERO;
+    for _ in 0..site.rng.u32(1..=4) {
+        let host = site.host();
+        let is_seed = host < site.scenario.seeds;
+        let at = if is_seed { seeds_right_at + site.up_to(5) } else { site.up_to(10) };
+        let ends = at + site.up_to(15);
+        let most = if site.rng.bool() { CLOCK_AHEAD_MAX } else { -CLOCK_BEHIND_MAX };
+        let seconds = (most * site.rng.f64()).round();
+        site.push(at, Fault::JumpWallClock { host, seconds });
+        site.push(ends, Fault::JumpWallClock { host, seconds: -seconds });
+        if is_seed {
+            seeds_right_at = ends + site.scenario.member_timeout;
+        }
+    }
+    if !seeds_right_at.is_zero() {
         // Tokens outlast a restart of the seeds only by their clocks (st-10).
         site.scenario.faults.retain(|step| {
             !matches!(step.fault, Fault::Crash { .. } | Fault::Restart { .. } | Fault::Leave { .. })
         });
-    }
-    for host in hosts {
-        let seconds = (CLOCK_ERROR_MAX * (2.0 * site.rng.f64() - 1.0)).round();
-        let (at, lasts) = (site.up_to(10), site.up_to(20));
-        site.push(at, Fault::JumpWallClock { host, seconds });
-        site.push(at + lasts, Fault::JumpWallClock { host, seconds: -seconds });
     }
 }

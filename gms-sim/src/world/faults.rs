@@ -78,8 +78,9 @@ impl World {
                 }
             }
             Fault::JumpWallClock { host, seconds } => {
-                if let Some(index) = self.process_on(host) {
-                    self.processes[index].clock.jump_wall((seconds * 1_000.0) as i64);
+                // The next process on the host takes the clock of the last one.
+                if let Some(process) = self.processes.iter_mut().rfind(|process| process.host == host) {
+                    process.clock.jump_wall((seconds * 1_000.0) as i64);
                 }
             }
             Fault::Leave { host } => {

@@ -2,6 +2,7 @@
 
 mod agreement;
 mod clients;
+mod clocks;
 mod cluster;
 mod coverage;
 mod cuts;

@@ -82,6 +82,6 @@ async fn judge(job: &Job, ended: Ended) -> (End, Option<i32>) {
     }
 }
 
-pub(super) fn now_ms() -> u64 {
+fn now_ms() -> u64 {
     clock::unix_us() / 1000
 }

@@ -113,6 +113,15 @@ impl Turn {
         }
     }
 
+    /// The time by which the schedule is due. A member of release 0.1.2 does not tell it.
+    pub(super) fn now_ms(&self) -> u64 {
+        let cluster_time = match self {
+            Self::Own(turn, _) => turn.cluster_time_ms(),
+            Self::Lent(loan) => loan.cluster_time_ms(),
+        };
+        cluster_time.unwrap_or_else(|| gms_core::clock::unix_us() / 1000)
+    }
+
     /// Waits until the progress has another revision, or the turn has ended.
     pub(super) async fn progress_changed(&self, seen: Token) {
         match self {

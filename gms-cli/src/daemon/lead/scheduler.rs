@@ -9,7 +9,7 @@ use gms_core::roles::{Action, Outcome, Planner, Progress, Run, Step};
 use tokio::time::sleep;
 
 use super::Job;
-use super::attempt::{self, Attempt, End, now_ms};
+use super::attempt::{self, Attempt, End};
 use super::candidate::Turn;
 use super::journal::Journal;
 use super::notices::{Failure, Notices};
@@ -64,7 +64,8 @@ impl<'a> Scheduler<'a> {
                 }
             };
             self.note(&progress);
-            let step = shift.planner.step(&progress, now_ms(), |ms| self.schedule.slot_after(ms));
+            let slot_after = |ms| self.schedule.slot_after_run(&progress, ms);
+            let step = shift.planner.step(&progress, turn.now_ms(), slot_after);
             shift.notices.advance(job, turn, shift.planner.notice().map(Failure::from));
             // A result that was sent counts without this host. Only a notice needs it to wait for the cluster.
             let has_notices = job.handling.on_failure.is_some() && job.caller.is_stopped();
@@ -80,7 +81,7 @@ impl<'a> Scheduler<'a> {
                 Step::Done if shift.notices.is_busy() => SLEEP_MAX,
                 Step::Done => return Ok(shift.next),
                 Step::Wait(until) => {
-                    until.map_or(SLEEP_MAX, |ms| Duration::from_millis(ms.saturating_sub(now_ms())))
+                    until.map_or(SLEEP_MAX, |ms| Duration::from_millis(ms.saturating_sub(turn.now_ms())))
                 }
                 Step::Propose(entry) => {
                     turn.propose(entry).await;

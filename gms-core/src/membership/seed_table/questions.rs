@@ -165,6 +165,22 @@ impl SeedTable {
         out.datagram_to(addr, ShortId::default(), body);
     }
 
+    /// A question to a member of the view, for each channel. That member has the same names, so its answer needs few zeros.
+    pub(crate) fn questions_to_member(&self, asked: Asked) -> (DatagramBody, FrameBody) {
+        let (name, asker, list) = (&self.cluster_name, self.me, &self.list);
+        let padding = Zeros(ANSWER_EXTRA);
+        (
+            DatagramBody::FindCoordinator {
+                cluster_name: name.clone(),
+                asker,
+                asked,
+                seeds: list.clone(),
+                padding,
+            },
+            FrameBody::FindCoordinator { cluster_name: name.clone(), asker, asked, seeds: list.clone() },
+        )
+    }
+
     /// Remembers a question, in place of the oldest one.
     pub(crate) fn note_question(&mut self, asked: Asked) {
         if self.questions.asked.len() == QUESTIONS_MAX {
@@ -257,7 +273,7 @@ pub(crate) fn asked(now: Timestamp, seat: usize) -> Asked {
 }
 
 /// The seat that was asked.
-pub(super) const fn seat_of(asked: Asked) -> usize {
+pub(crate) const fn seat_of(asked: Asked) -> usize {
     (asked.0 & SEAT_BITS) as usize
 }
 

@@ -94,6 +94,7 @@ impl InView {
         let told = self.own_requests.record(&self.facts);
         if let Some(wishes) = turns.news(self.facts.now, &self.turn_facts(), told) {
             self.own_requests.amend(&self.facts, |me| wishes.write(me));
+            self.follow_schedules();
         }
     }
 

@@ -53,6 +53,7 @@ impl InView {
                     out.datagram_to(from, asker.short(), DatagramBody::Coordinator(info));
                 }
                 self.handle_asked_as_seed(cluster_name, seeds);
+                self.clock_poll.handle_question(&self.facts, &self.seeds, (*asker, *asked), out);
                 self.found_again(*asker, out);
                 // If the next view is stuck, it matters whether a cluster could be founded with the asker.
                 let on_stream = may_answer && !self.agreement.proposer.is_idle();
@@ -78,7 +79,8 @@ impl InView {
                 self.seeds.handle_own_question(*asked);
                 self.ask_for_seat();
             }
-            FrameBody::FindCoordinator { asked, .. } => {
+            FrameBody::FindCoordinator { asker, asked, .. } => {
+                self.clock_poll.handle_question(&self.facts, &self.seeds, (*asker, *asked), out);
                 out.reply(reply, head.sender, FrameBody::Coordinator(self.cluster_info(*asked)));
             }
             FrameBody::Coordinator(info) => self.handle_cluster_info(info, Channel::Stream),
@@ -140,6 +142,7 @@ impl InView {
     /// Takes what a process says about itself and its cluster, if this member has asked it.
     //= docs/protocol.md#wr-9
     fn handle_cluster_info(&mut self, info: &ClusterInfo, channel: Channel) {
+        self.handle_clock_answer(info);
         self.seeds.note_channel(info, channel);
         if !self.seeds.record(self.facts.now, info) {
             return;

@@ -127,6 +127,7 @@ impl InView {
         self.requests.handle_view_installed(&self.facts);
         self.roles.handle_view_installed(&self.facts, Some(&old));
         self.follow_memos();
+        self.follow_schedules();
         self.standing.handle_view_installed(&self.facts);
         self.stop_if_needed(out);
         self.heartbeats.show_view(&self.facts, decided.as_ref().map(|d| &d.change));

@@ -30,6 +30,8 @@ impl Driver {
             Request::Warnings(reply) => {
                 let mut warnings = self.warnings.list(now, &self.engine.node().status(now));
                 warnings.extend(self.engine.store_warnings());
+                warnings
+                    .extend(self.engine.node().future_schedules(now).into_iter().take(warnings::KIND_MAX));
                 reply.send(warnings);
             }
             Request::Command { member, command, reply } => {

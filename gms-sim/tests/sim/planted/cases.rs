@@ -44,6 +44,7 @@ pub(crate) static MIXED: Workload = plain("mixed", mixed::scenario);
 pub(crate) static SINGLE: Workload =
     plain("mixed without shards", |seed| Scenario { shards: 0, ..mixed::scenario(seed) });
 static JOB: Workload = plain("a scheduled job moves", clients::job_moves);
+static FAST_CLOCK: Workload = plain("the coordinator's clock is ahead", clients::clock_is_ahead);
 static SPLIT: Workload = plain("even split", scripts::even_split);
 static LEAVERS: Workload = plain("leavers kept it connected", scripts::leavers_kept_it_connected);
 static JOINER: Workload = plain("a joiner missed its time", scripts::a_joiner_missed_its_time);
@@ -167,6 +168,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ReleaseIgnoresToken], &plain("clients' turns are short", clients::turns_are_short), 8, ONE_OWNER),
     case(&[PrioritiesIgnored], &JOB, 8, "a role goes to its best fit candidate"),
     case(&[OwnersClockDecides], &JOB, 16, "a slot starts before it is due"),
+    case(&[OwnClockIsClusterTime], &FAST_CLOCK, 4, "a slot starts before it is due on a majority"),
     case(&[MissedSlotsUncounted], &JOB, 16, "the counts don't add up"),
     case(&[RetryKeepsAttempt], &JOB, 16, "began after"),
     case(&[TurnsForgetProgress], &JOB, 8, "the counts don't add up"),

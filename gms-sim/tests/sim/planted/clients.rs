@@ -48,3 +48,12 @@ pub(crate) fn job_moves(seed: u64) -> Scenario {
     let faults = starts.into_iter().chain(restarts).collect();
     Scenario { seed, member_timeout: T, run_for: T * 32, faults, ..Scenario::default() }
 }
+
+/// The host that is coordinator and owner has its clock nine hours ahead.
+pub(crate) fn clock_is_ahead(seed: u64) -> Scenario {
+    let faults = vec![
+        Step { at: Duration::ZERO, fault: Fault::Client { host: 0, takes: Takes::Job, hold: None } },
+        Step { at: T * 3, fault: Fault::JumpWallClock { host: 0, seconds: 9.0 * 3_600.0 } },
+    ];
+    Scenario { seed, member_timeout: T, run_for: T * 10, faults, ..Scenario::default() }
+}

@@ -29,6 +29,8 @@ struct Terms {
     deadline: TurnDeadline,
     handover_asked: bool,
     progress: Option<Progress>,
+    /// Cluster time, and when the member's answer told it.
+    cluster_time: Option<(u64, Timestamp)>,
 }
 
 impl Loan {
@@ -67,6 +69,11 @@ impl Loan {
 
     pub(crate) async fn ended(&self) {
         let _ = self.terms.clone().wait_for(|_| false).await;
+    }
+
+    pub(crate) fn cluster_time_ms(&self) -> Option<u64> {
+        let (told_ms, at) = self.terms.borrow().cluster_time?;
+        told_ms.checked_add(clock::now().since(at).as_millis().try_into().ok()?)
     }
 
     pub(crate) fn progress(&self) -> Option<Progress> {
@@ -171,6 +178,7 @@ impl Renewer {
     fn note(&self, turn: &ClientTurn, sent: Timestamp) {
         self.terms.send_modify(|terms| {
             terms.deadline.extend(sent, clock::now(), Duration::from_millis(turn.valid_for_ms.unwrap_or(0)));
+            terms.cluster_time = turn.cluster_time_ms.map(|ms| (ms, clock::now()));
             terms.handover_asked |= turn.handover_asked;
             terms.progress = turn.progress.clone().map(Into::into);
         });

@@ -1,0 +1,168 @@
+//! Asks the holders for their wall clocks while schedules need them. It uses the question of a joiner, which every release answers.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::facts::Facts;
+use crate::member::{Member, MemberId, ShortId};
+use crate::message::{Asked, ClusterInfo, FrameBody};
+use crate::model::job::Class;
+use crate::outbox::Outbox;
+use crate::seat_clocks::Reading;
+use crate::seeds::SEEDS_MAX;
+use crate::time::{Timestamp, WallClock};
+
+use super::seed_table::{SeedTable, asked, seat_of, time_of};
+
+/// How many T lie between two rounds. Holders tell each other of steps, so rounds only follow drift and older releases.
+const ROUND_EVERY: u32 = 12;
+/// The same while this member's clock seems wrong: the others may have been set a moment after it.
+const ROUND_EVERY_IF_WRONG: u32 = 2;
+/// The questions to one holder whose answers count: those of more than T, with the default timing.
+const OPEN_MAX: usize = 8;
+
+/// A question carries one of these in place of a seat's number, so that no answer passes for one to the seed table.
+const PLAIN: usize = 14;
+const AFTER_STEP: usize = 15;
+const _: () = assert!(SEEDS_MAX <= PLAIN);
+
+/// A holder whose answer is missing.
+#[derive(Debug, Default)]
+struct Awaited {
+    /// Only the answer to a question from then on ends the wait.
+    since: Timestamp,
+    /// When this member's clock stepped, until the holder has heard of it.
+    stepped_at: Option<Timestamp>,
+    next_at: Timestamp,
+    tries: u32,
+    open: VecDeque<Asked>,
+}
+
+impl Awaited {
+    /// Asks by datagram, and returns the same question for a stream.
+    fn ask(&mut self, holder: &Member, asked: Asked, seeds: &SeedTable, out: &mut Outbox) -> FrameBody {
+        self.open.truncate(OPEN_MAX - 1);
+        self.open.push_front(asked);
+        let (datagram, frame) = seeds.questions_to_member(asked);
+        out.datagram_to(holder.endpoint.addr, ShortId::default(), datagram);
+        frame
+    }
+}
+
+/// This member's questions about clocks.
+#[derive(Debug, Default)]
+pub(crate) struct ClockPoll {
+    /// When all holders are asked next. `None` while no schedule needs their clocks.
+    round_at: Option<Timestamp>,
+    /// The wall clock after its last step.
+    told: WallClock,
+    awaited: BTreeMap<MemberId, Awaited>,
+}
+
+impl ClockPoll {
+    /// Begins or ends asking as the view and this member's newest `record` say.
+    //= docs/protocol.md#sc-12
+    pub(crate) fn follow(&mut self, facts: &Facts, record: &Member) {
+        let view = &facts.view;
+        let in_view = || {
+            view.remembered_jobs().iter().any(|job| job.class == Class::Schedule)
+                || view.records().any(Member::has_schedule)
+                || view.is_restoring_schedules()
+        };
+        if !(record.has_schedule() || view.is_holder(&facts.me.id) && in_view()) {
+            *self = Self::default();
+            return;
+        }
+        self.round_at.get_or_insert(facts.now);
+        self.awaited.retain(|id, _| view.is_holder(id));
+        for holder in other_holders(facts) {
+            let reading = holder.seat.as_ref().and_then(|seat| facts.seat_clocks.get(seat));
+            if reading.is_none_or(|reading| reading.holder != holder.id) {
+                self.awaited.entry(holder.id).or_default();
+            }
+        }
+    }
+
+    /// Whether this member keeps its readings up to date.
+    pub(crate) const fn is_on(&self) -> bool {
+        self.round_at.is_some()
+    }
+
+    /// Asks a holder back if its question says that its clock has stepped.
+    pub(crate) fn handle_question(
+        &mut self,
+        facts: &Facts,
+        seeds: &SeedTable,
+        (asker, question): (MemberId, Asked),
+        out: &mut Outbox,
+    ) {
+        let is_news = seat_of(question) == AFTER_STEP && self.is_on();
+        let Some(holder) = other_holders(facts).find(|holder| is_news && holder.id == asker) else { return };
+        let next_at = facts.now + facts.timing().retry_interval();
+        let awaited = self.awaited.entry(asker).or_insert_with(|| Awaited { next_at, ..Awaited::default() });
+        // Never marked, or two holders whose clocks have stepped would ask each other without end.
+        let asked = asked(facts.now, PLAIN);
+        awaited.since = time_of(asked);
+        awaited.ask(holder, asked, seeds, out);
+    }
+
+    /// Takes the clock in an answer. Returns whether one of these questions asked for it.
+    pub(crate) fn handle_answer(&mut self, facts: &mut Facts, info: &ClusterInfo) -> bool {
+        let awaited = self.awaited.get_mut(&info.sender).filter(|it| it.open.contains(&info.asked));
+        let seat = facts.view.member(&info.sender).and_then(|holder| holder.seat.as_ref());
+        let Some((awaited, seat)) = awaited.zip(seat) else { return false };
+        let asked_at = time_of(info.asked);
+        facts.seat_clocks.record(seat, Reading::new(info.sender, info.unix_us, asked_at, facts.now));
+        awaited.stepped_at.take_if(|at| seat_of(info.asked) == AFTER_STEP && asked_at >= *at);
+        if asked_at >= awaited.since && awaited.stepped_at.is_none() {
+            self.awaited.remove(&info.sender);
+        }
+        true
+    }
+
+    /// Asks whom it is time to ask.
+    //= docs/protocol.md#sc-12
+    pub(crate) fn handle_timeout(&mut self, facts: &Facts, seeds: &SeedTable, out: &mut Outbox) {
+        let (now, timing) = (facts.now, facts.timing());
+        let Some(round_at) = &mut self.round_at else { return };
+        if facts.isolated {
+            // It may miss the news of a step.
+            *round_at = now;
+            return;
+        }
+        let step_us = facts.clock.unix_us(now).abs_diff(self.told.unix_us(now));
+        let has_stepped = u128::from(step_us) > timing.ask_interval().as_micros();
+        if has_stepped || *round_at <= now {
+            let every = if facts.me.clock_error_ms().is_some() { ROUND_EVERY_IF_WRONG } else { ROUND_EVERY };
+            *round_at = now + timing.member_timeout * every;
+            for holder in other_holders(facts) {
+                let awaited = self.awaited.entry(holder.id).or_default();
+                (awaited.since, awaited.next_at) = (time_of(asked(now, PLAIN)), now);
+                awaited.stepped_at = has_stepped.then_some(awaited.since).or(awaited.stepped_at);
+            }
+        }
+        if has_stepped {
+            self.told = facts.clock;
+        }
+        for (id, awaited) in self.awaited.iter_mut().filter(|(_, awaited)| awaited.next_at <= now) {
+            awaited.next_at = now + timing.retry_interval();
+            let Some(holder) = facts.view.member(id) else { continue };
+            let mark = if awaited.stepped_at.is_some() { AFTER_STEP } else { PLAIN };
+            let frame = awaited.ask(holder, asked(now, mark), seeds, out);
+            awaited.tries = awaited.tries.wrapping_add(1);
+            // The holder may have no working channel but its streams.
+            if awaited.tries % 4 == 2 {
+                out.frame_to(holder.endpoint.check_addr, ShortId::default(), frame);
+            }
+        }
+    }
+
+    /// When to call [`ClockPoll::handle_timeout`]. Heartbeats wake the member often enough to notice a step.
+    pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<Timestamp> {
+        let round_at = self.round_at.filter(|_| !facts.isolated)?;
+        Some(self.awaited.values().map(|awaited| awaited.next_at).fold(round_at, Timestamp::min))
+    }
+}
+
+fn other_holders(facts: &Facts) -> impl Iterator<Item = &Member> {
+    facts.view.office().filter(|holder| !facts.is_me(&holder.id))
+}

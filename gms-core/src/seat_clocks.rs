@@ -1,0 +1,167 @@
+//! The wall clocks of the seats, and what a majority of them says. Times are microseconds since 1970.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::config::Timing;
+use crate::member::MemberId;
+use crate::quorum;
+use crate::seeds::{SEEDS_MAX, SeedName};
+use crate::time::{Timestamp, WallClock};
+use crate::view::View;
+
+/// For how many T a reading counts: long enough for a seed to reboot.
+const KEPT_FOR: u32 = 120;
+
+/// What an answer has shown of a holder's clock. It goes on with the monotonic clock, so no step of this host's wall clock moves it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reading {
+    pub(crate) holder: MemberId,
+    pub(crate) asked_at: Timestamp,
+    /// The holder read its clock between the question and the answer, so that clock lies between these two.
+    earliest: WallClock,
+    latest: WallClock,
+}
+
+impl Reading {
+    pub(crate) const fn new(holder: MemberId, unix_us: u64, asked_at: Timestamp, now: Timestamp) -> Self {
+        let (earliest, latest) = (WallClock::new(unix_us, now), WallClock::new(unix_us, asked_at));
+        Self { holder, asked_at, earliest, latest }
+    }
+
+    /// Clocks that are in sync give exactly `own_us`, so runs lose no round trip. A wrong clock must not pull towards the later bound.
+    fn unix_us(&self, now: Timestamp, own_us: u64) -> u64 {
+        let earliest = self.earliest.unix_us(now);
+        if (earliest..=self.latest.unix_us(now)).contains(&own_us) { own_us } else { earliest }
+    }
+}
+
+/// The newest reading of each other seat.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SeatClocks(BTreeMap<SeedName, Reading>);
+
+impl SeatClocks {
+    /// Those of holders whose clocks always show this member's time.
+    #[cfg(test)]
+    pub(crate) fn in_sync(view: &View) -> Self {
+        let reading = |holder| Reading {
+            holder,
+            asked_at: Timestamp::FAR_FUTURE,
+            earliest: WallClock::default(),
+            latest: WallClock::new(u64::MAX, Timestamp::ZERO),
+        };
+        Self(view.office().filter_map(|m| Some((m.seat.clone()?, reading(m.id)))).collect())
+    }
+
+    pub(crate) fn get(&self, seat: &SeedName) -> Option<&Reading> {
+        self.0.get(seat)
+    }
+
+    /// Takes a reading, unless a later question was answered first.
+    pub(crate) fn record(&mut self, seat: &SeedName, reading: Reading) {
+        if self.get(seat).is_none_or(|known| known.asked_at <= reading.asked_at) {
+            self.0.insert(seat.clone(), reading);
+        }
+    }
+
+    /// Keeps the reading of a lost seat only if it is right. A wrong one may have been corrected since, and would make a majority with
+    /// the next clock that goes wrong.
+    //= docs/protocol.md#sc-12
+    pub(crate) fn forget_wrong(
+        &mut self,
+        view: &View,
+        clocks: &Clocks,
+        is_heard: impl Fn(&MemberId) -> bool,
+    ) {
+        self.0.retain(|seat, reading| {
+            let is_right = || clocks.is_near_cluster_time(reading.unix_us(clocks.now, clocks.own_us));
+            view.seeds().seat(seat).is_some() && (is_heard(&reading.holder) || is_right())
+        });
+    }
+
+    /// What the clocks show at `now`, as the member `me` with the clock `own` knows them.
+    pub(crate) fn read(&self, now: Timestamp, view: &View, me: &MemberId, own: WallClock) -> Clocks {
+        let (own_us, timing) = (own.unix_us(now), view.timing());
+        let times = view.seeds().names().iter().zip(view.holders()).filter_map(|(seat, holder)| {
+            if holder.is_some_and(|holder| holder.id == *me) {
+                return Some(own_us);
+            }
+            let reading =
+                self.get(seat).filter(|it| now.since(it.asked_at) < timing.member_timeout * KEPT_FOR);
+            reading.map(|reading| reading.unix_us(now, own_us))
+        });
+        let mut clocks = Clocks::new(now, own_us, quorum::needed(view.seats()), timing);
+        for (place, time) in clocks.latest_first.iter_mut().zip(times) {
+            *place = Some(time);
+        }
+        clocks.latest_first.sort_unstable_by(|one, other| other.cmp(one));
+        clocks
+    }
+}
+
+/// The seats' clocks at one moment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Clocks {
+    now: Timestamp,
+    own_us: u64,
+    /// Unknown ones come last.
+    latest_first: [Option<u64>; SEEDS_MAX],
+    majority: usize,
+    /// T and R.
+    tolerance_us: u64,
+    margin_us: u64,
+}
+
+impl Clocks {
+    fn new(now: Timestamp, own_us: u64, majority: usize, timing: &Timing) -> Self {
+        let micros = |span: Duration| u64::try_from(span.as_micros()).unwrap_or(u64::MAX);
+        let (tolerance_us, margin_us) = (micros(timing.member_timeout), micros(timing.removal_silence()));
+        Self { now, own_us, latest_first: [None; SEEDS_MAX], majority, tolerance_us, margin_us }
+    }
+
+    /// The latest time that a majority of the seats has reached.
+    //= docs/protocol.md#sc-12
+    pub(crate) fn cluster_time_us(&self) -> Option<u64> {
+        planted!(OwnClockIsClusterTime => return Some(self.own_us));
+        self.latest_first[self.majority - 1]
+    }
+
+    /// Where a schedule begins if nobody knows its past. One of the clocks that agree is right, and no right one is T ahead of it.
+    //= docs/protocol.md#sc-12
+    pub(crate) fn beginning_us(&self) -> Option<u64> {
+        Some(self.latest_agreed()?.saturating_add(self.margin_us))
+    }
+
+    /// Whether the clocks of a majority lie within T.
+    pub(crate) fn agree(&self) -> bool {
+        self.latest_agreed().is_some()
+    }
+
+    /// How far this member's clock is ahead of the others, or behind if negative.
+    //= docs/protocol.md#sc-13
+    pub(crate) fn own_error_us(&self, is_holder: bool) -> Option<i64> {
+        let reference = match self.cluster_time_us()? {
+            time if self.agree() => time,
+            // Nobody can tell which seed is right, so each is compared with another.
+            _ if !is_holder => self.own_us,
+            _ if self.is_near_cluster_time(self.own_us) => self.latest_first[0]?,
+            time => time,
+        };
+        let error = i64::try_from(self.own_us.abs_diff(reference)).unwrap_or(i64::MAX);
+        Some(if self.own_us < reference { -error } else { error })
+    }
+
+    fn is_near_cluster_time(&self, unix_us: u64) -> bool {
+        self.cluster_time_us().is_some_and(|time| time.abs_diff(unix_us) <= self.tolerance_us)
+    }
+
+    fn latest_agreed(&self) -> Option<u64> {
+        self.latest_first.windows(self.majority).find_map(|clocks| {
+            let (latest, earliest) = clocks[0].zip(clocks[self.majority - 1])?;
+            (latest - earliest <= self.tolerance_us).then_some(latest)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;
