@@ -43,6 +43,13 @@ pub enum Input {
     },
     /// A frame was read from a datagram.
     FrameInDatagram(Frame),
+    /// A datagram was read from a stream.
+    DatagramOnStream {
+        /// When it was read from the connection.
+        received_at: Timestamp,
+        /// What it says.
+        datagram: Datagram,
+    },
     /// A note was read.
     Note(Note),
     /// The application has a question or an answer for a member. It is dropped where no note can go there.
@@ -153,6 +160,22 @@ pub enum Output {
         to: SocketAddr,
         /// The message.
         note: Box<Note>,
+        /// Give up after this time.
+        deadline: Duration,
+    },
+    /// Send a note in a datagram. It fits.
+    SendNoteInDatagram {
+        /// The destination.
+        to: SocketAddr,
+        /// The message.
+        note: Box<Note>,
+    },
+    /// Send a datagram on a stream, for a member whose datagrams may be cut. Nothing is reported.
+    SendDatagramOnStream {
+        /// The recipient's stream address.
+        to: SocketAddr,
+        /// The message.
+        datagram: Box<Datagram>,
         /// Give up after this time.
         deadline: Duration,
     },

@@ -46,6 +46,7 @@ pub mod transport;
 pub mod view;
 pub mod wire;
 
+mod channels;
 mod compat;
 mod contacts;
 mod facts;

@@ -39,6 +39,8 @@ const ACTIONS_KEPT: usize = 64;
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     actions: VecDeque<Action>,
+    /// Members to which a frame among the actions is sent again.
+    repeated: Vec<MemberId>,
     last_probe: u64,
     last_watch: u64,
     last_token: u64,
@@ -62,6 +64,16 @@ impl Outbox {
         let token = self.next_token();
         self.actions.push_back(Action::Frame { to, body, token });
         token
+    }
+
+    /// Says that what goes to a member now had no answer before, so that it goes by both channels.
+    pub(crate) fn repeat_to(&mut self, member: MemberId) {
+        self.repeated.push(member);
+    }
+
+    /// The next member that [`Outbox::repeat_to`] has named.
+    pub(crate) fn pop_repeated(&mut self) -> Option<MemberId> {
+        self.repeated.pop()
     }
 
     /// A frame to a member of the view, in a datagram.

@@ -7,7 +7,8 @@ use gms_core::event::JoinRefusal;
 use gms_core::protocol::codec;
 use gms_core::protocol::input::ReplyHandle;
 use gms_core::protocol::message::{
-    Asked, Ballot, ChangeRequest, FenceTarget, Frame, FrameBody, Refusal, UnfinishedReason,
+    Asked, Ballot, ChangeRequest, FenceTarget, Frame, FrameBody, Head, Note, NoteBody, Refusal,
+    UnfinishedReason,
 };
 use gms_core::roles::Move;
 use gms_core::view::{Digest, Expelled, ViewId};
@@ -32,10 +33,22 @@ pub fn deliver(stage: &mut Stage<'_>, in_datagram: bool) {
     datagrams::damage(stage, &mut bytes);
     if let Ok(frame) = codec::decode_frame(&bytes) {
         stage.kinds.insert(format!("frame {}", frame.body.name()));
+        if in_datagram && bytes.len() % 2 == 1 {
+            return deliver_in_pieces(stage, &frame.head, &bytes);
+        }
         stage.feed(match in_datagram {
             true => Input::FrameInDatagram(frame),
             false => Input::Frame { from, reply, received_at, frame },
         });
+    }
+}
+
+/// The length names the message, so later ones are older, newer and the same.
+fn deliver_in_pieces(stage: &mut Stage<'_>, head: &Head, message: &[u8]) {
+    let (front, back) = message.split_at(message.len() / 2);
+    for (index, bytes) in [(1, back), (0, front)] {
+        let body = NoteBody::Piece { id: message.len() as u64, index, count: 2, bytes: bytes.to_vec() };
+        stage.feed(Input::Note(Note { head: head.clone(), body }));
     }
 }
 

@@ -188,12 +188,22 @@ impl Judge {
                 assert!(self.commands.remove(token), "{token:?} is done twice, or was never given");
             }
             Output::SendFrameInDatagram { frame, .. } => {
-                assert!(matches!(frame.body, FrameBody::Install(_)), "{frame:?} goes in a datagram");
+                let is_allowed = frame.head.wire.0 >= 3 || matches!(frame.body, FrameBody::Install(_));
+                assert!(is_allowed, "{frame:?} goes in a datagram");
             }
             Output::SendNote { note, .. } => {
                 codec::encode_note(note, &mut Vec::new()).expect("what is sent fits its channel");
             }
-            Output::Told { .. } => {}
+            Output::SendNoteInDatagram { note, .. } => {
+                let mut bytes = Vec::new();
+                codec::encode_note(note, &mut bytes).expect("what is sent fits its channel");
+                assert!(
+                    bytes.len() <= gms_core::protocol::message::DATAGRAM_BYTES_MAX,
+                    "{note:?} fits no datagram"
+                );
+            }
+            // Each is the copy of a message that is judged on its own channel.
+            Output::SendDatagramOnStream { .. } | Output::Told { .. } => {}
             Output::Ended(_) => self.has_stopped = true,
             Output::StoreSeeds(_) | Output::StoreMemo(_) | Output::Claim(..) => {}
             other => panic!("nothing explains {other:?}"),

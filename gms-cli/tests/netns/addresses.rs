@@ -193,10 +193,10 @@ fn the_doctor_tells_a_cut_from_a_start() {
     });
 }
 
-/// Clients with several addresses move on after this answer.
 #[test]
-//= docs/protocol.md#cl-7
-fn a_member_without_streams_sends_clients_away() {
+//= docs/protocol.md#vw-25
+//= docs/protocol.md#wr-13
+fn a_member_without_streams_serves_clients_or_sends_them_away() {
     let Some(_turn) = turn() else { return };
     let mut site = Site::new(3, "udp", V4);
     site.publish(&[1, 2, 3]);
@@ -208,6 +208,10 @@ fn a_member_without_streams_sends_clients_away() {
         let chain = format!("type filter hook {hook} priority 0; tcp dport 7790 drop; tcp sport 7790 drop;");
         site.shell(3, &format!("nft 'table inet cut {{ chain {hook} {{ {chain} }}; }}'"));
     }
+    site.expect(3, "lock -w 30s z true", 0, "");
+    site.until("the status names the cut", || site.gms(3, "status").1.contains("TCP does not work between"));
+    site.expect(3, "versions limit 2", 0, "");
+    // Clients with several addresses move on after this answer.
     site.expect(3, "lock -w 8s y true", 69, "can't reach a majority");
 }
 

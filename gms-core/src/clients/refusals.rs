@@ -71,8 +71,8 @@ pub(super) fn obstacle(node: &Node) -> Option<ClaimError> {
     match node.state() {
         State::Leaving => Some(ClaimError::Draining),
         _ if node.me().drains => Some(ClaimError::Draining),
-        // Datagrams keep the lease, but wishes need streams. A successor would have taken them by now.
-        //= docs/protocol.md#cl-7
+        // Datagrams keep the lease, but can't carry every record. A successor would have taken it by now.
+        //= docs/protocol.md#vw-25
         _ if node.lease().is_some() => {
             (node.record_waited() > node.member_timeout() * 3).then_some(ClaimError::NoMajority)
         }

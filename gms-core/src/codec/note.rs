@@ -8,6 +8,9 @@ const ASK_MEMO: u8 = 0;
 const MEMO: u8 = 1;
 const ASK: u8 = 2;
 const ANSWER: u8 = 3;
+const PIECE: u8 = 16;
+const NO_DATAGRAMS: u8 = 17;
+const STUCK: u8 = 18;
 
 pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
     let (tag, numbers, bytes): (u8, &[u64], &[u8]) = match body {
@@ -15,6 +18,11 @@ pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
         NoteBody::Memo(bytes) => (MEMO, &[], bytes),
         NoteBody::Ask { id, bytes } => (ASK, &[*id], bytes),
         NoteBody::Answer { id, bytes } => (ANSWER, &[*id], bytes),
+        NoteBody::Piece { id, index, count, bytes } => {
+            (PIECE, &[*id, (*index).into(), (*count).into()], bytes)
+        }
+        NoteBody::NoDatagrams => (NO_DATAGRAMS, &[], &[]),
+        NoteBody::Stuck(role) => (STUCK, &[], role.as_bytes()),
         NoteBody::Unknown { tag, bytes } => (*tag, &[], bytes),
     };
     out.push(tag);
@@ -24,6 +32,7 @@ pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
     out.extend_from_slice(bytes);
 }
 
+//= docs/protocol.md#wr-12
 pub(super) fn read(mut reader: Reader<'_>) -> Result<NoteBody, DecodeError> {
     let [tag] = reader.array()?;
     Ok(match tag {
@@ -31,6 +40,47 @@ pub(super) fn read(mut reader: Reader<'_>) -> Result<NoteBody, DecodeError> {
         MEMO => NoteBody::Memo(reader.rest().to_vec()),
         ASK => NoteBody::Ask { id: reader.number()?, bytes: reader.rest().to_vec() },
         ANSWER => NoteBody::Answer { id: reader.number()?, bytes: reader.rest().to_vec() },
+        PIECE => {
+            let small = |number| u8::try_from(number).map_err(|_| DecodeError::Malformed);
+            let (id, index, count) = (reader.number()?, small(reader.number()?)?, small(reader.number()?)?);
+            NoteBody::Piece { id, index, count, bytes: reader.rest().to_vec() }
+        }
+        NO_DATAGRAMS if reader.rest().is_empty() => NoteBody::NoDatagrams,
+        STUCK => {
+            NoteBody::Stuck(str::from_utf8(reader.rest()).map_err(|_| DecodeError::Malformed)?.to_owned())
+        }
         _ => NoteBody::Unknown { tag, bytes: reader.rest().to_vec() },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::codec::{DecodeError, decode_datagram, decode_frame, decode_message, encode_note};
+    use crate::message::{Head, Message, Note, NoteBody};
+    use crate::wire::WireVersion;
+
+    #[test]
+    //= docs/protocol.md#wr-12
+    fn every_kind_of_note_has_its_golden_bytes() {
+        let golden: [(NoteBody, &[u8]); 8] = [
+            (NoteBody::AskMemo, &[0]),
+            (NoteBody::Memo(vec![7, 8]), &[1, 7, 8]),
+            (NoteBody::Ask { id: 300, bytes: vec![7] }, &[2, 251, 44, 1, 7]),
+            (NoteBody::Answer { id: 5, bytes: Vec::new() }, &[3, 5]),
+            (NoteBody::Piece { id: 5, index: 1, count: 2, bytes: vec![7] }, &[16, 5, 1, 2, 7]),
+            (NoteBody::NoDatagrams, &[17]),
+            (NoteBody::Stuck("a".into()), &[18, b'a']),
+            (NoteBody::Unknown { tag: 200, bytes: vec![7] }, &[200, 7]),
+        ];
+        for (body, golden) in golden {
+            let note = Note { head: Head { wire: WireVersion(3), ..Head::default() }, body };
+            let mut bytes = Vec::new();
+            encode_note(&note, &mut bytes).unwrap();
+            assert_eq!(bytes, [&[3, 0x80], &[0; 26][..], golden].concat());
+            assert_eq!(decode_message(&bytes), Ok(Message::Note(note)));
+            assert!(decode_datagram(&bytes).is_err() && decode_frame(&bytes).is_err());
+            bytes[0] = 2;
+            assert_eq!(decode_message(&bytes), Err(DecodeError::Malformed));
+        }
+    }
 }

@@ -7,7 +7,7 @@ use super::output::Output;
 use crate::event::Event;
 use crate::io::{self, Destination, FrameToken, WatchId};
 use crate::member::MemberId;
-use crate::message::Frame;
+use crate::message::{Frame, NoteBody};
 use crate::node::Node;
 use crate::proof::WatchReport;
 use crate::time::Timestamp;
@@ -51,9 +51,16 @@ impl Node {
     }
 
     /// `None` for what the released [`Output`] can't say. The protocol does without it.
-    fn released(&self, output: io::Output) -> Option<Output> {
+    fn released(&mut self, output: io::Output) -> Option<Output> {
         Some(match output {
-            io::Output::SendNote { .. } | io::Output::Told { .. } => return None,
+            io::Output::SendNote { note, .. } if matches!(note.body, NoteBody::Stuck(_)) => {
+                self.report_own_absence(note.head.recipient);
+                return None;
+            }
+            io::Output::SendNote { .. }
+            | io::Output::SendNoteInDatagram { .. }
+            | io::Output::SendDatagramOnStream { .. }
+            | io::Output::Told { .. } => return None,
             io::Output::Send { to, datagram } => Output::Send { to, datagram },
             io::Output::SendStream { to, frame, deadline, token } => {
                 Output::SendStream { to, frame, deadline, token }

@@ -161,6 +161,11 @@ impl Record {
         self.exchange().echoed(counts)
     }
 
+    /// When the newest datagram that it has echoed was sent, or when it began to send heartbeats here.
+    pub(crate) fn unechoed_since(&self) -> Timestamp {
+        self.echoed(|_| true).map_or(self.since, |sent| sent.max(self.since))
+    }
+
     /// Arrival of the newest datagram of it that was ever echoed.
     pub(crate) fn newest_echoed(&self) -> Option<Timestamp> {
         self.exchange().newest_echoed

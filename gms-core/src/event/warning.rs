@@ -35,6 +35,14 @@ pub enum Warning {
         /// How long this member has known of the request.
         waited: Duration,
     },
+    /// Only one of the two channels works between this member and another.
+    #[non_exhaustive]
+    OneChannel {
+        /// The other member's name.
+        member: String,
+        /// Whether streams (TCP) are what works. Otherwise datagrams (UDP) are.
+        has_streams: bool,
+    },
     /// Two roles differ only in spaces or invisible characters.
     SimilarRoles(String, String),
     /// A member's wall clock is more than a member timeout from those of the seeds.
@@ -80,6 +88,7 @@ impl Warning {
             Self::StuckHandover { .. } => {
                 "look at the owner's program: it must end on SIGTERM, or drop its turn when `handover_asked` returns"
             }
+            Self::OneChannel { .. } => "let both TCP and UDP pass between the members, in both directions",
             Self::SimilarRoles(..) => "if they are one job, give all members the same role name",
             Self::WrongClock { .. } => {
                 "synchronise the clocks, with chrony for example; runs may wait unless most seeds agree"
@@ -129,6 +138,10 @@ impl fmt::Display for Warning {
             Self::ScheduleInFuture { role, ahead } => {
                 let (role, by) = (label(role), rounded(*ahead));
                 write!(f, "the schedule of {role} is {by} ahead of the seeds' clocks, so it does not run")
+            }
+            Self::OneChannel { member, has_streams } => {
+                let (works, fails) = if *has_streams { ("TCP", "UDP") } else { ("UDP", "TCP") };
+                write!(f, "{fails} does not work between this member and {member}, so they use only {works}")
             }
             Self::ClusterFull => {
                 write!(f, "the cluster has reached its limit of {MEMBERS_MAX} members, so joiners wait")

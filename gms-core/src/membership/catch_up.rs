@@ -19,6 +19,9 @@ use std::time::Duration;
 /// How long a higher number is watched before anyone is asked: the installation itself is usually on its way.
 const PATIENCE: Duration = Duration::from_millis(20);
 
+/// Most questions that wait for their view: a fence and a ballot of two proposers.
+const EARLY_MAX: usize = 4;
+
 /// What this member knows to be missing.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
@@ -26,6 +29,8 @@ pub(crate) struct CatchUp {
     turn: usize,
     /// Who is not in the own view and showed a higher number: where it is reached, and who it is.
     stranger: Option<(SocketAddr, ShortId)>,
+    /// Questions that overtook the view which they are about, and who asked them.
+    early: Vec<(ViewId, MemberId, FrameBody)>,
 }
 
 #[derive(Debug)]
@@ -99,16 +104,41 @@ impl CatchUp {
             // Streams to the one that was asked may be cut, and the lease does not last for a try at each member in turn.
             let is_ahead = |id: &MemberId| facts.contacts.get(id).is_some_and(|r| r.newest_view() > held);
             for holder in facts.view.office().filter(|m| Some(m.id) != to && is_ahead(&m.id)) {
+                out.repeat_to(holder.id);
                 out.frame(holder.id, FrameBody::ViewRequest { held });
             }
         }
-        wanted.asked = true;
+        let is_repeated = std::mem::replace(&mut wanted.asked, true);
         if let Some(to) = to {
+            if is_repeated {
+                out.repeat_to(to);
+            }
             out.frame(to, FrameBody::ViewRequest { held });
         }
         if let Some((address, id)) = self.stranger {
             out.frame_to(address, id, FrameBody::ViewRequest { held });
         }
+    }
+
+    /// Keeps a proposer's question about the next view. The proposer would repeat it only after a heartbeat interval.
+    //= docs/protocol.md#vw-2
+    pub(crate) fn keep_if_early(&mut self, installed: ViewId, from: MemberId, question: &FrameBody) {
+        let base = match question {
+            FrameBody::Fence { base, .. } | FrameBody::Promise { base, .. } => *base,
+            FrameBody::Prepare { change, .. } => change.base,
+            _ => return,
+        };
+        self.early.retain(|(base, ..)| *base > installed);
+        if base == installed.next() && self.early.len() < EARLY_MAX {
+            self.early.push((base, from, question.clone()));
+        }
+    }
+
+    /// The questions that were kept for the installed view.
+    pub(crate) fn take_early(&mut self, facts: &Facts) -> Vec<(MemberId, FrameBody)> {
+        let due = self.early.extract_if(.., |(base, ..)| *base <= facts.view.id());
+        let open = due.filter(|(base, from, _)| *base == facts.view.id() && facts.view.contains(from));
+        open.map(|(_, from, question)| (from, question)).collect()
     }
 
     /// When to ask.

@@ -191,6 +191,14 @@ impl FenceRequests {
                 continue;
             }
             self.retry_at = Some(facts.now + facts.timing().retry_interval());
+            let is_overdue = |asked: &Requested| {
+                facts.now > asked.answers_until(facts)
+                    && !asked.granted.contains(&to)
+                    && !asked.later.contains(&to)
+            };
+            if self.asked.iter().any(|(id, asked)| *id != to && is_overdue(asked)) {
+                out.repeat_to(to);
+            }
             let (base, base_digest) = (facts.view.id(), facts.view.digest());
             out.frame(to, FrameBody::Fence { base, base_digest, members });
         }

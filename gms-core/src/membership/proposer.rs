@@ -281,6 +281,7 @@ impl Proposer {
 
     fn resend(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.is_retry_due(facts) {
+            self.silent_voters(&facts.view).into_iter().for_each(|voter| out.repeat_to(voter));
             self.send(facts, out);
         }
     }

@@ -237,6 +237,9 @@ impl OwnRequests {
         for (since, request) in &self.open.0 {
             // A record that is under way may say that this member has stopped working on its roles: those wait for it otherwise.
             let is_early = facts.now.since(*since) < facts.timing().retry_interval();
+            if !is_early {
+                out.repeat_to(to);
+            }
             if !(has_news && is_early && matches!(request, ChangeRequest::Leave(_))) {
                 out.frame(to, FrameBody::Request(request.clone()));
             }

@@ -35,6 +35,21 @@ pub enum NoteBody {
         /// The answer.
         bytes: Vec<u8>,
     },
+    /// Part of an encoded frame or note, in a datagram.
+    Piece {
+        /// Names the message. Later ones have larger ids.
+        id: u64,
+        /// The place of this piece, from 0.
+        index: u8,
+        /// How many pieces the message has.
+        count: u8,
+        /// Its part of the message.
+        bytes: Vec<u8>,
+    },
+    /// The sender gets the recipient's datagrams only on streams.
+    NoDatagrams,
+    /// Owner to holders: no view takes the record that has news of this role.
+    Stuck(String),
     /// A note of a later build. It is ignored.
     Unknown {
         /// Its kind.

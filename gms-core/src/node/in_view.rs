@@ -8,9 +8,11 @@ mod frames;
 mod install;
 mod memo;
 mod notes;
+mod one_channel;
 
 use std::sync::Arc;
 
+use crate::channels::Channels;
 use crate::config::Config;
 use crate::event::{ExclusionCause, Lease, MemberRow, MemberStatus, SeedRow, State, Status, StopReason};
 use crate::facts::Facts;
@@ -19,7 +21,7 @@ use crate::health::isolation::Pending;
 use crate::health::standing::Standing;
 use crate::health::{Health, quorum_watch};
 use crate::io::Input;
-use crate::member::{Member, MemberId, canonical};
+use crate::member::{Member, canonical};
 use crate::membership::admission::Admission;
 use crate::membership::agreement::Agreement;
 use crate::membership::catch_up::CatchUp;
@@ -36,6 +38,7 @@ use crate::membership::{letting_go, succession};
 use crate::memo::Heritage;
 use crate::message::{Echo, Flags};
 use crate::outbox::Outbox;
+use crate::proof::WatchEnd;
 use crate::roles::RoleTracker;
 use crate::time::Timestamp;
 use crate::timer::{Earliest, WakeReason};
@@ -61,6 +64,7 @@ pub(super) struct InView {
     pub(super) heartbeats: Heartbeats,
     pub(super) health: Health,
     standing: Standing,
+    pub(super) channels: Channels,
 
     // Who is in: the next view, and who waits for it.
     agreement: Agreement,
@@ -102,6 +106,7 @@ impl InView {
             facts: Facts { clock, ..Facts::new(now, me, Arc::new(first.view)) },
             health: Health::new(rng.u64(..)),
             standing: Standing::new(now),
+            channels: Channels::default(),
             views: ViewTransfer::default(),
             catch_up: CatchUp::default(),
             clock_poll: ClockPoll::default(),
@@ -142,6 +147,9 @@ impl InView {
                 self.handle_frame((canonical(from), reply), received_at.min(self.facts.now), frame, out);
             }
             Input::FrameInDatagram(frame) => self.handle_frame_in_datagram(frame, out),
+            Input::DatagramOnStream { received_at, datagram } => {
+                self.handle_datagram_on_stream(received_at.min(self.facts.now), &datagram, out);
+            }
             Input::Note(note) => self.receive_note(note, out),
             Input::Tell { to, body } => out.note(to, body),
             Input::ProbeDone { probe, outcome } => {
@@ -150,6 +158,12 @@ impl InView {
             }
             Input::Command(command) => self.handle_command(command, out),
             Input::WatchEnded { watch, report } => {
+                // In a quiet cluster, nothing else would show that streams are cut.
+                if let (WatchEnd::Failed | WatchEnd::Refused, Some(member)) =
+                    (report.end, self.health.handshake_of(watch))
+                {
+                    self.channels.doubt_streams(&self.facts, member, out);
+                }
                 self.health.handle_watch_ended(&self.facts, watch, report, out);
             }
             Input::Unreachable { to } => {
@@ -296,11 +310,7 @@ impl InView {
         self.seeds.look_around(&self.facts, out);
         self.clock_poll.handle_timeout(&self.facts, &self.seeds, out);
         self.consider_letting_go();
-        if self.agreement.proposer.are_votes_overdue(&self.facts)
-            && let Some(silent_voters) = self.agreement.missing_voters(&self.facts)
-        {
-            self.let_go_if_wedged(&silent_voters);
-        }
+        self.let_go_if_wedged();
         self.health.handle_timeout(&self.facts, out);
         self.agreement.fence_votes.handle_timeout(&self.facts, out);
         self.catch_up.handle_timeout(&self.facts, out);
@@ -317,7 +327,8 @@ impl InView {
         self.standing.watch_quorum(&mut self.facts, missing.as_deref(), out);
         let unfinished = self.agreement.look_for_unfinished(&self.facts);
         self.own_requests.set_unfinished(&self.facts, unfinished);
-        self.roles.absences.report_myself(&self.facts, self.own_requests.record(&self.facts), out);
+        self.report_stuck_roles(out);
+        self.channels.tick(&self.facts, out);
         let undone = [
             self.requests.oldest(),
             self.health.unanswered_since(),
@@ -345,17 +356,6 @@ impl InView {
     fn asked_records(&self) -> Change {
         let updated = self.requests.updates().cloned().collect();
         Change { updated, ..Change::empty(&self.facts.view, self.facts.me.id) }
-    }
-
-    /// Gives up a view that can't be changed. A new cluster ends all turns, so the view stays while every role has a working owner.
-    fn let_go_if_wedged(&mut self, silent_voters: &[MemberId]) {
-        let facts = &self.facts;
-        let condemned = letting_go::unable_to_work(facts, &self.seeds, self.health.verdicts());
-        if letting_go::is_wedged(facts, &self.seeds, silent_voters)
-            && roles::has_idle_role(facts, &self.asked_records(), &self.roles, &condemned)
-        {
-            self.end.get_or_insert_with(|| End::Excluded(facts.view.id(), ExclusionCause::MajorityElsewhere));
-        }
     }
 
     /// When something is due next, and what.

@@ -53,6 +53,8 @@ pub struct Node {
     outputs: VecDeque<Output>,
     /// How many outputs waited after the newest round of heartbeats.
     outputs_of_a_round: usize,
+    /// The id of the last message that was sent in pieces.
+    last_in_pieces: u64,
     next: Option<(Timestamp, WakeReason)>,
 }
 
@@ -110,6 +112,7 @@ impl Node {
             out: Outbox::default(),
             outputs: VecDeque::new(),
             outputs_of_a_round: 0,
+            last_in_pieces: 0,
         })
     }
 
@@ -460,6 +463,7 @@ impl Node {
             | Input::ProbeDone { .. }
             | Input::WatchEnded { .. }
             | Input::FrameInDatagram(_)
+            | Input::DatagramOnStream { .. }
             | Input::Note(_)
             | Input::Tell { .. }
             | Input::Unreachable { .. } => {}
@@ -576,6 +580,15 @@ impl Node {
             connected_for: std::time::Duration::ZERO,
             timing: self.timing(),
             members: Vec::new(),
+        }
+    }
+
+    /// The members that have only one channel to this one.
+    #[doc(hidden)]
+    pub fn channel_warnings(&self) -> Vec<crate::event::Warning> {
+        match &self.phase {
+            Phase::InView(member) => member.channels.warnings(&member.facts),
+            Phase::Joining(_) | Phase::Stopped(..) => Vec::new(),
         }
     }
 

@@ -2,10 +2,15 @@
 
 use std::net::SocketAddr;
 
+use crate::channels::pieces;
+use crate::codec;
 use crate::config::AUTO_RECIPIENTS_VIEW_MAX;
 use crate::io::{Destination, FrameToken, Output};
 use crate::member::{Endpoint, MemberId, ShortId};
-use crate::message::{Answers, Datagram, DatagramBody, Frame, Head, Note, NoteBody, RequestId};
+use crate::message::{
+    Answers, DATAGRAM_BYTES_MAX, Datagram, DatagramBody, Frame, FrameBody, Head, Installation, Note,
+    NoteBody, RequestId,
+};
 use crate::outbox::Action;
 use crate::wire::Feature;
 
@@ -36,11 +41,13 @@ impl Node {
     /// Turns queued actions into outputs. Frames to oneself are handled on the spot; returns whether there were any.
     pub(super) fn drain_actions(&mut self) -> bool {
         let mut looped = false;
+        self.follow_repeats();
         while let Some(action) = self.out.pop() {
             let output = match action {
                 Action::Datagram { to, body } => {
                     let Some((addr, head)) = self.member_head(&to, Channel::Datagram) else { continue };
-                    Output::Send { to: addr.addr, datagram: Datagram { head, body } }
+                    self.send_datagram(addr, Datagram { head, body });
+                    continue;
                 }
                 Action::DatagramTo { to, recipient, body } => {
                     let mut head = self.stranger_head(recipient);
@@ -58,18 +65,32 @@ impl Node {
                 }
                 Action::Frame { to, body, token } => {
                     let Some((addr, head)) = self.member_head(&to, Channel::Stream) else { continue };
-                    self.stream(Destination::Address(addr.check_addr), Frame { head, body }, token)
+                    let frame = Frame { head, body };
+                    self.also_in_datagrams(&frame);
+                    self.stream(Destination::Address(addr.check_addr), frame, token)
                 }
                 Action::FrameInDatagram { to, body } => {
                     let Some((to, head)) = self.member_head(&to, Channel::Stream) else { continue };
                     Output::SendFrameInDatagram { to, frame: Box::new(Frame { head, body }) }
                 }
                 Action::FrameTo { to, recipient, body, token } => {
-                    let head = self.reply_head(recipient);
-                    self.stream(to, Frame { head, body }, token)
+                    let frame = Frame { head: self.reply_head(recipient), body };
+                    // An answer keeps to its question's channel, and the first test of a stream is no repeat.
+                    if matches!(to, Destination::Address(_))
+                        && !matches!(frame.body, FrameBody::FindCoordinator { .. })
+                    {
+                        self.also_in_datagrams(&frame);
+                    }
+                    self.stream(to, frame, token)
                 }
                 Action::Note { to, body } => {
                     let Some((to, note)) = self.note_for(&to, body) else { continue };
+                    let mut bytes = Vec::new();
+                    if let Some((member, _)) = self.without_streams(&note.head)
+                        && codec::encode_note(&note, &mut bytes).is_ok()
+                    {
+                        self.send_pieces(&member, &bytes);
+                    }
                     Output::SendNote { to: to.check_addr, note, deadline: self.member_timeout() }
                 }
                 Action::Output(output) => output,
@@ -98,7 +119,11 @@ impl Node {
             head.number = member.facts.contacts.at_mut(place).next_number(self.now);
             let body = DatagramBody::Heartbeat { answers: Answers::Nothing };
             let datagram = Datagram { head: head.clone(), body };
+            let copy =
+                member.channels.doubts_datagrams(&member.facts, place).then(|| Box::new(datagram.clone()));
             self.outputs.push_back(Output::Send { to: m.member.endpoint.addr, datagram });
+            let (to, deadline) = (m.member.endpoint.check_addr, view.timing().member_timeout);
+            self.outputs.extend(copy.map(|datagram| Output::SendDatagramOnStream { to, datagram, deadline }));
         }
         self.outputs_of_a_round = self.outputs.len();
     }
@@ -109,6 +134,71 @@ impl Node {
         head.cluster = asked.cluster;
         let body = DatagramBody::Heartbeat { answers: Answers::Request(request) };
         self.outputs.push_back(Output::Send { to, datagram: Datagram { head, body } });
+    }
+
+    fn follow_repeats(&mut self) {
+        while let Some(to) = self.out.pop_repeated() {
+            if let Phase::InView(member) = &mut self.phase {
+                member.channels.doubt_streams(&member.facts, to, &mut self.out);
+            }
+        }
+    }
+
+    /// Sends a datagram to a member, and a copy on a stream if datagrams are in doubt. Both have one number, so one counts.
+    fn send_datagram(&mut self, to: Endpoint, datagram: Datagram) {
+        let Phase::InView(member) = &self.phase else { return };
+        let place = member.facts.contacts.place_of(datagram.head.recipient);
+        let is_doubted = place.is_some_and(|place| member.channels.doubts_datagrams(&member.facts, place));
+        let copy = is_doubted.then(|| Box::new(datagram.clone()));
+        self.outputs.push_back(Output::Send { to: to.addr, datagram });
+        let (to, deadline) = (to.check_addr, self.member_timeout());
+        self.outputs.extend(copy.map(|datagram| Output::SendDatagramOnStream { to, datagram, deadline }));
+    }
+
+    /// The recipient, if it is a member whose streams are in doubt.
+    fn without_streams(&self, head: &Head) -> Option<(MemberId, Endpoint)> {
+        let Phase::InView(member) = &self.phase else { return None };
+        let to = member.facts.view.by_short(head.recipient)?;
+        member.channels.doubts_streams(&member.facts, &to.id).then_some((to.id, to.endpoint))
+    }
+
+    /// Sends a copy of a frame in datagrams, if streams are in doubt.
+    //= docs/protocol.md#wr-13
+    fn also_in_datagrams(&mut self, frame: &Frame) {
+        let Some((member, to)) = self.without_streams(&frame.head) else { return };
+        let mut bytes = Vec::new();
+        if codec::encode_frame(frame, &mut bytes).is_err() {
+            return;
+        }
+        match &frame.body {
+            // Whole, because released drivers take no pieces.
+            _ if bytes.len() <= DATAGRAM_BYTES_MAX => {
+                self.outputs.push_back(Output::SendFrameInDatagram { to, frame: Box::new(frame.clone()) });
+            }
+            FrameBody::Install(Installation::Changes(changes)) if changes.len() > 1 => {
+                for half in changes.chunks(changes.len().div_ceil(2)) {
+                    let body = FrameBody::Install(Installation::Changes(half.to_vec()));
+                    self.also_in_datagrams(&Frame { head: frame.head.clone(), body });
+                }
+            }
+            _ => self.send_pieces(&member, &bytes),
+        }
+    }
+
+    fn send_pieces(&mut self, member: &MemberId, message: &[u8]) {
+        self.last_in_pieces += 1;
+        for piece in pieces::cut(self.last_in_pieces, message) {
+            let Some((to, note)) = self.note_for(member, piece) else { return };
+            self.outputs.push_back(Output::SendNoteInDatagram { to: to.addr, note });
+        }
+    }
+
+    /// Sends the report of wire version 2 in place of a [`NoteBody::Stuck`], for a driver that drops notes.
+    pub(crate) fn report_own_absence(&mut self, holder: ShortId) {
+        if let Some(holder) = self.view_in_place().and_then(|view| view.by_short(holder)).map(|m| m.id) {
+            self.out.datagram(holder, DatagramBody::absence_report(self.me.id));
+            self.drain_actions();
+        }
     }
 
     fn stream(&self, to: Destination, frame: Frame, token: FrameToken) -> Output {

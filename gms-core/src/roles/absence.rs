@@ -20,6 +20,8 @@ pub(crate) struct Absences {
     missed: BTreeMap<(MemberId, MemberId), Timestamp>,
     /// Members that can't get a new record into the view, with the version that is there.
     outdated: BTreeMap<MemberId, u32>,
+    /// The roles that wait for such a record, by owner. `None` stands for all of its roles.
+    stuck: BTreeSet<(MemberId, Option<String>)>,
     /// The version of this member's record that does not show a turn as given up, and since when.
     own_outdated: Option<(u32, Timestamp)>,
 }
@@ -30,6 +32,7 @@ impl Absences {
     pub(crate) fn report_owners(&mut self, facts: &Facts, out: &mut Outbox) {
         self.missed.retain(|_, at| facts.now.since(*at) <= facts.timing().short_silence());
         self.outdated.retain(|id, version| facts.view.member(id).is_some_and(|m| m.version == *version));
+        self.stuck.retain(|(id, _)| self.outdated.contains_key(id));
         let owners = facts.view.roles().iter().filter_map(Role::member);
         for owner in owners.filter(|owner| is_missed_here(facts, owner)).collect::<BTreeSet<_>>() {
             let reported = self.missed.get(&(owner, facts.me.id));
@@ -40,39 +43,46 @@ impl Absences {
         }
     }
 
-    /// Reports this member if `record` gives a turn up or has a new entry, and no view has taken it for 0.75 T. The others would wait for ever on an owner that
-    /// looks healthy.
+    /// The roles whose turn `record` gives up, or for which it has a new entry, once no view has taken it for 0.75 T.
     //= docs/protocol.md#ro-7
-    pub(crate) fn report_myself(&mut self, facts: &Facts, record: &Member, out: &mut Outbox) {
+    pub(crate) fn stuck_roles(&mut self, facts: &Facts, record: &Member) -> BTreeSet<String> {
         let Facts { me, view, now, .. } = facts;
-        let mut owned = view.roles().iter().filter(|role| role.member() == Some(me.id));
-        let has_open_entry = || {
-            let mut entries = record
-                .decode_requests()
-                .updates
-                .into_iter()
-                .filter_map(|(role, update)| Some((role, update.entry?)));
-            entries.any(|(role, entry)| {
-                view.progress(&role, entry.turn).is_some_and(|it| it.version == entry.after)
-            })
-        };
-        let is_outdated = record.is_newer_than(me.version)
-            && (owned.any(|role| record.has_given_up(&role.name, view.turn_token(role))) || has_open_entry());
+        let mut stuck = BTreeSet::new();
+        if record.is_newer_than(me.version) {
+            let owned = view.roles().iter().filter(|role| role.member() == Some(me.id));
+            let given_up = owned.filter(|role| record.has_given_up(&role.name, view.turn_token(role)));
+            stuck.extend(given_up.map(|role| role.name.clone()));
+            stuck.extend(record.decode_requests().updates.into_iter().filter_map(|(role, update)| {
+                let entry = update.entry?;
+                view.progress(&role, entry.turn).is_some_and(|it| it.version == entry.after).then_some(role)
+            }));
+        }
         let known = self.own_outdated.filter(|(version, _)| *version == me.version);
-        self.own_outdated = is_outdated.then(|| known.unwrap_or((me.version, *now)));
-        if self
-            .own_outdated
-            .is_some_and(|(_, since)| now.since(since) >= facts.timing().member_timeout * 3 / 4)
-        {
-            report(facts, me.id, out);
+        self.own_outdated = (!stuck.is_empty()).then(|| known.unwrap_or((me.version, *now)));
+        let patience = facts.timing().member_timeout * 3 / 4;
+        if self.own_outdated.is_some_and(|(_, since)| now.since(since) >= patience) {
+            stuck
+        } else {
+            BTreeSet::new()
         }
     }
 
-    /// Takes a report of `from` about `owner`.
-    pub(crate) fn handle_report(&mut self, facts: &Facts, from: MemberId, owner: MemberId) {
+    /// Takes a report of `from` about `owner`. An owner that reports itself may name one of its roles.
+    pub(crate) fn handle_report(
+        &mut self,
+        facts: &Facts,
+        from: MemberId,
+        owner: MemberId,
+        role: Option<String>,
+    ) {
         let Some(record) = facts.view.member(&owner) else { return };
         if from == owner {
-            self.outdated.insert(owner, record.version);
+            if self.outdated.insert(owner, record.version) != Some(record.version) {
+                self.stuck.retain(|(id, _)| *id != owner);
+            }
+            if role.as_ref().is_none_or(|role| facts.view.role(role).and_then(Role::member) == Some(owner)) {
+                self.stuck.insert((owner, role));
+            }
         } else if facts.view.is_holder(&from) {
             self.missed.insert((owner, from), facts.now);
         }
@@ -86,6 +96,12 @@ impl Absences {
     /// Whether the member has reported that it can't replace this record.
     pub(super) fn is_outdated(&self, record: &Member) -> bool {
         self.outdated.get(&record.id) == Some(&record.version)
+    }
+
+    /// Whether `role` waits for a record that its owner can't replace.
+    pub(super) fn is_stuck(&self, owner: &Member, role: &str) -> bool {
+        self.is_outdated(owner)
+            && [None, Some(role.to_owned())].into_iter().any(|role| self.stuck.contains(&(owner.id, role)))
     }
 }
 

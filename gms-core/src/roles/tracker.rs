@@ -137,9 +137,10 @@ impl RoleTracker {
         self.deposed.get(role).copied()
     }
 
-    /// Whether the member that has owned a role `since` that view can't be working on it.
+    /// Whether the owner of `role` can't be working on it.
     //= docs/protocol.md#ro-7
-    pub(super) fn is_absent(&self, facts: &Facts, owner: &Member, since: ViewId) -> bool {
+    pub(super) fn is_absent(&self, facts: &Facts, owner: &Member, role: &Role) -> bool {
+        let since = role.since;
         let has_lapsed = self.lapsed.get(&owner.id).is_some_and(|view| since <= *view);
         let is_behind = facts.contacts.get(&owner.id).is_some_and(|record| {
             record.newest_view() < since
@@ -149,7 +150,7 @@ impl RoleTracker {
         !facts.isolated
             && (has_lapsed
                 || is_behind
-                || self.absences.is_outdated(owner)
+                || self.absences.is_stuck(owner, &role.name)
                 || self.absences.is_missed(facts, &owner.id))
     }
 

@@ -314,7 +314,15 @@ impl Driver {
             }
             Incoming::Frame { from, reply, received_at, bytes } => {
                 let frame = match codec::decode_message(&bytes)? {
-                    Message::Datagram(_) => return Err(DecodeError::OtherChannel),
+                    Message::Datagram(datagram) => {
+                        counters.frames_received.add_one(datagram.body.name());
+                        self.trace.record(
+                            now,
+                            &self.me,
+                            StepKind::ReceivedDatagram { from, datagram: &datagram },
+                        );
+                        return Ok(Input::DatagramOnStream { received_at: received_at.min(now), datagram });
+                    }
                     Message::Frame(frame) => frame,
                     Message::Note(note) => return Ok(self.count_note(note)),
                 };
@@ -482,7 +490,30 @@ impl Driver {
                 counters.frames_sent.add_one(note.body.name());
                 self.effects.send_note(to, &note, deadline);
             }
+            Output::SendNoteInDatagram { to, note } => {
+                counters.frames_sent.add_one(note.body.name());
+                self.effects.send_note_in_datagram(to, &note);
+            }
+            Output::SendDatagramOnStream { to, datagram, deadline } => {
+                counters.frames_sent.add_one(datagram.body.name());
+                self.effects.send_datagram_on_stream(to, &datagram, deadline);
+            }
             Output::Told { from, body } => self.questions.handle_note(from, body),
+            other => self.carry_out_other(now, other),
+        }
+    }
+
+    /// Carries out what is no message to a member.
+    fn carry_out_other(&mut self, now: Timestamp, output: Output) {
+        let counters = &self.shared.counters;
+        match output {
+            Output::Send { .. }
+            | Output::SendStream { .. }
+            | Output::SendFrameInDatagram { .. }
+            | Output::SendNote { .. }
+            | Output::SendNoteInDatagram { .. }
+            | Output::SendDatagramOnStream { .. }
+            | Output::Told { .. } => unreachable!("messages were sent before"),
             Output::StartProbe { probe, target, deadline } => {
                 counters.probes_started.add_one();
                 self.trace.record(now, &self.me, StepKind::ProbeStarted { target: &target });

@@ -106,6 +106,14 @@ impl Effects {
         }
     }
 
+    /// Puts a note into this iteration's batch.
+    pub(super) fn send_note_in_datagram(&mut self, to: SocketAddr, note: &Note) {
+        let start = self.datagrams.len();
+        if codec::encode_note(note, &mut self.datagrams).is_ok() {
+            self.places.push((to, start..self.datagrams.len()));
+        }
+    }
+
     /// Hands this iteration's batch to the transport.
     pub(super) async fn flush(&mut self) -> Result<(), TransportError> {
         if self.places.is_empty() {
@@ -140,6 +148,21 @@ impl Effects {
     pub(super) fn send_note(&mut self, to: SocketAddr, note: &Note, deadline: Duration) {
         let _ =
             self.stream(Destination::Address(to), deadline, |out| codec::encode_note(note, out), |_| None);
+    }
+
+    /// The same for the copy of a datagram.
+    pub(super) fn send_datagram_on_stream(
+        &mut self,
+        to: SocketAddr,
+        datagram: &Datagram,
+        deadline: Duration,
+    ) {
+        let _ = self.stream(
+            Destination::Address(to),
+            deadline,
+            |out| codec::encode_datagram(datagram, out),
+            |_| None,
+        );
     }
 
     fn stream(

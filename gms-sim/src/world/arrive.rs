@@ -156,7 +156,11 @@ impl World {
             }
             Arrival::Frame { from, bytes } => {
                 let frame = match codec::decode_message(&bytes).expect("what was encoded can be decoded") {
-                    Message::Datagram(_) => unreachable!("no datagram goes on a stream"),
+                    Message::Datagram(datagram) => {
+                        let from = self.processes[from].member.endpoint.addr;
+                        self.show(index, &StepKind::ReceivedDatagram { from, datagram: &datagram });
+                        return self.handle(index, Input::DatagramOnStream { received_at, datagram });
+                    }
                     Message::Frame(frame) => frame,
                     Message::Note(note) => return self.handle(index, Input::Note(note)),
                 };

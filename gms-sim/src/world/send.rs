@@ -35,6 +35,17 @@ impl World {
                 codec::encode_note(&note, &mut bytes).expect("what a node sends can be encoded");
                 self.send_on_stream(from, Destination::Address(to), bytes, deadline, UNREPORTED);
             }
+            Output::SendNoteInDatagram { to, note } => {
+                let mut bytes = Vec::new();
+                codec::encode_note(&note, &mut bytes).expect("what a node sends can be encoded");
+                assert!(bytes.len() <= DATAGRAM_BYTES_MAX, "a piece fits a datagram");
+                self.send_packet(from, to, bytes);
+            }
+            Output::SendDatagramOnStream { to, datagram, deadline } => {
+                let mut bytes = Vec::new();
+                codec::encode_datagram(&datagram, &mut bytes).expect("what a node sends can be encoded");
+                self.send_on_stream(from, Destination::Address(to), bytes, deadline, UNREPORTED);
+            }
             Output::StartProbe { probe, target, deadline } => self.start_probe(from, probe, target, deadline),
             Output::AnswerCheck { handle, answer } => {
                 let Some((asker, probe)) = self.streams.take_check(handle) else { return };

@@ -3,6 +3,7 @@
 //! By default these tests run a sample of their cases. `GMS_SWEEP=full` runs all.
 
 mod case;
+mod channels;
 
 use std::time::Duration;
 
@@ -80,7 +81,8 @@ fn a_blocked_role_avoids_a_member_that_needs_the_removed_seed() {
 fn an_owner_without_streams_keeps_its_role() {
     for cluster in Cluster::with_each_owner(4, 3) {
         let cuts = Cut::streams_of(cluster.owner, cluster.members).collect();
-        assert_eq!(Case { cluster, cuts, kill_after: None }.run(T), Ok(Duration::ZERO), "{cluster:?}");
+        let case = Case { cluster, cuts, kill_after: None };
+        assert_eq!([case.run(T), case.run_without_notes()], [const { Ok(Duration::ZERO) }; 2], "{cluster:?}");
     }
 }
 

@@ -33,7 +33,7 @@ fn a_founding_with_the_default_timing_gives_two_owners() {
 #[test]
 fn an_upgraded_seed_refuses_its_workers() {
     let (fault, invariant) = (Exemption::ForgottenWireVersion, "an upgrade locks no member out");
-    shows("forgotten-wire-version", fault, invariant, "the new cluster uses 3");
+    shows("forgotten-wire-version", fault, invariant, "the new cluster uses 2");
 }
 
 #[test]

@@ -52,13 +52,20 @@ fn a_seed_without_datagrams_starves_no_majority() {
             early.filter(|_| seed % 2 == 0).map(|host| at(4, Fault::Restart { host, elsewhere: false })),
         );
         faults.extend(late.map(|host| at(6, Fault::Start { host })));
-        let outcome =
-            run(Scenario { seeds, seed, member_timeout: seconds(1), ..scenario(seeds, 16, faults) });
-        let began = work(&outcome, 0).get(1).map(|work| work.began.since(outcome.world.look().began));
-        assert!(
-            began.is_some_and(|began| began < seconds(6 + 3)),
-            "{began:?} with {seeds} seeds, run {seed}"
-        );
+        for version in [2, 3] {
+            let mut faults = faults.clone();
+            faults.splice(0..0, (0..seeds).map(|host| at(0, Fault::LimitWire { host, version })));
+            let outcome =
+                run(Scenario { seeds, seed, member_timeout: seconds(1), ..scenario(seeds, 16, faults) });
+            // From version 3, streams keep the contact, and the first turn may go on.
+            let lasting = work(&outcome, 0).last().map(|work| (work.began, work.ends));
+            let began = lasting.filter(|(_, ends)| *ends > outcome.world.now());
+            let began = began.map(|(began, _)| began.since(outcome.world.look().began));
+            assert!(
+                began.is_some_and(|began| began < seconds(6 + 3)),
+                "{began:?} with {seeds} seeds, run {seed}, version {version}"
+            );
+        }
     }
 }
 

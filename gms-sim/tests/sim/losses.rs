@@ -207,11 +207,14 @@ const WORK: [(Fault, usize); 4] = [
     (Fault::Crash { host: 5 }, 5),
 ];
 
+/// In wire version 2, it can't ask for votes.
 #[test]
 //= docs/protocol.md#st-8
 fn a_coordinator_whose_streams_fail_is_succeeded_once() {
     for (seed, (work, members)) in (0..short_or_full(1, 2)).flat_map(|seed| WORK.map(|work| (seed, work))) {
         let mut world = formed(seed, 6, 5);
+        world.inflict(Fault::LimitWire { host: 0, version: 2 });
+        world.pass(T);
         assert_eq!(world.view(1).coordinator().name, "m0");
         world.inflict(Fault::Streams { host: 0, mode: StreamMode::Hang });
         // A death must be noticed first.
@@ -221,6 +224,21 @@ fn a_coordinator_whose_streams_fail_is_succeeded_once() {
         world.wait(T, |world| world.see(1..5, members));
         world.pass(T * 20);
         assert!(told(2, "CoordinatorChanged") == 1 && world.see(1..5, members), "seed {seed}");
+    }
+}
+
+#[test]
+//= docs/protocol.md#wr-13
+fn a_coordinator_whose_streams_fail_gets_votes_in_datagrams() {
+    for (work, members) in WORK {
+        let mut world = formed(0, 6, 5);
+        world.inflict(Fault::Streams { host: 0, mode: StreamMode::Hang });
+        // Joiners need a stream, so a successor lets them in.
+        let is_join = matches!(work, Fault::Start { .. });
+        world.inflict(work);
+        world.wait(if is_join { T * 7 / 2 } else { T * 2 }, |world| world.see(0..5, members));
+        world.pass(T * 5);
+        assert!(told(2, "CoordinatorChanged") == usize::from(is_join) && world.see(0..5, members));
     }
 }
 

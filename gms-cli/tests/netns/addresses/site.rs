@@ -196,7 +196,7 @@ impl Site {
     }
 
     /// The exit code, and the output or else the error.
-    fn gms(&self, host: usize, line: &str) -> (Option<i32>, String) {
+    pub(super) fn gms(&self, host: usize, line: &str) -> (Option<i32>, String) {
         let output = self.command(host).arg(GMS).args(line.split(' ')).output().expect("gms runs");
         let said = if output.stdout.is_empty() { &output.stderr } else { &output.stdout };
         (output.status.code(), String::from_utf8_lossy(said).into_owned())

@@ -4,11 +4,9 @@ use std::net::SocketAddr;
 
 use crate::contacts::Contact;
 use crate::io::DropCause;
-use crate::member::MemberId;
-use crate::message::{Answers, Datagram, DatagramBody, Frame, FrameBody, Head, Installation};
+use crate::message::{Answers, Datagram, DatagramBody, Head};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
-use crate::view::ViewId;
 use crate::wire::Feature;
 
 use super::InView;
@@ -35,6 +33,40 @@ impl InView {
         let Some(place) = self.facts.contacts.place_of(head.sender) else {
             return self.handle_stranger(from, head, body, out);
         };
+        self.channels.handle_datagram(&self.facts.contacts.at(place).id());
+        self.handle_member_datagram(place, received_at, datagram, out);
+    }
+
+    /// Takes the copy of a datagram that a member sent on a stream.
+    //= docs/protocol.md#wr-14
+    pub(super) fn handle_datagram_on_stream(
+        &mut self,
+        received_at: Timestamp,
+        datagram: &Datagram,
+        out: &mut Outbox,
+    ) {
+        if let Some(cause) = self.reason_to_drop(&datagram.head) {
+            return out.drop_message(cause);
+        }
+        if let Some(place) = self.facts.contacts.place_of(datagram.head.sender)
+            && datagram.head.wire.has(Feature::Notes)
+            && !self.leaving.is_decided()
+        {
+            let contact = self.handle_member_datagram(place, received_at, datagram, out);
+            if contact.fresh {
+                self.channels.handle_datagram_on_stream(&self.facts, contact.from);
+            }
+        }
+    }
+
+    fn handle_member_datagram(
+        &mut self,
+        place: usize,
+        received_at: Timestamp,
+        datagram: &Datagram,
+        out: &mut Outbox,
+    ) -> Contact {
+        let Datagram { head, body } = datagram;
         let answers = match body {
             DatagramBody::Heartbeat { answers } => *answers,
             _ => Answers::Nothing,
@@ -42,13 +74,14 @@ impl InView {
         let contact = self.facts.contacts.handle_datagram(place, head, answers, received_at);
         self.handle_contact(&contact, head, out);
         if contact.fresh {
-            self.help_late_owner(contact.from, head.view, out);
+            self.help_late_owner(contact.from, head, out);
         }
         if contact.fresh || is_heard_late(body) {
             self.handle_body(&contact, head, body, out);
         } else {
             out.drop_message(DropCause::OldNumber);
         }
+        contact
     }
 
     /// Whether a message of this head is none for this member.
@@ -89,7 +122,7 @@ impl InView {
             body if let Some(owner) = body.absent_owner() => {
                 // One from another view may speak of a record that has been replaced since.
                 if head.view == self.facts.view.id() {
-                    self.roles.absences.handle_report(&self.facts, from, owner);
+                    self.roles.absences.handle_report(&self.facts, from, owner, None);
                 }
             }
             DatagramBody::VerifyReply { check, suspect, finding } => {
@@ -148,45 +181,6 @@ impl InView {
             return self.catch_up.note_stranger(&self.facts, head.view, from, head.sender);
         }
         self.views.tell_outsider(&self.facts, from, head, out);
-    }
-
-    /// A datagram of `from` has shown the view `held`.
-    //= docs/protocol.md#vw-25
-    pub(super) fn help_late_owner(&self, from: MemberId, held: ViewId, out: &mut Outbox) {
-        let (facts, view) = (&self.facts, &self.facts.view);
-        let needs_help = held < view.id()
-            && held < self.roles.installed_ago(facts, facts.timing().ask_interval())
-            && view.has(Feature::FramesInDatagrams)
-            && view.is_holder(&facts.me.id)
-            && view.roles().iter().any(|role| role.member() == Some(from));
-        if needs_help {
-            // One by one, so that each has a whole datagram.
-            for change in self.views.history.since(held, view).unwrap_or_default() {
-                out.frame_in_datagram(from, FrameBody::Install(Installation::Changes(vec![change])));
-            }
-        }
-    }
-
-    /// Takes a frame that came as a datagram.
-    //= docs/protocol.md#vw-25
-    pub(super) fn handle_frame_in_datagram(&mut self, Frame { head, body }: Frame, out: &mut Outbox) {
-        if let Some(cause) = self.reason_to_drop(&head) {
-            return out.drop_message(cause);
-        }
-        let held = self.facts.view.id();
-        if let FrameBody::Install(changes @ Installation::Changes(_)) = body
-            && let Some(from) = self.facts.view.by_short(head.sender).map(|m| m.id)
-            && !self.leaving.is_decided()
-        {
-            self.handle_installation(Some(from), changes, out);
-            // Only after the last change: each earlier heartbeat would bring the rest again.
-            if held < head.view && self.facts.view.id() == head.view {
-                // The next heartbeat could be too late to keep a role that this view gives.
-                for holder in self.facts.view.office().filter(|m| !self.facts.is_me(&m.id)) {
-                    out.datagram(holder.id, DatagramBody::Heartbeat { answers: Answers::Nothing });
-                }
-            }
-        }
     }
 }
 

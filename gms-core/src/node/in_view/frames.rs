@@ -5,10 +5,11 @@ use std::net::SocketAddr;
 use crate::facts::Facts;
 use crate::io::ReplyHandle;
 use crate::member::MemberId;
-use crate::message::{ChangeRequest, Frame, FrameBody, Refusal};
+use crate::message::{Asked, ChangeRequest, Frame, FrameBody, Refusal};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::view::{Digest, ViewId};
+use crate::wire::Feature;
 
 use super::InView;
 
@@ -22,6 +23,13 @@ impl InView {
         out: &mut Outbox,
     ) {
         let Frame { head, body } = frame;
+        if let FrameBody::Coordinator(info) = &body
+            && info.asked == Asked::default()
+            && self.facts.view.contains(&info.sender)
+        {
+            // The answer to a test of the stream.
+            return self.channels.trust_streams(&info.sender);
+        }
         if self.handle_discovery_frame((from, reply), &head, &body, out) {
             return;
         }
@@ -39,6 +47,24 @@ impl InView {
         self.handle_member_frame(contact.from, Some(reply), body, out);
     }
 
+    /// Takes a frame that came in datagrams. It is no contact, because its copy on the stream has the same number.
+    //= docs/protocol.md#wr-13
+    pub(super) fn handle_frame_in_datagram(&mut self, Frame { head, body }: Frame, out: &mut Outbox) {
+        if let Some(cause) = self.reason_to_drop(&head) {
+            return out.drop_message(cause);
+        }
+        let Some(from) = self.facts.view.by_short(head.sender).map(|m| m.id) else { return };
+        if self.leaving.is_decided() {
+            self.handle_while_departing(&head, &body, out);
+        } else if self.facts.view.has(Feature::Notes) && head.wire.has(Feature::Notes) {
+            // So that the answer goes by the channel that brought the question.
+            self.channels.doubt_streams(&self.facts, from, out);
+            self.handle_member_frame(from, None, body, out);
+        } else {
+            self.take_help(from, &head, body, out);
+        }
+    }
+
     /// A frame that this member sent to itself: it votes like everybody else.
     pub(in crate::node) fn handle_own_frame(&mut self, body: FrameBody, out: &mut Outbox) {
         let me = self.facts.me.id;
@@ -54,6 +80,7 @@ impl InView {
         out: &mut Outbox,
     ) {
         let installed = self.facts.view.id();
+        self.catch_up.keep_if_early(installed, from, &body);
         match body {
             FrameBody::SuspectMembers { accusation, requests } => {
                 let flags = self.facts.contacts.get(&from).map_or_else(Default::default, |r| r.flags());
@@ -84,11 +111,20 @@ impl InView {
                 self.requests.add(&self.facts, request);
             }
             ref body if let Some(seat) = body.offered_seat(&self.facts.me.id) => self.handle_seat_offer(seat),
-            FrameBody::Install(installation) => self.handle_installation(Some(from), installation, out),
+            FrameBody::Install(installation) => {
+                self.handle_installation(Some(from), installation, out);
+                for (asker, question) in self.catch_up.take_early(&self.facts) {
+                    if self.end.is_none() {
+                        self.handle_member_frame(asker, None, question, out);
+                    }
+                }
+            }
             FrameBody::Installed { view } => self.handle_installed(from, view, out),
             FrameBody::ViewRequest { held } => {
                 if let Some(reply) = reply {
                     self.views.answer_member(&self.facts, (from, reply), held, out);
+                } else {
+                    self.views.send_newer(&self.facts, from, held, out);
                 }
             }
             body => self.handle_ballot_frame(from, reply, body, out),

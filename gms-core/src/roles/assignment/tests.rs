@@ -117,6 +117,20 @@ fn an_isolated_owner_blocks_its_role_for_r() {
 }
 
 #[test]
+//= docs/protocol.md#ro-7
+fn a_stuck_role_blocks_no_other_of_its_owner() {
+    let (mut test, owner) = owned(10_000);
+    test.decide(test.amended(&id(owner), |m| m.roles.push(RoleWish::new("other"))));
+    assert!(test.facts.view.turn_of(&id(owner), "other").is_some());
+    let blocked = |role| RoleChange::owner(role, Owner::Blocked);
+    test.tracker.absences.handle_report(&test.facts, id(owner), id(owner), Some("other".into()));
+    assert_eq!(test.assign(&test.empty()), [blocked("other")]);
+    // Older builds name no role.
+    test.tracker.absences.handle_report(&test.facts, id(owner), id(owner), None);
+    assert_eq!(test.assign(&test.empty()), [blocked("job"), blocked("other")]);
+}
+
+#[test]
 //= docs/protocol.md#ro-6
 fn a_block_ends_when_the_last_owner_stops() {
     let (mut test, owner) = owned(10_000);

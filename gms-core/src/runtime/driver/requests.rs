@@ -32,6 +32,7 @@ impl Driver {
                 warnings.extend(self.engine.store_warnings());
                 warnings
                     .extend(self.engine.node().future_schedules(now).into_iter().take(warnings::KIND_MAX));
+                warnings.extend(self.engine.node().channel_warnings());
                 reply.send(warnings);
             }
             Request::Command { member, command, reply } => {

@@ -62,6 +62,14 @@ impl Cluster {
         follow(&mut world, |_| true, None, INTACT).expect("nothing is cut yet");
         world
     }
+
+    pub(crate) fn start_without_notes(self) -> World {
+        let mut world = self.start();
+        (0..self.members).for_each(|host| world.inflict(Fault::LimitWire { host, version: 2 }));
+        world.run_for(T);
+        assert!(world.up().all(|process| process.view().is_some_and(|view| view.wire_version().0 == 2)));
+        world
+    }
 }
 
 /// What one direction of a link drops.
@@ -89,7 +97,7 @@ impl Cut {
             .flat_map(move |other| Self::between(host, other, 0b1010))
     }
 
-    fn fault(self) -> Fault {
+    pub(crate) fn fault(self) -> Fault {
         let Self { from, to, udp, tcp } = self;
         if udp && tcp {
             return Fault::Cut { from, to };
@@ -145,6 +153,13 @@ impl Case {
     /// Returns the longest time without an owner, or what went wrong.
     pub(crate) fn run(&self, wait: Duration) -> Result<Duration, String> {
         self.judge(self.begin(wait))
+    }
+
+    /// The same in wire version 2, as in a cluster with release 0.1.2.
+    pub(crate) fn run_without_notes(&self) -> Result<Duration, String> {
+        let mut world = self.cluster.start_without_notes();
+        self.cuts.iter().for_each(|cut| world.inflict(cut.fault()));
+        self.judge(world)
     }
 
     /// The same while a seed of the majority takes ten locks in each T, so that one view follows another.

@@ -6,7 +6,7 @@ use fastrand::Rng;
 use gms_sim::network::{Link, StreamMode};
 use gms_sim::{Fault, Scenario, Step, World};
 
-use super::scripts::{T, at};
+use super::scripts::{T, at, without_notes};
 
 fn scenario(seed: u64, members: usize, seconds: u64, faults: Vec<Step>) -> Scenario {
     Scenario { seeds: 3, ..super::scripts::scenario(seed, members, seconds, faults) }
@@ -68,6 +68,7 @@ pub(crate) fn the_coordinator_has_no_streams(seed: u64) -> Scenario {
     let mut rng = Rng::with_seed(seed);
     let begin = 2_000 + rng.u64(0..200);
     let faults = vec![
+        without_notes(),
         at(begin, Fault::Streams { host: 0, mode: StreamMode::Hang }),
         at(begin + 300, Fault::Down { host: 4 }),
     ];
@@ -106,6 +107,7 @@ pub(crate) fn one_is_refused(seed: u64) -> Scenario {
     let mut faults: Vec<Step> = [0, 1, 2, 4].map(|to| link(3, to, silent.clone())).into();
     faults.extend([1, 2, 4].map(|from| link(from, 3, with(StreamMode::Hang))));
     faults.push(link(0, 3, with(StreamMode::Refuse)));
+    faults.insert(0, without_notes());
     faults.push(at(begin + 10, Fault::Forget { host: 3 }));
     scenario(seed, 5, 5, faults)
 }

@@ -37,6 +37,11 @@ pub(crate) fn scenario(seed: u64, members: usize, seconds: u64, faults: Vec<Step
     }
 }
 
+/// Keeps the cluster at wire version 2, in which neither channel stands in for the other.
+pub(crate) const fn without_notes() -> Step {
+    at(0, Fault::LimitWire { host: 0, version: 2 })
+}
+
 /// A cluster of four falls apart into halves.
 pub(crate) fn even_split(seed: u64) -> Scenario {
     let with_first = 1 + usize::try_from(seed % 3).expect("below 3");
@@ -84,6 +89,7 @@ pub(crate) fn stays_behind_with_friends(seed: u64) -> Scenario {
     let link = Link { delay_min: slow, delay_mean: slow, ..Link::default() };
     let begin = rng.u64(1_000..1_800);
     let mut faults = apart(begin, 4, &[0, 3, 5, 6, 7]);
+    faults.insert(0, without_notes());
     faults.push(at(begin, Fault::Streams { host: 4, mode: StreamMode::Hang }));
     faults.extend([1, 2].map(|from| at(begin, Fault::Link { from, to: 0, link: link.clone() })));
     faults.extend([5, 6, 7].map(|host| at(begin + 100, Fault::Start { host })));

@@ -1,0 +1,164 @@
+//! Which channel to a member is in doubt. What goes by that one also goes by the other.
+//!
+//! A doubt about streams begins with a repeated frame, and ends with the answer to a question on a stream. A doubt about
+//! datagrams follows from the age of the member's echo. Nothing is kept for members whose channels both work.
+
+pub(crate) mod pieces;
+
+use std::collections::BTreeMap;
+
+use crate::event::Warning;
+use crate::facts::Facts;
+use crate::member::MemberId;
+use crate::message::{Asked, FrameBody, Message, NoteBody};
+use crate::outbox::Outbox;
+use crate::reach;
+use crate::time::Timestamp;
+use crate::wire::Feature;
+
+use pieces::Assembly;
+
+/// Most members that warnings name.
+const WARNINGS_MAX: usize = 16;
+
+/// What is amiss between this member and another.
+#[derive(Debug, Default)]
+struct Trouble {
+    /// Since when a question on a stream has had no answer.
+    streams: Option<Timestamp>,
+    /// Since when its datagrams have come only on streams.
+    unheard: Option<Timestamp>,
+    /// When it first and last said that it gets this member's datagrams only on streams.
+    unreached: Option<(Timestamp, Timestamp)>,
+    assembly: Option<Assembly>,
+}
+
+/// The members with a channel in doubt.
+#[derive(Debug, Default)]
+pub(crate) struct Channels(BTreeMap<MemberId, Trouble>);
+
+impl Channels {
+    /// Sends frames and notes for `member` by both channels, until a stream to it is known to work.
+    //= docs/protocol.md#wr-13
+    pub(crate) fn doubt_streams(&mut self, facts: &Facts, member: MemberId, out: &mut Outbox) {
+        let is_other = facts.view.has(Feature::Notes) && !facts.is_me(&member);
+        let Some(record) = facts.view.member(&member).filter(|_| is_other) else { return };
+        let since = &mut self.0.entry(member).or_default().streams;
+        if since.is_none() {
+            *since = Some(facts.now);
+            out.frame_to(record.endpoint.check_addr, member.short(), stream_test(facts));
+        }
+    }
+
+    /// `member` has answered a question on the stream that brought it.
+    pub(crate) fn trust_streams(&mut self, member: &MemberId) {
+        if let Some(trouble) = self.0.get_mut(member) {
+            trouble.streams = None;
+        }
+    }
+
+    /// Whether frames and notes for `member` also go in datagrams.
+    pub(crate) fn doubts_streams(&self, facts: &Facts, member: &MemberId) -> bool {
+        self.0.get(member).is_some_and(|trouble| trouble.streams.is_some()) && facts.view.has(Feature::Notes)
+    }
+
+    /// Whether datagrams for the member at `place` also go on a stream.
+    //= docs/protocol.md#wr-14
+    pub(crate) fn doubts_datagrams(&self, facts: &Facts, place: usize) -> bool {
+        let (view, record) = (&facts.view, facts.contacts.at(place));
+        // Heartbeats that cross leave the echo two intervals old, and a round trip more.
+        let patience = facts.timing().short_silence() + facts.timing().heartbeat_interval / 2;
+        let is_unreached = || self.0.get(&record.id()).is_some_and(|trouble| trouble.unreached.is_some());
+        (record.is_expected() && facts.now.since(record.unechoed_since()) > patience || is_unreached())
+            && view.has(Feature::Notes)
+            // A thousand members would all connect to a seed that is only slow.
+            && (!reach::is_large(view) || view.is_holder(&facts.me.id) && view.is_holder(&record.id()))
+    }
+
+    /// A datagram of `member` came by its own channel.
+    pub(crate) fn handle_datagram(&mut self, member: &MemberId) {
+        if let Some(trouble) = self.0.get_mut(member) {
+            trouble.unheard = None;
+        }
+    }
+
+    /// A datagram of `member` came first on a stream.
+    pub(crate) fn handle_datagram_on_stream(&mut self, facts: &Facts, member: MemberId) {
+        self.0.entry(member).or_default().unheard.get_or_insert(facts.now);
+    }
+
+    /// `member` gets this one's datagrams only on streams. Its echoes are fresh then, and don't show that.
+    pub(crate) fn handle_no_datagrams(&mut self, facts: &Facts, member: MemberId) {
+        let unreached = &mut self.0.entry(member).or_default().unreached;
+        *unreached = Some((unreached.map_or(facts.now, |(since, _)| since), facts.now));
+    }
+
+    /// Takes a piece from `member`. Returns the message that it completes.
+    pub(crate) fn handle_piece(
+        &mut self,
+        facts: &Facts,
+        member: MemberId,
+        piece: NoteBody,
+    ) -> Option<Message> {
+        pieces::add(&mut self.0.entry(member).or_default().assembly, facts.now, piece)
+    }
+
+    /// Tests and reports what is in doubt, and forgets what is over. Called once a heartbeat interval.
+    pub(crate) fn tick(&mut self, facts: &Facts, out: &mut Outbox) {
+        let (timing, age) = (facts.timing(), |at| facts.now.since(at));
+        let lasts =
+            |since: Option<Timestamp>| since.is_some_and(|at| age(at) >= timing.heartbeat_interval / 2);
+        self.0.retain(|member, trouble| {
+            trouble
+                .unreached
+                .take_if(|(_, last)| age(*last) > timing.short_silence() + timing.heartbeat_interval);
+            trouble.assembly.take_if(|assembly| age(assembly.began) > timing.member_timeout);
+            let is_over =
+                matches!(trouble, Trouble { streams: None, unheard: None, unreached: None, assembly: None });
+            // The health monitor sees to members that have no channel at all.
+            !is_over && is_heard(facts, member) && facts.view.has(Feature::Notes)
+        });
+        for (member, trouble) in &self.0 {
+            if lasts(trouble.streams) {
+                out.frame(*member, stream_test(facts));
+            }
+            if lasts(trouble.unheard) {
+                out.note(*member, NoteBody::NoDatagrams);
+            }
+        }
+        // The fault may be this member's own. The seeds should name it then, also if nothing else is sent to them.
+        if self.0.values().any(|trouble| has_lasted(facts, trouble.streams)) {
+            facts.view.office().for_each(|holder| self.doubt_streams(facts, holder.id, out));
+        }
+    }
+
+    /// Names the members that have had only one channel to this one for T.
+    pub(crate) fn warnings(&self, facts: &Facts) -> Vec<Warning> {
+        let warnings = self.0.iter().filter_map(|(member, trouble)| {
+            let lacks_datagrams = has_lasted(facts, trouble.unheard)
+                || has_lasted(facts, trouble.unreached.map(|(since, _)| since));
+            let has_streams = !has_lasted(facts, trouble.streams);
+            (lacks_datagrams || !has_streams)
+                .then(|| Warning::OneChannel { member: facts.view.name_of(member), has_streams })
+        });
+        warnings.take(WARNINGS_MAX).collect()
+    }
+}
+
+fn is_heard(facts: &Facts, member: &MemberId) -> bool {
+    facts.contacts.get(member).is_some_and(|record| record.is_heard(facts.now, facts.timing().member_timeout))
+}
+
+fn has_lasted(facts: &Facts, since: Option<Timestamp>) -> bool {
+    since.is_some_and(|since| facts.now.since(since) >= facts.timing().member_timeout)
+}
+
+/// A question that every driver answers on its connection. Released ones would drop a note.
+fn stream_test(facts: &Facts) -> FrameBody {
+    FrameBody::FindCoordinator {
+        cluster_name: facts.view.cluster_name().to_owned(),
+        asker: facts.me.id,
+        asked: Asked::default(),
+        seeds: facts.view.seeds().clone(),
+    }
+}

@@ -1,0 +1,84 @@
+//! The last resorts where a member has no streams, and its frames can't go in datagrams: the cluster uses a wire version
+//! without notes, or a frame needs too many pieces. All serve progress only.
+
+use crate::event::ExclusionCause;
+use crate::member::MemberId;
+use crate::membership::letting_go;
+use crate::message::{Answers, DatagramBody, FrameBody, Head, Installation, NoteBody};
+use crate::outbox::Outbox;
+use crate::roles;
+use crate::wire::Feature;
+
+use super::{End, InView};
+
+/// Most roles that an owner reports in one heartbeat interval. The others follow as those are blocked.
+const STUCK_ROLES_MAX: usize = 64;
+
+impl InView {
+    /// Sends an owner the changes that its head shows it to lack, if it can't ask for them in datagrams.
+    //= docs/protocol.md#vw-25
+    pub(super) fn help_late_owner(&self, from: MemberId, head: &Head, out: &mut Outbox) {
+        let (facts, view, held) = (&self.facts, &self.facts.view, head.view);
+        let needs_help = held < view.id()
+            // The missing view may be the one that changes the version.
+            && !(view.has(Feature::Notes) && head.wire.has(Feature::Notes))
+            && held < self.roles.installed_ago(facts, facts.timing().ask_interval())
+            && view.has(Feature::FramesInDatagrams)
+            && view.is_holder(&facts.me.id)
+            && view.roles().iter().any(|role| role.member() == Some(from));
+        if needs_help {
+            // One by one, so that each has a whole datagram.
+            for change in self.views.history.since(held, view).unwrap_or_default() {
+                out.frame_in_datagram(from, FrameBody::Install(Installation::Changes(vec![change])));
+            }
+        }
+    }
+
+    /// Takes what [`InView::help_late_owner`] sends.
+    //= docs/protocol.md#vw-25
+    pub(super) fn take_help(&mut self, from: MemberId, head: &Head, body: FrameBody, out: &mut Outbox) {
+        let held = self.facts.view.id();
+        let FrameBody::Install(changes @ Installation::Changes(_)) = body else { return };
+        self.handle_installation(Some(from), changes, out);
+        // Only after the last change: each earlier heartbeat would bring the rest again.
+        if held < head.view && self.facts.view.id() == head.view {
+            // The next heartbeat could be too late to keep a role that this view gives.
+            for holder in self.facts.view.office().filter(|m| !self.facts.is_me(&m.id)) {
+                out.datagram(holder.id, DatagramBody::Heartbeat { answers: Answers::Nothing });
+            }
+        }
+    }
+
+    /// Tells the holders of roles that wait for this member's record. They would wait for ever on an owner that looks healthy.
+    //= docs/protocol.md#vw-25
+    pub(super) fn report_stuck_roles(&mut self, out: &mut Outbox) {
+        let facts = &self.facts;
+        let stuck = self.roles.absences.stuck_roles(facts, self.own_requests.record(facts));
+        for holder in facts.view.office().filter(|m| !stuck.is_empty() && !facts.is_me(&m.id)) {
+            if facts.view.has(Feature::Notes) {
+                out.repeat_to(holder.id);
+                for role in stuck.iter().take(STUCK_ROLES_MAX) {
+                    out.note(holder.id, NoteBody::Stuck(role.clone()));
+                }
+            } else {
+                out.datagram(holder.id, DatagramBody::absence_report(facts.me.id));
+            }
+        }
+    }
+
+    /// Gives up a view that can't be changed. A new cluster ends all turns, so the view stays while every role has a working owner.
+    //= docs/protocol.md#vw-25
+    pub(super) fn let_go_if_wedged(&mut self) {
+        let facts = &self.facts;
+        if !self.agreement.proposer.are_votes_overdue(facts) {
+            return;
+        }
+        let Some(silent_voters) = self.agreement.missing_voters(facts) else { return };
+        let condemned = letting_go::unable_to_work(facts, &self.seeds, self.health.verdicts());
+        if letting_go::is_wedged(facts, &self.seeds, &silent_voters)
+            && roles::has_idle_role(facts, &self.asked_records(), &self.roles, &condemned)
+        {
+            self.end.get_or_insert_with(|| End::Excluded(facts.view.id(), ExclusionCause::MajorityElsewhere));
+        }
+    }
+}

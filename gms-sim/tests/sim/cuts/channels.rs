@@ -1,0 +1,154 @@
+//! Either channel stands in for the other, and the status names the one that is cut.
+
+use std::time::Duration;
+
+use gms_core::protocol::Command;
+use gms_sim::network::{Host, StreamMode};
+use gms_sim::{Fault, Takes, World};
+
+use super::case::{Case, Cluster, Cut, T, turn};
+
+fn warnings(world: &World, host: Host) -> Vec<String> {
+    let process = world.up().find(|process| process.host() == host).unwrap();
+    process.node().channel_warnings().iter().map(ToString::to_string).collect()
+}
+
+fn warning(fails: &str, member: Host, works: &str) -> String {
+    format!("{fails} does not work between this member and m{member}, so they use only {works}")
+}
+
+fn finished_runs(world: &World) -> u64 {
+    let mark = world.up().next().and_then(|process| process.view()?.role_mark("client-job"));
+    mark.and_then(|mark| mark.progress).map_or(0, |progress| progress.finished)
+}
+
+/// Runs for `span`, in which the turn must go on.
+fn keep_turn(world: &mut World, span: Duration, case: impl std::fmt::Debug) {
+    let before = turn(world);
+    let has_ended = world.run_until(world.now() + span, |world| turn(world) != before);
+    assert!(
+        before.is_some() && !has_ended && world.violation().is_none(),
+        "{case:?}: {:?}",
+        world.violation()
+    );
+}
+
+/// Lets the network work again. Soon nothing more is sent than in any quiet cluster.
+fn heal(world: &mut World, members: usize) {
+    world.inflict(Fault::Heal);
+    world.run_for(T * 3);
+    let frames = world.metrics().frames;
+    keep_turn(world, T * 3, "after healing");
+    assert_eq!(world.metrics().frames, frames);
+    assert!((0..members).all(|host| warnings(world, host).is_empty()));
+}
+
+#[test]
+//= docs/protocol.md#wr-13
+fn a_service_and_a_schedule_go_on_while_connections_hang() {
+    for cluster in Cluster::with_each_owner(4, 3) {
+        let (mut world, host) = (cluster.start(), cluster.owner);
+        world.inflict(Fault::Client { host, takes: Takes::Job, hold: None });
+        assert!(world.run_until(world.now() + T * 30, |world| finished_runs(world) > 0));
+        let before = finished_runs(&world);
+        world.inflict(Fault::Streams { host, mode: StreamMode::Hang });
+        keep_turn(&mut world, T * 20, cluster);
+        assert!(finished_runs(&world) > before + 1, "{cluster:?}");
+    }
+}
+
+#[test]
+//= docs/protocol.md#wr-13
+fn a_seed_without_streams_votes_for_one_that_restarted() {
+    for cluster in Cluster::with_each_owner(3, 3) {
+        let pairs = (0..3).flat_map(|cut| (0..3).map(move |restarted| (cut, restarted)));
+        for (cut, restarted) in pairs.filter(|(cut, host)| host != cut && *host != cluster.owner) {
+            let case = Case { cluster, cuts: Cut::streams_of(cut, 3).collect(), kill_after: None };
+            let mut world = case.begin(Duration::ZERO);
+            world.inflict(Fault::Restart { host: restarted, elsewhere: false });
+            keep_turn(&mut world, T * 7, (&case, restarted));
+            assert!(world.is_in_one_view(3), "{case:?}, m{restarted}");
+            for host in (0..3).filter(|host| *host != cut) {
+                assert_eq!(warnings(&world, host), [warning("TCP", cut, "UDP")], "{case:?}, m{restarted}");
+            }
+        }
+    }
+}
+
+#[test]
+//= docs/protocol.md#wr-13
+fn the_only_candidate_has_no_streams_and_a_large_record() {
+    for cluster in Cluster::with_each_owner(4, 3).take(2) {
+        for host in (0..4).filter(|host| *host != cluster.owner) {
+            let case = Case { cluster, cuts: Cut::streams_of(host, 4).collect(), kill_after: None };
+            let mut world = case.begin(Duration::ZERO);
+            world.command_on(
+                host,
+                Command::SetTags((0..16).map(|n| (format!("tag{n}"), "x".repeat(128))).collect()),
+            );
+            world.inflict(Fault::Client { host, takes: Takes::Role, hold: Some(T * 60) });
+            let works =
+                |world: &World| world.look().truth.client_work().iter().any(|work| work.began <= world.now());
+            assert!(world.run_until(world.now() + T * 3, works), "{case:?}");
+            keep_turn(&mut world, T * 3, &case);
+            assert!(
+                matches!(world.look().truth.client_work(), [work] if work.ends > world.now()),
+                "{case:?}"
+            );
+        }
+    }
+}
+
+#[test]
+//= docs/protocol.md#wr-13
+fn a_failed_watch_shows_cut_streams_in_a_quiet_cluster() {
+    let cluster = Cluster::with_each_owner(5, 3).next().unwrap();
+    let mut world = cluster.start();
+    world.inflict(Fault::Streams { host: 4, mode: StreamMode::Hang });
+    // The simulated network has no keepalive that would end the watches.
+    world.inflict(Fault::DropWatches { host: 4, on: true });
+    world.inflict(Fault::DropWatches { host: 0, on: true });
+    world.inflict(Fault::Forget { host: 4 });
+    keep_turn(&mut world, T * 4, cluster);
+    for seed in 0..3 {
+        assert_eq!(warnings(&world, seed), [warning("TCP", 4, "UDP")]);
+    }
+    heal(&mut world, 5);
+}
+
+#[test]
+//= docs/protocol.md#wr-14
+fn an_owner_without_datagrams_keeps_enough_lease() {
+    for (cluster, kind) in
+        Cluster::with_each_owner(4, 3).flat_map(|it| [(it, 0b0001), (it, 0b0100), (it, 0b0101)])
+    {
+        let host = cluster.owner;
+        let cuts = (0..4).filter(|other| *other != host).flat_map(|other| Cut::between(host, other, kind));
+        let case = Case { cluster, cuts: cuts.collect(), kill_after: None };
+        let mut world = case.begin(T * u32::from(kind) / 30);
+        let mut until = world.processes()[host].lease_until();
+        world.run_until(world.now() + T * 4, |world| {
+            // `gms lead` tells its program to stop when T/5 is left.
+            assert!(until.since(world.now()) > T / 5, "{case:?}");
+            until = world.processes()[host].lease_until();
+            false
+        });
+        assert_eq!(warnings(&world, (host + 1) % 4), [warning("UDP", host, "TCP")], "{case:?}");
+        assert!(world.is_in_one_view(4), "{case:?}");
+        heal(&mut world, 4);
+    }
+}
+
+/// Wire version 2 has no way to let the seed without streams vote.
+#[test]
+//= docs/protocol.md#vw-25
+fn without_notes_the_seeds_found_anew() {
+    let cluster = Cluster::with_each_owner(3, 3).nth(1).unwrap();
+    let mut world = cluster.start_without_notes();
+    let old = world.processes()[0].view().unwrap().cluster();
+    Cut::streams_of(2, 3).for_each(|cut| world.inflict(cut.fault()));
+    world.inflict(Fault::Restart { host: 1, elsewhere: false });
+    let is_new = |world: &World| world.up().any(|it| it.view().is_some_and(|view| view.cluster() != old));
+    assert!(world.run_until(world.now() + T * 8, |world| turn(world).is_some() && is_new(world)));
+    assert_eq!(world.violation(), None);
+}
