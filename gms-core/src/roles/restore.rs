@@ -27,6 +27,7 @@ pub(crate) struct Restorer {
     /// Since when the cluster restores, as this member has seen it.
     since: Option<Timestamp>,
     memos: BTreeMap<MemberId, Option<Schedules>>,
+    has_asked: bool,
 }
 
 impl Restorer {
@@ -43,7 +44,13 @@ impl Restorer {
     pub(crate) fn fetch(&mut self, facts: &Facts, own: Option<&Memo>, out: &mut Outbox) {
         if self.is_restoring() && facts.view.is_holder(&facts.me.id) {
             self.memos.entry(facts.me.id).or_insert_with(|| own?.schedules.clone());
-            self.missing(&facts.view).for_each(|member| out.note(member.id, NoteBody::AskMemo));
+            let is_repeated = std::mem::replace(&mut self.has_asked, true);
+            for member in self.missing(&facts.view) {
+                if is_repeated {
+                    out.repeat_to(member.id);
+                }
+                out.note(member.id, NoteBody::AskMemo);
+            }
         }
     }
 

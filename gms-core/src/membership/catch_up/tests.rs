@@ -101,3 +101,17 @@ fn neighbours_are_asked_for_large_views() {
     catch_up.handle_timeout(facts.at(2_020), &mut out);
     assert_eq!(frames(&mut out), [(id(0), request(&facts))], "a change is small");
 }
+
+#[test]
+//= docs/protocol.md#vw-2
+fn a_question_that_overtook_its_view_waits_for_it() {
+    let (facts, mut catch_up, _) = test();
+    let (base, base_digest) = (facts.view.id(), facts.view.digest());
+    let fence = |base| FrameBody::Fence { base, base_digest, members: Vec::new() };
+    let before = ViewId(base.0 - 1);
+    for (from, base) in [(2, before), (2, base), (2, base.next()), (9, base)] {
+        catch_up.keep_if_early(before, id(from), &fence(base));
+    }
+    assert_eq!(catch_up.take_early(&facts), [(id(2), fence(base))]);
+    assert_eq!(catch_up.take_early(&facts), []);
+}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gms_core::protocol::Command;
-use gms_sim::network::{Host, StreamMode};
+use gms_sim::network::{Host, Link, StreamMode};
 use gms_sim::{Fault, Takes, World};
 
 use super::case::{Case, Cluster, Cut, T, turn};
@@ -15,6 +15,11 @@ fn warnings(world: &World, host: Host) -> Vec<String> {
 
 fn warning(fails: &str, member: Host, works: &str) -> String {
     format!("{fails} does not work between this member and m{member}, so they use only {works}")
+}
+
+/// They make a record of more than 2 KB.
+fn large_tags() -> Command {
+    Command::SetTags((0..16).map(|n| (format!("tag{n}"), "x".repeat(128))).collect())
 }
 
 fn finished_runs(world: &World) -> u64 {
@@ -82,10 +87,7 @@ fn the_only_candidate_has_no_streams_and_a_large_record() {
         for host in (0..4).filter(|host| *host != cluster.owner) {
             let case = Case { cluster, cuts: Cut::streams_of(host, 4).collect(), kill_after: None };
             let mut world = case.begin(Duration::ZERO);
-            world.command_on(
-                host,
-                Command::SetTags((0..16).map(|n| (format!("tag{n}"), "x".repeat(128))).collect()),
-            );
+            world.command_on(host, large_tags());
             world.inflict(Fault::Client { host, takes: Takes::Role, hold: Some(T * 60) });
             let works =
                 |world: &World| world.look().truth.client_work().iter().any(|work| work.began <= world.now());
@@ -151,4 +153,21 @@ fn without_notes_the_seeds_found_anew() {
     let is_new = |world: &World| world.up().any(|it| it.view().is_some_and(|view| view.cluster() != old));
     assert!(world.run_until(world.now() + T * 8, |world| turn(world).is_some() && is_new(world)));
     assert_eq!(world.violation(), None);
+}
+
+#[test]
+//= docs/protocol.md#vw-25
+fn a_record_that_no_channel_carries_costs_only_the_role_that_needs_it() {
+    let cluster = Cluster::with_each_owner(4, 3).nth(3).unwrap();
+    let mut world = cluster.start();
+    world.command_on(3, large_tags());
+    world.inflict(Fault::Client { host: 3, takes: Takes::Job, hold: None });
+    let has_owner = |world: &World| {
+        world.processes()[0].view().and_then(|view| view.role("client-job")?.member()).is_some()
+    };
+    assert!(world.run_until(world.now() + T * 30, |world| finished_runs(world) > 0 && has_owner(world)));
+    let link = Link { mtu: Some(1_000), streams: StreamMode::Hang, ..Link::default() };
+    (0..3).for_each(|to| world.inflict(Fault::Link { from: 3, to, link: link.clone() }));
+    keep_turn(&mut world, T * 8, cluster);
+    assert!(!has_owner(&world));
 }
