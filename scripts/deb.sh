@@ -25,6 +25,7 @@ install -D "$program" "$stage/gms/gms"
 debian=$stage/gms/debian
 cp -r deploy/debian "$debian"
 cp deploy/systemd/gms.{service,sysusers} "$debian"
+cp deploy/systemd/gms-cron.service "$debian/gms.gms-cron.service"
 cp deploy/systemd/gms-job@.service "$debian/gms.gms-job@.service"
 {
     printf 'At your choice, under /usr/share/common-licenses/Apache-2.0 or this license:\n\n'

@@ -73,7 +73,9 @@ class Units(Systemd):
 
     def test_jobs_and_commands(self) -> None:
         self.check_a_job_without_a_command_fails()
+        self.check_a_job_that_would_lose_its_schedule_fails()
         self.check_a_job_can_write_to_its_home()
+        self.check_a_crontab_runs_as_its_users()
         # The port is open for Prometheus, so it refuses writes.
         self.host.sh("gms lock x true; gms drain")
 
@@ -86,6 +88,18 @@ class Units(Systemd):
                 [self.host.show(unit, it) for it in ("ActiveState", "NRestarts")], ["failed", "0"]
             )
             self.until(self.host.can, f"journalctl | grep 'COMMAND: set it in /etc/gms/jobs/{name}.conf'")
+
+    def check_a_job_that_would_lose_its_schedule_fails(self) -> None:
+        self.host.sh("printf 'COMMAND=true\\nexport GMS_SCHEDULE=@monthly' >/etc/gms/jobs/typo.conf")
+        self.assertFalse(self.host.can("systemctl start gms-job@typo"))
+        self.until(self.host.can, "journalctl | grep 'typo.conf, line 2: systemd skips this line'")
+
+    def check_a_crontab_runs_as_its_users(self) -> None:
+        self.host.sh("echo '@every 1s nobody id -un >>/tmp/cron' >/etc/gms/crontab; systemctl start gms-cron")
+        self.until(self.host.can, "grep nobody /tmp/cron")
+        self.host.sh("systemctl reload gms-cron; echo wrong >>/etc/gms/crontab")
+        self.assertFalse(self.host.can("systemctl reload gms-cron"))
+        self.host.sh("systemctl stop gms-cron")
 
     def check_a_job_can_write_to_its_home(self) -> None:
         host = self.host

@@ -6,6 +6,10 @@ use utoipa::ToSchema;
 use crate::values::{Unknown, words};
 use crate::{Progress, Warning};
 
+/// How the role begins for which each `gms cron` asks. Its candidates report the version of their crontab.
+#[doc(hidden)]
+pub const CRONTAB_PREFIX: &str = "crontab:";
+
 /// How the work of a role is doing.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]

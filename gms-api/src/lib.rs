@@ -64,7 +64,7 @@ pub use event::parts::{
 };
 pub use evidence::{Accusation, Connection, Evidence, Finding, Reason, Verdict, Verifier};
 pub use history::{History, HistoryQuery, JobStory, PastView, Story, StoryLine};
-pub use jobs::{Candidate, Forgotten, Job, JobChange, JobChangeKind, JobState, Timeline};
+pub use jobs::{CRONTAB_PREFIX, Candidate, Forgotten, Job, JobChange, JobChangeKind, JobState, Timeline};
 pub use keys::{KeyDrops, Keys, MemberKey};
 pub use monitoring::{Healthy, Ready, Target};
 pub use openapi::openapi;

@@ -1,5 +1,6 @@
-//! The commands that run a member: `gms run`, and `gms lead` with the program that it supervises.
+//! The commands that run a member: `gms run`, and `gms lead` and `gms cron` with the programs that they supervise.
 
+pub(crate) mod cron;
 pub(crate) mod executable;
 mod inherited;
 pub(crate) mod lead;

@@ -4,6 +4,7 @@
 
 mod args;
 mod commands;
+mod crontab;
 mod daemon;
 #[cfg(test)]
 mod documented;
@@ -23,7 +24,7 @@ mod trace;
 use std::process::ExitCode;
 
 use crate::args::{Cli, Command, Misread};
-use crate::daemon::{lead, run};
+use crate::daemon::{cron, lead, run};
 use crate::tools::{demo, diagram, simulate};
 
 /// Runs the program with the arguments of this process.
@@ -54,6 +55,7 @@ pub fn main() -> ExitCode {
             Some(at) => lead::client::lead(&args, at),
             None => run::lead(*args),
         },
+        Command::Cron(args) => cron::command(*args),
         Command::Lock(args) => lead::client::lock(&args),
         Command::Guard(args) => lead::guard(&args),
         Command::Roles(args) => commands::roles::command(&args),

@@ -20,6 +20,8 @@ const FIELDS: [(&str, &str); 5] = [
     ("month", "1 to 12 or jan to dec"),
     ("day of week", "0 to 7 or sun to sat"),
 ];
+/// How the error begins for a day that no year has.
+pub(crate) const NEVER: &str = "it never fires";
 const PERIOD_MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 
 /// The value of `--schedule`.
@@ -27,11 +29,21 @@ const PERIOD_MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 pub(crate) enum Expression {
     /// Counted from 1970, so that all hosts get the same times.
     Every(Duration),
-    Cron(Box<Cron>),
+    /// With the zone of a `CRON_TZ=` prefix.
+    Cron(Box<Cron>, Option<TimeZone>),
 }
 
 impl Expression {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let (zone, text) = split_zone(text);
+        let zone = zone.map(time_zone).transpose()?;
+        Ok(match Self::without_zone(text)? {
+            Self::Cron(cron, _) => Self::Cron(cron, zone),
+            every @ Self::Every(_) => every,
+        })
+    }
+
+    fn without_zone(text: &str) -> Result<Self, String> {
         if let Some(period) = text.trim().strip_prefix("@every") {
             return Self::every(period.trim());
         }
@@ -88,10 +100,39 @@ impl Expression {
             .find_next_occurrence(&ZonedDateTime::new(Timestamp::UNIX_EPOCH, TimeZone::UTC), false)
             .is_err()
         {
-            return Err(format!("it never fires: change the day of month ({day}) or the month ({month})"));
+            return Err(format!("{NEVER}: change the day of month ({day}) or the month ({month})"));
         }
-        Ok(Self::Cron(Box::new(cron)))
+        Ok(Self::Cron(Box::new(cron), None))
     }
+}
+
+/// Takes a prefix such as `CRON_TZ=Europe/Berlin` off a schedule.
+pub(crate) fn split_zone(text: &str) -> (Option<&str>, &str) {
+    let text = text.trim();
+    let zoned = ["CRON_TZ=", "TZ="].into_iter().find_map(|prefix| text.strip_prefix(prefix));
+    let Some(zoned) = zoned else { return (None, text) };
+    let (zone, rest) = zoned.split_once(char::is_whitespace).unwrap_or((zoned, ""));
+    (Some(zone), rest.trim_start())
+}
+
+/// Says so if a duration has the unit `M`, which people take for minutes.
+pub(crate) fn months(text: &str) -> Option<String> {
+    let time = text.trim().trim_start_matches("@every");
+    let has_months = time.split(|c: char| !c.is_ascii_alphabetic()).any(|unit| unit == "M");
+    (has_months && humantime::parse_duration(time).is_ok())
+        .then(|| format!("the M in {:?} means months: write m for minutes, or d for days", text.trim()))
+}
+
+/// Says so if a step is longer than its field, as in `*/90`. It then matches only the field's first value.
+pub(crate) fn step_doubt(text: &str) -> Option<String> {
+    let limits = [(60, "m"), (24, "h"), (31, "d"), (12, "months"), (7, "d")];
+    text.split_whitespace().zip(FIELDS).zip(limits).find_map(|((field, (name, _)), (most, unit))| {
+        let steps = field.split(',').filter_map(|item| item.split_once('/')?.1.parse::<u32>().ok());
+        let step = steps.max().filter(|step| *step > most)?;
+        Some(format!(
+            "a step counts within its field, so {field} matches only the first {name}: write \"@every {step}{unit}\""
+        ))
+    })
 }
 
 /// Parses the value of `--time-zone`.
@@ -118,7 +159,7 @@ impl Schedule {
     pub(crate) fn slot_after(&self, ms: u64) -> Option<u64> {
         let second = match &self.expression {
             Expression::Every(period) => (ms / 1000 + 1).checked_next_multiple_of(period.as_secs())?,
-            Expression::Cron(cron) => {
+            Expression::Cron(cron, _) => {
                 let next = cron.find_next_occurrence(&self.local(ms - ms % 1000), false).ok()?;
                 next.timestamp().as_second().try_into().ok()?
             }
@@ -130,11 +171,20 @@ impl Schedule {
         ZonedDateTime::new(timestamp(ms), self.present_zone())
     }
 
+    const fn zone_in_force(&self) -> &TimeZone {
+        match &self.expression {
+            Expression::Cron(_, Some(zone)) => zone,
+            _ => &self.zone,
+        }
+    }
+
     /// What candidates compare to find out whether they have the same schedule.
     pub(crate) fn text(&self) -> String {
         let text = match &self.expression {
             Expression::Every(period) => format!("@every {}", humantime::format_duration(*period)),
-            Expression::Cron(cron) => format!("{cron} {}", self.zone.iana_name().unwrap_or("UTC")),
+            Expression::Cron(cron, _) => {
+                format!("{cron} {}", self.zone_in_force().iana_name().unwrap_or("UTC"))
+            }
         };
         if text.len() <= SCHEDULE_BYTES_MAX {
             return text;

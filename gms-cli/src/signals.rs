@@ -67,6 +67,7 @@ pub(crate) fn exit_at_signals(command: &Command) {
         return;
     }
     let unhandled: &[i32] = match command {
+        Command::Cron(args) if !args.check => &[SIGABRT, SIGQUIT],
         Command::Lead(_) | Command::Lock(_) | Command::Guard(_) => &[SIGABRT],
         Command::Run(_) | Command::Demo(_) | Command::Simulate(_) | Command::Top(_) => &[SIGABRT, SIGQUIT],
         _ => &[SIGABRT, SIGQUIT, SIGTERM, SIGINT, SIGHUP],

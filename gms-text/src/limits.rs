@@ -8,6 +8,8 @@ pub const KEYS: u64 = 64 << 10;
 pub const TLS: u64 = 1 << 20;
 /// `gms.toml` without its comment lines. Parsing can take a hundred times as much memory.
 pub const SETTINGS: u64 = 1 << 20;
+/// A crontab.
+pub const CRONTAB: u64 = 1 << 20;
 /// Any other file that is read whole.
 pub const TEXT: u64 = 16 << 20;
 /// One line of a trace or a history. The longest that a member writes lists a whole view.

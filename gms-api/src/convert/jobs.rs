@@ -1,6 +1,7 @@
 //! The roles of a view, and how their jobs are doing.
 
 mod changes;
+mod crontab;
 mod problems;
 mod words;
 

@@ -10,8 +10,9 @@ Examples:
   gms config check gms.toml
   gms config show
 
-`gms run`, `gms lead` and `gms lock` read gms.toml in the working directory, or
-the file named by --config. Variables win over the file, and flags over both.";
+`gms run`, `gms lead`, `gms cron` and `gms lock` read gms.toml in the working
+directory, or the file named by --config. Variables win over the file, and flags
+over both.";
 
 /// Arguments of `gms config`.
 #[derive(Args, Debug)]
@@ -25,7 +26,11 @@ pub(crate) struct ConfigArgs {
 #[derive(Subcommand, Debug)]
 pub(crate) enum ConfigCommand {
     /// Check a file, and the files that it names
-    #[command(after_help = "Example:\n  gms config check /etc/gms/gms.toml")]
+    ///
+    /// It also checks a job's file for the unit gms-job@.
+    #[command(
+        after_help = "Example:\n  gms config check /etc/gms/gms.toml\n  gms config check /etc/gms/jobs/backup.conf"
+    )]
     Check {
         #[command(flatten)]
         which: ConfigFileArgs,

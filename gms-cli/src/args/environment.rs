@@ -35,20 +35,20 @@ fn is_set(variable: impl AsRef<OsStr>) -> bool {
 
 /// Warnings about variables that look like a setting with a typing mistake. A misspelt schedule runs its job at once.
 pub(super) fn misspelt(command: &Command) -> Vec<String> {
-    let known = variables(command);
     let names = std::env::vars_os()
         .filter(|(_, value)| !value.is_empty())
         .filter_map(|(name, _)| name.into_string().ok());
-    let warn = |name: String| {
-        // Other programs, and Kubernetes, set variables with this prefix too. So only near misses count.
-        let is_near = |known: &&&str| strsim::damerau_levenshtein(&name, known) <= known.len() / 12 + 1;
-        let meant = known.iter().find(is_near)?;
-        Some(format!("{name} is no setting, and has no effect: did you mean {meant}?"))
-    };
-    names
-        .filter(|name| name.starts_with("GMS_") && !known.contains(&name.as_str()))
-        .filter_map(warn)
-        .collect()
+    names.filter(|name| name.starts_with("GMS_")).filter_map(|name| near_miss(command, &name)).collect()
+}
+
+/// Says which setting a variable that is none looks like.
+pub(crate) fn near_miss(command: &Command, name: &str) -> Option<String> {
+    let known = variables(command);
+    let upper = if name == "SCHEDULE" { "GMS_SCHEDULE".into() } else { name.to_ascii_uppercase() };
+    // Other programs, and Kubernetes, set variables with this prefix too. So only near misses count.
+    let is_near = |known: &&&str| strsim::damerau_levenshtein(&upper, known) <= known.len() / 12 + 1;
+    let meant = known.iter().find(is_near).filter(|_| !known.contains(&name))?;
+    Some(format!("{name} is no setting, and has no effect: did you mean {meant}?"))
 }
 
 fn variables(command: &Command) -> Vec<&str> {

@@ -28,10 +28,10 @@ pub(crate) struct ScheduleArgs {
     #[arg(long, env = "GMS_RETRIES", value_name = "N", default_value = "0", value_parser = value_parser!(u32).range(..=1000), hide_short_help = true)]
     pub(crate) retries: u32,
     /// Pause before the first retry; it doubles each time, up to an hour [default: 10s]
-    #[arg(long, env = "GMS_RETRY_DELAY", value_name = "TIME", value_parser = some_time, hide_short_help = true)]
+    #[arg(long, env = "GMS_RETRY_DELAY", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
     pub(crate) retry_delay: Option<Duration>,
     /// Count a time as missed instead of starting it later than this [default: never]
-    #[arg(long, env = "GMS_START_WITHIN", value_name = "TIME", value_parser = some_time, hide_short_help = true)]
+    #[arg(long, env = "GMS_START_WITHIN", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
     pub(crate) start_within: Option<Duration>,
     /// Shell command that one host runs for each failed, timed-out, interrupted or missed run
     ///
@@ -47,7 +47,7 @@ pub(crate) struct ScheduleArgs {
     /// When gms is stopped, give a run this long to finish before it gets SIGTERM
     ///
     /// A second signal ends the wait.
-    #[arg(long, env = "GMS_FINISH_TIMEOUT", value_name = "TIME", default_value = "0s", value_parser = values::duration, hide_short_help = true)]
+    #[arg(long, env = "GMS_FINISH_TIMEOUT", value_name = "TIME", default_value = "0s", value_parser = values::plain_duration, hide_short_help = true)]
     pub(crate) finish_timeout: Duration,
     /// Count a run as done if it exits with 0 after SIGTERM
     ///
@@ -91,6 +91,6 @@ fn shell_command(text: &str) -> Result<String, String> {
     }
 }
 
-fn notice_command(text: &str) -> Result<String, String> {
+pub(super) fn notice_command(text: &str) -> Result<String, String> {
     shell_command(text).map_err(|_| "an empty command would tell nobody: write a command".into())
 }

@@ -101,18 +101,19 @@ const CLIENT_FLAGS: [&str; 5] = ["config", "http-secret", "log", "log-format", "
 /// Refuses flags that would have no effect. clap would also refuse their variables, which may be meant for
 /// `gms run` or another job.
 pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Result<(), clap::Error> {
-    let (matches, lead) = (matches.subcommand_matches("lead"), root.find_subcommand_mut("lead"));
-    let Some((matches, lead)) = matches.zip(lead) else { return Ok(()) };
+    let Some((name @ ("lead" | "cron"), matches)) = matches.subcommand() else { return Ok(()) };
+    let Some(lead) = root.find_subcommand_mut(name) else { return Ok(()) };
     let run = RunArgs::augment_args(Command::new("run"));
     let is_of_member =
         |flag: &str| flag == "alone" || run.get_arguments().any(|arg| arg.get_long() == Some(flag));
     let mistake = |flag: &str| match flag {
         "time-zone" | "no-retry" | "retries" | "retry-delay" | "start-within" | "on-failure"
         | "finish-timeout" | "trust-exit-code"
-            if !matches.contains_id("schedule") =>
+            if name == "lead" && !matches.contains_id("schedule") =>
         {
             Some(format!("--{flag} needs --schedule"))
         }
+        _ if name == "cron" && matches.get_flag("check") => None,
         _ if flag.starts_with("health-") && !matches.contains_id("health_cmd") => {
             Some(format!("--{flag} needs --health-cmd"))
         }

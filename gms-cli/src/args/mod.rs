@@ -2,8 +2,10 @@
 
 mod client;
 mod config;
+mod cron;
 mod demo;
 mod diagram;
+pub(crate) mod doubts;
 pub(crate) mod environment;
 mod job;
 mod keys;
@@ -29,6 +31,7 @@ pub(crate) use client::{
     At, CheckArgs, EventsArgs, LeaveArgs, Listing, MembersArgs, RemoveArgs, Secret, SuspectArgs, ViewArgs,
 };
 pub(crate) use config::{ConfigArgs, ConfigCommand, ConfigFileArgs};
+pub(crate) use cron::{CronArgs, JobOptions};
 pub(crate) use demo::{DemoArgs, Fault};
 pub(crate) use diagram::DiagramArgs;
 pub(crate) use job::{HealthArgs, ScheduleArgs};
@@ -70,6 +73,7 @@ impl Cli {
         lead::refuse_idle_flags(&mut command, &matches).map_err(Misread::Args)?;
         warnings.extend(retired::warnings(&matches));
         warnings.extend(environment::misspelt(&command));
+        warnings.extend(doubts::of_flags(&command, &matches));
         let mut cli = Self::from_arg_matches_mut(&mut matches)
             .map_err(|error| Misread::Args(error.format(&mut command)))?;
         warnings.extend(lists::split(&mut cli.command));
@@ -170,6 +174,10 @@ pub(crate) enum Command {
     ///
     /// If its host or its process fails, another one starts the program.
     Lead(Box<LeadArgs>),
+    /// Run each line of a crontab on exactly one of several hosts
+    ///
+    /// It reads the file as cron does. If a host fails, the others take its jobs over.
+    Cron(Box<CronArgs>),
     /// Run a program once, while no other host runs it
     ///
     /// It waits for the lock, runs the program and releases the lock, as flock does on one host.
@@ -224,6 +232,7 @@ impl Command {
             Self::Run(args) => Some(args),
             Self::Doctor(args) => Some(&mut args.run),
             Self::Lead(args) => Some(&mut args.run),
+            Self::Cron(args) => Some(&mut args.run),
             _ => None,
         }
     }
@@ -259,7 +268,7 @@ mod tests;
 const TASKS: [(&str, &[&str]); 7] = [
     ("Try it", &["demo", "simulate"]),
     ("Set up", &["keygen", "certs", "config", "doctor", "completions", "man"]),
-    ("Run", &["run", "lead", "lock", "wait"]),
+    ("Run", &["run", "lead", "cron", "lock", "wait"]),
     ("Watch", &["status", "top", "members", "view", "events"]),
     ("Investigate", &["why", "history", "check", "diagram"]),
     ("Manage jobs and members", &["roles", "drain", "undrain", "tag", "leave", "suspect", "remove"]),

@@ -1,4 +1,4 @@
-//! `gms.toml`: the flags of `gms run`, `gms lead` and `gms lock` in a file, and the mistakes in it.
+//! `gms.toml`: the flags of `gms run`, `gms lead`, `gms cron` and `gms lock` in a file, and the mistakes in it.
 //!
 //! What the file says becomes the default of the flag, so that flags and variables win, and values are checked and
 //! explained as they are on the command line.
@@ -196,7 +196,7 @@ fn values(value: &Value) -> Option<Vec<String>> {
 }
 
 /// Has clap parse the values, so that it says the same as on the command line.
-fn check(arg: &Arg, values: &[String]) -> Result<(), String> {
+pub(crate) fn check(arg: &Arg, values: &[String]) -> Result<(), String> {
     let arg = detached(arg).env(Resettable::Reset);
     let lone = Command::new("gms").no_binary_name(true).arg(with_default(arg, values));
     lone.try_get_matches_from::<_, &str>([]).map(drop).map_err(sentence)
@@ -226,7 +226,7 @@ mod tests;
 /// Read where no other file is named.
 pub(crate) const USUAL_FILE: &str = "gms.toml";
 /// Commands that a file configures.
-const CONFIGURED: [&str; 4] = ["run", "lead", "lock", "doctor"];
+const CONFIGURED: [&str; 5] = ["run", "lead", "lock", "doctor", "cron"];
 
 /// `command` with the file that `args` or the environment name, else `gms.toml` where there is one, and its mistakes.
 pub(super) fn configured(
@@ -246,8 +246,8 @@ pub(super) fn configured(
     let settings = Settings::read(&file)?;
     let command = command.mut_subcommand(name, |command| settings.apply(command));
     // A file's `at` is for `gms lock`. It must not turn a member into a client.
-    let command = command.mut_subcommand("lead", |lead| lead.mut_arg("at", |at| at.default_value(None)));
-    Ok((command, settings.mistakes))
+    let without_at = |command: Command| command.mut_arg("at", |at| at.default_value(None));
+    Ok((command.mut_subcommand("lead", without_at).mut_subcommand("cron", without_at), settings.mistakes))
 }
 
 /// `gms.toml` in the working directory.

@@ -17,6 +17,26 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|_| String::from("not a duration: write it like 5s, 250ms or 1m"))
 }
 
+/// Parses a duration, and refuses `5M`, which is five months.
+pub(crate) fn plain_duration(text: &str) -> Result<Duration, String> {
+    crate::schedule::months(text).map_or_else(|| duration(text), Err)
+}
+
+/// The same above zero.
+pub(crate) fn plain_time(text: &str) -> Result<Duration, String> {
+    let time = plain_duration(text)?;
+    if time < Duration::from_millis(1) { Err("choose at least 1ms".into()) } else { Ok(time) }
+}
+
+/// Parses the value of a flag that is on or off.
+pub(crate) fn boolean(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "y" | "t" | "1" => Ok(true),
+        "false" | "no" | "off" | "n" | "f" | "0" => Ok(false),
+        _ => Err("write true or false".into()),
+    }
+}
+
 /// Parses a duration, or a number of seconds as `flock` takes it.
 pub(crate) fn seconds_or_duration(text: &str) -> Result<Duration, String> {
     let seconds = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());

@@ -1,5 +1,6 @@
 //! `gms config`: checks, explains and writes configuration files.
 
+mod job_file;
 mod named_files;
 
 use std::fmt::Write as _;
@@ -37,6 +38,13 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
 
 /// Refuses a file with any mistake, even one that a member only warns about.
 fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
+    // It may be a pipe, which can be read only once.
+    let is_plain = file.is_file();
+    if let Some(Ok(text)) = is_plain.then(|| gms_text::read_plain(file, gms_text::limits::SETTINGS))
+        && job_file::is_one(&text)
+    {
+        return job_file::check(file, &text);
+    }
     let settings = Settings::read(file)?;
     let in_file = |wrong: &str| format!("{}: {}", file.display(), excerpt(wrong));
     // The file may be for a service, which has other variables.
@@ -92,7 +100,7 @@ fn default_in_help(arg: &Arg) -> String {
 /// A file in which every setting is explained and switched off.
 fn template(run: &Command) -> String {
     let mut text = String::from(
-        "# Settings of `gms run`, `gms lead` and `gms lock`. Remove the # in front of those you need.\n\
+        "# Settings of `gms run`, `gms lead`, `gms cron` and `gms lock`. Remove the # in front of those you need.\n\
          # Variables (GMS_NAME) win over this file, and flags (--name) over both.\n",
     );
     for arg in known(run) {

@@ -113,3 +113,21 @@ fn equal_schedules_have_equal_texts() {
     let [one, other] = [1, 2].map(|hour| utc(&format!("{}0 {hour} * * *", "59,".repeat(60))).text());
     assert!(one != other && one.len() == SCHEDULE_BYTES_MAX, "{one}");
 }
+
+#[test]
+fn a_prefix_names_the_zone() {
+    for text in ["CRON_TZ=Asia/Tokyo 0 0 * * *", " TZ=Asia/Tokyo  @daily"] {
+        assert_eq!(utc(text).text(), "0 0 * * * Asia/Tokyo");
+        assert_eq!(utc(text).slot_after(ms("2027-01-01T00:00Z")), Some(ms("2027-01-01T15:00Z")));
+    }
+    assert!(Expression::parse("CRON_TZ=Asia/Tokio @daily").unwrap_err().contains("unknown time zone"));
+}
+
+#[test]
+fn only_a_lone_capital_m_means_months() {
+    for (text, is_months) in
+        [("5M", true), ("@every 1h 30 M", true), ("5m", false), ("2months", false), ("0 0 * * M", false)]
+    {
+        assert_eq!(months(text).is_some(), is_months, "{text}");
+    }
+}

@@ -8,8 +8,8 @@ use super::Schedule;
 impl Schedule {
     /// The zone as tzdata has it now. The library looks at the file at most every five minutes.
     pub(super) fn present_zone(&self) -> TimeZone {
-        let installed = self.zone.iana_name().and_then(|name| TimeZone::get(name).ok());
-        installed.unwrap_or_else(|| self.zone.clone())
+        let installed = self.zone_in_force().iana_name().and_then(|name| TimeZone::get(name).ok());
+        installed.unwrap_or_else(|| self.zone_in_force().clone())
     }
 
     /// Like [`slot_after`](Self::slot_after), but without the time to which new rules have moved the newest run.

@@ -3,6 +3,7 @@
 mod at;
 mod claims;
 mod container;
+mod cron;
 mod deadline;
 mod faults;
 mod health;

@@ -3,15 +3,18 @@
 use gms_core::roles::{Candidacy, JobState, JobStatus, Outcome, Progress, ScheduleConflict, Unfit, label};
 use gms_core::view::View;
 
-use super::words;
-use crate::Warning;
+use super::{crontab, words};
 use crate::values::whole_millis;
+use crate::{CRONTAB_PREFIX, Warning};
 
 /// Member timeouts after which a run is overdue: longer than a takeover.
 const OVERDUE_TIMEOUTS: u32 = 3;
 const REPAIR: &str = "run the --health-cmd there, and repair what it checks";
 
 pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
+    if let Some(name) = role.strip_prefix(CRONTAB_PREFIX) {
+        return crontab::problems(name, job);
+    }
     // All shards of a group get the same words, so that readers can drop the repeats.
     let group = view.group_of(role);
     let name = group.map_or_else(|| label(role).into(), |group| format!("A shard of {}", label(group)));

@@ -221,9 +221,10 @@ impl Backstop {
     }
 
     /// Closes the port and the watches, for both guardians. Call it when the program and all its descendants have ended.
-    pub(super) fn release(mut self) {
+    /// If the watches are shared with other programs, only the member knows when they count as proof again.
+    pub(super) fn release(mut self, are_shared: bool) {
         self.stop_timer();
-        if !self.told.is_empty() {
+        if !self.told.is_empty() && !are_shared {
             self.give_watches(Meaning::Proof);
         }
         self.shelf.clear();

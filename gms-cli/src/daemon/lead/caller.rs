@@ -42,6 +42,7 @@ pub(super) struct Caller {
     stopped_by: AtomicI32,
     was_interrupted: AtomicBool,
     stop: watch::Sender<bool>,
+    leave: watch::Sender<bool>,
 }
 
 impl Caller {
@@ -100,6 +101,21 @@ impl Caller {
     /// Asks the supervisor to stop the program and end.
     pub(super) fn stop(&self) {
         self.stop.send_replace(true);
+        self.retire();
+    }
+
+    /// Asks the supervisor to end once a scheduled run has finished.
+    pub(super) fn retire(&self) {
+        self.leave.send_replace(true);
+    }
+
+    /// Whether it is stopped or retires.
+    pub(super) fn is_leaving(&self) -> bool {
+        *self.leave.borrow()
+    }
+
+    pub(super) async fn leaving(&self) {
+        let _ = self.leave.subscribe().wait_for(|leave| *leave).await;
     }
 
     pub(super) fn is_stopped(&self) -> bool {
@@ -110,10 +126,16 @@ impl Caller {
         let _ = self.stop.subscribe().wait_for(|stop| *stop).await;
     }
 
+    /// Waits for the next request to stop, whether or not there was one before.
+    pub(super) fn next_stop(&self) -> impl Future<Output = ()> + use<> {
+        let mut stop = self.stop.subscribe();
+        async move { _ = stop.changed().await }
+    }
+
     /// Waits for a further request to stop. Service managers and shells may send two in a row that mean one.
     pub(super) async fn stopped_again(&self) {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let _ = self.stop.subscribe().changed().await;
+        self.next_stop().await;
     }
 
     /// The exit code for the signal that has stopped the command, if one has.

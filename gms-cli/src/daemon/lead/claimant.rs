@@ -1,6 +1,7 @@
 //! Waits for a turn at one member after another.
 
 mod loan;
+mod pace;
 mod session;
 mod wait_reason;
 
@@ -12,6 +13,7 @@ use std::time::Duration;
 use gms_api::client::Client;
 use gms_api::{Claim, ClaimRequest, TurnId};
 use gms_core::{Timestamp, clock};
+use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use super::condition::Condition;
@@ -21,16 +23,22 @@ use crate::exit::Failure;
 use crate::remote;
 pub(super) use loan::Loan;
 use loan::member_timeout;
+use pace::Pace;
 use session::Session;
 pub(super) use wait_reason::Kind;
 use wait_reason::WaitReason;
 
 /// Pause after all addresses were tried.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
+/// The same for the jobs of a crontab, which may be a thousand.
+const SIBLING_PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) struct Claimant {
     members: Vec<Member>,
-    socket: remote::LocalSocket,
+    socket: Arc<remote::LocalSocket>,
+    pace: Arc<Pace>,
+    /// Whether another claimant of this process warns of trouble with the members.
+    is_sibling: bool,
     request: ClaimRequest,
     /// The guardians hold the connections of proofs through this.
     watches: Arc<Watches>,
@@ -48,10 +56,12 @@ pub(crate) struct Claimant {
     warned: BTreeSet<String>,
 }
 
+#[derive(Clone)]
 struct Member {
     client: Client,
     is_local: bool,
-    proof: Option<String>,
+    /// One for all claims of this process.
+    proof: Arc<Mutex<Option<String>>>,
 }
 
 impl Claimant {
@@ -62,11 +72,13 @@ impl Claimant {
         let members = clients.into_iter().zip(at.at.split(',')).map(|(client, address)| Member {
             client: client.with_timeout(share),
             is_local: address.starts_with("unix:"),
-            proof: None,
+            proof: Arc::default(),
         });
         Ok(Self {
             members: members.collect(),
-            socket: remote::LocalSocket::new(share, secret),
+            socket: Arc::new(remote::LocalSocket::new(share, secret)),
+            pace: Arc::new(Pace::new()),
+            is_sibling: false,
             patience: if request.lock.is_some() { at.timeout } else { Duration::MAX },
             request,
             watches: Arc::clone(&job.watches),
@@ -80,6 +92,35 @@ impl Claimant {
             answer_due: Timestamp::FAR_FUTURE,
             warned: BTreeSet::new(),
         })
+    }
+
+    /// A claimant for another job of this process.
+    pub(super) fn sibling(&self, job: &Job) -> Self {
+        Self {
+            members: self.members.clone(),
+            socket: Arc::clone(&self.socket),
+            pace: Arc::clone(&self.pace),
+            is_sibling: true,
+            request: job.claim_request(),
+            watches: Arc::clone(&self.watches),
+            condition: Arc::clone(&job.condition),
+            open: None,
+            searches_since: None,
+            wait_reason: self.wait_reason.clone(),
+            warned: BTreeSet::new(),
+            ..*self
+        }
+    }
+
+    /// Returns whether the cluster has forgotten this role.
+    pub(super) async fn forget(&self, role: &str) -> bool {
+        let _seat = self.pace.request(SIBLING_PAUSE).await;
+        for member in &self.members {
+            if member.client.forget_role(role).await.is_ok() {
+                return true;
+            }
+        }
+        false
     }
 
     /// Gives the last turn up, and waits for the next. After `None`, `wait_reason` has the reason.
@@ -112,7 +153,7 @@ impl Claimant {
             {
                 return None;
             }
-            sleep(ROUND_PAUSE).await;
+            sleep(if self.is_sibling { SIBLING_PAUSE } else { ROUND_PAUSE }).await;
         }
     }
 
@@ -127,6 +168,7 @@ impl Claimant {
     /// Says that the work has stopped.
     pub(super) async fn close(&mut self) {
         if let Some(session) = &self.open {
+            let _seat = self.pace.request(SIBLING_PAUSE).await;
             session.close().await;
         }
         self.open = None;
@@ -150,7 +192,10 @@ impl Claimant {
         self.searches_since.get_or_insert_with(clock::now);
         let report = self.request.role.is_some().then(|| self.condition.report());
         self.request.report = report.clone().map(Into::into);
+        let pace = Arc::clone(&self.pace);
+        let seat = pace.request(SIBLING_PAUSE).await;
         let claim = self.open_at(place).await?;
+        drop(seat);
         self.searches_since = None;
         self.open = Some(Session::new(place, &self.members[place].client, &claim, &self.condition, report));
         self.wait_with(claim, place).await
@@ -158,7 +203,7 @@ impl Claimant {
 
     async fn wait_with(&mut self, mut claim: Claim, place: usize) -> Result<Loan, WaitReason> {
         let t = member_timeout(&claim);
-        let member = self.members[place].client.clone().with_timeout(t);
+        let (member, pace) = (self.members[place].client.clone().with_timeout(t), Arc::clone(&self.pace));
         let unconfirmed = *self.condition.unconfirmed();
         if let Some(entry) = unconfirmed {
             // It does nothing once another attempt has started.
@@ -171,12 +216,16 @@ impl Claimant {
                 if !self.stays_at(place) {
                     return Err(self.wait_reason.clone());
                 }
-                claim = member.claim(&claim.id, claim.version, t / 4).await?;
+                match self.pace.listener() {
+                    Some(_seat) => claim = member.claim(&claim.id, claim.version, t / 4).await?,
+                    None => sleep(t / 4).await,
+                }
             }
             let offers = claim.turns.iter().map(|turn| TurnId::new(&turn.role, turn.token)).collect();
+            let _seat = pace.request(t / 8).await;
             let sent = clock::now();
             claim = member.renew(&claim.id, offers).await?;
-            if let Some(loan) = Loan::take(&member, &claim, sent) {
+            if let Some(loan) = Loan::take(&member, &claim, sent, &pace) {
                 if let Some((session, role)) = self.open.as_mut().zip(self.request.role.as_ref()) {
                     session.turn = Some(TurnId::new(role, loan.token));
                 }
@@ -187,12 +236,14 @@ impl Claimant {
 
     async fn open_at(&mut self, place: usize) -> Result<Claim, WaitReason> {
         let member = &mut self.members[place];
-        if member.is_local && member.proof.is_none() {
+        let shared = Arc::clone(&member.proof);
+        let mut known = shared.lock().await;
+        if member.is_local && known.is_none() {
             match member.client.open_proof().await {
                 // Without the guardians' copy, the death of this process alone would count as proof.
                 //= docs/protocol.md#cl-4
                 Ok((proof, connection)) => {
-                    member.proof = self.watches.keep(connection.as_fd()).ok().map(|()| proof.id)
+                    *known = self.watches.keep(connection.as_fd()).ok().map(|()| proof.id)
                 }
                 Err(error) if matches!(error.kind, gms_api::client::ErrorKind::TimedOut(_)) => {
                     return Err(error.into());
@@ -202,7 +253,9 @@ impl Claimant {
         }
         let mut request = self.request.clone();
         // Only the answer tells how long the member may hold a request.
-        (request.proof, request.wait_ms) = (member.proof.clone(), Some(0));
+        let used = known.clone().filter(|_| member.is_local);
+        drop(known);
+        (request.proof, request.wait_ms) = (used.clone(), Some(0));
         let opened = member.client.open_claim(request).await;
         if let Err(error) = &opened
             && !member.is_local
@@ -213,7 +266,7 @@ impl Claimant {
         }
         let opened = opened.map_err(WaitReason::from);
         if opened.as_ref().is_err_and(|wait_reason| wait_reason.kind == Kind::Lapsed) {
-            member.proof = None;
+            shared.lock().await.take_if(|proof| Some(&*proof) == used.as_ref());
         }
         opened
     }
@@ -230,7 +283,8 @@ impl Claimant {
 
     fn note(&mut self, wait_reason: WaitReason) {
         let is_trouble = matches!(wait_reason.kind, Kind::Unavailable | Kind::Draining | Kind::Conflict)
-            && !self.request.is_try;
+            && !self.request.is_try
+            && (!self.is_sibling || wait_reason.kind == Kind::Conflict);
         if is_trouble && self.warned.insert(wait_reason.sentence.clone()) {
             tracing::warn!("still waiting: {}", wait_reason.sentence);
         } else if wait_reason.kind == Kind::Held {

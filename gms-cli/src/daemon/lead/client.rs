@@ -1,6 +1,6 @@
 //! `gms lead --at` and `gms lock`: supervisors that are not members, but take turns through one.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use super::candidate::{Candidate, Turn};
 use super::claimant::{Claimant, Kind};
 use super::run::{self, Ended};
 use super::standby::Standby;
-use super::{Checker, Job, no_thread, supervise, tree};
-use crate::args::{At, LeadArgs, LockArgs, LogFormat, Secret};
+use super::{Checker, Job, no_thread, supervise_all, tree};
+use crate::args::{At, LeadArgs, LockArgs, LogFormat, OutsideArgs, Secret};
 use crate::daemon::{executable, logging, realtime};
 use crate::exit::{Code, Failure};
 
@@ -25,13 +25,22 @@ const FLUSH: Duration = Duration::from_millis(500);
 
 /// `gms lead --at`
 pub(crate) fn lead(args: &LeadArgs, at: &str) -> Result<Code, Failure> {
-    let (job, outside) = (Job::of_lead(args)?, &args.run.outside);
-    let at = At { at: at.into(), timeout: ANSWERS_IN, http_ca: args.http_ca.clone() };
+    serve(&Job::of_lead(args)?, at, args.http_ca.clone(), &args.run.outside)
+}
+
+/// Takes the job's turns through the members `at` these addresses.
+pub(crate) fn serve(
+    job: &Job,
+    at: &str,
+    http_ca: Option<PathBuf>,
+    outside: &OutsideArgs,
+) -> Result<Code, Failure> {
+    let at = At { at: at.into(), timeout: ANSWERS_IN, http_ca };
     let secret = Secret { http_secret: outside.http_secret.clone() };
-    let claimant = Claimant::new(&at, &secret, job.claim_request(), &job)?;
-    execute(&job, claimant, (&outside.log, outside.log_format), async |claimant, standby| {
-        let checker = Checker::start(&job).map_err(no_thread)?;
-        let code = supervise(&job, standby, Candidate::Client(claimant)).await;
+    let claimant = Claimant::new(&at, &secret, job.claim_request(), job)?;
+    execute(job, claimant, (&outside.log, outside.log_format), async |claimant, standby| {
+        let checker = Checker::start(job).map_err(no_thread)?;
+        let code = supervise_all(job, standby, Candidate::Client(claimant)).await;
         checker.stop().await;
         code.or_else(|| job.caller.is_stopped().then_some(0))
             .ok_or_else(|| Failure::fault(&claimant.wait_reason.sentence))

@@ -1,6 +1,6 @@
 //! How this host and its program are doing, and the report that tells the cluster.
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use gms_core::Reporter;
 use gms_core::roles::{Entry, Report, Unfit};
@@ -17,6 +17,8 @@ pub(super) struct Facts {
     pub(super) suspended: bool,
     /// Whether the last run left its work to a background process.
     pub(super) daemonized: bool,
+    /// What to say if there is no trouble.
+    pub(super) note: Option<String>,
     pub(super) restarts: u32,
     pub(super) last_exit: Option<i32>,
 }
@@ -28,7 +30,9 @@ impl Facts {
             Some(why) => (Some(Unfit::Unhealthy), Some(why.clone())),
             None => (
                 self.pausing.then_some(Unfit::Pausing),
-                self.daemonized.then(|| "the program put itself into the background".into()),
+                self.daemonized
+                    .then(|| "the program put itself into the background".into())
+                    .or_else(|| self.note.clone()),
             ),
         };
         (report.restarts, report.last_exit) = (self.restarts, self.last_exit);
@@ -41,18 +45,23 @@ impl Facts {
 pub(super) struct Condition {
     facts: watch::Sender<Facts>,
     /// Set if this process is the member. A client follows [`Self::changes`] instead.
-    pub(super) reporter: OnceLock<Reporter>,
+    reporter: Mutex<Option<Reporter>>,
     unconfirmed: Mutex<Option<Entry>>,
 }
 
 impl Condition {
+    pub(super) fn report_to(&self, reporter: Reporter) {
+        *self.reporter.lock().unwrap_or_else(PoisonError::into_inner) = Some(reporter);
+    }
+
     pub(super) fn update(&self, change: impl FnOnce(&mut Facts)) {
         self.facts.send_if_modified(|facts| {
             let before = facts.clone();
             change(facts);
             let has_changed = *facts != before;
             // Under the lock, so that the member has the reason before the supervisor gives the turn up.
-            if let Some(reporter) = self.reporter.get().filter(|_| has_changed) {
+            let reporter = self.reporter.lock().unwrap_or_else(PoisonError::into_inner);
+            if let Some(reporter) = reporter.as_ref().filter(|_| has_changed) {
                 reporter.report(facts.report());
             }
             has_changed

@@ -7,13 +7,14 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 
 use gms_core::clock;
-use rustix::process::{Pid, getpid, getppid, set_parent_process_death_signal};
+use rustix::process::{Pid, Signal, getpid, getppid, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
 use super::descriptors;
 use super::link::Permission;
+use super::task::Launch;
 use crate::daemon::inherited;
 
 /// The process that stands at the gate.
@@ -32,6 +33,7 @@ struct Start {
     group: Option<i32>,
     nice: i32,
     variables: Vec<(OsString, OsString)>,
+    launch: Option<Launch>,
 }
 
 /// The member's end. Dropping it ends a process that still waits.
@@ -40,6 +42,8 @@ pub(super) struct Gate {
     socket: UnixStream,
     waiting: Option<Waiting>,
     group: Option<i32>,
+    /// What to start in place of the program that the guardians were given.
+    pub(super) launch: Option<Launch>,
 }
 
 impl Gate {
@@ -55,7 +59,7 @@ impl Gate {
         descriptors::send(&near, passes_input.then(|| input.as_fd()).as_slice())?;
         descriptors::send(&near, &outputs.iter().map(PipeWriter::as_fd).collect::<Vec<_>>())?;
         near.set_nonblocking(true)?;
-        Ok((Self { socket: UnixStream::from_std(near)?, waiting: None, group }, far.into()))
+        Ok((Self { socket: UnixStream::from_std(near)?, waiting: None, group, launch: None }, far.into()))
     }
 
     /// Waits until the process stands at the gate.
@@ -83,7 +87,8 @@ impl Gate {
             has_tripwire,
             group: self.group,
             nice: inherited::nice(),
-            variables: inherited::lost_variables().chain(own).collect(),
+            variables: inherited::lost_variables().filter(|_| self.launch.is_none()).chain(own).collect(),
+            launch: self.launch.take(),
         };
         self.socket.write_all(&serde_json::to_vec(&start)?).await?;
         self.socket.shutdown().await
@@ -101,28 +106,35 @@ pub(super) fn wait(socket: OwnedFd, mut program: Command) -> Option<Command> {
     let (mut socket, mut message) = (std::os::unix::net::UnixStream::from(socket), Vec::new());
     program.stdin(descriptors::receive(&socket).ok()?.pop().map_or_else(Stdio::null, Stdio::from));
     let outputs = descriptors::receive(&socket).ok()?;
-    if let Some((first, last)) = outputs.first().zip(outputs.last()) {
-        program.stdout(first.try_clone().ok()?).stderr(last.try_clone().ok()?);
-    }
     socket
         .write_all([Some(getpid()), getppid()].map(|pid| Pid::as_raw(pid).to_ne_bytes()).as_flattened())
         .ok()?;
     socket.read_to_end(&mut message).ok()?;
-    let Start { term_at, has_tripwire, group, nice, variables } = serde_json::from_slice(&message).ok()?;
+    let Start { term_at, has_tripwire, group, nice, variables, launch } =
+        serde_json::from_slice(&message).ok()?;
     // After a freeze of the whole host, this process may wake before its guardians.
     if clock::now().as_nanos() >= term_at {
         let _ = socket.write_all(&[0]);
         return None;
-    }
-    if has_tripwire {
-        // The program must outlive a frozen guardian that its timer kills.
-        let _ = set_parent_process_death_signal(None);
     }
     if let Err(error) = inherited::set_nice(nice) {
         crate::output::complain(&format!(
             "the program can't get nice {nice} back after --realtime ({error}): raise LimitNICE"
         ));
     }
+    if let Some(launch) = launch {
+        let complain = |error: &io::Error| {
+            crate::output::complain(&format!(
+                "the job can't start as its user ({error}): check that gms runs as root"
+            ))
+        };
+        program = launch.enter().inspect_err(complain).ok()?;
+    }
+    if let Some((first, last)) = outputs.first().zip(outputs.last()) {
+        program.stdout(first.try_clone().ok()?).stderr(last.try_clone().ok()?);
+    }
+    // With a tripwire, the program must outlive a frozen guardian that its timer kills. A change of user clears this.
+    let _ = set_parent_process_death_signal((!has_tripwire).then_some(Signal::KILL));
     if let Some(group) = group {
         program.process_group(group);
     }

@@ -37,6 +37,8 @@ const LEFT_ALONE: Duration = Duration::from_secs(10);
 pub(super) const REALTIME: &str = "GMS_GUARD_REALTIME";
 /// The variable that tells them how many milliseconds descendants may outlive the program.
 pub(super) const LINGER: &str = "GMS_GUARD_LINGER";
+/// The variable that tells them that the member supervises other programs too.
+pub(super) const SHARED: &str = "GMS_GUARD_SHARED";
 /// Exit code of a program that can't be run, as shells have it.
 pub(super) const NOT_RUN: i32 = 127;
 /// Exit code after SIGKILL.
@@ -124,7 +126,7 @@ async fn watch_over(args: &GuardArgs) -> io::Result<i32> {
     guardian.let_run(&member, permission).await;
     guardian.end_all().await;
     // Only now may the others learn that the member is gone.
-    guardian.backstop.release();
+    guardian.backstop.release(std::env::var_os(SHARED).is_some());
     match (guardian.inner, guardian.code) {
         (Some(inner), _) => Ok(inner.code.unwrap_or(-1)),
         (None, Some(code)) => {

@@ -8,7 +8,7 @@ use gms_api::RunOutput;
 use gms_core::Token;
 use gms_core::roles::Planner;
 
-use crate::args::ScheduleArgs;
+use crate::args::{JobOptions, ScheduleArgs};
 
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
@@ -61,6 +61,20 @@ impl From<&ScheduleArgs> for Handling {
             on_failure: args.on_failure.clone(),
             finish_timeout: args.finish_timeout,
             trusts_exit_code: args.trust_exit_code,
+            on_output: None,
+        }
+    }
+}
+
+impl From<&JobOptions> for Handling {
+    fn from(options: &JobOptions) -> Self {
+        Self {
+            retries: options.retries.unwrap_or(0),
+            retry_delay: options.retry_delay,
+            start_within: options.start_within,
+            on_failure: options.on_failure.clone(),
+            finish_timeout: options.finish_timeout.unwrap_or_default(),
+            trusts_exit_code: options.trust_exit_code == Some(true),
             on_output: None,
         }
     }

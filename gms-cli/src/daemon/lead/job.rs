@@ -9,18 +9,23 @@ use std::time::Duration;
 use gms_api::ClaimRequest;
 use gms_core::RoleOptions;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+use tokio::sync::watch;
 
 use super::caller::{Caller, Stops};
 use super::condition::Condition;
-use super::handling::Handling;
+use super::handling::{Handling, OutputHook};
+use super::mail::Mailer;
+use super::task::{Roster, Task};
 use super::{Watches, no_thread};
-use crate::args::{HealthArgs, LeadArgs};
+use crate::args::{CronArgs, HealthArgs, LeadArgs};
 use crate::daemon::{executable, inherited};
 use crate::exit::Failure;
 use crate::schedule::Schedule;
 
 /// How often a scheduled run may start. It may be the run itself that brings its hosts down.
 const ATTEMPTS_MAX: u32 = 3;
+/// The default of `--stop-timeout`.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The variables that describe one job. A `gms lead` that its program starts must not take them for its own.
 const JOB_VARIABLES: &[&str] = &[
     "GMS_SCHEDULE",
@@ -75,6 +80,10 @@ pub(crate) struct Job {
     /// Duplicates of the sockets that show others that the member lives.
     pub(super) sockets: Arc<Vec<OwnedFd>>,
     pub(crate) watches: Arc<Watches>,
+    /// Set if it stands for a whole crontab, and runs nothing itself.
+    pub(super) rosters: Option<watch::Receiver<Roster>>,
+    /// Set if it is a line of a crontab. Each run takes the newest version.
+    pub(super) task: Option<watch::Sender<Arc<Task>>>,
 }
 
 impl Job {
@@ -108,6 +117,8 @@ impl Job {
             caller,
             sockets: Arc::default(),
             watches,
+            rosters: None,
+            task: None,
         })
     }
 
@@ -146,6 +157,55 @@ impl Job {
             realtime: args.run.wants_realtime(),
             ..job
         })
+    }
+
+    pub(crate) fn of_fleet(
+        role: &str,
+        rosters: watch::Receiver<Roster>,
+        args: &CronArgs,
+    ) -> Result<Self, Failure> {
+        let stops = Stops { waiting: &[SIGTERM, SIGINT], running: &[] };
+        let caller = if args.at.is_some() { Caller::of_client(stops) } else { Caller::of_member(&[]) };
+        let job = Self::new(role, &["sh".into()], STOP_TIMEOUT, caller.map_err(no_thread)?)?;
+        Ok(Self { rosters: Some(rosters), realtime: args.run.wants_realtime(), ..job })
+    }
+
+    /// The job for one line of this crontab.
+    pub(super) fn of_task(&self, task: &Arc<Task>, mailer: Mailer) -> Self {
+        let (entry, options) = (&task.entry, &task.entry.options);
+        let stop_timeout = options.stop_timeout.unwrap_or(STOP_TIMEOUT);
+        let (sender, newest) = watch::channel(Arc::clone(task));
+        let mail = OutputHook(Arc::new(move |run| mailer.post(Arc::clone(&newest.borrow()), run)));
+        Self {
+            role: entry.name.clone(),
+            priority: options.priority.unwrap_or(0),
+            schedule: Some(entry.schedule.clone()),
+            attempts: if options.no_retry == Some(true) { 1 } else { ATTEMPTS_MAX },
+            run_timeout: options.run_timeout,
+            handling: Handling { on_output: Some(mail), ..options.into() },
+            stop_timeout,
+            linger: stop_timeout,
+            condition: Arc::default(),
+            caller: Arc::default(),
+            rosters: None,
+            task: Some(sender),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn task(&self) -> Option<Arc<Task>> {
+        self.task.as_ref().map(|task| Arc::clone(&task.borrow()))
+    }
+
+    pub(super) const fn is_one_of_many(&self) -> bool {
+        self.task.is_some()
+    }
+
+    /// Takes a new version of its line, unless that has other times or options. Returns whether it did.
+    pub(super) fn adopt(&self, new: &Arc<Task>) -> bool {
+        let terms = |task: &Task| (task.entry.schedule.text(), task.entry.options.clone());
+        let same = self.task.as_ref().filter(|old| terms(&old.borrow()) == terms(new));
+        same.map(|task| task.send_replace(Arc::clone(new))).is_some()
     }
 
     pub(crate) fn holding(self, sockets: Vec<OwnedFd>) -> Self {

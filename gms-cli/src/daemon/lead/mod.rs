@@ -14,6 +14,8 @@
 //! All of these processes start before the turn does. The last one waits at a gate, and then becomes the program.
 //!
 //! In `gms lead --at` and `gms lock`, a [`client`] takes the member's place, and the guardians keep its proof open.
+//!
+//! `gms cron` supervises a [`fleet`] of jobs in the same way. Their guardians start shortly before each run.
 
 mod attempt;
 mod backoff;
@@ -27,6 +29,7 @@ pub(crate) mod client;
 mod condition;
 mod descriptors;
 mod exit_notice;
+mod fleet;
 mod gate;
 mod guardian;
 mod handling;
@@ -34,6 +37,7 @@ mod health;
 mod job;
 mod journal;
 mod link;
+mod mail;
 mod notices;
 mod orphans;
 mod procfs;
@@ -42,6 +46,7 @@ mod run;
 mod scheduler;
 mod standby;
 mod supervisor;
+mod task;
 mod tree;
 mod watches;
 
@@ -65,6 +70,7 @@ pub(crate) use job::Job;
 pub(crate) use orphans::reap_after_hooks;
 use standby::Standby;
 use supervisor::supervise;
+pub(crate) use task::{Account, Identity, Roster, Task};
 pub(crate) use watches::Watches;
 
 /// The thread that runs the program whenever this member owns the role.
@@ -84,7 +90,7 @@ impl Lead {
     pub(crate) fn start(gms: &Gms, job: Job) -> Result<Self, Failure> {
         let role = gms.role_with(job.role.clone(), job.role_options());
         let role = role.map_err(|error| Failure::usage(error.to_string()))?;
-        job.condition.reporter.get_or_init(|| role.reporter());
+        job.condition.report_to(role.reporter());
         tree::adopt_orphans();
         let checker = Checker::start(&job).map_err(no_thread)?;
         let (gms, caller) = (gms.clone(), Arc::clone(&job.caller));
@@ -94,7 +100,7 @@ impl Lead {
                 let _ = realtime::raise_this_thread(realtime::Priority::Supervisor);
             }
             let mut standby = Standby::default();
-            let code = supervise(&job, &mut standby, Candidate::Member(&gms, role)).await;
+            let code = supervise_all(&job, &mut standby, Candidate::Member(&gms, role)).await;
             tokio::join!(standby.dismiss(), checker.stop());
             if code.is_some() && !job.caller.is_stopped() {
                 gms.leave().await;
@@ -114,7 +120,14 @@ impl Lead {
     }
 }
 
-fn no_thread(error: io::Error) -> Failure {
+/// Runs the job, or the jobs of its crontab.
+async fn supervise_all(job: &Job, standby: &mut Standby, candidate: Candidate<'_>) -> Option<i32> {
+    let Some(rosters) = job.rosters.clone() else { return supervise(job, standby, candidate).await };
+    fleet::run(job, rosters, candidate).await;
+    None
+}
+
+pub(crate) fn no_thread(error: io::Error) -> Failure {
     Failure::fault(format!("no thread can be started ({error}): raise this process's limits"))
 }
 

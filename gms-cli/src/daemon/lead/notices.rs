@@ -2,6 +2,7 @@
 
 use std::io;
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
 use gms_api::RunOutput;
@@ -15,6 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::candidate::{Archive, Turn};
 use super::orphans::{self, Awaited};
+use super::task::Task;
 use super::{Job, guardian};
 use crate::schedule::timestamp;
 
@@ -62,7 +64,7 @@ impl Notices {
         let is_its =
             |own: &RunOutput| (own.run.slot_ms, own.run.attempt) == (failure.slot_ms, failure.attempt);
         let (role, command, own) = (job.role.clone(), command.clone(), self.own.clone().filter(is_its));
-        self.delivery.spawn(deliver(role, command, failure, own, turn.archive()));
+        self.delivery.spawn(deliver(role, command, failure, own, turn.archive(), job.task()));
     }
 
     pub(super) fn is_busy(&self) -> bool {
@@ -95,6 +97,7 @@ async fn deliver(
     failure: Failure,
     mut kept: Option<RunOutput>,
     archive: Option<Archive>,
+    task: Option<Arc<Task>>,
 ) -> Result<(), String> {
     if let Some(archive) = archive.filter(|_| kept.is_none() && failure.outcome != Outcome::Missed) {
         kept = archive.fetch(&role, failure.slot_ms, failure.attempt).await;
@@ -112,8 +115,11 @@ async fn deliver(
         ("GMS_RAN_ON", run.member),
     ];
     let mut command = Command::new("/bin/sh");
-    command.args(["-c", &text]).envs(crate::daemon::inherited::lost_variables()).envs(variables);
-    command.env_remove("GMS_ROLE").process_group(0).stdin(Stdio::piped());
+    command.args(["-c", &text]).envs(crate::daemon::inherited::lost_variables());
+    if let Some(task) = task {
+        task.surround(&mut command);
+    }
+    command.envs(variables).env_remove("GMS_ROLE").process_group(0).stdin(Stdio::piped());
     match timeout(COMMAND_MAX, exit_code(&mut command, &output)).await {
         Ok(Ok(0)) => Ok(()),
         Ok(Ok(code)) => Err(format!("exited with code {code}")),

@@ -9,6 +9,7 @@ use rustix::process::{Pid, WaitOptions, getpid, waitpid};
 use tokio::process::{Child, Command};
 
 use super::procfs::{Children, Stat};
+use super::tree;
 
 static AWAITED: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
 
@@ -59,5 +60,22 @@ fn reap(is_orphan: fn(&Stat, &Stat) -> bool) {
         {
             let _ = waitpid(Some(child), WaitOptions::NOHANG);
         }
+    }
+}
+
+/// For a process in which some hook may run at any time. A zombie that is still there at the next sweep is nobody's.
+#[derive(Default)]
+pub(super) struct Sweeper {
+    seen: Vec<Pid>,
+}
+
+impl Sweeper {
+    pub(super) fn sweep(&mut self) {
+        let mut zombies = Children::look().map(|mut children| children.take(getpid())).unwrap_or_default();
+        zombies.retain(|pid| !tree::is_known(*pid) && Stat::of(*pid).is_some_and(|its| its.is_zombie));
+        for orphan in zombies.extract_if(.., |pid| self.seen.contains(pid)) {
+            let _ = waitpid(Some(orphan), WaitOptions::NOHANG);
+        }
+        self.seen = zombies;
     }
 }

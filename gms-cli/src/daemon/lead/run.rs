@@ -85,13 +85,15 @@ pub(super) async fn once(
         // In the caller's group, the kernel knows only the processes that a guardian has seen.
         job.watches.mean(Meaning::NoProof);
     }
+    job.watches.begin_run();
+    gate.launch = job.task().map(|task| task.launch());
     job.caller.set_program(Some(run.started));
     let own = [("GMS_TOKEN", turn.token().to_string()), ("GMS_MEMBER_TIMEOUT_MS", t.as_millis().to_string())];
     // After an error the program may or may not run. The guardians report its end in both cases.
     let gate = gate.open(permission, run.has_tripwire, &[&own, variables].concat()).await.ok().map(|()| gate);
     let ended = run.follow(guardians, permission, told).await;
     job.caller.set_program(None);
-    job.watches.mean(Meaning::Proof);
+    job.watches.end_run();
     let daemonized = run.had_leftovers && matches!(ended, Ok(Ended::ByItself(0)));
     if daemonized {
         tracing::warn!(

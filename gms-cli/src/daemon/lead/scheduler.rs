@@ -49,8 +49,10 @@ impl<'a> Scheduler<'a> {
             Shift { turn, planner, notices: Notices::default(), next: Next::Wait, is_over: false };
         loop {
             let must_stop = job.must_stop().now_or_never().is_some();
-            let winds_down =
-                must_stop || !matches!(shift.next, Next::Wait) || turn.should_stop().now_or_never().is_some();
+            let winds_down = must_stop
+                || job.caller.is_leaving()
+                || !matches!(shift.next, Next::Wait)
+                || turn.should_stop().now_or_never().is_some();
             if winds_down {
                 shift.planner.wind_down();
             }
@@ -91,6 +93,7 @@ impl<'a> Scheduler<'a> {
             tokio::select! {
                 () = turn.progress_changed(progress.revision) => {}
                 () = turn.should_stop(), if !winds_down => {}
+                () = job.caller.leaving(), if !winds_down => {}
                 () = job.must_stop(), if !must_stop => {}
                 number = shift.notices.ended(&job.role) => number.into_iter().for_each(|it| shift.planner.noticed(it)),
                 () = sleep(pause.min(SLEEP_MAX)) => {}

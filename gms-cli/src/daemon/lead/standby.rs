@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use gms_core::clock;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
@@ -26,6 +27,11 @@ const START_AFTER: Duration = Duration::from_millis(20);
 const RESTART_AFTER: Duration = Duration::from_secs(1);
 /// Guardians that take longer to end are frozen, and would keep the member's port.
 const EXIT_MAX: Duration = Duration::from_secs(1);
+
+/// The jobs of a crontab have guardians from so long before a scheduled time until so long after it.
+const NEAR_MS: u64 = 3000;
+/// Timers don't notice when the wall clock is set.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 /// Both guardians of one run, and below them the process that becomes the program.
 pub(super) struct Guardians {
@@ -51,7 +57,7 @@ impl Guardians {
         let held = pipes.iter().flat_map(Pipes::ends).chain(job.sockets.iter().map(AsFd::as_fd));
         let held: Vec<_> = held.chain([job.watches.as_fd()]).collect();
         let held = Shelf::new(&held)?;
-        let tree = if job.caller.is_client || job.caller.group.is_some() {
+        let mut tree = if job.caller.is_client || job.caller.group.is_some() {
             Tree::of_any_group()
         } else {
             Tree::of_member()
@@ -63,7 +69,18 @@ impl Guardians {
         }
         let realtime = job.realtime.then_some((guardian::REALTIME, "1"));
         let linger = (!job.linger.is_zero()).then(|| (guardian::LINGER, job.linger.as_millis().to_string()));
-        let outer = Command::from(command).env("GMS_ROLE", &job.role).envs(realtime).envs(linger).spawn()?;
+        let shared = job.is_one_of_many().then_some((guardian::SHARED, "1"));
+        let outer = Command::from(command)
+            .env("GMS_ROLE", &job.role)
+            .envs(realtime)
+            .envs(linger)
+            .envs(shared)
+            .spawn()?;
+        if let Some(pid) =
+            outer.id().and_then(|id| Pid::from_raw(id.cast_signed())).filter(|_| shared.is_some())
+        {
+            tree.set_apart(pid);
+        }
         Ok((Self { outer, tree, links, exit_notice, pipes }, gate))
     }
 
@@ -120,13 +137,24 @@ pub(super) struct Standby {
     gate: Option<Gate>,
     /// The output of the last run, if that was a scheduled one.
     pub(super) capture: Option<Capture>,
+    /// Whether this host owns the job.
+    pub(super) has_turn: bool,
 }
 
 impl Standby {
-    /// Keeps guardians ready for as long as it is polled.
+    /// Keeps guardians ready for as long as it is polled. For a job of a crontab, it does that only around its times.
     pub(super) async fn keep_ready(&mut self, job: &Job) -> Infallible {
         sleep(START_AFTER).await;
         loop {
+            if job.is_one_of_many() {
+                if self.has_turn && is_near(job) {
+                    let _ = self.prepare(job).await;
+                } else {
+                    self.dismiss().await;
+                }
+                sleep(LOOK_AGAIN).await;
+                continue;
+            }
             // The run tries again, and reports the error.
             if self.prepare(job).await.is_ok()
                 && let Some(guardians) = &mut self.guardians
@@ -141,13 +169,18 @@ impl Standby {
     /// Waits until only the gate holds the program back. Starts guardians unless unused ones are alive.
     pub(super) async fn prepare(&mut self, job: &Job) -> io::Result<Waiting> {
         let is_alive = self.guardians.as_mut().is_some_and(|all| matches!(all.outer.try_wait(), Ok(None)));
-        if let Some(gate) = self.gate.as_mut().filter(|_| is_alive) {
-            return gate.reached().await;
-        }
-        self.dismiss().await;
-        let (guardians, gate) = Guardians::start(job)?;
-        self.guardians = Some(guardians);
-        self.gate.insert(gate).reached().await
+        let gate = match &mut self.gate {
+            Some(gate) if is_alive => gate,
+            _ => {
+                self.dismiss().await;
+                let (guardians, gate) = Guardians::start(job)?;
+                self.guardians = Some(guardians);
+                self.gate.insert(gate)
+            }
+        };
+        let waiting = gate.reached().await?;
+        self.guardians.iter().for_each(|guardians| guardians.tree.add_guardian(waiting.guardian));
+        Ok(waiting)
     }
 
     /// Gives the prepared guardians their first permission, and returns their notices once they have set their timers.
@@ -179,11 +212,18 @@ impl Standby {
         let is_unused = self.gate.take().is_some();
         if let Some(guardians) = &mut self.guardians {
             if is_unused {
-                guardians.tree = Tree::of_standby();
+                guardians.tree.limit_to_standby();
             }
             let status = timeout(EXIT_MAX, guardians.outer.wait()).await;
             guardians.clean_up(&status.unwrap_or_else(|elapsed| Err(elapsed.into()))).await;
         }
         self.guardians = None;
     }
+}
+
+/// Whether a run is about to start. Many may be due at once, and starting their guardians then would delay them all.
+fn is_near(job: &Job) -> bool {
+    let now_ms = clock::unix_us() / 1000;
+    let next = job.schedule.as_ref().and_then(|schedule| schedule.slot_after(now_ms.saturating_sub(NEAR_MS)));
+    next.is_some_and(|ms| ms <= now_ms + NEAR_MS)
 }

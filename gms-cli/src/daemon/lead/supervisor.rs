@@ -13,13 +13,15 @@ pub(super) async fn supervise(job: &Job, standby: &mut Standby, mut candidate: C
     let mut backoff = Backoff::new(&job.condition);
     let mut scheduler = job.schedule.as_ref().map(|schedule| Scheduler::new(job, schedule));
     loop {
+        standby.has_turn = false;
         let turn = tokio::select! {
             biased;
-            () = job.caller.stopped() => return None,
+            () = job.caller.leaving() => return None,
             turn = candidate.next(&job.role) => turn?,
             never = standby.keep_ready(job) => match never {},
             never = backoff.while_waiting() => match never {},
         };
+        standby.has_turn = true;
         let work = async {
             match &mut scheduler {
                 Some(scheduler) => scheduler.run_during(&turn, standby).await,
@@ -36,7 +38,7 @@ pub(super) async fn supervise(job: &Job, standby: &mut Standby, mut candidate: C
         });
         let code = match next {
             Next::Exit(code) => Some(code),
-            _ if job.caller.is_stopped() => None,
+            _ if job.caller.is_leaving() => None,
             Next::Wait => continue,
             Next::StepAside => {
                 backoff.step_aside();

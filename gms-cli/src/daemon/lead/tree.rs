@@ -1,5 +1,7 @@
 //! Whatever the program has started, however it tried to get away from its process group.
 
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
 
@@ -28,6 +30,18 @@ pub(super) fn adopt_orphans() {
     let _ = set_child_subreaper(Some(getpid()));
 }
 
+/// The guardians of all runs of a crontab, each with the outer guardian of its run.
+static KNOWN: Mutex<BTreeMap<i32, Pid>> = Mutex::new(BTreeMap::new());
+
+fn known() -> MutexGuard<'static, BTreeMap<i32, Pid>> {
+    KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Whether it is a guardian whose run will wait for it.
+pub(super) fn is_known(pid: Pid) -> bool {
+    known().contains_key(&pid.as_raw_pid())
+}
+
 /// Which children of this process belong to the program.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Roots {
@@ -37,6 +51,9 @@ pub(super) enum Roots {
     OfRun(Timestamp),
     /// The same in any process group. Older children were inherited through `exec`.
     Since(Timestamp),
+    /// Those of the run with this outer guardian, among other runs. While a run has a guardian, its processes stay
+    /// below that. So an orphan belongs to a run that is being killed, and it doesn't matter which run does that.
+    OneOfMany(Pid, Timestamp),
 }
 
 impl Roots {
@@ -47,6 +64,10 @@ impl Roots {
         found.retain(|child| match self {
             Self::All => true,
             Self::OfRun(began) => is_of_run(*child, began),
+            Self::OneOfMany(outer, began) => {
+                let its_outer = known().get(&child.as_raw_pid()).copied();
+                its_outer.map_or_else(|| is_of_run(*child, began), |its| its == outer)
+            }
             Self::Since(began) => {
                 is_of_program(*child) != Some(false)
                     && !Stat::of(*child).is_some_and(|its| started_before(&its, began))
@@ -93,12 +114,32 @@ impl Tree {
 
     /// The same for a program that may share this process's group.
     pub(super) fn of_any_group() -> Self {
-        Self { roots: Roots::Since(clock::now()), ..Self::of_member() }
+        let mut tree = Self::of_member();
+        tree.roots = Roots::Since(clock::now());
+        tree
+    }
+
+    /// Keeps this run apart from the others of this process. Call it before any of them can look for its processes.
+    pub(super) fn set_apart(&mut self, outer: Pid) {
+        if let Roots::OfRun(began) = self.roots {
+            self.roots = Roots::OneOfMany(outer, began);
+            self.add_guardian(outer);
+        }
+    }
+
+    /// Keeps other runs from killing it, should it become a child of this process.
+    pub(super) fn add_guardian(&self, pid: Pid) {
+        if let Roots::OneOfMany(outer, _) = self.roots {
+            known().insert(pid.as_raw_pid(), outer);
+        }
     }
 
     /// For guardians whose program never started. Their environment names the role, so no orphan of a hook is taken for one.
-    pub(super) fn of_standby() -> Self {
-        Self { roots: Roots::OfRun(Timestamp::FAR_FUTURE), ..Self::of_member() }
+    pub(super) fn limit_to_standby(&mut self) {
+        self.roots = match self.roots {
+            Roots::OneOfMany(outer, _) => Roots::OneOfMany(outer, Timestamp::FAR_FUTURE),
+            _ => Roots::OfRun(Timestamp::FAR_FUTURE),
+        };
     }
 
     fn new(roots: Roots, complain: fn(&str)) -> Self {
@@ -154,6 +195,14 @@ impl Tree {
         let cgroup = self.cgroup.take().map_or_else(Cgroup::for_killing, Ok);
         let killed = cgroup.and_then(|cgroup| self.cgroup.insert(cgroup).kill(&left));
         killed.map_err(|error| io::Error::other(format!("gms may not signal process {refused}; {error}")))
+    }
+}
+
+impl Drop for Tree {
+    fn drop(&mut self) {
+        if let Roots::OneOfMany(outer, _) = self.roots {
+            known().retain(|_, its| *its != outer);
+        }
     }
 }
 

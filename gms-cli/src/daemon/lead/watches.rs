@@ -57,6 +57,8 @@ struct State {
     /// Copies of what is on the shelf.
     connections: Vec<OwnedFd>,
     meaning: Meaning,
+    /// How many programs run.
+    runs: usize,
 }
 
 impl Watches {
@@ -82,6 +84,22 @@ impl Watches {
         let mut state = self.state();
         if std::mem::replace(&mut state.meaning, meaning) != meaning {
             state.connections.iter().for_each(|connection| meaning.give_to(connection));
+        }
+    }
+
+    /// Call it before a program starts.
+    pub(super) fn begin_run(&self) {
+        self.state().runs += 1;
+    }
+
+    /// Call it when a program and all its descendants have ended. Another one may have strays that only its guardian
+    /// knows of yet, so the connections count as proof again only after the last.
+    pub(super) fn end_run(&self) {
+        let mut state = self.state();
+        state.runs -= 1;
+        if state.runs == 0 {
+            drop(state);
+            self.mean(Meaning::Proof);
         }
     }
 
@@ -130,6 +148,17 @@ mod tests {
         assert!(!both.iter().any(|watcher| ends_within(watcher, Duration::from_millis(10))));
         drop(guardian);
         assert!(both.iter().all(|watcher| ends_within(watcher, Duration::from_secs(60))));
+    }
+
+    #[test]
+    fn the_end_of_one_run_proves_nothing_about_another() {
+        let watches = Watches::new().unwrap();
+        (0..2).for_each(|_| watches.begin_run());
+        watches.mean(Meaning::NoProof);
+        for expected in [Meaning::NoProof, Meaning::Proof] {
+            watches.end_run();
+            assert_eq!(watches.state().meaning, expected);
+        }
     }
 
     #[test]

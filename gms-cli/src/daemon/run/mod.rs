@@ -64,7 +64,12 @@ pub(crate) fn lead(args: LeadArgs) -> Result<Code, Failure> {
     start(args.run, Some(job))
 }
 
-fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
+/// Makes room for the descriptors of many runs.
+pub(crate) fn raise_open_files() {
+    open_files::raise();
+}
+
+pub(crate) fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
     open_files::raise();
     let ballast = vec![1_u8; args.sentinel.ballast];
     let locked = if args.wants_realtime() { realtime::lock_all_memory() } else { Ok(()) };

@@ -1,5 +1,6 @@
 //! A turn that a member has lent to this process, and the task that renews it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use gms_api::client::{Client, Error, ErrorKind};
@@ -10,6 +11,8 @@ use gms_core::{Timestamp, Token, clock};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+
+use super::pace::Pace;
 
 /// Keeps renewals below the member's limit on requests, however short the member timeout is.
 const PAUSE_MIN: Duration = Duration::from_millis(3);
@@ -22,6 +25,8 @@ pub(crate) struct Loan {
     terms: watch::Receiver<Terms>,
     member: Client,
     claim: String,
+    /// Until when an answer to an entry is expected.
+    expects_until: watch::Sender<Timestamp>,
 }
 
 #[derive(Default)]
@@ -35,11 +40,14 @@ struct Terms {
 
 impl Loan {
     /// Takes the turn in which a renewal that was `sent` then got time, if there is one.
-    pub(super) fn take(member: &Client, claim: &Claim, sent: Timestamp) -> Option<Self> {
+    pub(super) fn take(member: &Client, claim: &Claim, sent: Timestamp, pace: &Arc<Pace>) -> Option<Self> {
         let turn = claim.turns.iter().find(|turn| turn.valid_for_ms.is_some())?;
         let (sender, terms) = watch::channel(Terms::default());
         let t = member_timeout(claim);
+        let (expects_until, expected) = watch::channel(Timestamp::ZERO);
         let renewer = Renewer {
+            pace: Arc::clone(pace),
+            expects_until: expected,
             member: member.clone().with_timeout(t / 2),
             claim: claim.id.clone(),
             turn: TurnId::new(&turn.role, turn.token),
@@ -55,7 +63,14 @@ impl Loan {
                 () = renewer.run(version) => {}
             }
         });
-        Some(Self { token: turn.token, member_timeout: t, terms, member, claim: claim.id.clone() })
+        Some(Self {
+            token: turn.token,
+            member_timeout: t,
+            terms,
+            member,
+            claim: claim.id.clone(),
+            expects_until,
+        })
     }
 
     /// Time that was given also holds after the turn has ended, so the program can use it to stop.
@@ -102,6 +117,7 @@ impl Loan {
 
     /// Tries until the turn ends: if a result is lost, its run is repeated.
     pub(crate) async fn propose(&self, entry: Entry) {
+        self.expects_until.send_replace(clock::now() + self.member_timeout / 2);
         while let Err(error) = self.member.propose(&self.claim, entry.into()).await {
             tracing::debug!(%error, "an entry was not delivered");
             let is_final = matches!(&error.kind, ErrorKind::Refused(problem) if problem.status != 429);
@@ -117,6 +133,8 @@ pub(super) fn member_timeout(claim: &Claim) -> Duration {
 }
 
 struct Renewer {
+    pace: Arc<Pace>,
+    expects_until: watch::Receiver<Timestamp>,
     member: Client,
     claim: String,
     turn: TurnId,
@@ -155,6 +173,7 @@ impl Renewer {
     /// Returns the first answer, and when its request was sent. One lost packet must not cost the turn,
     /// and neither must a slow path, so a late request gets company and keeps running.
     async fn renew(&self) -> (Timestamp, Result<Claim, Error>) {
+        let _seat = self.pace.request(self.t / 8).await;
         let mut requests = JoinSet::new();
         loop {
             let (member, claim, turn) = (self.member.clone(), self.claim.clone(), self.turn.clone());
@@ -169,6 +188,13 @@ impl Renewer {
     async fn wait_for_news(&self, version: u64, at_least: Duration) {
         let wait = (self.remaining().saturating_sub(self.t / 4) / 3).max(at_least);
         let mut over = std::pin::pin!(sleep(wait));
+        let (seat, mut expects_until) = (self.pace.listener(), self.expects_until.clone());
+        if seat.is_none() {
+            tokio::select! {
+                () = &mut over => return,
+                _ = expects_until.wait_for(|until| clock::now() < *until) => {}
+            }
+        }
         tokio::select! {
             () = &mut over => {}
             answer = self.member.claim(&self.claim, version, wait) => if answer.is_err() { sleep(at_least).await },

@@ -1,0 +1,147 @@
+//! Flags of `gms cron`. Some of them are also the options that a comment in a crontab gives to one job.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::{BoolishValueParser, Resettable};
+use clap::{Args, Command, FromArgMatches as _, value_parser};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+
+use super::job::notice_command;
+use super::run::{MEMBER_END, RunArgs};
+use super::{settings, values};
+use crate::schedule;
+
+const CRON_EXAMPLES: &str = "\
+Examples:
+  See the name and the next times of each job:
+    gms cron --check /etc/gms/crontab
+
+  Run this on three hosts. Each line of the file runs on one of them:
+    gms cron /etc/gms/crontab --at unix:/run/gms/gms.sock
+
+  Or without a `gms run` beside it:
+    gms cron crontab --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
+
+A comment above a line gives the job its name and options:
+    # gms: name=backup run-timeout=2h retries=2
+    0 3 * * * /usr/local/bin/backup
+
+gms reads the file again when it changes, and at SIGHUP.";
+
+/// Arguments of `gms cron`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = CRON_EXAMPLES, after_long_help = format!("{CRON_EXAMPLES}\n\n{MEMBER_END}"))]
+#[command(mut_arg("cluster", |arg| arg.hide_short_help(true)), mut_arg("log", |arg| arg.hide_short_help(true)))]
+pub(crate) struct CronArgs {
+    /// The crontab, the same on all hosts
+    #[arg(value_name = "FILE")]
+    pub(crate) file: PathBuf,
+    /// Print each job's name and next times, and run nothing
+    ///
+    /// With --json, it also prints each job's input and variables.
+    #[arg(long)]
+    pub(crate) check: bool,
+    /// Print the times after this one, such as 2027-03-28T00:00Z [default: now]
+    #[arg(long, value_name = "DATE", requires = "check", hide_short_help = true)]
+    pub(crate) after: Option<Timestamp>,
+    /// How many times to print for each job [default: 2]
+    #[arg(long, value_name = "N", requires = "check", value_parser = value_parser!(u16).range(1..=1000), hide_short_help = true)]
+    pub(crate) times: Option<u16>,
+    /// Each line names a user before its command, as in /etc/crontab
+    #[arg(long, env = "GMS_SYSTEM", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) system: bool,
+    /// Take the jobs through this running member, instead of becoming one
+    ///
+    /// Write unix:PATH or HOST:PORT; commas separate fallbacks. Neither GMS_AT nor gms.toml sets this flag.
+    #[arg(long, value_name = "ADDRESS", value_parser = values::at)]
+    pub(crate) at: Option<String>,
+    /// Certificate of the CA that signed its certificate (PEM), for `--at https://HOST:PORT`
+    #[arg(long, env = "GMS_HTTP_CA", value_name = "FILE", hide_short_help = true)]
+    pub(crate) http_ca: Option<PathBuf>,
+    /// Time zone of the lines above the first CRON_TZ [default: this host's]
+    #[arg(long, env = "GMS_TIME_ZONE", value_name = "ZONE", value_parser = schedule::time_zone, hide_short_help = true)]
+    pub(crate) time_zone: Option<TimeZone>,
+    /// Program that sends the output of a crontab's jobs to MAILTO
+    #[arg(
+        long,
+        env = "GMS_SENDMAIL",
+        value_name = "FILE",
+        default_value = "/usr/sbin/sendmail",
+        hide_short_help = true
+    )]
+    pub(crate) sendmail: PathBuf,
+    /// Pass the variables of gms on to a crontab's jobs, except those that begin with GMS_
+    #[arg(long, env = "GMS_KEEP_ENV", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) keep_env: bool,
+    /// Hosts that give their crontab the same name must have the same jobs [default: the file's name]
+    #[arg(long, env = "GMS_CRONTAB_NAME", value_name = "NAME", value_parser = values::role, hide_short_help = true)]
+    pub(crate) crontab_name: Option<String>,
+    /// Allow a cluster of one, without --join
+    #[arg(long, env = "GMS_ALONE", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) alone: bool,
+    #[command(flatten)]
+    pub(crate) jobs: JobOptions,
+    #[command(flatten, next_help_heading = None)]
+    pub(crate) run: RunArgs,
+}
+
+/// What flags say for all jobs, and a comment for one.
+#[derive(Args, Clone, PartialEq, Eq, Debug, Default)]
+#[command(next_help_heading = "For each job, unless its comment says otherwise")]
+pub(crate) struct JobOptions {
+    /// Stop a run that takes longer than this [default: never]
+    #[arg(long, env = "GMS_RUN_TIMEOUT", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
+    pub(crate) run_timeout: Option<Duration>,
+    /// Repeat a run that fails or times out so many times, on another host if there is one [default: 0]
+    #[arg(long, env = "GMS_RETRIES", value_name = "N", value_parser = value_parser!(u32).range(..=1000), hide_short_help = true)]
+    pub(crate) retries: Option<u32>,
+    /// Pause before the first retry; it doubles each time, up to an hour [default: 10s]
+    #[arg(long, env = "GMS_RETRY_DELAY", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
+    pub(crate) retry_delay: Option<Duration>,
+    /// Count a time as missed instead of starting it later than this [default: never]
+    #[arg(long, env = "GMS_START_WITHIN", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
+    pub(crate) start_within: Option<Duration>,
+    /// Shell command that one host runs for each failed, timed-out, interrupted or missed run
+    ///
+    /// It runs as the job's user, and gets what the --on-failure of `gms lead` gets.
+    #[arg(long, env = "GMS_ON_FAILURE", value_name = "COMMAND", value_parser = notice_command, hide_short_help = true)]
+    pub(crate) on_failure: Option<String>,
+    /// How long the program may take to end after SIGTERM [default: 10s]
+    #[arg(long, env = "GMS_STOP_TIMEOUT", value_name = "TIME", value_parser = values::plain_duration, hide_short_help = true)]
+    pub(crate) stop_timeout: Option<Duration>,
+    /// Don't repeat a run whose host failed
+    #[arg(long, env = "GMS_NO_RETRY", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    pub(crate) no_retry: Option<bool>,
+    /// When gms is stopped, give a run this long to finish before it gets SIGTERM [default: 0s]
+    #[arg(long, env = "GMS_FINISH_TIMEOUT", value_name = "TIME", value_parser = values::plain_duration, hide_short_help = true)]
+    pub(crate) finish_timeout: Option<Duration>,
+    /// Count a run as done if it exits with 0 after SIGTERM
+    #[arg(long, env = "GMS_TRUST_EXIT_CODE", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    pub(crate) trust_exit_code: Option<bool>,
+    /// A free job goes to the host with the highest priority [default: 0]
+    #[arg(
+        long,
+        env = "GMS_PRIORITY",
+        value_name = "N",
+        allow_negative_numbers = true,
+        hide_short_help = true
+    )]
+    pub(crate) priority: Option<i32>,
+}
+
+impl JobOptions {
+    /// Sets one option, which a comment has as `key` or `key=value`.
+    pub(crate) fn set(&mut self, key: &str, value: Option<&str>) -> Result<(), String> {
+        let command = Self::augment_args(Command::new("gms").no_binary_name(true).disable_help_flag(true))
+            .mut_args(|arg| arg.env(Resettable::Reset));
+        let known: Vec<_> = command.get_arguments().filter_map(clap::Arg::get_long).collect();
+        if !known.contains(&key) {
+            return Err(format!("there is no option {key:?}: write name, {}", known.join(", ")));
+        }
+        let word = value.map_or_else(|| format!("--{key}"), |value| format!("--{key}={value}"));
+        let matches = command.try_get_matches_from([word]).map_err(settings::sentence)?;
+        self.update_from_arg_matches(&matches).map_err(settings::sentence)
+    }
+}

@@ -1,0 +1,132 @@
+//! Checks a file of `gms-job@`, which sets the flags of `gms lead` as variables.
+//!
+//! systemd skips a line that it doesn't understand. A job that loses its schedule that way runs without pause.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use gms_text::excerpt;
+
+use crate::args::{self, environment, settings};
+use crate::exit::Failure;
+use crate::output;
+
+/// Whether this text is such a file. The keys of `gms.toml` are in lower case.
+pub(super) fn is_one(text: &str) -> bool {
+    let mut lines = text.lines().map(|line| line.trim_start().trim_start_matches("export ").trim_start());
+    lines.any(|line| line.starts_with("GMS_") || line.starts_with("COMMAND"))
+}
+
+pub(super) fn check(file: &Path, text: &str) -> Result<(), Failure> {
+    let (root, mut mistakes, mut set) = (args::command(), Vec::new(), BTreeMap::new());
+    let at = |line, text: &str| format!("{}, line {line}: {}", file.display(), excerpt(text));
+    for (line, name, value) in assignments(text) {
+        mistakes.extend(mistake(&root, &name, value.as_deref()).map(|mistake| at(line, &mistake)));
+        set.insert(name, (line, value.unwrap_or_default()));
+    }
+    let value = |name: &str| set.get(name).map(|(_, value)| value.clone()).filter(|value| !value.is_empty());
+    for (name, (line, value)) in set.iter().filter(|(name, _)| name.starts_with("GMS_")) {
+        let is_schedule = name == "GMS_SCHEDULE";
+        let doubts =
+            if is_schedule || name.ends_with("TIMEOUT") { args::doubts::of_value(value) } else { Vec::new() };
+        doubts.iter().for_each(|doubt| output::warn(&at(*line, doubt)));
+    }
+    if let Some(schedule) = value("GMS_SCHEDULE").filter(|_| value("GMS_TIME_ZONE").is_none()) {
+        let doubt = args::doubts::of_zone(&schedule, value);
+        doubt.iter().for_each(|doubt| output::warn(&format!("{}: {doubt}", file.display())));
+    }
+    if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
+}
+
+fn mistake(root: &clap::Command, name: &str, value: Option<&str>) -> Option<String> {
+    let Some(value) = value else {
+        return Some("systemd skips this line: write NAME=VALUE, or begin a comment with #".into());
+    };
+    if name.starts_with("export ") {
+        return Some("systemd skips this line: remove \"export\"".into());
+    }
+    if !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
+        return Some("systemd skips this line: a name has only letters, digits and _".into());
+    }
+    let lead = root.find_subcommand("lead")?;
+    let Some(arg) = lead.get_arguments().find(|arg| arg.get_env().is_some_and(|it| it == name)) else {
+        return environment::near_miss(root, name);
+    };
+    match value {
+        "" if name == "GMS_SCHEDULE" => Some(
+            "GMS_SCHEDULE is empty, so the job would run without pause: set it, or remove the line".into(),
+        ),
+        "" => None,
+        _ => settings::check(arg, &[value.into()]).err().map(|wrong| format!("{name}: {wrong}")),
+    }
+}
+
+/// The line, the name and the value of each assignment, by the rules for `EnvironmentFile=` in `systemd.exec(5)`.
+fn assignments(mut text: &str) -> Vec<(usize, String, Option<String>)> {
+    let (mut all, mut line) = (Vec::new(), 1);
+    while !text.is_empty() {
+        let first = text.split_inclusive('\n').next().unwrap_or(text);
+        let mut length = first.len();
+        if !first.trim().is_empty() && !first.trim_start().starts_with(['#', ';']) {
+            let (name, value) = first.split_once('=').map_or((first, None), |(name, _)| {
+                let (value, taken) = value(&text[name.len() + 1..]);
+                length = name.len() + 1 + taken;
+                (name, Some(value))
+            });
+            all.push((line, name.trim().to_owned(), value));
+        }
+        line += text[..length].matches('\n').count();
+        text = &text[length..];
+    }
+    all
+}
+
+/// The value at the start of `text`, and its length there. Quotes and backslashes let it span lines.
+fn value(text: &str) -> (String, usize) {
+    let (mut value, mut quote, mut is_bare) = (String::new(), None, false);
+    let mut chars = text.chars();
+    while let Some(c) = chars.next() {
+        match (quote, c) {
+            (None, '\n') => break,
+            (None, ' ' | '\t') if !is_bare => {}
+            (None, '"' | '\'') if !is_bare => quote = Some(c),
+            (Some(open), _) if c == open => quote = None,
+            (None | Some('"'), '\\') => value.extend(chars.next().filter(|next| *next != '\n')),
+            _ => {
+                is_bare |= quote.is_none();
+                value.push(c);
+            }
+        }
+    }
+    (value.trim_end().to_owned(), text.len() - chars.as_str().len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_schedule_that_would_be_lost_is_refused() {
+        for (line, mistake) in [
+            ("GMS_SHEDULE=@monthly", "did you mean GMS_SCHEDULE?"),
+            ("gms_schedule=@monthly", "did you mean GMS_SCHEDULE?"),
+            ("SCHEDULE=@monthly", "did you mean GMS_SCHEDULE?"),
+            ("export GMS_SCHEDULE=@monthly", "remove \"export\""),
+            ("GMS_SCHEDULE: @monthly", "write NAME=VALUE"),
+            ("GMS_SCHEDULE=''", "is empty"),
+            ("GMS_SCHEDULE=0 3 * *", "5 fields"),
+        ] {
+            let text = format!("COMMAND='a\nb' \\\n  c\n{line}\n");
+            let said = check(Path::new("f"), &text).unwrap_err().sentence;
+            assert!(is_one(&text) && said.starts_with("f, line 4: ") && said.contains(mistake), "{said}");
+        }
+    }
+
+    #[test]
+    fn a_released_file_is_correct() {
+        check(Path::new("f"), include_str!("../../../tests/released/88f92a1/job.conf")).unwrap();
+        check(Path::new("f"), "; a\n COMMAND = echo it's\nGMS_SCHEDULE=\"0 3 * * *\" \nGMS_PRIORITY=\nA=b")
+            .unwrap();
+        assert!(!is_one("# GMS_NAME\nname = \"a\""));
+    }
+}

@@ -1,0 +1,238 @@
+//! Reads a crontab as `crontab(5)` of Debian's cron and of cronie describes it.
+//!
+//! The result depends only on the text and the flags, so all hosts get the same jobs and names.
+
+mod command;
+mod comment;
+mod names;
+mod times;
+mod variables;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use gms_core::roles::key_hash;
+use gms_text::{excerpt, limits};
+use jiff::tz::TimeZone;
+
+use crate::args::JobOptions;
+use crate::schedule::{self, Schedule};
+use comment::Comment;
+
+/// A cluster remembers 1024 schedules.
+pub(crate) const JOBS_MAX: usize = 1000;
+/// Linux starts no program with an argument above 128 KiB.
+const LINE_BYTES_MAX: usize = 64 << 10;
+const VARIABLES_BYTES_MAX: usize = 64 << 10;
+/// What separates the words of a line. Other spaces are part of a word, as they are for cron.
+const BLANKS: [char; 2] = [' ', '\t'];
+
+/// What the flags say about a file.
+#[derive(Clone, Debug)]
+pub(crate) struct Format {
+    /// Whether a user comes before each command.
+    pub(crate) has_users: bool,
+    /// The time zone without `CRON_TZ`, or why there is none.
+    pub(crate) zone: Result<TimeZone, String>,
+    pub(crate) options: JobOptions,
+}
+
+/// One job.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) line: usize,
+    pub(crate) name: String,
+    /// Whether a comment gave the name.
+    pub(crate) is_named: bool,
+    pub(crate) schedule: Schedule,
+    pub(crate) user: Option<String>,
+    pub(crate) command: String,
+    /// What follows the first `%`.
+    pub(crate) input: String,
+    pub(crate) variables: Arc<BTreeMap<String, String>>,
+    pub(crate) options: JobOptions,
+    /// Those that come from the file. Flags may differ between hosts.
+    written_options: BTreeMap<String, String>,
+    /// cronie's `-n` before the command.
+    pub(crate) mails_only_failures: bool,
+}
+
+/// A mistake in a line, or a doubt about it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Remark {
+    pub(crate) line: usize,
+    pub(crate) text: String,
+}
+
+impl Remark {
+    pub(crate) fn new(line: usize, text: &str) -> Self {
+        Self { line, text: excerpt(text) }
+    }
+}
+
+/// The jobs of a file. Use them only if there are no mistakes.
+#[derive(Debug, Default)]
+pub(crate) struct Crontab {
+    pub(crate) entries: Vec<Entry>,
+    pub(crate) mistakes: Vec<Remark>,
+    pub(crate) doubts: Vec<Remark>,
+}
+
+impl Crontab {
+    pub(crate) fn parse(text: &str, format: &Format) -> Self {
+        let mut reader = Reader {
+            format,
+            zone: format.zone.clone(),
+            variables: Arc::default(),
+            comment: None,
+            found: Self::default(),
+        };
+        for (line, text) in (1..).zip(text.lines()) {
+            if let Err(mistake) = reader.read(line, text.trim_start_matches(BLANKS)) {
+                reader.found.mistakes.push(Remark::new(line, &mistake));
+            }
+        }
+        reader.finish()
+    }
+
+    /// A number that differs if the jobs do. Comments, spacing and order don't count.
+    pub(crate) fn version(&self) -> u32 {
+        let of_entry = |entry: &Entry| {
+            let Entry { name, user, command, input, variables, mails_only_failures, .. } = entry;
+            let (when, mails) = (entry.schedule.text(), mails_only_failures.to_string());
+            let parts = [name, &when, command, input, &mails].into_iter().chain(user);
+            let parts = parts.chain(variables.iter().chain(&entry.written_options).flat_map(<[_; 2]>::from));
+            parts.map(String::as_str).collect::<Vec<_>>().join("\0")
+        };
+        self.entries.iter().map(|entry| key_hash(of_entry(entry))).fold(0, u32::wrapping_add)
+    }
+}
+
+struct Reader<'a> {
+    format: &'a Format,
+    zone: Result<TimeZone, String>,
+    variables: Arc<BTreeMap<String, String>>,
+    /// The options for the next job.
+    comment: Option<Comment>,
+    found: Crontab,
+}
+
+impl Reader<'_> {
+    fn read(&mut self, line: usize, text: &str) -> Result<(), String> {
+        if text.trim().is_empty() {
+            self.expect_no_comment();
+            return Ok(());
+        }
+        if let Some(text) = text.strip_prefix('#') {
+            return self.read_comment(line, text.trim_start_matches('#').trim());
+        }
+        if text.len() > LINE_BYTES_MAX {
+            return Err(format!("it is longer than {}: put the command into a script", size(LINE_BYTES_MAX)));
+        }
+        if text.contains([char::REPLACEMENT_CHARACTER, '\0']) {
+            return Err("it is not UTF-8 text: save the file as UTF-8".into());
+        }
+        match variables::assignment(text)? {
+            Some((name, value)) => self.assign(line, name, value),
+            None => self.read_job(line, text),
+        }
+    }
+
+    fn read_comment(&mut self, line: usize, text: &str) -> Result<(), String> {
+        if let Some(options) = comment::options_in(text) {
+            return self.comment.get_or_insert_with(|| Comment::new(line, &self.format.options)).add(options);
+        }
+        // The options of a job that is switched off must not pass to the next one.
+        self.comment.take_if(|_| times::begins(text));
+        Ok(())
+    }
+
+    /// Options that stand alone are most likely those of a deleted job.
+    fn expect_no_comment(&mut self) {
+        let mistake = "no job follows these options: put them directly above their job, or remove them";
+        self.found.mistakes.extend(self.comment.take().map(|comment| Remark::new(comment.line, mistake)));
+    }
+
+    fn assign(&mut self, line: usize, name: &str, value: &str) -> Result<(), String> {
+        if name == "CRON_TZ" {
+            self.zone = match value {
+                "" => self.format.zone.clone(),
+                _ if value.contains(BLANKS) => {
+                    return Err("CRON_TZ needs a line of its own, with only the zone".into());
+                }
+                zone => Ok(schedule::time_zone(zone)?),
+            };
+        }
+        self.found.doubts.extend(variables::doubt(name, value).map(|doubt| Remark::new(line, &doubt)));
+        Arc::make_mut(&mut self.variables).insert(name.into(), value.into());
+        if self.variables.iter().map(|(name, value)| name.len() + value.len() + 32).sum::<usize>()
+            > VARIABLES_BYTES_MAX
+        {
+            Arc::make_mut(&mut self.variables).remove(name);
+            return Err(format!(
+                "the variables are larger than {}: let the jobs read a file",
+                size(VARIABLES_BYTES_MAX)
+            ));
+        }
+        Ok(())
+    }
+
+    fn read_job(&mut self, line: usize, text: &str) -> Result<(), String> {
+        let comment = self.comment.take().unwrap_or_else(|| Comment::new(line, &self.format.options));
+        // With this sign, cronie keeps a job out of the system's log.
+        let (when, rest) = times::split(text.strip_prefix('-').unwrap_or(text))?;
+        let parts = command::split(rest, self.format.has_users);
+        let salt = comment.name.as_deref().unwrap_or(rest);
+        let Some(expression) = times::parse(&when, salt)? else {
+            self.found.doubts.push(Remark::new(line, "this day never comes, so the line is left out"));
+            return Ok(());
+        };
+        let (parts, zone) = (parts?, self.zone.clone()?);
+        let doubts = [schedule::step_doubt(&when), variables::zone_doubt(&self.variables, &zone)];
+        for doubt in doubts.into_iter().flatten().chain(command::doubts(rest).map(String::from)) {
+            self.found.doubts.push(Remark::new(line, &doubt));
+        }
+        if self.found.entries.len() == JOBS_MAX {
+            return Err(format!(
+                "a crontab has at most {JOBS_MAX} jobs: remove some, or join them in scripts"
+            ));
+        }
+        self.found.entries.push(Entry {
+            line,
+            is_named: comment.name.is_some(),
+            name: comment.name.unwrap_or_default(),
+            schedule: Schedule { expression, zone },
+            user: parts.user,
+            command: parts.command,
+            input: parts.input,
+            variables: Arc::clone(&self.variables),
+            options: comment.options,
+            written_options: comment.written,
+            mails_only_failures: parts.mails_only_failures,
+        });
+        Ok(())
+    }
+
+    fn finish(mut self) -> Crontab {
+        self.expect_no_comment();
+        let mut found = self.found;
+        found.mistakes.extend(names::complete(&mut found.entries));
+        found.mistakes.sort_by_key(|mistake| mistake.line);
+        // One variable may cause the same doubt about every job.
+        found.doubts.dedup_by(|one, other| one.text == other.text);
+        found
+    }
+}
+
+fn size(bytes: usize) -> String {
+    limits::display(bytes as u64)
+}
+
+/// The first word, and what follows it.
+fn first_word(text: &str) -> (&str, &str) {
+    let (word, rest) = text.split_once(BLANKS).unwrap_or((text, ""));
+    (word, rest.trim_start_matches(BLANKS))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,99 @@
+//! What follows the times of a line: the user, the command and its input.
+
+use super::{BLANKS, first_word};
+
+pub(super) struct Parts {
+    pub(super) user: Option<String>,
+    pub(super) command: String,
+    pub(super) input: String,
+    pub(super) mails_only_failures: bool,
+}
+
+/// Users that the system crontabs of packages name. No usual command has such a name.
+const USUAL_USERS: [&str; 4] = ["root", "www-data", "nobody", "apache"];
+
+pub(super) fn split(text: &str, has_user: bool) -> Result<Parts, String> {
+    let (first, rest) = first_word(text);
+    let is_field = |c: char| c.is_ascii_digit() || "*?,-/".contains(c);
+    let is_weekday =
+        |word: &str| ["sun", "mon", "tue", "wed", "thu", "fri", "sat"].contains(&&*word.to_lowercase());
+    if !rest.is_empty() && (first.chars().all(is_field) || first.split([',', '-']).all(is_weekday)) {
+        return Err(
+            "it has more than 5 times: leave out the seconds or the year, or write \"@every 10s\"".into()
+        );
+    }
+    if has_user && !first.chars().all(|c| c.is_alphanumeric() || "._-@$\\".contains(c)) {
+        return Err(format!("{first:?} is no user: name one before the command, or leave out --system"));
+    }
+    if !has_user && !rest.is_empty() && USUAL_USERS.contains(&first) {
+        return Err(format!("{first:?} looks like a user: add --system, or remove it"));
+    }
+    let (user, text) = if has_user { (Some(first.to_owned()), rest) } else { (None, text) };
+    let (mails_only_failures, text) = match first_word(text) {
+        ("-n", rest) => (true, rest),
+        (flag, _) if flag.starts_with('-') => {
+            return Err(format!("a command can't begin with {flag}: remove it"));
+        }
+        _ => (false, text),
+    };
+    let (command, input) = at_percent(text);
+    if command.is_empty() {
+        let before = if has_user { "the times and the user" } else { "the times" };
+        return Err(format!("the command is missing: write it after {before}"));
+    }
+    Ok(Parts { user, command, input, mails_only_failures })
+}
+
+/// The first `%` ends the command, and each later one is a newline of the input. `\%` is a plain `%`.
+fn at_percent(text: &str) -> (String, String) {
+    let (mut parts, mut part, mut chars) = ([String::new(), String::new()], 0, text.chars());
+    while let Some(c) = chars.next() {
+        match c {
+            '%' if part == 0 => part = 1,
+            '%' => parts[1].push('\n'),
+            '\\' if part == 1 && !chars.as_str().starts_with('%') => parts[1].push(c),
+            '\\' => match chars.next() {
+                Some('%') => parts[part].push('%'),
+                // Debian's cron does this, and cronie doesn't.
+                Some('\\') => parts[0].push('\\'),
+                next => parts[part].extend([c].into_iter().chain(next)),
+            },
+            _ => parts[part].push(c),
+        }
+    }
+    let [mut command, mut input] = parts;
+    // Spaces at the end mean nothing to the shell, and must not change the job's name.
+    if !command.trim_end_matches(BLANKS).ends_with('\\') {
+        command.truncate(command.trim_end_matches(BLANKS).len());
+    }
+    if !input.is_empty() && !input.ends_with('\n') {
+        input.push('\n');
+    }
+    (command, input)
+}
+
+/// What cron reads in another way than its author is likely to think.
+pub(super) fn doubts(text: &str) -> impl Iterator<Item = &'static str> {
+    let (command, input) = at_percent(text);
+    let has_open_quote = ['"', '\''].into_iter().any(|quote| command.matches(quote).count() % 2 == 1);
+    let rules = [
+        (
+            !input.is_empty()
+                && (command.ends_with('+')
+                    || has_open_quote
+                    || input.starts_with(|c: char| c.is_ascii_digit())),
+            "the command ends at its first %, and the rest is its input: write \\% for a plain one",
+        ),
+        (
+            text.contains(r"\\"),
+            r"\\ becomes \ as in Debian's cron, while cronie keeps both: put the command into a script",
+        ),
+        (text.ends_with('\\'), "a backslash does not continue a line: join the lines"),
+        (
+            command.contains(['“', '”', '‘', '’', '\u{a0}', '\u{200b}']),
+            "the shell takes curly quotes and non-ASCII spaces for letters: type them again",
+        ),
+        (command.contains("# gms:"), "options behind a command have no effect: put them on the line above"),
+    ];
+    rules.into_iter().filter(|(applies, _)| *applies).map(|(_, doubt)| doubt)
+}

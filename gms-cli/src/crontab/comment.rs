@@ -1,0 +1,68 @@
+//! `# gms: name=backup run-timeout=2h`: the name and the options of the next job.
+
+use std::collections::BTreeMap;
+
+use gms_api::CRONTAB_PREFIX;
+use gms_core::member::is_name;
+
+use crate::args::JobOptions;
+
+pub(super) struct Comment {
+    pub(super) line: usize,
+    pub(super) name: Option<String>,
+    pub(super) options: JobOptions,
+    /// The options as they were written.
+    pub(super) written: BTreeMap<String, String>,
+}
+
+/// The options in the text of a comment, if it is meant to have some.
+pub(super) fn options_in(text: &str) -> Option<&str> {
+    let rest =
+        text.split_at_checked(3).filter(|(start, _)| start.eq_ignore_ascii_case("gms"))?.1.trim_start();
+    // A forgotten colon must not cost a job its name.
+    rest.strip_prefix(':').or_else(|| rest.split_whitespace().next()?.contains('=').then_some(rest))
+}
+
+impl Comment {
+    pub(super) fn new(line: usize, defaults: &JobOptions) -> Self {
+        Self { line, name: None, options: defaults.clone(), written: BTreeMap::new() }
+    }
+
+    pub(super) fn add(&mut self, text: &str) -> Result<(), String> {
+        for word in words(text)? {
+            let (key, value) = word.split_once('=').map_or((&*word, None), |(key, value)| (key, Some(value)));
+            let key = key.trim_start_matches('-').replace('_', "-").to_ascii_lowercase();
+            if self.written.insert(key.clone(), value.unwrap_or("").into()).is_some() {
+                return Err(format!("the job has {key} twice: remove one"));
+            }
+            match (key.as_str(), value) {
+                ("name", Some(name)) if is_plain_name(name) => self.name = Some(name.into()),
+                ("name", _) => {
+                    return Err("write name=NAME, with up to 64 letters, digits and signs of -_./:@".into());
+                }
+                _ => self.options.set(&key, value)?,
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_plain_name(name: &str) -> bool {
+    let is_plain = name.chars().all(|c| c.is_alphanumeric() || "-_./:@".contains(c));
+    is_name(name) && is_plain && !name.starts_with(CRONTAB_PREFIX)
+}
+
+/// Splits at spaces and commas, except in quotes.
+fn words(text: &str) -> Result<Vec<String>, String> {
+    let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+    for c in text.chars().chain([' ']) {
+        match quote {
+            Some(open) if c == open => quote = None,
+            None if c == '"' || c == '\'' => quote = Some(c),
+            None if c.is_whitespace() || c == ',' => words.push(std::mem::take(&mut word)),
+            _ => word.push(c),
+        }
+    }
+    words.retain(|word| !word.is_empty());
+    quote.map_or(Ok(words), |open| Err(format!("the quote {open} is not closed: close it")))
+}

@@ -1,0 +1,84 @@
+//! The times at the start of a line.
+
+use gms_core::roles::key_hash;
+
+use super::first_word;
+use crate::schedule::{self, Expression};
+
+/// The values from which `~` chooses in each field. Every month has these days.
+const RANGES: [(u32, u32); 5] = [(0, 59), (0, 23), (1, 28), (1, 12), (0, 6)];
+const NAMES: &str = "january february march april june july august september october november december \
+                     sunday monday tuesday wednesday thursday friday saturday";
+
+/// Returns the times, and the rest of the line.
+pub(super) fn split(line: &str) -> Result<(String, &str), String> {
+    let (first, _) = first_word(line);
+    let count =
+        match first.to_ascii_lowercase().as_str() {
+            "@reboot" => {
+                return Err("a cluster has no reboot: to keep one copy running, use gms lead or gms-job@, \
+                        and to run it on every host, leave the line in that host's cron"
+                    .into());
+            }
+            "@every" => 2,
+            _ if first.starts_with('@') => 1,
+            _ if first.starts_with(|c: char| c.is_ascii_digit() || "*~".contains(c)) => 5,
+            _ if !first.is_ascii() => return Err(NOT_ASCII.into()),
+            _ => return Err(
+                "it is no job and no variable: write \"0 3 * * * COMMAND\", \"NAME=VALUE\" or \"# comment\""
+                    .into(),
+            ),
+        };
+    let (mut words, mut rest) = (Vec::new(), line);
+    // A period may have several parts, as in `@every 1h 30m`.
+    let continues = |rest| count == 2 && humantime::parse_duration(first_word(rest).0).is_ok();
+    while !rest.is_empty() && (words.len() < count || continues(rest)) {
+        let word;
+        (word, rest) = first_word(rest);
+        words.push(word);
+    }
+    let times = words.join(" ");
+    if times.is_ascii() { Ok((times, rest)) } else { Err(NOT_ASCII.into()) }
+}
+
+const NOT_ASCII: &str = "the times have a non-ASCII space or sign: type them again";
+
+/// Whether this text begins as a job does.
+pub(super) fn begins(text: &str) -> bool {
+    split(text).is_ok_and(|(times, _)| parse(&times, "").is_ok())
+}
+
+/// Returns `None` for a day that never comes, such as 31 February, with which people switch a line off.
+///
+/// The `salt` stands in for cronie's chance, because all hosts must choose the same times.
+pub(super) fn parse(times: &str, salt: &str) -> Result<Option<Expression>, String> {
+    if let Some(months) = schedule::months(times) {
+        return Err(months);
+    }
+    if times.starts_with('@') {
+        return Expression::parse(times).map(Some);
+    }
+    let mut fields = Vec::new();
+    for (place, (field, range)) in times.split(' ').zip(RANGES).enumerate() {
+        let chance = key_hash(format!("{place} {salt}"));
+        let items: Vec<_> = field.split(',').map(|item| choose(item, range, chance)).collect();
+        fields.push(items.join(",").to_ascii_lowercase());
+    }
+    let shorten = |text: String, name: &str| text.replace(name, &name[..3]);
+    match Expression::parse(&NAMES.split_whitespace().fold(fields.join(" "), shorten)) {
+        Err(mistake) if mistake.starts_with(schedule::NEVER) => Ok(None),
+        parsed => parsed.map(Some),
+    }
+}
+
+/// Replaces `6~15` by one of these numbers. Anything else stays, for the parser to judge.
+fn choose(item: &str, (least, most): (u32, u32), chance: u32) -> String {
+    let chosen = item.split_once('~').and_then(|(from, to)| {
+        let bound = |text: &str, default| {
+            if text.is_empty() { Some(default) } else { text.parse::<u8>().ok().map(u32::from) }
+        };
+        let (from, to) = (bound(from, least)?, bound(to, most)?);
+        Some(from + chance % (to.checked_sub(from)? + 1))
+    });
+    chosen.map_or_else(|| item.to_owned(), |number| number.to_string())
+}

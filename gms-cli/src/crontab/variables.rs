@@ -1,0 +1,63 @@
+//! Lines that set a variable for the jobs below them.
+
+use std::collections::BTreeMap;
+
+use jiff::tz::TimeZone;
+
+use super::BLANKS;
+use crate::schedule;
+
+/// The name and the value, if the line is `NAME = VALUE`. Both may be in quotes.
+pub(super) fn assignment(line: &str) -> Result<Option<(&str, &str)>, String> {
+    let Some((name, value)) = line.split_once('=') else { return Ok(None) };
+    let (name, value) = (name.trim_end_matches(BLANKS), value.trim_matches(BLANKS));
+    if name.starts_with("export ") {
+        return Err("a crontab is no shell script: remove \"export\"".into());
+    }
+    let plain = unquoted(name).unwrap_or(name);
+    if plain.is_empty() || plain == name && name.contains(BLANKS) {
+        return Ok(None);
+    }
+    if !plain.is_ascii() {
+        return Err("the variable's name has a non-ASCII space or sign: type it again".into());
+    }
+    if value.starts_with(['"', '\'']) && unquoted(value).is_none() {
+        return Err(format!("the value of {plain} must end with its quote: give a comment its own line"));
+    }
+    Ok(Some((plain, unquoted(value).unwrap_or(value))))
+}
+
+fn unquoted(text: &str) -> Option<&str> {
+    ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote))
+}
+
+pub(super) fn doubt(name: &str, value: &str) -> Option<String> {
+    let is_expanded = |rest: &str| rest.starts_with(|c: char| c == '{' || c == '(' || c.is_ascii_uppercase());
+    let why = match name {
+        "RANDOM_DELAY" => "has no effect here: to spread jobs, write a minute such as 0~30",
+        "LOGNAME" => "can't be changed: remove the line",
+        "MAILTO" | "MAILFROM" if !value.contains(" #") => return None,
+        _ if value.contains(" #") || value.contains("\t#") => {
+            "includes what follows the #: give a comment its own line"
+        }
+        _ if value.starts_with("~/") || value.split('$').skip(1).any(is_expanded) => {
+            "is set as it is written, because cron expands neither $ nor ~: write the value out"
+        }
+        _ if value.contains(['“', '”', '‘', '’', '\u{a0}']) => {
+            "includes curly quotes or a non-ASCII space: type them again"
+        }
+        _ if name.starts_with("GMS_") => {
+            "only reaches the commands: a job's options go into a comment, \"# gms: …\""
+        }
+        _ => return None,
+    };
+    Some(format!("{name} {why}"))
+}
+
+pub(super) fn zone_doubt(variables: &BTreeMap<String, String>, zone: &TimeZone) -> Option<String> {
+    let other = variables.get("TZ").filter(|_| !variables.contains_key("CRON_TZ"))?;
+    let name = zone.iana_name().unwrap_or("UTC");
+    (schedule::time_zone(other).ok().as_ref() != Some(zone)).then(|| {
+        format!("TZ only reaches the command, and the times are in {name}: set CRON_TZ to change them")
+    })
+}

@@ -1,0 +1,42 @@
+//! `gms cron`: turns a crontab into the tasks of one supervisor, and again whenever the file changes.
+
+mod accounts;
+mod check;
+mod load;
+mod reload;
+
+use gms_api::CRONTAB_PREFIX;
+use gms_core::member::NAME_BYTES_MAX;
+use gms_text::escape;
+
+use super::lead::{self, Job};
+use super::run;
+use crate::args::CronArgs;
+use crate::exit::{Code, Failure};
+
+/// `gms cron`
+pub(crate) fn command(args: CronArgs) -> Result<Code, Failure> {
+    if args.check {
+        return check::command(&args);
+    }
+    if args.at.is_none() && args.run.join.is_empty() && !args.alone {
+        return Err(Failure::usage(
+            "without --at or --join every host would run each job: name a member or the seeds, \
+             or add --alone if there is only this host",
+        ));
+    }
+    let job = Job::of_fleet(&role(&args), reload::start(&args)?, &args)?;
+    // Each run takes about ten descriptors.
+    run::raise_open_files();
+    match &args.at {
+        Some(at) => lead::client::serve(&job, at, args.http_ca.clone(), &args.run.outside),
+        None => run::start(args.run, Some(job)),
+    }
+}
+
+/// The role through which the hosts of one crontab tell the cluster which version they have.
+fn role(args: &CronArgs) -> String {
+    let of_file = args.file.file_name().unwrap_or_default().to_string_lossy();
+    let role = format!("{CRONTAB_PREFIX}{}", escape(args.crontab_name.as_deref().unwrap_or(&of_file)));
+    role[..role.floor_char_boundary(NAME_BYTES_MAX)].into()
+}
