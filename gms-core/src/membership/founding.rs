@@ -187,13 +187,21 @@ fn common_timing(joiner: &Joiner, companions: &[&Companion]) -> Timing {
 fn fitting(joiner: &Joiner, agreed: &Timing, companions: &[&Companion], out: &mut Outbox) -> Vec<Member> {
     let mut members = vec![joiner.me.clone()];
     for Companion { member, timing } in companions {
-        if let Some(conflict) = timing.conflict(agreed) {
-            let reason = JoinRefusal::Timing(conflict);
-            out.frame_to(member.endpoint.check_addr, member.id.short(), FrameBody::JoinRefused { reason });
-        } else if let Some(reason) = super::admission::clash(&members, member) {
-            out.frame_to(member.endpoint.check_addr, member.id.short(), FrameBody::JoinRefused { reason });
-        } else {
-            members.push(member.clone());
+        match timing
+            .conflict(agreed)
+            .map(JoinRefusal::Timing)
+            .or_else(|| super::admission::clash(&members, member))
+        {
+            None => members.push(member.clone()),
+            // Older builds would end at a refusal, although no cluster has spoken.
+            Some(reason) if !member.supports(crate::wire::Feature::Memos) && !reason.is_retriable() => {}
+            Some(reason) => {
+                out.frame_to(
+                    member.endpoint.check_addr,
+                    member.id.short(),
+                    FrameBody::JoinRefused { reason },
+                );
+            }
         }
     }
     members

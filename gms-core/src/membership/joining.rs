@@ -81,6 +81,9 @@ impl Joining {
         });
         let list = newest.unwrap_or_else(|| config.seeds.clone());
         let mut seeds = SeedTable::new(me, &config.cluster_name, &list, config.seat.clone());
+        if me.stores_seeds() {
+            seeds.keep_asking(&config.seeds);
+        }
         seeds.ask_anew(now);
         let joiner = Joiner {
             me: me.clone(),
@@ -237,6 +240,13 @@ impl Joining {
             // This coordinator can't let the process in. Another one may, and the others must know of it.
             self.last_word = Some(now);
         }
+        // A free process speaks for no cluster: the others may yet found one in which this process fits.
+        //= docs/protocol.md#st-5
+        let is_from_cluster = self.joiner.seeds.best_cluster(now, &self.joiner.timing).is_some();
+        if !is_from_cluster && self.joiner.me.seat.is_some() && !reason.is_retriable() {
+            // Going on at once would refuse the sender in turn, and so on without end.
+            return;
+        }
         // The same id asking again can't help: whoever made this process draws another.
         if !reason.is_retriable() || *reason == JoinRefusal::IdInUse {
             self.fail(now);
@@ -327,6 +337,12 @@ impl Joining {
     }
 
     fn found(&mut self, now: Timestamp, out: &mut Outbox) {
+        // A sole seed would found before the seeds of its `--join` can answer.
+        //= docs/protocol.md#st-16
+        let is_early = now.since(self.started) < self.joiner.timing.ask_interval() * 2;
+        if is_early && self.joiner.seeds.outsiders().next().is_some() {
+            return self.founding.stand_back();
+        }
         if let Some(first) = self.founding.advance(now, &self.joiner, &mut self.rng, out) {
             self.outcome = Some(JoinOutcome::Found(Box::new(first)));
             self.is_over = true;

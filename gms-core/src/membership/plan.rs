@@ -26,6 +26,8 @@ pub(crate) struct Agenda<'a> {
     /// Asked only when a change is built, and not for each input during a ballot.
     pub(crate) admissible: &'a dyn Fn() -> Admissible,
     pub(crate) roles: &'a RoleTracker,
+    /// When this member last saw a seat get a new holder.
+    pub(crate) last_seated: Timestamp,
     /// Until when other running final checks are likely to prove that their members are gone.
     pub(crate) proof_expected_until: Option<Timestamp>,
     /// The end of the last running final check that can still end before a given moment.
@@ -36,7 +38,9 @@ pub(crate) struct Agenda<'a> {
 //= docs/protocol.md#vw-1
 pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -> Plan {
     let mut change = Change::empty(&facts.view, facts.me.id);
-    change.left = agenda.requests.leavers().collect();
+    let holders_stay_until = holders_stay_until(facts, agenda);
+    let may_go = |id: &MemberId| holders_stay_until.is_none() || !facts.view.is_holder(id);
+    change.left = agenda.requests.leavers().filter(may_go).collect();
     let is_not_leaving = |expelled: &&Expelled| !change.left.contains(&expelled.member);
     change.expelled = agenda.requests.removals().filter(is_not_leaving).cloned().collect();
     let mut silent = Vec::new();
@@ -81,10 +85,23 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     let mut owners = facts.view.roles().iter().filter_map(Role::member);
     let is_role_due = agenda.roles.waiting_since().is_some() && !owners.any(|id| change.removes_crashed(&id));
     match silences {
-        Silences::Wait(until) if is_idle || !(prompt || is_role_due) => Plan::Wait(until),
-        _ if is_idle => Plan::Nothing,
+        Silences::Wait(until) if is_idle || !(prompt || is_role_due) => {
+            Plan::Wait(until.into_iter().chain(holders_stay_until).min())
+        }
+        _ if is_idle => holders_stay_until.map_or(Plan::Nothing, |until| Plan::Wait(Some(until))),
         _ => Plan::Ready(change),
     }
+}
+
+/// Until when holders that want to leave have to stay. An owner that a new holder has not echoed yet lives on their echoes.
+//= docs/protocol.md#vw-14
+fn holders_stay_until(facts: &Facts, agenda: Agenda<'_>) -> Option<Timestamp> {
+    let until = agenda.last_seated + facts.timing().short_silence();
+    let mut owners = facts.view.roles().iter().filter_map(Role::member);
+    let is_needed = facts.now < until
+        && agenda.requests.leavers().any(|id| facts.view.is_holder(&id))
+        && owners.any(|owner| agenda.requests.leavers().all(|id| id != owner));
+    is_needed.then_some(until)
 }
 
 /// Until when a change of nothing but records waits for answers about fences. Each view voids those, and locks can make one view after

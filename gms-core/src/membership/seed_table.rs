@@ -3,6 +3,7 @@
 //! Being heard is not enough to count: a process *answers* when it has replied to a question that was asked a moment ago. So
 //! each question carries the time at which it was asked, and each answer brings it back.
 
+mod configured;
 mod questions;
 mod seed;
 
@@ -52,6 +53,10 @@ pub(crate) struct SeedTable {
     list: SeedList,
     /// In the order of the list.
     seeds: Vec<Seed>,
+    /// The list of `--join`, if this process stores its own.
+    configured: Option<SeedList>,
+    /// Those of its seeds that are asked only to find a rival.
+    outsiders: Vec<Seed>,
     /// Since when the seats have had their numbers: what was asked before names other ones.
     numbered_at: Timestamp,
     others: Vec<Heard>,
@@ -70,6 +75,8 @@ impl SeedTable {
             may_be_renamed: me.stores_seeds(),
             list: list.clone(),
             seeds: Vec::new(),
+            configured: None,
+            outsiders: Vec::new(),
             numbered_at: Timestamp::ZERO,
             others: Vec::new(),
             questions: Questions::new(),
@@ -84,13 +91,9 @@ impl SeedTable {
         if !list.has_names_of(&self.list) {
             self.numbered_at = time_of(asked(now, 0));
         }
-        let known = std::mem::take(&mut self.seeds);
-        let seed = |name: &SeedName| {
-            let known = known.iter().find(|seed| seed.name == *name).cloned();
-            known.unwrap_or_else(|| Seed::new(name.clone(), name.address()))
-        };
-        self.seeds = list.names().iter().map(seed).collect();
+        self.seeds = list.names().iter().map(|name| Seed::among(&self.seeds, name)).collect();
         self.list = list.clone();
+        self.outsiders = self.outsiders_among(&self.outsiders);
     }
 
     /// Where host names lead at the moment. Returns whether that is news.
@@ -99,7 +102,7 @@ impl SeedTable {
         let mut is_news = false;
         for (name, addr) in found {
             let addr = canonical(*addr);
-            let Some(seed) = self.seeds.iter_mut().find(|seed| seed.name == *name && seed.addr != Some(addr))
+            let Some(seed) = self.asked_mut().find(|seed| seed.name == *name && seed.addr != Some(addr))
             else {
                 continue;
             };
@@ -174,7 +177,8 @@ impl SeedTable {
             return self.record_unasked(now, heard);
         }
         let is_news = |seed: &&mut Seed| seed.heard.as_ref().is_none_or(|known| known.asked <= asked);
-        let seed = self.seeds.get_mut(seat_of(info.asked)).filter(|_| asked >= self.numbered_at);
+        let is_numbered = asked >= self.numbered_at;
+        let seed = self.asked_mut().nth(seat_of(info.asked)).filter(|_| is_numbered);
         let Some(seed) = seed.filter(is_news) else { return };
         seed.led_elsewhere = Some(asked);
         seed.answered_at = now;
@@ -213,7 +217,7 @@ impl SeedTable {
             SendFailure::Misfit(misfit) => SeedAnswer::Misfit(misfit),
             _ => return,
         };
-        if let Some(seed) = self.seeds.get_mut(seat).filter(|seed| !seed.is_me()) {
+        if let Some(seed) = self.asked_mut().nth(seat).filter(|seed| !seed.is_me()) {
             seed.answer = answer;
             seed.answered_at = now;
             seed.heard = None;
@@ -252,7 +256,7 @@ impl SeedTable {
     /// Whether a seed is in a working cluster with this name and other seeds. A new cluster would run each job a second time.
     //= docs/protocol.md#st-5
     pub(crate) fn has_rival(&self) -> bool {
-        self.seeds.iter().any(|seed| seed.is_rival)
+        self.asked().any(|seed| seed.is_rival)
     }
 
     /// The cluster to join: the newest that is in contact. If two say so, the older one has died since it was heard: they can't
@@ -335,7 +339,8 @@ impl SeedTable {
             _ if is_me(seed) => SeedAnswer::ThisProcess,
             _ => seed.told(now),
         };
-        self.seeds.iter().map(|seed| (seed.name.clone(), answer(seed))).collect()
+        let rivals = self.outsiders.iter().filter(|seed| seed.is_rival);
+        self.seeds.iter().chain(rivals).map(|seed| (seed.name.clone(), answer(seed))).collect()
     }
 
     /// Whether a process answers at this name, be it this one.

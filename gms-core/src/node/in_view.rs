@@ -74,6 +74,8 @@ pub(super) struct InView {
     roles: RoleTracker,
     /// When this member last saw somebody join.
     last_join: Timestamp,
+    /// When it last saw a seat get a new holder.
+    last_seated: Timestamp,
 
     // What this member asks others for, and gives them.
     own_requests: OwnRequests,
@@ -118,6 +120,7 @@ impl InView {
             shedding: Shedding::default(),
             roles: RoleTracker::default(),
             last_join: now,
+            last_seated: now,
             seeds,
             past,
             heritage: Heritage::default(),

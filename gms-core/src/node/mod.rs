@@ -518,6 +518,22 @@ impl Node {
         }
     }
 
+    /// The names that this node asks: its seeds, and those of a `--join` that is far from them.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn asked_names(&self) -> Vec<SeedName> {
+        let table = match &self.phase {
+            Phase::Joining(joining) => Some(&joining.joiner.seeds),
+            Phase::InView(member) => Some(&member.seeds),
+            Phase::Stopped(..) => None,
+        };
+        self.seeds()
+            .names()
+            .iter()
+            .chain(table.into_iter().flat_map(|table| table.outsiders()))
+            .cloned()
+            .collect()
+    }
+
     /// Why [`Command::Recover`] with these seeds would be refused now.
     pub fn refuses_recovery(&self, now: Timestamp, lost: &[SeedName]) -> Option<RecoveryRefusal> {
         match &self.phase {

@@ -341,7 +341,14 @@ impl<'a> Next<'a> {
 
     fn would_take(&self, member: &Member, role: &str) -> bool {
         let count = shard_of(role).and_then(|(group, _)| self.counts.get(group).copied());
-        member.suits(role, count) && !self.is_barred(member, role) && self.priority(member, role).is_some()
+        // Such a wish would give its next turn up at once, and each view would make another.
+        //= docs/protocol.md#ro-2
+        let is_ahead =
+            member.cover(role).is_some_and(|(place, _)| member.roles[place].done > self.facts.view.token());
+        member.suits(role, count)
+            && !is_ahead
+            && !self.is_barred(member, role)
+            && self.priority(member, role).is_some()
     }
 
     /// `None` if the member has no eligible candidate.

@@ -93,11 +93,12 @@ impl TurnFacts<'_> {
         changes.filter(|new| new.owner.is_some_and(is_taken)).map(|new| new.role.as_str()).collect()
     }
 
-    /// Whether a record on its way gives the turn up: the application quit the role and took it again.
+    /// Whether a record gives the turn up: the application quit the role and took it again, or it had a larger token elsewhere.
     //= docs/protocol.md#ro-4
     fn is_withdrawn(&self, role: &str, token: Token) -> bool {
         planted!(UsedTurnsBeginAgain => return false);
-        self.pending.is_some_and(|record| record.has_given_up(role, token))
+        let in_view = self.view.member(&self.me).filter(|record| record.cover(role).is_some());
+        in_view.into_iter().chain(self.pending).any(|record| record.has_given_up(role, token))
     }
 
     /// Whether every later proposer will see this kind of turn for what it is.
@@ -405,6 +406,11 @@ impl Wanted {
         safe: Token,
         events: &mut Vec<Event>,
     ) {
+        // A token of an earlier cluster would give up each turn of this one before it begins.
+        //= docs/protocol.md#ro-2
+        if facts.is_some_and(|facts| self.done > facts.view.token()) {
+            self.done = Token::NONE;
+        }
         let owned = facts.and_then(|facts| Some((facts.view.turn_of(&facts.me, role)?, facts.lease?.number)));
         if let Some(turn) =
             self.turn.as_mut().filter(|t| t.ended.is_none() && owned != Some((t.token, t.lease)))

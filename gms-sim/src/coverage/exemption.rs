@@ -55,8 +55,6 @@ pub enum Exemption {
     WrongClocks,
     /// A known fault: a founding forgot the member timeout.
     ForgottenTiming,
-    /// A known fault: a founding forgot the wire version.
-    ForgottenWireVersion,
     /// A known fault: a founding forgot the schedule.
     ForgottenSchedule,
 }
@@ -94,7 +92,6 @@ impl fmt::Display for Exemption {
             Self::WrongSettings => "a process had settings that the cluster refuses",
             Self::WrongClocks => "no majority of the seeds was running with a right wall clock",
             Self::ForgottenTiming => "a founding forgot the member timeout",
-            Self::ForgottenWireVersion => "a founding forgot the wire version",
             Self::ForgottenSchedule => "a founding forgot the schedule",
         })
     }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use gms_core::Event;
 use gms_core::event::{JoinRefusal, StopReason};
 use gms_core::member::ClusterId;
 use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 use gms_core::wire::WireVersion;
+use gms_core::{Event, Timestamp};
 
 use crate::coverage::{Exemption, Tally};
 use crate::network::Host;
@@ -18,6 +18,8 @@ use crate::observe::{Look, Observer};
 pub(crate) struct NobodyIsLockedOut {
     homes: BTreeMap<Host, ClusterId>,
     versions: BTreeMap<ClusterId, (ViewId, WireVersion)>,
+    /// When each cluster was first seen.
+    foundings: BTreeMap<ClusterId, Timestamp>,
     tally: Tally,
 }
 
@@ -37,6 +39,7 @@ impl Observer for NobodyIsLockedOut {
                 self.tally.check();
                 let (cluster, seen) = (change.view.cluster(), (change.view.id(), change.view.wire_version()));
                 self.homes.insert(process.host, cluster);
+                self.foundings.entry(cluster).or_insert(look.now);
                 let newest = self.versions.entry(cluster).or_insert(seen);
                 *newest = seen.max(*newest);
             }
@@ -44,15 +47,34 @@ impl Observer for NobodyIsLockedOut {
                 if let Some(JoinRefusal::WireVersion { joiner, cluster: used }) = failure.refusal
                     && let Some(home) = self.homes.get(&process.host)
                     && self.versions[home].1 <= joiner.newest
-                    && self.versions.iter().any(|(other, (_, version))| other != home && *version == used)
+                    && let Some(founded) = self.founding_besides(home, used)
                 {
-                    let text =
-                        format!("{} speaks {joiner}, and the new cluster uses {used}", process.member.name);
-                    return look.pardon(Exemption::ForgottenWireVersion, &mut self.tally, &text);
+                    // Only a member that can come back during the rest is sure to get in.
+                    let was_away = process.runs_since.max(process.born_at) > founded;
+                    match look
+                        .truth
+                        .conditions
+                        .were_fair_since(founded)
+                        .and(Exemption::Returned.when(was_away))
+                    {
+                        Err(exemption) => self.tally.exempt(exemption),
+                        Ok(()) => {
+                            let name = &process.member.name;
+                            return Err(format!("{name} speaks {joiner}, and the new cluster uses {used}"));
+                        }
+                    }
                 }
             }
             _ => {}
         }
         Ok(())
+    }
+}
+
+impl NobodyIsLockedOut {
+    /// When the newest cluster began that uses this version, other than `home`.
+    fn founding_besides(&self, home: &ClusterId, used: WireVersion) -> Option<Timestamp> {
+        let others = self.versions.iter().filter(|(other, (_, version))| *other != home && *version == used);
+        others.map(|(other, _)| self.foundings[other]).max()
     }
 }

@@ -199,10 +199,8 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
         Fault::Reschedule { every, .. } if !(Duration::from_millis(1)..=SPAN_MAX).contains(every) => {
             Some(format!("every is {every:?}: 1ms to 1000h"))
         }
-        Fault::Forbid { exemption: Exemption::ForgottenWireVersion | Exemption::ForgottenSchedule } => None,
-        Fault::Forbid { .. } => {
-            Some(String::from("only forgotten_wire_version and forgotten_schedule can be forbidden"))
-        }
+        Fault::Forbid { exemption: Exemption::ForgottenSchedule } => None,
+        Fault::Forbid { .. } => Some(String::from("only forgotten_schedule can be forbidden")),
         Fault::Partition { groups } => fault_of_groups(groups),
         Fault::Link { link, .. } | Fault::Links { link } => link.fault(),
         _ => None,

@@ -234,3 +234,64 @@ fn one_of_two_mutual_rivals_wins() {
         only_one_cluster_acts(&mut world);
     }
 }
+
+#[test]
+//= docs/protocol.md#st-5
+fn the_majority_founds_with_its_timing() {
+    for (seed, odd) in (0..short_or_full(1, 10)).flat_map(|seed| [0, 1, 2].map(|odd| (seed, odd))) {
+        let mut world = empty(plain(seed, 3, 3));
+        for host in 0..3 {
+            let timeout = if host == odd { T / 2 } else { T };
+            world.start_changed(host, |setup| setup.config.timing.member_timeout = Some(timeout));
+        }
+        assert!(world.refusal(odd).contains("member-timeout is 1s in this cluster"));
+        recovers(&mut world, 2, T * 5);
+    }
+}
+
+#[test]
+//= docs/protocol.md#st-16
+fn a_stored_list_gives_no_second_cluster() {
+    // The seed that was alone is in the new list or not, and starts with the others or after them.
+    let cases =
+        [[0, 1, 2], [1, 2, 3]].into_iter().flat_map(|join| [T * 4, T / 10, T * 0].map(|lag| (join, lag)));
+    for (seed, (join, lag)) in
+        (0..short_or_full(1, 10)).flat_map(|seed| cases.clone().map(move |case| (seed, case)))
+    {
+        let mut world = formed(seed, 3, 1);
+        let alone = world.view(0).seeds().clone();
+        world.each(0..3, |host| Fault::Crash { host });
+        world.each(0..3, |host| Fault::StateDir { host, sync: T / 100 });
+        let start = |world: &mut World, host, stored| {
+            world.start_changed(host, |setup| {
+                (setup.config.seeds, setup.stored_seeds) = (seed_list(&join), stored);
+            });
+        };
+        [1, 2].into_iter().for_each(|host| start(&mut world, host, None));
+        world.pass(lag);
+        start(&mut world, 0, Some(alone));
+        recovers(&mut world, 3, T * 8);
+    }
+}
+
+#[test]
+//= docs/protocol.md#vw-14
+fn a_rolling_restart_ends_no_other_turn() {
+    for (seed, [first, next]) in
+        (0..short_or_full(3, 20)).flat_map(|seed| [[0, 1], [2, 0]].map(|pair| (seed, pair)))
+    {
+        let mut world = begin(Scenario { roles: 4, ..plain(seed, 4, 3) });
+        let owns =
+            |world: &World| world.view(3).roles().iter().any(|role| role.member() == Some(world.id(3)));
+        world.wait(T * 10, |world| world.is_whole(4) && owns(world));
+        world.inflict(Fault::Leave { host: first });
+        world.pass(T * 2);
+        world.inflict(Fault::Start { host: first });
+        world.wait(T * 5, |world| world.has_lease(first));
+        let lease = world.on(3).node().lease().map(|lease| lease.number);
+        world.inflict(Fault::Leave { host: next });
+        world.wait(T, |world| !world.on(next).is_up());
+        world.pass(T);
+        assert_eq!(world.on(3).node().lease().map(|lease| lease.number), lease, "seed {seed}");
+    }
+}

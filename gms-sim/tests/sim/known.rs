@@ -31,12 +31,6 @@ fn a_founding_with_the_default_timing_gives_two_owners() {
 }
 
 #[test]
-fn an_upgraded_seed_refuses_its_workers() {
-    let (fault, invariant) = (Exemption::ForgottenWireVersion, "an upgrade locks no member out");
-    shows("forgotten-wire-version", fault, invariant, "the new cluster uses 2");
-}
-
-#[test]
 fn a_founding_without_a_restart_loses_due_times() {
     let (fault, invariant) = (Exemption::ForgottenSchedule, "each scheduled time is accounted for");
     shows("forgotten-schedule", fault, invariant, "3 of 3 seeds ran on");

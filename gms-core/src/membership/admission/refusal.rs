@@ -4,6 +4,7 @@ use crate::facts::Facts;
 use crate::member::{Member, canonical};
 use crate::message::JoinRefusal;
 use crate::time::Timestamp;
+use crate::wire::Feature;
 
 use super::Join;
 
@@ -37,7 +38,7 @@ pub(super) fn of_joiner(facts: &Facts, joiner: &Member, since: Timestamp) -> Opt
     }
     //= docs/protocol.md#wr-7
     let cluster = facts.view.wire_version();
-    if !joiner.wire.contain(cluster) {
+    if !joiner.wire.contain(cluster) && !may_lower_version(facts, joiner) {
         return Some(JoinRefusal::WireVersion { joiner: joiner.wire, cluster });
     }
     let mut holders = facts.view.records().filter(|m| share_address(m, joiner));
@@ -47,6 +48,17 @@ pub(super) fn of_joiner(facts: &Facts, joiner: &Member, since: Timestamp) -> Opt
         return Some(JoinRefusal::AddressInUse(joiner.endpoint.addr.to_string()));
     }
     of_name(facts, joiner, since)
+}
+
+/// The founders can't know which builds the other members of the last cluster run. Those come back while the new one rests.
+//= docs/protocol.md#wr-7
+fn may_lower_version(facts: &Facts, joiner: &Member) -> bool {
+    let common = facts.view.wire_versions().and(joiner.wire);
+    let drops_jobs = !common.newest.has(Feature::Jobs) && !facts.view.mark_rows().is_empty();
+    facts.now < facts.rest_ends
+        && !common.is_empty()
+        && common.newest >= facts.view.wire_floor()
+        && !drops_jobs
 }
 
 /// The member that has the joiner's name or its seat, and not its address.

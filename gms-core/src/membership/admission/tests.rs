@@ -636,3 +636,14 @@ fn one_of_many(n: u32) -> Member {
     let endpoint = Endpoint::single(SocketAddr::from(([10, 9, a, b], 7790)));
     Member::new(MemberId::from_bytes(bytes), format!("j{n}"), endpoint)
 }
+
+#[test]
+//= docs/protocol.md#wr-7
+fn an_old_build_joins_only_during_the_rest() {
+    let old = Member { wire: WireVersions { oldest: WireVersion(1), newest: WireVersion(1) }, ..member(9) };
+    let mut facts = Facts::of(view_of(3), 0);
+    facts.rest_for(Duration::from_secs(1));
+    assert_eq!(refusal::of_joiner(facts.at(999), &old, at(999)), None);
+    let late = refusal::of_joiner(facts.at(1_000), &old, at(999));
+    assert!(matches!(late, Some(JoinRefusal::WireVersion { .. })), "{late:?}");
+}

@@ -568,3 +568,22 @@ fn slow_answers_make_a_joiner_back_off() {
         assert_eq!(test.joins().iter().filter(|to| **to == addr(6)).count(), joins, "after {took} ms");
     }
 }
+
+#[test]
+//= docs/protocol.md#st-5
+fn only_a_cluster_ends_a_seed() {
+    let (mut test, refusal) = (Fixture::new(1), JoinRefusal::NameInUse("m1".into()));
+    test.answers(1_010, 0, stranger(0));
+    test.out.drain();
+    test.joining.handle_join_refused(at(1_900), &refusal, &mut test.out);
+    assert_eq!(test.out.drain(), [], "two seeds that refuse each other would never end");
+    test.passes(3_000);
+    assert_eq!(test.joining.outcome(), None);
+    let says_why = |action: &Action| {
+        matches!(action, Action::Output(Output::Event(Event::Waiting { refusal: Some(_), .. })))
+    };
+    assert!(test.out.drain().iter().any(says_why));
+    test.answers(3_010, 0, in_cluster(0, CLUSTER, 0, 1));
+    test.joining.handle_join_refused(at(3_020), &refusal, &mut test.out);
+    assert_eq!(test.failure().refusal, Some(refusal));
+}

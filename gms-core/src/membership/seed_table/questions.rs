@@ -79,7 +79,7 @@ impl SeedTable {
         self.questions.next_at = next_at;
         let mut sent = Vec::new();
         let own = self.own_seat();
-        for seat in (0..self.seeds.len()).filter(|seat| Some(*seat) != own) {
+        for seat in (0..self.outsider_numbers().end).filter(|seat| Some(*seat) != own) {
             self.ask_seat(now, seat, out);
             if on_streams {
                 sent.extend(self.ask_on_stream(asked(now, seat), out).map(|token| (token, seat)));
@@ -132,9 +132,12 @@ impl SeedTable {
     //= docs/protocol.md#st-5
     pub(crate) fn ask_vacant_seats(&mut self, facts: &Facts, out: &mut Outbox) {
         // A member acts on a rival's answer when it comes. Remembering it would only keep old news in the status.
-        self.seeds.iter_mut().for_each(|seed| seed.is_rival = false);
+        self.asked_mut().for_each(|seed| seed.is_rival = false);
         if !facts.view.is_holder(&facts.me.id) {
             return;
+        }
+        if facts.now < facts.rest_ends {
+            self.ask_outsiders(facts.now, out);
         }
         // Its own name leads elsewhere. Whoever answers there needs the seat, and would wait for it for ever.
         //= docs/protocol.md#st-6
@@ -152,7 +155,7 @@ impl SeedTable {
 
     /// Asks who is at one seat by datagram.
     pub(crate) fn ask_seat(&mut self, now: Timestamp, seat: usize, out: &mut Outbox) {
-        let Some(addr) = self.seeds[seat].addr else { return };
+        let Some(addr) = self.asked().nth(seat).and_then(|seed| seed.addr) else { return };
         let asked = asked(now, seat);
         self.note_question(asked);
         let body = DatagramBody::FindCoordinator {
@@ -254,7 +257,7 @@ impl SeedTable {
 
     /// Repeats a question on a stream.
     pub(crate) fn ask_on_stream(&self, asked: Asked, out: &mut Outbox) -> Option<FrameToken> {
-        let to = self.seeds.get(seat_of(asked))?.addr?;
+        let to = self.asked().nth(seat_of(asked))?.addr?;
         let (cluster_name, asker, seeds) = (self.cluster_name.clone(), self.me, self.list.clone());
         Some(out.frame_to(
             to,
@@ -266,6 +269,8 @@ impl SeedTable {
 
 /// The bits of a question's time that name the seat asked: sixteen nanoseconds matter to nobody.
 const SEAT_BITS: u64 = 0xf;
+/// How many seats those bits can name.
+pub(super) const SEATS_ASKED_MAX: usize = SEAT_BITS as usize + 1;
 
 /// What a question to `seat` at `now` carries.
 pub(crate) fn asked(now: Timestamp, seat: usize) -> Asked {

@@ -71,6 +71,12 @@ impl Seed {
         }
     }
 
+    /// What is `known` of the seed with this name, or a new one.
+    pub(super) fn among(known: &[Self], name: &SeedName) -> Self {
+        let known = known.iter().find(|seed| seed.name == *name).cloned();
+        known.unwrap_or_else(|| Self::new(name.clone(), name.address()))
+    }
+
     /// Whether the name leads to this process and to another one in turn.
     pub(super) fn is_contested(&self) -> bool {
         let times = self.led_back.zip(self.led_elsewhere);

@@ -151,6 +151,9 @@ impl InView {
         if self.facts.view.seeds().len() > old.seeds().len() {
             self.leaving.handle_seed_added(&self.facts);
         }
+        if self.facts.view.holders().flatten().any(|holder| !old.is_holder(&holder.id)) {
+            self.last_seated = self.facts.now;
+        }
         if is_new_seat || is_new_list {
             self.agreement.delay_fence_votes(&self.facts);
         }
@@ -203,6 +206,7 @@ impl InView {
             verdicts: &health.verdicts().collect::<Vec<_>>(),
             admissible: &|| self.admission.admissible(&self.facts),
             roles: &self.roles,
+            last_seated: self.last_seated,
             proof_expected_until: health.proof_expected_until(&self.facts),
             check_ends_before: &|limit| health.latest_check_end_before(&self.facts, limit),
         };

@@ -300,3 +300,13 @@ fn a_schedule_beats_none() {
     give_up(&mut test);
     assert_eq!(test.owner("job"), id(late));
 }
+
+#[test]
+//= docs/protocol.md#ro-2
+fn a_wish_from_the_future_gets_no_turn() {
+    let mut test = Fixture::new(4, &RoleWish { done: Token(1 << 40), ..RoleWish::new("job") });
+    test.hear(2_000, None);
+    assert_eq!(test.assign(&test.empty()), []);
+    let reset = test.amended(&id(2), |record| record.roles[0].done = Token::NONE);
+    assert_eq!(owner_after(&test, &reset), Some(Owner::Member(id(2))));
+}

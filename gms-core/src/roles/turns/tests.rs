@@ -256,3 +256,22 @@ fn new_wishes_never_push_an_old_one_out() {
     let wishes = test.turns.new_wishes(at(1_000), &test.facts(), &[]).unwrap();
     assert_eq!((wishes.len(), wishes[63].role.as_str()), (64, "job"));
 }
+
+#[test]
+//= docs/protocol.md#ro-2
+fn a_token_above_the_views_is_forgotten() {
+    let (mut test, elsewhere) = (Fixture::new(), Token(1 << 40));
+    let wish = RoleWish { done: elsewhere, ..RoleWish::new("job") };
+    let record = |version, wish| Arc::new(Member { version, roles: vec![wish], ..crate::testing::member(1) });
+    let updated = |view: &View, record| {
+        Arc::new(view.apply(&Change { updated: vec![record], ..Change::empty(view, id(0)) }).unwrap())
+    };
+    let turn = test.view.token();
+    test.turns.roles.get_mut("job").unwrap().done = elsewhere;
+    test.view = updated(&test.view, record(1, wish));
+    assert_eq!(test.follow(1), [], "an older proposer takes that record for the end of the turn");
+    assert_eq!(test.wishes(1), [turn]);
+    test.view = updated(&test.view, record(2, RoleWish { done: turn, ..RoleWish::new("job") }));
+    test.view = Arc::new(owned(&owned(&test.view, Owner::Free), Owner::Member(id(1))));
+    assert_eq!(test.follow(2), [acquired(test.view.token())]);
+}

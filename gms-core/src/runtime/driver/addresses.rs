@@ -222,11 +222,12 @@ impl Driver {
         if !std::mem::take(&mut self.seeds_changed) {
             return;
         }
-        if let Err(error) = self.resolver.follow(self.engine.node().seeds().names()) {
+        if let Err(error) = self.resolver.follow(&self.engine.node().asked_names()) {
             tracing::error!(target: "gms::seed_unresolved", %error, "the system gives no thread to resolve names");
         }
         let found = self.resolver.addresses();
-        let shared = self.resolver.shared_names();
+        let mut shared = self.resolver.shared_names();
+        shared.retain(|shared| self.engine.node().seeds().seat(&shared.seed).is_some());
         // A change in DNS must not end a member that works.
         if let Some(name) = shared.first().filter(|_| !self.engine.has_joined()) {
             self.ended = Some(StopReason::SharedSeedName(name.clone()));
