@@ -63,6 +63,10 @@ spec:
             - { name: GMS_HTTP, value: "[::]:7780" }
             - { name: GMS_KEY, value: /etc/gms/key }
             - { name: GMS_HTTP_SECRET, value: /etc/gms/http-secret }
+            # With these, schedules, tokens and history outlast a restart of all pods.
+            - { name: GMS_STATE_DIR, value: /var/lib/gms }
+            - { name: GMS_DURABLE_SCHEDULES, value: "true" }
+            - { name: GMS_HISTORY_FILE, value: /var/lib/gms/history }
           ports:
             - { name: members-udp, containerPort: 7790, protocol: UDP }
             - { name: members-tcp, containerPort: 7790, protocol: TCP }
@@ -84,9 +88,17 @@ spec:
             requests: { cpu: 50m, memory: 32Mi }
           volumeMounts:
             - { name: secrets, mountPath: /etc/gms, readOnly: true }
+            - { name: state, mountPath: /var/lib/gms }
       volumes:
         - name: secrets
           secret: { secretName: gms, defaultMode: 0440 }
+  # The pods stay pending in a cluster without a default storage class: name one with storageClassName.
+  volumeClaimTemplates:
+    - metadata: { name: state }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 1Gi }
 ---
 # Drains and upgrades of nodes take one seed at a time, so that a majority remains.
 apiVersion: policy/v1

@@ -68,6 +68,9 @@ class Manifests(Case):
             due = time.monotonic() + DNS_LAG
         self.publish(seeds)
 
+        for name in seeds:
+            for file in "memo.a", "history":
+                self.assertTrue((self.folder / f"state-{name}" / file).exists(), f"{name} keeps no {file}")
         token, owner = self.next_owner(workers)
         docker("stop", owner.id)
         self.assertEqual(owner.exit_code(), 0)
@@ -107,6 +110,12 @@ class Manifests(Case):
         mount = container["volumeMounts"][0]["mountPath"]
         flags = [f"--network=container:{sandbox.id}", f"--volume={self.folder}/hosts:/etc/hosts:ro"]
         flags += [f"--volume={self.folder}/{it}:{mount}/{it}:ro" for it in secrets]
+        for claimed in container["volumeMounts"][1:]:
+            # A claim follows the pod's name, so the next pod finds what this one left.
+            claim = self.folder / f"{claimed['name']}-{name}"
+            claim.mkdir(exist_ok=True)
+            claim.chmod(0o777)
+            flags.append(f"--volume={claim}:{claimed['mountPath']}")
         flags += [f"--env={variable}={value}" for variable, value in env.items()]
         flags += [f"--entrypoint={it}" for it in container.get("command", [])]
         flags += [f"--user={spec['securityContext']['runAsUser']}", "--read-only", "--cap-drop=ALL"]

@@ -221,7 +221,8 @@ class Package(Systemd):
         host.sh(". /usr/share/bash-completion/completions/gms; complete -p gms")
         self.assertEqual(host.sh(f"systemd-analyze verify --man=no gms.service {JOB}.service 2>&1"), "")
         self.assertEqual(host.sh("stat -c %U /var/lib/gms"), "gms")
-        self.until(host.sh, "ls -A /var/lib/gms")
+        self.until(host.can, "cd /var/lib/gms; test -s memo.a && test -s history")
+        host.sh(f"grep -z GMS_DURABLE_SCHEDULES=true /proc/{host.show('gms', 'MainPID')}/environ")
         host.sh("gms demo --members 3")
 
     def check_job_settings(self, host: Host) -> None:

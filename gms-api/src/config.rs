@@ -59,6 +59,9 @@ pub struct Config {
     /// `--state-dir`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state_dir: Option<String>,
+    /// `--durable-schedules`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub durable_schedules: Option<bool>,
     /// `--http`
     #[serde(deserialize_with = "Option::deserialize")]
     #[schema(required)]

@@ -209,12 +209,18 @@ pub(crate) struct MemberArgs {
     /// with their clocks set back.
     #[arg(long, env = "GMS_TOKEN_FILE", value_name = "FILE", hide_short_help = true)]
     pub(crate) token_file: Option<PathBuf>,
-    /// Directory that keeps the cluster's seed list
+    /// Directory that keeps the cluster's seed list, timing, tokens and schedules
     ///
     /// The list in it wins over `--join`, so `gms seeds set` needs no restarts. Give each member its own,
     /// on a disk that outlasts a reboot.
     #[arg(long, env = "GMS_STATE_DIR", value_name = "DIR", hide_short_help = true)]
     pub(crate) state_dir: Option<PathBuf>,
+    /// Sync each scheduled run to disk, so that schedules survive a restart of all hosts
+    ///
+    /// Needs `--state-dir`, and counts once a majority of the seeds has it. Runs then wait while a
+    /// majority can't write.
+    #[arg(long, env = "GMS_DURABLE_SCHEDULES", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) durable_schedules: bool,
 }
 
 /// How people and programs watch and control this member.

@@ -17,6 +17,7 @@ mod input;
 mod jobs;
 mod keys;
 mod lead;
+mod outages;
 mod proof;
 #[cfg(target_os = "linux")]
 mod quic;

@@ -75,7 +75,11 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         builder = builder.token_file(file);
     }
     if let Some(dir) = &args.member.state_dir {
-        builder = builder.state_dir(dir);
+        builder = builder.state_dir(dir).durable_schedules(args.member.durable_schedules);
+    } else if args.member.durable_schedules {
+        return Err(Failure::usage(
+            "--durable-schedules needs --state-dir: name a directory on a disk that outlasts a reboot",
+        ));
     }
     if let Some(addr) = args.advertise {
         builder = builder.advertise(addr);

@@ -36,11 +36,62 @@ fn upgrade_and_downgrade_with_release_0_1_2_over_quic() {
     there_and_back("GMS_RELEASED", 2, QUIC);
 }
 
+#[test]
+fn any_order_with_release_0_1_2_and_one_seed() {
+    in_every_order(1);
+}
+
+#[test]
+fn any_order_with_release_0_1_2_and_three_seeds() {
+    in_every_order(3);
+}
+
+/// Three clusters have all six orders between them, and each host comes first, second and last in each direction.
+fn in_every_order(seeds: usize) {
+    let Some(old) = &released("GMS_RELEASED") else { return };
+    std::thread::scope(|scope| {
+        for order in [[0, 1, 2], [1, 2, 0], [2, 0, 1]] {
+            scope.spawn(move || up_and_down(old, seeds, order));
+        }
+    });
+}
+
+/// Upgrades in this order and downgrades in the opposite one, while each host offers a service and a scheduled job.
+fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
+    let mut cluster = Cluster::start(old, UDP, true, seeds);
+    let mut schedulers: Vec<Guard> = (0..3).map(|n| cluster.offer_schedule(n, old)).collect();
+    cluster.wait_for_work();
+    let mut restart = |cluster: &mut Cluster, n: usize, program: &str| {
+        send_signal(Pid::from_child(&schedulers[n].0), Signal::TERM).unwrap();
+        assert!(schedulers[n].ended().success());
+        cluster.members[n].signal(Signal::TERM);
+        assert_eq!(cluster.members[n].ended(), Some(0));
+        cluster.members[n] = cluster.spawn(n, program);
+        cluster.members.iter().for_each(|member| wait_ready(member, 3));
+        schedulers[n] = cluster.offer_schedule(n, program);
+        cluster.wait_for_work();
+    };
+    let stored_seeds =
+        |cluster: &Cluster| std::fs::read_to_string(cluster.dir.path().join("m0.state/seeds")).ok();
+    let stored = until("stored seeds", || stored_seeds(&cluster), Option::is_some);
+    order.into_iter().for_each(|n| restart(&mut cluster, n, CURRENT));
+    cluster.wait_wire_version(3);
+    cluster.ask(CURRENT, order[0], "versions limit 2");
+    cluster.wait_wire_version(2);
+    order.into_iter().rev().for_each(|n| restart(&mut cluster, n, old));
+
+    // Only a sole seed founds anew, which gives its list another stamp.
+    assert!(seeds == 1 || stored_seeds(&cluster) == stored, "a build has changed the stored seeds");
+    let (turns, runs) = (cluster.turns(), cluster.runs());
+    assert!(turns.is_sorted_by(|a, b| a.0 < b.0), "two programs worked at once: {turns:?}");
+    assert!(runs.is_sorted_by(|a, b| a < b), "a time ran twice as the same attempt: {runs:?}");
+}
+
 /// `version` is the newest wire version of the release that `variable` names.
 fn there_and_back(variable: &str, version: u64, transport: &'static str) {
     let Some(old) = &released(variable) else { return };
     let has_clients = version > 1;
-    let mut cluster = Cluster::start(old, transport, has_clients);
+    let mut cluster = Cluster::start(old, transport, has_clients, 3);
     let id = cluster.view(0)["cluster_id"].clone();
     cluster.wait_wire_version(version);
     let progress = has_clients.then(|| cluster.run_schedule(old, 0));
@@ -78,17 +129,25 @@ fn there_and_back(variable: &str, version: u64, transport: &'static str) {
 
 struct Cluster {
     members: Vec<Member>,
-    seeds: [String; 3],
+    addrs: [String; 3],
+    /// So many of the first hosts are seeds.
+    seeds: usize,
     transport: &'static str,
     stores_seeds: bool,
     dir: tempfile::TempDir,
 }
 
 impl Cluster {
-    fn start(program: &str, transport: &'static str, stores_seeds: bool) -> Self {
-        let seeds = [free_addr(), free_addr(), free_addr()];
-        let mut cluster =
-            Self { members: Vec::new(), seeds, transport, stores_seeds, dir: tempfile::tempdir().unwrap() };
+    fn start(program: &str, transport: &'static str, stores_seeds: bool, seeds: usize) -> Self {
+        let addrs = [free_addr(), free_addr(), free_addr()];
+        let mut cluster = Self {
+            members: Vec::new(),
+            addrs,
+            seeds,
+            transport,
+            stores_seeds,
+            dir: tempfile::tempdir().unwrap(),
+        };
         cluster.members = (0..3).map(|n| cluster.spawn(n, program)).collect();
         cluster.members.iter().for_each(|member| wait_ready(member, 3));
         cluster
@@ -97,12 +156,21 @@ impl Cluster {
     fn spawn(&self, n: usize, program: &str) -> Member {
         let name = format!("m{n}");
         let mut lead = build(program, &["lead", "job", "--name", &name, "--member-timeout", "3s", "--json"]);
-        lead.args(["--bind", &self.seeds[n], "--join", &self.seeds.join(","), "--http", "127.0.0.1:0"]);
+        lead.args([
+            "--bind",
+            &self.addrs[n],
+            "--join",
+            &self.addrs[..self.seeds].join(","),
+            "--http",
+            "127.0.0.1:0",
+        ]);
         // Each build opens the files that the other one left.
         lead.arg("--token-file").arg(self.dir.path().join(format!("{name}.token")));
         lead.arg("--history-file").arg(self.dir.path().join(format!("{name}.history")));
         if self.stores_seeds {
             lead.arg("--state-dir").arg(self.dir.path().join(format!("{name}.state")));
+            // A release does not know the variable, and would refuse the flag.
+            lead.env("GMS_DURABLE_SCHEDULES", "true");
         }
         lead.args(self.transport.split(' ')).args(["--log", "error", "--", "sh", "-c", JOB]);
         lead.current_dir(V0_1_1).env("WHO", n.to_string()).env("OUT", self.dir.path().join("out"));
@@ -133,6 +201,32 @@ impl Cluster {
         let job = || self.members[0].http("GET /v1/roles/report", "").1;
         until("a job without an owner", job, |job| job["owner"].is_null() && job["job"].is_object());
         self.progress()
+    }
+
+    fn offer_schedule(&self, n: usize, program: &str) -> Guard {
+        let mut lead = build(program, &["lead", "tick", "--schedule", "@every 1s", "--log", "error", "--at"]);
+        lead.arg(&self.members[n].http).args([
+            "--",
+            "sh",
+            "-c",
+            "echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs",
+        ]);
+        Guard(lead.current_dir(self.dir.path()).spawn().unwrap())
+    }
+
+    /// Waits until the service has worked, and the schedule of [`Self::offer_schedule`] has run.
+    fn wait_for_work(&self) {
+        let sizes =
+            || ["out", "runs"].map(|file| self.dir.path().join(file).metadata().map_or(0, |it| it.len()));
+        let before = sizes();
+        until("work on both jobs", sizes, |now| now[0] > before[0] && now[1] > before[1]);
+        let has_all = |job: &Value| job["candidates"].as_array().is_some_and(|all| all.len() == 3);
+        until("three candidates", || self.members[0].http("GET /v1/roles/tick", "").1, has_all);
+    }
+
+    /// The time and the attempt of each of those runs.
+    fn runs(&self) -> Vec<String> {
+        std::fs::read_to_string(self.dir.path().join("runs")).unwrap().lines().map(Into::into).collect()
     }
 
     fn continue_schedule(&self, program: &str, before: &Value) -> Value {
