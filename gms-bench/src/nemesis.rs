@@ -5,7 +5,8 @@
 //! cluster, inflicts its faults, lets some of them last, heals them, and waits until the cluster is whole again. Who worked when
 //! follows from the programs' lines alone, and what was promised follows from the faults alone. T is the member timeout.
 //!
-//! With `--clients`, the hosts run `gms run`, and the clients of each round's [`Workload`] do the work.
+//! With `--clients`, the hosts run `gms run`, and the clients of each round's [`Workload`] do the work. With `--durable-schedules`,
+//! [`outages`] plays other rounds on three hosts.
 
 mod clients;
 mod conditions;
@@ -14,6 +15,7 @@ mod hosts;
 mod inflict;
 mod judge;
 mod ledger;
+mod outages;
 mod plan;
 mod play;
 pub(crate) mod relay;
@@ -36,6 +38,7 @@ pub use play::Nemesis;
 pub use report::{Check, Report};
 pub use workload::{Claim, Route, Worker, Workload};
 
+use self::outages::Outages;
 use crate::args::{check_timeout, duration, program};
 use crate::failure::Failure;
 use crate::interrupt::Interrupt;
@@ -78,6 +81,7 @@ const EXAMPLES: &str = "Examples:
   gms-bench nemesis --for 1h --transport quic
   gms-bench nemesis --for 1h --clients
   gms-bench nemesis --for 1h --schedule
+  gms-bench nemesis --for 1h --durable-schedules 100 --member-timeout 5s
   gms-bench nemesis --gms old/gms --seed 7 --first-round 12 --for 1s
 
 Five hosts in network namespaces run gms lead. That needs root, ip, nft, socat and libfaketime.
@@ -114,6 +118,11 @@ pub(crate) struct NemesisArgs {
     /// Run the job every 2 s, and account for each scheduled time. All clients are then gms lead --at
     #[arg(long)]
     schedule: bool,
+    /// Run this many durable schedules on three hosts, under restarts, power cuts, full and lost disks, wrong clocks and
+    /// different timing flags. Also needs e2fsprogs and loop devices
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["clients", "schedule"])]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
+    durable_schedules: Option<u16>,
     /// What carries the messages; here UDP has a key and QUIC has certificates
     #[arg(long, value_enum, default_value = "udp", hide_possible_values = true, value_name = "udp|quic")]
     transport: Carrier,
@@ -136,7 +145,7 @@ pub fn obstacle() -> Option<String> {
 /// `gms-bench nemesis`
 pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
     check_timeout(args.member_timeout)?;
-    if let Some(why) = obstacle() {
+    if let Some(why) = obstacle().or_else(|| args.durable_schedules.and_then(|_| outages::obstacle())) {
         return Err(Failure::Usage(format!("the nemesis can't run here: {why}")));
     }
     let options = Options {
@@ -151,13 +160,11 @@ pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
         shows_progress: true,
     };
     let interrupt = Interrupt::on_signals()?;
-    let workers = Workers::build(if args.clients && !args.schedule { &args.languages } else { &[] })?;
-    workers.left_out.lines().for_each(tell);
-    let mut nemesis = Nemesis::start(&options, interrupt)?;
-    nemesis.admit(&workers)?;
     // A run that breaks off still reports what it has seen.
-    let ended = play_rounds(&mut nemesis, options.seed, args, &workers.languages);
-    let report = nemesis.finish();
+    let (report, ended) = match args.durable_schedules {
+        Some(jobs) => play_outages(&options, args, jobs, interrupt)?,
+        None => play_rounds(&options, args, interrupt)?,
+    };
     print(&report.to_string())?;
     ended?;
     if report.findings().is_empty() {
@@ -169,24 +176,54 @@ pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
     )))
 }
 
-fn play_rounds(
-    nemesis: &mut Nemesis,
-    seed: u64,
-    args: &NemesisArgs,
-    languages: &[Language],
-) -> Result<(), Failure> {
-    let began = now();
-    let draw = if args.clients { plan::draw_with_clients } else { plan::draw };
-    for number in u64::from(args.first_round).. {
+/// The report, and whether the run came to its end.
+type Played = (Report, Result<(), Failure>);
+
+fn play_rounds(options: &Options, args: &NemesisArgs, interrupt: Interrupt) -> Result<Played, Failure> {
+    let workers = Workers::build(if args.clients && !args.schedule { &args.languages } else { &[] })?;
+    workers.left_out.lines().for_each(tell);
+    let mut nemesis = Nemesis::start(options, interrupt)?;
+    nemesis.admit(&workers)?;
+    let (seed, draw) = (options.seed, if args.clients { plan::draw_with_clients } else { plan::draw });
+    let ended = each_round(args, |number, progress| {
         let mut round = draw(seed, number);
         round.workload = round.workload.map(|drawn| if args.schedule { drawn.scheduled() } else { drawn });
         let mut rng = Rng::with_seed(seed.rotate_left(32) ^ number);
-        round.workload = round.workload.map(|drawn| drawn.in_languages(languages, &mut rng));
+        round.workload = round.workload.map(|drawn| drawn.in_languages(&workers.languages, &mut rng));
         nemesis.play(&round)?;
-        let spent = Duration::from_nanos(now() - began);
-        let [done, all] = [Duration::from_secs(spent.as_secs()), args.time].map(humantime::format_duration);
-        nemesis.note(&format!("{done} of {all}, findings: {}", nemesis.report().findings().len()));
-        if spent >= args.time {
+        nemesis.note(&format!("{}, findings: {}", progress(), nemesis.report().findings().len()));
+        Ok(())
+    });
+    Ok((nemesis.finish(), ended))
+}
+
+fn play_outages(
+    options: &Options,
+    args: &NemesisArgs,
+    jobs: u16,
+    interrupt: Interrupt,
+) -> Result<Played, Failure> {
+    let mut outages = Outages::start(options, jobs, interrupt)?;
+    let ended = each_round(args, |number, progress| {
+        outages.play(options.seed, number).inspect(|()| outages.note_progress(&progress()))
+    });
+    Ok((outages.finish(ended.is_err()), ended))
+}
+
+/// Plays rounds until the time is up. `play` gets a round's number, and a function that says how much time has passed.
+fn each_round(
+    args: &NemesisArgs,
+    mut play: impl FnMut(u64, &dyn Fn() -> String) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let began = now();
+    let spent = || Duration::from_nanos(now() - began);
+    let progress = || {
+        let [done, all] = [Duration::from_secs(spent().as_secs()), args.time].map(humantime::format_duration);
+        format!("{done} of {all}")
+    };
+    for number in u64::from(args.first_round).. {
+        play(number, &progress)?;
+        if spent() >= args.time {
             break;
         }
     }

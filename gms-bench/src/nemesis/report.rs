@@ -37,6 +37,8 @@ pub enum Check {
     Clients,
     /// Each scheduled time has one result, and runs again only as a higher attempt.
     Schedule,
+    /// After an outage, each job runs its newest due time.
+    CatchUp,
     /// A member's memory levels off.
     Memory,
     /// A member's number of descriptors levels off.
@@ -67,6 +69,8 @@ pub struct Report {
     pub(super) title: String,
     pub(super) has_clients: bool,
     pub(super) has_schedule: bool,
+    /// Whether it is a run of outages, which has checks of its own.
+    pub(super) has_calendar: bool,
     /// The round that is being played.
     pub(super) round: u64,
     /// How often each kind of thing was done.
@@ -106,6 +110,8 @@ impl Report {
 
     const fn applies(&self, check: Check) -> bool {
         match check {
+            Check::CatchUp => self.has_calendar,
+            _ if self.has_calendar => matches!(check, Check::Whole | Check::Schedule),
             Check::Clients => self.has_clients,
             Check::Schedule => self.has_schedule,
             Check::Whole | Check::Memory | Check::Descriptors => true,
@@ -153,6 +159,9 @@ impl Check {
             Self::Whole => ("The cluster becomes whole again".into(), String::new()),
             Self::Clients => ("Every client lives on, and gets a turn after healing".into(), String::new()),
             Self::Schedule => ("Every scheduled time is accounted for".into(), String::new()),
+            Self::CatchUp => {
+                ("The newest due time runs after each outage".into(), format!("; longest wait {worst:.2} T"))
+            }
             Self::Memory => ("Memory levels off".into(), format!("; largest growth {worst:.0} KiB")),
             Self::Descriptors => ("Descriptors level off".into(), format!("; largest growth {worst:.0}")),
         }
@@ -175,7 +184,9 @@ impl fmt::Display for Report {
                 "one write after each freeze of a program that holds its turn itself, if it had asked before";
             writeln!(f, "  {excused} excused: {why}")?;
         }
-        writeln!(f, "  a store that checks tokens refused {refused} of {} late writes", excused + wrong)?;
+        if !self.has_calendar {
+            writeln!(f, "  a store that checks tokens refused {refused} of {} late writes", excused + wrong)?;
+        }
         for check in Check::iter().filter(|check| self.applies(*check)) {
             let Tally { held, worst, broken, exempt } = self.tallies.get(&check).cloned().unwrap_or_default();
             let (title, worst) = check.describe(worst, if self.has_clients { CLIENTS } else { 0 });

@@ -1,14 +1,22 @@
 //! Shifts the wall clock of one process and its children with libfaketime. The machine's clock and all other clocks stay as they are.
 
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// The variables that shift it. The dynamic loader fills in `$LIB`.
 pub(super) fn shifted_by(seconds: f64) -> Vec<String> {
-    vec![
-        "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1".into(),
-        "FAKETIME_DONT_FAKE_MONOTONIC=1".into(),
-        format!("FAKETIME={seconds:+.3}"),
-    ]
+    preloaded(&[format!("FAKETIME={seconds:+.3}")])
+}
+
+/// The variables that shift it by the seconds in a file, which is read again every second.
+pub(super) fn set_by(file: &Path) -> Vec<String> {
+    preloaded(&[format!("FAKETIME_TIMESTAMP_FILE={}", file.display()), "FAKETIME_CACHE_DURATION=1".into()])
+}
+
+fn preloaded(settings: &[String]) -> Vec<String> {
+    let library =
+        ["LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1".into(), "FAKETIME_DONT_FAKE_MONOTONIC=1".into()];
+    [&library, settings].concat()
 }
 
 /// Removes the shared memory that the library leaves behind when a process is killed.

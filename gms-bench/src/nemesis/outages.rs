@@ -1,0 +1,197 @@
+//! `gms-bench nemesis --durable-schedules`: outages of a whole site, against schedules that must survive them.
+//!
+//! Three seeds have a disk and a wall clock each, and every job has `gms lead --at` on two of them. A round sets its hardships,
+//! goes through one outage, and waits until every job has caught up. The [`Calendar`] says what should have run.
+
+mod calendar;
+mod disk;
+mod plan;
+mod site;
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use self::calendar::{Calendar, Span};
+use self::plan::{Outage, Round};
+use self::site::{ALL, Site};
+use super::Options;
+use super::report::{Check, Report, Verdict};
+use super::stalls::Stalls;
+use crate::cluster::nanos;
+use crate::failure::Failure;
+use crate::interrupt::Interrupt;
+use crate::job::name;
+use crate::line::now;
+
+pub(super) use disk::obstacle;
+
+/// Jobs catch up within so many T: a founding and a takeover by a client take 10, and a round may set the timeout to 1.5 T.
+const CATCHING_UP: u32 = 20;
+/// Each job adds so much to that limit, because its processes have to start.
+const START_OF_A_JOB: Duration = Duration::from_millis(200);
+const TICK: Duration = Duration::from_millis(200);
+
+/// A running site and its judge. Dropping it ends all processes.
+#[derive(Debug)]
+pub(super) struct Outages {
+    site: Site,
+    calendar: Calendar,
+    report: Report,
+    stalls: Stalls,
+    t: Duration,
+    limit: Duration,
+    noted_findings: usize,
+}
+
+impl Outages {
+    /// Starts the site with so many jobs, and waits until each has an owner.
+    pub(super) fn start(options: &Options, jobs: u16, interrupt: Interrupt) -> Result<Self, Failure> {
+        let t = options.member_timeout;
+        let mut report = Report::default();
+        report.has_calendar = true;
+        let (seed, transport) = (options.seed, options.transport.text());
+        report.title = format!("Seed {seed}, {transport}, T = {t:?}, {jobs} durable schedules");
+        let site = Site::new(options, jobs.into(), interrupt)?;
+        site.note(&format!("{}, in {}", report.title, site.cluster.folder.path().display()));
+        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let calendar = Calendar::new(jobs.into(), nanos(wall).saturating_sub(now()), nanos(t * 3));
+        let limit = t * CATCHING_UP + START_OF_A_JOB * jobs.into() + calendar::LONGEST_RUN;
+        let mut this = Self { site, calendar, report, stalls: Stalls::watch()?, t, limit, noted_findings: 0 };
+        this.until_whole()?;
+        // A new schedule begins 1.25 T after it got its owner.
+        this.wait(2.0)?;
+        this.calendar.begin(now());
+        Ok(this)
+    }
+
+    /// Plays the round with this number.
+    pub(super) fn play(&mut self, seed: u64, number: u64) -> Result<(), Failure> {
+        let round = plan::draw(seed, number);
+        self.report.round = number;
+        self.site.note(&format!("round {number}: {round:?}"));
+        round.kinds().iter().for_each(|kind| self.report.count(kind));
+        self.set_hardships(&round)?;
+
+        let start = now();
+        self.inflict(&round)?;
+        self.catch_up("the outage")?;
+        self.site.heal()?;
+        self.until_whole()?;
+        self.calendar.add_outage(Span { round: number, time: start..now() });
+        // A host that has lost its directory is to have a new one before the next outage.
+        self.wait(2.0)
+    }
+
+    /// Ends the run, and accounts for every scheduled time.
+    pub(super) fn finish(mut self, has_broken_off: bool) -> Report {
+        let end = now();
+        if !has_broken_off && self.catch_up("the last round").and_then(|()| self.wait(1.0)).is_ok() {
+            self.site.logs().lines().for_each(|line| _ = self.calendar.add_logged(line));
+            self.calendar.judge(end, &mut self.report);
+        }
+        self.note_findings();
+        self.report.writes = self.calendar.writes;
+        self.report.stalled = self.stalls.so_far().iter().map(|stall| stall.end - stall.start).sum();
+        self.report
+    }
+
+    pub(super) fn note_progress(&self, progress: &str) {
+        self.site.note(&format!("{progress}, findings: {}", self.report.findings().len()));
+    }
+
+    /// Hardships alone are no outage, so the calendar excuses nothing for them.
+    fn set_hardships(&mut self, round: &Round) -> Result<(), Failure> {
+        round.full_disks.iter().try_for_each(|place| self.site.fill_disk(*place))?;
+        if let Some((place, hours)) = round.wrong_clock {
+            self.site.set_clock(place, hours)?;
+        }
+        self.wait(round.pause)
+    }
+
+    fn inflict(&mut self, round: &Round) -> Result<(), Failure> {
+        match round.outage {
+            Outage::Restart => self.site.stop_all()?,
+            Outage::Kill(ref places) => places.iter().for_each(|place| self.site.kill(*place)),
+            Outage::PowerCut(ref places) => self.site.cut_power(places)?,
+            Outage::Cuts(first, second) => {
+                self.site.cut_off(Some(first))?;
+                self.wait(round.length)?;
+                self.site.cut_off(Some(second))?;
+            }
+        }
+        round.lost_directory.iter().try_for_each(|place| self.site.lose_directory(*place))?;
+        self.wait(round.length)?;
+        self.site.cut_off(None)?;
+        self.site.set_timing(round.timing);
+        ALL.into_iter()
+            .filter(|place| Some(*place) != round.stays_down)
+            .for_each(|place| self.site.boot(place));
+        if round.timing.iter().any(Option::is_some) {
+            // A cluster refuses a member with another timeout, until that is started without one.
+            self.wait(4.0)?;
+            self.site.set_timing([None; 3]);
+        }
+        // The limit counts from when the processes are started.
+        self.wait(0.0)
+    }
+
+    /// Waits until every job has run the newest time that is due now.
+    fn catch_up(&mut self, after: &str) -> Result<(), Failure> {
+        let since = now();
+        while self.calendar.behind(since).next().is_some() && now() < since + nanos(self.limit) {
+            self.tick()?;
+        }
+        let waited = (now() - since) as f64 / nanos(self.t) as f64;
+        let late: Vec<String> = self.calendar.behind(since).collect();
+        let verdict = late.first().map_or(Verdict::Held(waited), |first| {
+            let (jobs, limit) = (late.len(), self.limit);
+            Verdict::Broken(format!("{jobs} jobs were behind {limit:?} after {after}, such as {first}"))
+        });
+        self.report.add(Check::CatchUp, verdict);
+        self.site.note(&format!("  {} jobs behind after {waited:.1} T", late.len()));
+        Ok(())
+    }
+
+    fn until_whole(&mut self) -> Result<(), Failure> {
+        let deadline = now() + nanos(self.limit * 2);
+        loop {
+            self.wait(0.5)?;
+            let Some(place) = ALL.into_iter().find(|place| !self.site.is_whole_at(*place)) else {
+                self.report.add(Check::Whole, Verdict::Held(0.0));
+                return Ok(());
+            };
+            if now() > deadline {
+                let complaint = format!("{} misses a member, a candidate or an owner", name(place));
+                self.report.add(Check::Whole, Verdict::Broken(complaint.clone()));
+                return Err(self.site.cluster.give_up(&complaint));
+            }
+        }
+    }
+
+    /// Lets so many T pass.
+    fn wait(&mut self, timeouts: f64) -> Result<(), Failure> {
+        let deadline = now() + nanos(self.t.mul_f64(timeouts));
+        self.tick()?;
+        while now() < deadline {
+            self.tick()?;
+        }
+        Ok(())
+    }
+
+    fn tick(&mut self) -> Result<(), Failure> {
+        self.site.cluster.interrupt.check()?;
+        self.site.revive(&mut self.report)?;
+        std::thread::sleep(TICK);
+        self.site.cluster.folder.read_lines(|line| self.calendar.add_line(line, &mut self.report))?;
+        self.note_findings();
+        Ok(())
+    }
+
+    fn note_findings(&mut self) {
+        while let Some(finding) = self.report.findings().get(self.noted_findings) {
+            self.site.note(&format!("FOUND in {finding}"));
+            self.noted_findings += 1;
+            self.site.cluster.folder.keep();
+            self.report.kept = Some(self.site.cluster.folder.path().into());
+        }
+    }
+}
