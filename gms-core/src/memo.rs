@@ -39,7 +39,8 @@ pub(crate) struct Schedules {
     token: Token,
     /// The ballot in which the member voted for that view, unless it installed it.
     vote: Option<Ballot>,
-    seeds: SeedsTag,
+    /// `None` for a sole seed, whose name changes with its address.
+    seeds: Option<SeedsTag>,
     /// The seat whose votes it has all of.
     seat: Option<SeedName>,
     /// A disk may lack the last votes.
@@ -105,9 +106,9 @@ impl Memo {
     /// Takes it that a cluster has gone on without writing here.
     #[cfg(feature = "runtime")]
     pub(crate) fn distrust(&mut self) {
-        self.schedules
-            .iter_mut()
-            .for_each(|schedules| (schedules.seeds, schedules.is_durable) = (SeedsTag::default(), false));
+        self.schedules.iter_mut().for_each(|schedules| {
+            (schedules.seeds, schedules.is_durable) = (Some(SeedsTag::default()), false)
+        });
     }
 
     /// Whether a disk that has `stored` needs this one.
@@ -139,7 +140,7 @@ impl Schedules {
         Self {
             token: view.token(),
             vote,
-            seeds: base.seeds().tag(),
+            seeds: seeds_of(base),
             seat: me.seat.clone().filter(|_| base.is_holder(&me.id)),
             is_from_disk: false,
             // The vote may have lost.
@@ -160,10 +161,14 @@ impl Schedules {
     //= docs/protocol.md#sc-8
     pub(crate) fn is_intact(&self, holder: &Member, view: &View, trusts_disks: bool) -> bool {
         self.seat.is_some()
-            && self.seat == holder.seat
-            && self.seeds == view.seeds().tag()
+            && self.seeds == seeds_of(view)
+            && (self.seeds.is_none() || self.seat == holder.seat)
             && (trusts_disks || !self.is_from_disk)
     }
+}
+
+fn seeds_of(view: &View) -> Option<SeedsTag> {
+    (view.seats() > 1).then(|| view.seeds().tag())
 }
 
 /// The memo with which an incarnation began, and how much of it still holds.

@@ -38,7 +38,7 @@ pub(super) struct Claim {
     /// Whether it died or fell silent.
     pub(super) is_lost: bool,
     /// What held it up and the revision of its schedule's progress, when it was last told.
-    pub(super) wait_status: (Option<ClaimError>, Option<Token>),
+    pub(super) wait_status: (Option<ClaimError>, Option<(Token, bool)>),
     /// Its entry among the timers.
     pub(super) timer: Timestamp,
 }
@@ -105,7 +105,7 @@ impl Claim {
 
     /// Returns whether the wait status has changed.
     pub(super) fn refresh_wait_status(&mut self, node: &Node) -> bool {
-        let new = (holdup(node, &self.request), self.progress(node).map(|progress| progress.revision));
+        let new = (holdup(node, &self.request), self.progress(node).map(|it| (it.revision, it.has_orders)));
         std::mem::replace(&mut self.wait_status, new) != self.wait_status
     }
 

@@ -91,7 +91,8 @@ pub enum Order {
     Run,
     /// No scheduled run starts until the job is resumed.
     Pause,
-    /// Ends a pause, and leaves its times out. It also mends a progress that lies in the future.
+    /// Ends a pause, and leaves its times out. Without a pause, it takes back a progress that lies in the
+    /// future, so those times run again.
     Resume,
     /// The last failure and the gap need no attention any more.
     Acknowledge,

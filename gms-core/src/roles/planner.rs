@@ -104,11 +104,16 @@ impl Planner {
         if progress.version > self.progress.version {
             (self.progress, self.proposed, self.has_started) = (*progress, None, false);
         } else if progress.version == self.progress.version
-            && progress.revision >= self.progress.revision
+            // A lower wire version drops the orders, and their revision with them.
+            && (progress.revision >= self.progress.revision || progress.has_orders != self.progress.has_orders)
             && *progress != self.progress
         {
             // An order changes the plan, but not a result that is on its way.
             (self.progress, self.proposed) = (*progress, self.proposed.filter(|_| self.has_started));
+            if let Some(Action::Retry(retry)) = self.proposed.filter(|_| !progress.has_orders) {
+                self.proposed = Some(Action::End(retry.outcome));
+            }
+            self.proposed.take_if(|action| *action == Action::Stop && !progress.has_orders);
         }
         if let Some(run) = self.progress.running.filter(|run| run.turn == self.turn) {
             if !std::mem::replace(&mut self.has_started, true) {

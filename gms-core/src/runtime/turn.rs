@@ -1,6 +1,7 @@
 //! The guard that an application holds while it owns a role.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::engine::ClaimCall;
@@ -25,6 +26,8 @@ pub struct Turn {
     _guard: Option<Guard>,
     ticket: Arc<Ticket>,
     grant: Grant,
+    /// The newest revision that `progress` has returned.
+    shown: AtomicU64,
 }
 
 impl Turn {
@@ -37,7 +40,7 @@ impl Turn {
             let is_over = Box::new(move || channel.has_changed().is_err());
             guard = Some(ticket.shared.kill_timer.guard(grant.lease.name?, is_over)?);
         }
-        Some(Self { _guard: guard, ticket: Arc::clone(ticket), grant })
+        Some(Self { _guard: guard, ticket: Arc::clone(ticket), grant, shown: AtomicU64::new(0) })
     }
 
     /// Returns the name of the role. A shard's name ends with its number, as in `tenants/7`.
@@ -75,6 +78,7 @@ impl Turn {
     /// [`Planner`](crate::roles::Planner). Returns `None` without a schedule, or once the turn has ended.
     pub fn progress(&self) -> Option<Progress> {
         let progress = self.grant.news.borrow().progress;
+        self.shown.fetch_max(progress?.revision.0, Ordering::Relaxed);
         progress.filter(|_| self.is_valid())
     }
 
@@ -82,8 +86,8 @@ impl Turn {
     /// is cancel safe.
     pub async fn progress_changed(&self, seen: Token) {
         // A caller that knows only versions must not wake again and again for one order.
-        let seen = self.progress().filter(|it| it.version == seen).map_or(seen, |it| it.revision);
-        self.ended_or(|news| news.progress.is_some_and(|it| it.revision > seen)).await;
+        let shown = seen.max(Token(self.shown.load(Ordering::Relaxed)));
+        self.ended_or(|news| news.progress.is_some_and(|it| it.version > seen || it.revision > shown)).await;
     }
 
     /// Returns the time by which schedules are due, in milliseconds since 1970: the latest that the wall clocks of

@@ -190,16 +190,19 @@ impl Progress {
         // A young schedule begins a little in the future on purpose. No cluster's R comes near this.
         let is_ahead = self.from_ms > now_ms.saturating_add(30 * 60 * 1_000)
             || self.through_ms() > now_ms.max(self.from_ms);
-        if self.paused_ms.take().is_none() && !is_ahead {
-            return;
-        }
+        // The end of a pause never goes back, because this clock may be the wrong one.
+        let goes_back = match self.paused_ms.take() {
+            Some(_) => false,
+            None if is_ahead => true,
+            None => return,
+        };
         // An owner takes each version with a run of its turn for a new attempt.
         let is_working = self.running.is_some_and(|run| Some(run.turn) == turn);
-        if is_ahead && !is_working {
+        if goes_back && !is_working {
             self.give_up_run();
         }
-        self.next_ms.take_if(|_| is_ahead);
-        self.begin_at(if is_ahead { now_ms } else { now_ms.max(self.from_ms) });
+        self.next_ms.take_if(|_| goes_back);
+        self.begin_at(if goes_back { now_ms } else { now_ms.max(self.from_ms).max(self.through_ms()) });
         if !is_working {
             self.version = version;
         }

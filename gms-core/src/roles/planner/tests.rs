@@ -140,6 +140,8 @@ fn resuming_mends_a_progress_that_lies_in_the_future() {
     order(&mut progress, Order::Resume, 5);
     assert_eq!(progress, fresh());
     ran(&mut planner, &mut progress, 9_000, Outcome::Exited(0));
+    [Order::Pause, Order::Resume].into_iter().for_each(|each| order(&mut progress, each, 25));
+    assert_eq!(progress.through_ms(), 9_000, "the end of a pause repeats nothing");
     order(&mut progress, Order::Resume, 25);
     assert_eq!(ran(&mut planner, &mut progress, 30, Outcome::Exited(0)), (30, 1));
 }
@@ -178,4 +180,18 @@ fn notices_stay_until_delivered_and_a_full_queue_loses_no_count() {
     planner.wind_down();
     assert_eq!(agreed(&mut planner, &mut progress, 81), Step::Done);
     assert_eq!(progress.notices.map(|it| it.map(|it| it.number)), [Some(3), Some(6), None, None]);
+}
+
+#[test]
+fn a_lower_wire_version_ends_pauses_and_retries() {
+    let lowered = |it: Progress| Progress { has_orders: false, paused_ms: None, ..it.renewed(it.version) };
+    let (mut planner, mut progress) = (Planner::new(Token(1), 3).retries(1, Duration::ZERO), fresh());
+    assert_eq!(agreed(&mut planner, &mut progress, 20), run(20, 1, 1, 0));
+    order(&mut progress, Order::Pause, 21);
+    planner.finish(Outcome::TimedOut);
+    assert!(matches!(
+        planner.step(&progress, 21, tens),
+        Step::Propose(Entry { action: Action::Retry(_), .. })
+    ));
+    assert_eq!(ran(&mut planner, &mut lowered(progress), 30, Outcome::Exited(0)), (30, 1));
 }
