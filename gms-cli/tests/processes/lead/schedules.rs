@@ -135,26 +135,31 @@ fn a_hanging_run_times_out() {
 
 #[test]
 fn the_readmes_backup_runs_each_time_once() {
-    if !Path::new("/usr/share/zoneinfo/Europe/Berlin").exists() {
-        return say("skipped the README's backup, because tzdata is missing");
-    }
     let blocks = include_str!("../../../../README.md").split("```sh\n").skip(1);
     let example = blocks
         .filter_map(|block| block.split("```").next())
-        .find(|block| block.contains("gms lead"))
+        .find(|block| block.contains("gms cron"))
         .unwrap();
-    let (keygen, lead) = example.trim().split_once('\n').unwrap();
     let (host, seeds) = (Host::start(), [free_addr(), free_addr(), free_addr()]);
-    let changes = [("0 3 * * *", "@every 1s"), ("10.0.0.1,10.0.0.2,10.0.0.3", &seeds.join(","))];
-    let lead = changes.iter().fold(lead.to_owned(), |lead, (old, new)| {
-        assert!(lead.contains(old), "{lead}");
-        lead.replace(old, new)
+    let changes = [
+        ("0 3 * * * /opt/backup.sh", "@every 1s ./backup.sh"),
+        ("10.0.0.1,10.0.0.2,10.0.0.3", &seeds.join(",")),
+        ("--state-dir state", "--keep-env --state-dir state-NAME"),
+    ];
+    let example = changes.iter().fold(example.to_owned(), |example, (old, new)| {
+        assert!(example.contains(old), "{example}");
+        example.replace(old, new)
     });
-    let script = "#!/bin/sh\necho $GMS_NAME >> owner; echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs";
-    host.expect(&format!("{keygen} && echo '{script}' > backup.sh && chmod +x backup.sh"), 0, "");
+    let (setup, cron) = example.trim().rsplit_once('\n').unwrap();
+    let script = "#!/bin/sh\necho $HOST >> owner; echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs";
+    let setup = setup.replace('\n', " && ").replace("printf '%s\\n'", "printf '%s\\n' HOME=$PWD");
+    host.expect(&format!("{setup} && echo '{script}' > backup.sh && chmod +x backup.sh"), 0, "");
     let settings = "GMS_HTTP=off GMS_MEMBER_TIMEOUT=1s GMS_LOG_FORMAT=json";
     let hosts =
-        [0, 1, 2].map(|n| host.spawn(&format!("env {settings} GMS_NAME={n} GMS_BIND={} {lead}", seeds[n])));
+        [0, 1, 2].map(|n| {
+            let cron = cron.replace("NAME", &n.to_string());
+            host.spawn(&format!("env {settings} HOST={n} GMS_NAME={n} GMS_BIND={} {cron}", seeds[n]))
+        });
     let finished = second(journal(&host, "finished")["scheduled_at"].as_str().unwrap());
     signal(&hosts[host.read("owner").lines().last().unwrap().parse::<usize>().unwrap()], Signal::KILL);
     let before = runs(&host, 1).len();
