@@ -315,6 +315,8 @@ impl Clients {
         let is_known = node.view().is_some_and(|view| entry.after <= view.token());
         if is_known && claim.leases.get(role).is_some_and(|lease| lease.token == entry.turn) {
             node.turns_mut().propose(role, entry);
+        } else if let Some(view) = node.view().filter(|_| is_known).cloned() {
+            node.turns_mut().propose_late(&view, role, entry);
         }
         claim.state(now, node)
     }

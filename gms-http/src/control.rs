@@ -147,7 +147,7 @@ pub async fn hand_over(gms: &Gms, runs_max: Duration) {
     let runs_any = |view: &Option<Arc<View>>| {
         let Some(view) = view else { return false };
         let mut own = view.roles().iter().filter(|role| role.member() == Some(me));
-        own.any(|role| view.role_mark(&role.name).is_some_and(|mark| mark.progress.is_some()))
+        own.any(|role| view.role_mark(&role.name).and_then(|mark| mark.progress?.running).is_some())
     };
     let mut views = gms.watch_view();
     let is_owner = owns_any(&views.borrow());
@@ -156,8 +156,11 @@ pub async fn hand_over(gms: &Gms, runs_max: Duration) {
         let handed_over = async {
             // If work takes longer, it ends with the member.
             let _ = timeout(HANDOVER_MAX, views.wait_for(|view| !owns_any(view))).await;
-            // The owner of a schedule gives it up as soon as its run has ended.
-            let _ = timeout(runs_max, views.wait_for(|view| !runs_any(view))).await;
+            if runs_any(&views.borrow()) {
+                let _ = timeout(runs_max, views.wait_for(|view| !runs_any(view))).await;
+                // Its owner may have a notice to send.
+                let _ = timeout(HANDOVER_MAX, views.wait_for(|view| !owns_any(view))).await;
+            }
         };
         tokio::select! {
             () = handed_over => {}

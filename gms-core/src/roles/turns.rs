@@ -326,6 +326,14 @@ impl Turns {
         }
     }
 
+    /// Takes the result of a turn that this member does not hold. Its client has lost its claim, or its member.
+    //= docs/protocol.md#sc-2
+    pub(crate) fn propose_late(&mut self, view: &View, role: &str, entry: Entry) {
+        if is_awaited(view, role, &entry) && self.held(role).is_none_or(|(turn, _)| turn != entry.turn) {
+            self.update(role).entry = Some(entry);
+        }
+    }
+
     /// Says why a turn is given up, if the proposer can't see that.
     pub(crate) fn blame(&mut self, role: &str, turn: Token, cause: Option<Cause>) {
         if let Some(cause) = cause {

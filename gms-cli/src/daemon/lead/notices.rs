@@ -160,7 +160,9 @@ impl Drop for Group {
         if !self.has_ended {
             let _ = kill_process_group(group, Signal::KILL);
         }
-        tokio::spawn(async move {
+        // At the end of the process there is no runtime.
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+        runtime.spawn(async move {
             while let Ok(reaped) = waitpgid(group, WaitOptions::NOHANG) {
                 if reaped.is_none() {
                     sleep(FIRST_PAUSE).await;

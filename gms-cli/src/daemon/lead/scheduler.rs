@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use gms_core::Token;
 use gms_core::roles::{Action, Outcome, Planner, Progress, Run, Step};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Job;
 use super::attempt::{self, Attempt, End};
@@ -56,16 +56,13 @@ impl<'a> Scheduler<'a> {
             if winds_down {
                 shift.planner.wind_down();
             }
-            let Some(progress) = turn.progress() else {
-                // With durable schedules, it is missing until a majority has stored it.
-                tokio::select! {
-                    biased;
-                    () = turn.ended() => return Ok(shift.next),
-                    () = job.must_stop() => return Ok(shift.next),
-                    () = turn.progress_changed(Token(0)) => continue,
-                }
-            };
+            let Some(progress) = progress_of(turn, job).await else { return Ok(shift.next) };
             self.note(&progress);
+            if job.condition.unconfirmed().take_if(|entry| entry.turn.0 != turn.token()).is_some() {
+                // The result of this host's last turn is on its way. A new attempt would overtake it.
+                let _ = timeout(ask_again * 5, turn.progress_changed(progress.revision)).await;
+                continue;
+            }
             let slot_after = |ms| self.schedule.slot_after_run(&progress, ms);
             let step = shift.planner.step(&progress, turn.now_ms(), slot_after);
             shift.notices.advance(job, turn, shift.planner.notice().map(Failure::from));
@@ -168,5 +165,20 @@ impl<'a> Scheduler<'a> {
         };
         shift.is_over = outcome.is_none();
         Ok(())
+    }
+}
+
+/// With durable schedules, the progress is missing until a majority has stored it. `None` if the turn is over.
+async fn progress_of(turn: &Turn, job: &Job) -> Option<Progress> {
+    loop {
+        if let Some(progress) = turn.progress() {
+            return Some(progress);
+        }
+        tokio::select! {
+            biased;
+            () = turn.ended() => return None,
+            () = job.must_stop() => return None,
+            () = turn.progress_changed(Token(0)) => tokio::task::yield_now().await,
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! `--retries`, `--start-within`, `--on-failure`, and the orders of operators.
 
+use jiff::Timestamp;
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -8,6 +9,7 @@ use super::runs::{PROGRAM, progress};
 use super::scene::Files as _;
 use super::schedules::{journal, once_soon, runs};
 use super::wait_until;
+use crate::support::{Guard, released};
 
 const NOTE: &str = r#"echo $GMS_JOB $GMS_ATTEMPT $GMS_OUTCOME ${GMS_EXIT_CODE:--} $(cat) >> notices"#;
 
@@ -56,16 +58,8 @@ fn a_notice_outlasts_its_sender() {
 fn a_late_time_is_reported_as_missed() {
     both_ways(|host, lead| {
         let flags = format!("{} --start-within 1s --on-failure '{NOTE}' {PROGRAM}", once_soon());
-        let mut first = host.spawn(&format!("{} {flags}", lead("b")));
-        let due: jiff::Timestamp = journal(host, "next")["scheduled_at"].as_str().unwrap().parse().unwrap();
-        signal(&first, Signal::TERM);
-        first.ended();
-        wait_until("it is too late", || {
-            jiff::Timestamp::now().as_millisecond() > due.as_millisecond() + 1000
-        });
-        let _second = host.spawn(&format!("{} {flags}", lead("c")));
+        let _owner = skip_a_time(host, &|name| format!("{} {flags}", lead(name)));
         host.wait_for("notices", "x 0 missed -\n");
-        assert_eq!(journal(host, "skipped")["scheduled_at"], due.to_string());
         assert_eq!((&progress(host)["missed"], host.read("runs").as_str()), (&1.into(), ""));
     });
 }
@@ -87,4 +81,39 @@ fn owners_obey_pauses_and_manual_runs() {
         journal(host, "resumed");
         runs(host, before + 2);
     });
+}
+
+#[test]
+fn owners_and_members_mix_with_release_0_1_2() {
+    let Some(old) = released("GMS_RELEASED") else { return };
+    let host = Host::start();
+    let lead = format!("lead x {} --log-format json", once_soon());
+    let (due, _owner) = skip_a_time(&host, &|_| format!("gms {lead} --at $GMS_AT --start-within 1s -- true"));
+    // The release has no word for that result, but must not run the time.
+    let _old =
+        host.spawn(&format!("{old} {lead} --at $GMS_AT --priority 1 --preempt-after 0s -- touch wrong"));
+    assert_eq!(journal(&host, "interrupted")["scheduled_at"], due.to_string());
+    host.expect(&format!("{old} roles && ! test -e wrong"), 0, "missed");
+
+    let lead = "lead x --schedule '@every 1s' --exit";
+    let flags = "--bind 127.0.0.1:0 --http off --member-timeout 1s --socket old.sock";
+    let _member = host.spawn(&format!("{old} run {flags}"));
+    let new = format!(
+        "gms {lead} --at unix:old.sock --retries 1 --on-failure '{NOTE}' -- sh -c 'echo why; exit 3'"
+    );
+    host.expect(&new, 3, "until all members are upgraded");
+    assert_eq!(host.read("notices"), "x 1 exited 3 why\n");
+    host.expect("gms roles logs x --at unix:old.sock", 1, "too old to keep runs");
+}
+
+/// Leaves the job without an owner until its next time is a second past. Returns that time, and the new owner.
+fn skip_a_time(host: &Host, lead: &dyn Fn(&str) -> String) -> (Timestamp, Guard) {
+    let mut first = host.spawn(&lead("b"));
+    let due: Timestamp = journal(host, "next")["scheduled_at"].as_str().unwrap().parse().unwrap();
+    signal(&first, Signal::TERM);
+    first.ended();
+    wait_until("it is too late", || Timestamp::now().as_millisecond() > due.as_millisecond() + 1000);
+    let second = host.spawn(&lead("c"));
+    assert_eq!(journal(host, "skipped")["scheduled_at"], due.to_string());
+    (due, second)
 }

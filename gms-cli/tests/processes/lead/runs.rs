@@ -174,7 +174,7 @@ fn any_member_fetches_output_that_lasts() {
 fn a_result_outlasts_a_frozen_member() {
     let host = Host::start();
     let member = host.join("b", &[]);
-    // It ends by itself or at the SIGTERM before its turn's end, and the member hears of neither.
+    // On a busy machine, the program may see SIGTERM first.
     let _job = host.spawn(&format!(
         "gms lead x --at unix:b.sock,unix:a.sock {} --trust-exit-code {PROGRAM}",
         once_soon()
