@@ -107,6 +107,15 @@ pub struct TurnsRequest {
     pub turns: Vec<TurnId>,
 }
 
+/// What a client says about its work once it has begun.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PublishRequest {
+    /// At most 128 bytes. It replaces the claim's `address` in the running turns.
+    pub text: String,
+}
+
 /// What to wait for.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

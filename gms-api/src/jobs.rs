@@ -42,7 +42,7 @@ pub struct Job {
 words! {
     /// How a job is doing.
     JobState {
-        /// It waits for its first owner.
+        /// It waits for its first owner, or until a new cluster may act.
         Starting = "starting",
         Running = "running",
         /// Its owner waits for the next scheduled time.

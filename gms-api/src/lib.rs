@@ -53,7 +53,8 @@ mod writes;
 
 pub use candidates::{Entry, Gap, Notice, Progress, Report, Retry, Run};
 pub use claims::{
-    Claim, ClaimQuery, ClaimRequest, ClientTurn, Proof, ProofRequest, Released, TurnId, TurnsRequest,
+    Claim, ClaimQuery, ClaimRequest, ClientTurn, Proof, ProofRequest, PublishRequest, Released, TurnId,
+    TurnsRequest,
 };
 pub use config::{Config, Recipients, Timing};
 pub use event::Event;

@@ -65,12 +65,15 @@ pub struct Role {
     pub stale: Option<bool>,
     /// In a stale answer, the last owner that the member knew.
     pub last_owner: Option<String>,
-    /// The address that the owner has published with its turn.
+    /// The address that the owner has published with its turn. For `gms lock`: who holds it, and since when.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub published: Option<String>,
     /// True for a lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<bool>,
+    /// For a shard, its group. Unlike `job`, a stale answer has it too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shard_of: Option<String>,
     /// How its work is doing. Absent for a lock, and in a stale answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub job: Option<Job>,
@@ -80,6 +83,12 @@ pub struct Role {
 }
 
 impl Role {
+    /// Says who holds it: the member, and what the holder has published.
+    pub fn holder(&self) -> Option<String> {
+        let owner = self.owner.as_ref()?;
+        Some(self.published.as_ref().map_or_else(|| owner.clone(), |text| format!("{owner} ({text})")))
+    }
+
     /// Returns a word for people: the job's state, `lock`, or else whether it has an owner.
     pub fn condition(&self) -> &str {
         match &self.job {

@@ -11,9 +11,9 @@ use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
 use crate::{
     Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Healthy, History,
     HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted,
-    MoveRequest, Proof, ProofRequest, Ready, ReasonRequest, RecoverRequest, Released, Report, Role, Roles,
-    RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target,
-    Timeline, TurnId, TurnsRequest, View,
+    MoveRequest, Proof, ProofRequest, PublishRequest, Ready, ReasonRequest, RecoverRequest, Released, Report,
+    Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted,
+    TagsRequest, Target, Timeline, TurnId, TurnsRequest, View,
 };
 
 /// A route that takes `In` and returns `Out`. `In` is the query of a GET, or the body of a POST.
@@ -172,6 +172,8 @@ routes! {
     REPORT: Post "/v1/claims/{name}/report", Report => 200 JSON Claim, or 410 429;
     /// Asks the cluster to move the role's schedule one step forward. It renews nothing.
     PROPOSE: Post "/v1/claims/{name}/entries", Entry => 200 JSON Claim, or 410 429;
+    /// Publishes a text with the running turns, such as who holds a lock. It renews nothing.
+    PUBLISH: Post "/v1/claims/{name}/publish", PublishRequest => 200 JSON Claim, or 410 429;
     /// The client has stopped working in the named turns.
     RELEASE: Post "/v1/claims/{name}/release", TurnsRequest => 200 JSON Released;
     /// The client has stopped all work of the claim, which ends.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use gms_api::{AnswerKind, History, MemberStatus, Quorum, RoleState, Roles, Seeds, State, View};
+use gms_api::{AnswerKind, History, MemberStatus, Quorum, RoleState, Roles, Seeds, State, View, Warning};
 use gms_core::roles::label;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::exit::Code;
+use crate::groups;
 
 /// Loss at which a link is a problem: the same as for the event `link_degraded`.
 const BAD_LOSS: f64 = 0.2;
@@ -20,6 +21,12 @@ pub(crate) struct Problem {
     pub(crate) what: String,
     /// A command, or the place to look.
     pub(crate) next: String,
+}
+
+impl From<&Warning> for Problem {
+    fn from(warning: &Warning) -> Self {
+        Self { what: warning.what.clone(), next: warning.next.clone() }
+    }
 }
 
 /// How a cluster is, in a word.
@@ -49,9 +56,11 @@ pub(crate) struct Health {
     pub(crate) health: Grade,
     pub(crate) exit_code: u8,
     pub(crate) problems: Vec<Problem>,
+    /// Advice that changes no grade.
+    pub(crate) notes: Vec<Problem>,
     pub(crate) cluster: String,
     pub(crate) view: u64,
-    /// How many jobs are in each state.
+    /// How many jobs are in each state. A group of shards counts once.
     pub(crate) jobs: BTreeMap<String, usize>,
     pub(crate) members: usize,
     pub(crate) coordinator: Option<String>,
@@ -69,8 +78,9 @@ impl Health {
         let mut problems = Vec::new();
         let stuck = standing(view, &mut problems);
         let is_new = view.state == State::Resting;
-        let unstarted = if is_new { 0 } else { jobs(roles, &mut problems) };
+        // A missing seed threatens all jobs, so it comes first.
         missing_seeds(view, seeds, stuck, &mut problems);
+        let unstarted = if is_new { 0 } else { jobs(roles, &mut problems) };
         // A majority founds the cluster, so its other seeds may still be on their way.
         let is_on_course = is_new && !seeds.seeds.iter().any(|seed| seed.misfit);
         let expected = if is_on_course { problems.len() } else { unstarted };
@@ -82,9 +92,7 @@ impl Health {
                 next: String::from("gms seeds shows the right list: restart the member with it"),
             });
         }
-        for warning in view.warnings.iter().flatten() {
-            problems.push(Problem { what: warning.what.clone(), next: warning.next.clone() });
-        }
+        problems.extend(view.warnings.iter().flatten().map(Problem::from));
         let health = match (stuck, problems.is_empty()) {
             (true, _) => Grade::NoMajority,
             (false, false) if problems.len() == expected => Grade::Starting,
@@ -95,9 +103,15 @@ impl Health {
             health,
             exit_code: health.code().number(),
             problems,
+            notes: view.notes.iter().map(Problem::from).collect(),
             cluster: view.cluster.clone(),
             view: view.view,
-            jobs: tally(roles.roles.iter().filter(|it| it.lock != Some(true)).map(|it| it.condition())),
+            jobs: tally(
+                groups::fold(&roles.roles)
+                    .iter()
+                    .filter(|it| it.worst.lock != Some(true))
+                    .map(|it| it.worst.condition()),
+            ),
             members: view.members.len(),
             coordinator: view.coordinator.clone(),
             draining: view.members.iter().filter(|it| it.drains).map(|it| it.name.clone()).collect(),
@@ -171,7 +185,7 @@ fn jobs(roles: &Roles, problems: &mut Vec<Problem>) -> usize {
             // The shards of a group repeat each other.
             if problems.iter().all(|known| known.what != found.what) {
                 unstarted += usize::from(found.kind == "job_starting");
-                problems.push(Problem { what: found.what.clone(), next: found.next.clone() });
+                problems.push(found.into());
             }
         }
     }

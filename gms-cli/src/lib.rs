@@ -10,6 +10,7 @@ mod daemon;
 mod documented;
 mod exit;
 mod files;
+mod groups;
 mod health;
 mod network;
 mod output;

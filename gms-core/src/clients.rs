@@ -281,6 +281,26 @@ impl Clients {
         claim.state(now, node)
     }
 
+    /// Publishes a text with the turns in which the client works.
+    pub(crate) fn publish(
+        &self,
+        now: Timestamp,
+        node: &mut Node,
+        id: ClaimId,
+        text: &str,
+    ) -> Result<ClaimState, ClaimError> {
+        let claim = self.claims.get(&id).ok_or(ClaimError::Expired)?;
+        if !crate::model::options::is_address(text) {
+            return Err(ClaimError::Address(text.into()));
+        }
+        let state = claim.state(now, node)?;
+        let has_begun = |role: &String| claim.leases.get(role).is_some_and(|lease| lease.until.is_some());
+        for turn in state.turns.iter().filter(|turn| has_begun(&turn.role)) {
+            node.turns_mut().publish(&turn.role, text);
+        }
+        Ok(state)
+    }
+
     /// Like [`report`](Self::report), for any claim. A role of the member's own process has no rivals here, so the node keeps its candidate.
     pub(crate) fn pass_report(
         &mut self,

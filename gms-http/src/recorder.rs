@@ -34,6 +34,8 @@ pub struct Recorder {
     /// The view of the last event, which the next one is compared with.
     view: Option<Arc<View>>,
     load: Gauge,
+    /// What `answers` gave when this member began to join.
+    answers_before: [u64; 2],
 }
 
 impl Recorder {
@@ -54,6 +56,7 @@ impl Recorder {
             names,
             view: None,
             load: Gauge::default(),
+            answers_before: [0; 2],
         }
     }
 
@@ -74,6 +77,9 @@ impl Recorder {
     pub fn describe(&mut self, stamped: &StampedEvent) -> Event {
         self.names.learn_event(&stamped.event);
         let mut kind = convert::event_kind(&stamped.event, &self.names);
+        if matches!(kind, EventKind::Excluded { .. }) {
+            self.answers_before = answers(&self.gms);
+        }
         match &mut kind {
             EventKind::Rejoined(_) => self.view = None,
             EventKind::ViewInstalled { changes, .. } => {
@@ -83,6 +89,14 @@ impl Recorder {
                         convert::job_changes(before.as_deref(), change, &convert::stamp(stamped.at));
                 }
             }
+            EventKind::Waiting { advice, refusal, .. } if self.hears_only_streams() => {
+                let port = self.gms.me().endpoint.addr.port();
+                *advice = format!(
+                    "the seeds answer over TCP, but not over UDP: open port {port} for UDP, both ways"
+                );
+                // The sentence shows a refusal in place of the advice.
+                refusal.iter_mut().for_each(|why| why.push_str(&format!("; {advice}")));
+            }
             EventKind::MemberSuspected { note, .. } => note.clone_from(&stamped.note),
             EventKind::Paused { vitals, .. }
             | EventKind::Isolated { vitals, .. }
@@ -90,6 +104,13 @@ impl Recorder {
             _ => {}
         }
         convert::event(stamped.at, &stamped.me, kind)
+    }
+
+    /// Each question to a seed goes by datagram, and only some on a stream too. So this is no accident.
+    fn hears_only_streams(&self) -> bool {
+        let ([datagrams, frames], [datagrams_before, frames_before]) =
+            (answers(&self.gms), self.answers_before);
+        datagrams == datagrams_before && frames > frames_before
     }
 
     /// Keeps an event, and sends it to the readers.
@@ -132,6 +153,14 @@ impl Recorder {
         };
         Ok((wanted, crate::thread::spawn("gms-recorder", Box::pin(work))?))
     }
+}
+
+/// How many answers of seeds have come as datagrams, and how many on streams.
+fn answers(gms: &Gms) -> [u64; 2] {
+    let stats = gms.stats();
+    [stats.datagrams_received, stats.frames_received].map(|counts| {
+        counts.iter().filter(|(message, _)| *message == "Coordinator").map(|(_, count)| count).sum()
+    })
 }
 
 /// Random, so that other runs and members have other ids. Ids stay below 2^53, for JavaScript.

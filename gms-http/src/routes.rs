@@ -71,6 +71,7 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::RENEW, claims::renew)
         .json(routes::REPORT, claims::report)
         .json(routes::PROPOSE, claims::propose)
+        .json(routes::PUBLISH, claims::publish)
         .json(routes::RELEASE, claims::release)
         .json(routes::CLOSE_CLAIM, claims::close)
         .raw(routes::OPEN_PROOF.spec, claims::open_proof)

@@ -44,6 +44,11 @@ impl Client {
         self.call(routes::PROPOSE, id, entry).await
     }
 
+    /// Publishes a text with the running turns. This renews nothing.
+    pub async fn publish(&self, id: &str, text: String) -> Result<Claim, Error> {
+        self.call(routes::PUBLISH, id, crate::PublishRequest { text }).await
+    }
+
     /// Says that the work of these turns has stopped.
     pub async fn release(&self, id: &str, turns: Vec<TurnId>) -> Result<Released, Error> {
         self.call(routes::RELEASE, id, TurnsRequest { turns }).await

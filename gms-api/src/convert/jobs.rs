@@ -5,9 +5,9 @@ mod crontab;
 mod problems;
 mod words;
 
-use gms_core::event::Status;
+use gms_core::event::{State, Status};
 use gms_core::member::Member;
-use gms_core::roles::{Candidacy, JobStatus, Owner, ScheduleConflict, label};
+use gms_core::roles::{Candidacy, JobState, JobStatus, Owner, ScheduleConflict, label};
 use gms_core::view::View;
 
 pub use changes::job_changes;
@@ -31,7 +31,7 @@ pub fn owners(status: &Status, now_ms: u64) -> Roles {
     let roles = status.view.iter().flat_map(|view| {
         let mut names = view.job_names();
         names.extend(view.roles().iter().map(|role| role.name.clone()));
-        names.into_iter().map(move |name| row(view, &name, is_stale, now_ms))
+        names.into_iter().map(move |name| row(status, view, &name, now_ms))
     });
     Roles { roles: roles.collect(), stale: Some(is_stale), unknown: Unknown::default() }
 }
@@ -40,7 +40,7 @@ pub fn owners(status: &Status, now_ms: u64) -> Roles {
 pub fn role(status: &Status, name: &str, now_ms: u64) -> Option<Role> {
     let view = status.view.as_deref()?;
     let is_known = view.roles().iter().any(|role| role.name == name) || view.is_job(name);
-    let mut role = is_known.then(|| row(view, name, status.is_stale(), now_ms))?;
+    let mut role = is_known.then(|| row(status, view, name, now_ms))?;
     add_candidates(view, &mut role);
     Some(role)
 }
@@ -56,7 +56,8 @@ fn add_candidates(view: &View, role: &mut Role) {
     }
 }
 
-fn row(view: &View, name: &str, is_stale: bool, now_ms: u64) -> Role {
+fn row(status: &Status, view: &View, name: &str, now_ms: u64) -> Role {
+    let (is_stale, is_resting) = (status.is_stale(), status.state == State::Resting);
     let role = view.role(name);
     let named = role.and_then(|role| view.member(&role.member()?));
     // A stale view names no owner: a script that reads only `owner` must not find two.
@@ -81,13 +82,19 @@ fn row(view: &View, name: &str, is_stale: bool, now_ms: u64) -> Role {
         last_owner: last_owner.map(|owner| owner.name.clone()),
         published: owner.and_then(|_| view.role_address(name)).map(String::from),
         lock: view.is_lock(name).then_some(true),
-        job: (!is_stale && view.is_job(name) && !view.is_lock(name)).then(|| job(view, name, now_ms)),
+        shard_of: view.group_of(name).map(String::from),
+        job: (!is_stale && view.is_job(name) && !view.is_lock(name))
+            .then(|| job(view, name, is_resting, now_ms)),
         unknown: Unknown::default(),
     }
 }
 
-fn job(view: &View, name: &str, now_ms: u64) -> Job {
-    let job = view.job(name);
+fn job(view: &View, name: &str, is_resting: bool, now_ms: u64) -> Job {
+    let mut job = view.job(name);
+    // A new cluster names owners at once, but none of them may work yet.
+    if is_resting && job.state == JobState::Running {
+        job.state = JobState::Starting;
+    }
     Job {
         state: variant_name(job.state).into(),
         since: job.mark.as_ref().map(|mark| words::time(mark.since_ms)),

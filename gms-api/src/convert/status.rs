@@ -48,8 +48,23 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         timing: timing(&status.timing),
         members: status.members.iter().map(|row| member(view, row)).collect(),
         warnings: Some(warnings.iter().map(warning).collect()),
+        notes: notes(status),
         unknown: Unknown::default(),
     }
+}
+
+fn notes(status: &Status) -> Vec<Warning> {
+    let note = |kind: &str, what: &str, next: &str| Warning {
+        kind: kind.into(),
+        what: what.into(),
+        next: next.into(),
+    };
+    let mut notes = Vec::new();
+    if status.quorum.seeds_total == 2 {
+        let what = "With two seeds, the cluster stops when either fails.";
+        notes.push(note("two_seeds", what, "add a third seed on any small host, with gms seeds set"));
+    }
+    notes
 }
 
 /// One member's row.

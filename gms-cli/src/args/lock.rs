@@ -42,6 +42,9 @@ pub(crate) struct LockArgs {
     /// Exit code for those two failures
     #[arg(short = 'E', long, env = "GMS_CONFLICT_EXIT_CODE", value_name = "CODE", default_value = "1")]
     pub(crate) conflict_exit_code: u8,
+    /// Say who holds the lock. On a terminal, a waiter always does
+    #[arg(long, env = "GMS_VERBOSE", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) verbose: bool,
     /// How long the program may take to end after SIGTERM
     ///
     /// Processes that it leaves behind get the same time to finish.

@@ -1,10 +1,13 @@
 //! Jobs and locks as a table.
 
+use std::collections::BTreeMap;
+
 use gms_api::{Candidate, JobState, Role, RoleState, Roles};
 use gms_core::roles::label;
 use jiff::Timestamp;
 
-use super::{Paint, Tone, aligned, stale_note};
+use super::{Paint, Tone, aligned, stale_note, words};
+use crate::groups::{self, Row};
 
 const HEADINGS: [&str; 9] =
     ["ROLE", "OWNER", "SINCE", "STATE", "RESTARTS", "LAST RESULT", "NEXT RUN", "TOKEN", "CANDIDATES"];
@@ -17,14 +20,46 @@ pub(crate) fn roles_table(roles: &Roles, now: Timestamp, paint: Paint) -> String
     let rows = role_rows::<{ HEADINGS.len() }>(&roles.roles, now);
     let mut out = paint.dim(&rows[0].0);
     out.extend(rows[1..].iter().map(|(line, tone)| format!("\n{}", paint.tone(*tone, line))));
+    let locks = roles.roles.iter().filter(|role| role.lock == Some(true) && role.published.is_some());
+    for (n, (lock, holder)) in locks.filter_map(|lock| Some((label(&lock.role), lock.holder()?))).enumerate()
+    {
+        out.push_str(&format!("{}\n{lock} is held at {holder}", if n == 0 { "\n" } else { "" }));
+    }
     out + &stale_note(roles.stale, paint)
 }
 
 /// The headings and a line for each role, with the first `N` columns.
 pub(crate) fn role_rows<const N: usize>(roles: &[Role], now: Timestamp) -> Vec<(String, Tone)> {
-    let all = std::iter::once(HEADINGS.map(String::from)).chain(roles.iter().map(|role| cells(role, now)));
+    let roles = groups::fold(roles);
+    let all = std::iter::once(HEADINGS.map(String::from)).chain(roles.iter().map(|row| row_cells(row, now)));
     let rows: Vec<[String; N]> = all.map(|row| std::array::from_fn(|n| row[n].clone())).collect();
-    aligned(&rows).into_iter().zip(std::iter::once(Tone::Plain).chain(roles.iter().map(tone))).collect()
+    let tones = roles.iter().map(|row| tone(row.worst));
+    aligned(&rows).into_iter().zip(std::iter::once(Tone::Plain).chain(tones)).collect()
+}
+
+fn row_cells(row: &Row<'_>, now: Timestamp) -> [String; HEADINGS.len()] {
+    let mut cells = cells(row.worst, now);
+    if let Some((group, shards)) = &row.group {
+        let [name, owners, since, .., token, _] = &mut cells;
+        *name = format!(
+            "{} ({} {})",
+            label(group),
+            shards.len(),
+            if shards.len() == 1 { "shard" } else { "shards" }
+        );
+        (*owners, *since, *token) = (shares(shards), "-".into(), "-".into());
+    }
+    cells
+}
+
+/// How many shards each member has.
+fn shares(shards: &[&Role]) -> String {
+    let mut counts = BTreeMap::new();
+    for shard in shards {
+        let nobody = if shard.state == RoleState::Stale { "(unknown)" } else { "(nobody)" };
+        *counts.entry(shard.owner.as_deref().unwrap_or(nobody)).or_insert(0) += 1;
+    }
+    words::list(&counts.iter().map(|(owner, count)| format!("{owner}: {count}")).collect::<Vec<_>>())
 }
 
 fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {

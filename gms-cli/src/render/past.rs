@@ -41,6 +41,9 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
     for problem in &health.problems {
         out.push_str(&format!("\n\n{}\n  {}", problem.what, paint.dim(&format!("→ {}", problem.next))));
     }
+    for note in &health.notes {
+        out.push_str(&format!("\n\nNote: {}\n  {}", note.what, paint.dim(&format!("→ {}", note.next))));
+    }
     out
 }
 

@@ -187,3 +187,20 @@ mail    (nobody)  -       orphaned   0         -            5m late   -      -
 old     b         view 4  owned      -         -            -         9      b";
     assert_eq!(roles_table(&roles, "2026-01-04T19:55:00Z".parse().unwrap(), Paint(false)), expected);
 }
+
+#[test]
+fn a_group_is_one_row_with_its_worst_state() {
+    let shard = |n: usize| match n {
+        7 => json!({ "role": "t/7", "state": "free", "job": { "state": "moving", "group": "t" } }),
+        _ => {
+            json!({ "role": format!("t/{n}"), "owner": (["a", "b"][n % 2]), "shard_of": "t", "job": { "state": "running" } })
+        }
+    };
+    let roles = sample(json!({ "roles": (0..12).map(shard).collect::<Vec<_>>() }));
+    let table = roles_table(&roles, jiff::Timestamp::UNIX_EPOCH, Paint(false));
+    let rows: Vec<_> = table.lines().skip(1).collect();
+    assert!(
+        rows.len() == 1 && rows[0].starts_with("t (12 shards)  (nobody): 1, a: 6, b: 5  -      moving"),
+        "{table}"
+    );
+}

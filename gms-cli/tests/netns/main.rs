@@ -36,6 +36,19 @@ fn a_host_whose_cable_is_pulled_is_removed_by_all_others_and_says_that_it_is_iso
     cluster.assert_removed_at_most(mark, &lost);
 }
 
+#[test]
+fn a_joiner_without_udp_names_port_and_channel() {
+    let Some(_turn) = turn() else { return };
+    let mut cluster = Cluster::start(3, T);
+    let block = |from| gms_lab::Filter { from, to: 3, packets: gms_lab::Packets::Udp, percent: 100 };
+    cluster.lab.set_filters(&[block(1), block(2)]).expect("the network changes");
+    cluster.restart(&[3]);
+    let names_it = |advice: &str| advice.contains("not over UDP: open port 7790 for UDP");
+    cluster.until("h3 names the port", |all| {
+        all.iter().any(|it| it.value["advice"].as_str().is_some_and(names_it))
+    });
+}
+
 //= docs/protocol.md#fd-27
 #[test]
 fn a_member_that_hears_nothing_never_gets_a_healthy_one_removed() {

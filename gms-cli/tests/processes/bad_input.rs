@@ -43,6 +43,18 @@ fn a_busy_http_port_ends_with_one() {
 }
 
 #[test]
+fn a_second_job_is_led_to_one_member() {
+    let first = Member::start("first", &[]);
+    let second =
+        |http| outcome(&["lead", "b", "--alone", "--bind", &first.addr, "--http", http, "--", "true"]);
+    let (code, said) = second(&first.http);
+    let way = format!("`gms run` once, and each job with `gms lead NAME --at {} ", first.http);
+    assert!(code == 1 && said.contains("by the member first") && said.contains(&way), "{said}");
+    let (code, said) = second("off");
+    assert!(code == 1 && said.contains("one `gms run` on this host, and give each job --at"), "{said}");
+}
+
+#[test]
 fn errors_name_the_variable_that_is_wrong() {
     for (value, flags, expected) in [
         ("soon", &["run"][..], "invalid value 'soon' for 'GMS_MEMBER_TIMEOUT': not a duration"),

@@ -163,11 +163,12 @@ async fn shards_are_summed_up_and_locks_left_out() {
     let _shards = gms.shards("tenants", 8).unwrap();
     // A cluster that is starting names no trouble yet.
     expect(&at, "status", 1, "A shard of tenants");
-    assert_eq!(expect(&at, "status", 1, "8 drained").matches("A shard of tenants").count(), 1);
+    assert_eq!(expect(&at, "status", 1, "1 drained").matches("A shard of tenants").count(), 1);
     gms.undrain().await.unwrap();
     expect(&at, "why tenants/3", 0, "shards of tenants moved: 8 from nobody to app.");
     let _lock = gms.lock("migrate").await.unwrap();
-    expect(&at, "status", 0, "jobs         8 running\n");
+    expect(&at, "status", 0, "jobs         1 running\n");
+    assert!(!expect(&at, "roles", 0, "tenants (8 shards)  app: 8").contains("tenants/"));
     expect(&at, "why tenants", 0, "8 of the 8 shards");
     expect_metric(&at, r#"gms_job_owned{role="tenants"} 8"#).await;
 }
@@ -183,6 +184,15 @@ fn a_new_cluster_is_discovered_and_starting() {
     assert_eq!(first.http("GET /v1/sd", "").1[0]["targets"], json!([first.http]));
     let _second = start("m2", &seeds[1]);
     expect(&first.http, "status", 1, "starting: ");
+}
+
+#[test]
+fn nothing_is_running_while_a_cluster_rests() {
+    let mut command = gms(&["lead", "web", "--alone", "--name", "a", "--bind", "127.0.0.1:0", "--json"]);
+    let host =
+        Member::spawn("a", command.args(["--http", "127.0.0.1:0", "--member-timeout", "5m", "--", "true"]));
+    host.wait_answer("GET /v1/roles/web", |role| role["owner"] == "a");
+    assert!(!expect(&host.http, "roles", 0, "starting").contains("running"));
 }
 
 #[test]

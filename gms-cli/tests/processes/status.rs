@@ -41,9 +41,19 @@ fn status_has_its_own_exit_codes() {
     members[0].wait_event("isolated");
     let (code, text) = ask(&["status", "--at", &at]);
     assert!(code == 2 && text.starts_with("no majority"), "{text}");
+    expect(&at, "why m1", 0, "m1 is cut off from the majority of the seeds");
+    expect(&at, "why m2", 0, "can't know whether m2 is still a member");
     members[0].signal(Signal::KILL);
     members[0].ended();
     assert_eq!(ask(&["status", "--at", &at]).0, 3);
+}
+
+#[test]
+fn two_seeds_get_a_note_and_stay_healthy() {
+    let members = cluster(2);
+    expect(&members[0].http, "status", 0, "Note: With two seeds, the cluster stops when either fails.");
+    let (code, text) = ask(&["doctor", "--bind", "127.0.0.1:0", "--join", &seeds(&members)]);
+    assert!(code == 0 && text.contains("note     seeds: with two seeds"), "{text}");
 }
 
 #[test]

@@ -26,6 +26,8 @@ pub enum ClaimCall {
     Report(Report),
     /// It has an entry for its schedule.
     Propose(Entry),
+    /// It has a text for the turns in which it works.
+    Publish(String),
 }
 
 /// How a client stops working.
@@ -176,6 +178,7 @@ impl Engine {
             ClaimCall::Renew(turns) => self.clients.renew(now, &mut self.node, id, &turns),
             ClaimCall::Report(report) => self.clients.pass_report(now, &mut self.node, id, report),
             ClaimCall::Propose(entry) => self.clients.propose(now, &mut self.node, id, entry),
+            ClaimCall::Publish(text) => self.clients.publish(now, &mut self.node, id, &text),
         }
     }
 

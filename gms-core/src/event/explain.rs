@@ -76,15 +76,16 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
             seeds.len()
         );
     }
-    if mine.is_empty() {
+    let Some(mine) = mine.first() else {
         return String::from(
             "this member is not in its own seed list, so it waits until the seeds have started a cluster; if it should be a \
              seed, correct --join, or add --seat",
         );
-    }
-    String::from(
-        "enough seeds are up, but they did not start a cluster: give each of them the same --join and a name of its own, and check \
-         --advertise",
+    };
+    let port = mine.rsplit(':').next().unwrap_or_default();
+    format!(
+        "enough seeds are up, but they did not start a cluster: check that port {port} passes UDP and TCP both ways; \
+         `gms doctor` tests that, and also --join, --name and --advertise"
     )
 }
 
@@ -152,6 +153,12 @@ could not join a cluster in 24s: 1 of 3 seeds are up, and 2 are needed: start mo
     fn two_processes_at_one_name_are_told_so() {
         let said = failure(vec![SeedAnswer::TwoProcesses, SeedAnswer::NotInCluster]);
         assert!(said.contains("10.0.0.1:7790 leads to this member and to another process"), "{said}");
+    }
+
+    #[test]
+    fn seeds_that_found_nothing_suspect_their_port() {
+        let said = failure(vec![SeedAnswer::ThisProcess, SeedAnswer::NotInCluster]);
+        assert!(said.contains("check that port 7790 passes UDP and TCP"), "{said}");
     }
 
     #[test]

@@ -78,6 +78,15 @@ impl ClientClaim {
         self.call(0, ClaimCall::Report(report)).await
     }
 
+    /// Publishes a text with the turns in which the client works, in place of its address. It renews nothing.
+    ///
+    /// # Errors
+    ///
+    /// The claim has ended, or the text is no valid [address](crate::RoleOptions::address).
+    pub async fn publish(&self, text: String) -> Result<ClaimState, ClaimError> {
+        self.call(0, ClaimCall::Publish(text)).await
+    }
+
     /// Passes an entry for the client's turn on to the cluster. A later state has the new progress.
     ///
     /// # Errors
@@ -144,7 +153,7 @@ impl ClientClaim {
     async fn call(&self, turns: usize, call: ClaimCall) -> ClaimUpdate {
         let call = |reply| ClientCall::Call { id: self.ticket.id, call, reply };
         match self.ticket.requests.call(turns + self.size()?, call).await {
-            Some(answer @ (Ok(_) | Err(ClaimError::Options(_)))) => answer,
+            Some(answer @ (Ok(_) | Err(ClaimError::Options(_) | ClaimError::Address(_)))) => answer,
             // The member forgets a claim at once, so only the update has the true reason.
             Some(Err(_)) | None => Err(self.ended().await),
         }

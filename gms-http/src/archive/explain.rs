@@ -23,6 +23,8 @@ pub(crate) struct Now<'a> {
     pub(crate) joined_in: Option<u64>,
     /// How many milliseconds it has been silent, if it is suspected or being checked.
     pub(crate) doubted_after_ms: Option<u64>,
+    /// Whether the member asked has no contact with a majority.
+    pub(crate) is_cut_off: bool,
 }
 
 /// The story of `name`: from its last removal on, or all that is remembered if it never was removed. `None` if nothing is known.
@@ -59,6 +61,9 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     story.is_member = now.joined_in.is_some();
     story.summary = summary + &back + &doubt;
     story.advice = advice;
+    if now.is_cut_off && story.is_member {
+        (story.summary, story.advice) = cut_off(name, now.me);
+    }
     story.story = lines.into_iter().map(Into::into).collect();
     story.asked = now.me.into();
     story.since.clone_from(&memory.since);
@@ -164,6 +169,15 @@ fn ended_how(name: &str, event: &Event, me: &str) -> (String, Vec<String>) {
             vec![String::from("Another member saw why: ask it with --at.")],
         ),
     }
+}
+
+/// A member without a majority has only an old view, so it can't say who is a member.
+fn cut_off(name: &str, me: &str) -> (String, Vec<String>) {
+    let unknown =
+        if name == me { "the others have removed it".into() } else { format!("{name} is still a member") };
+    let summary =
+        format!("{me} is cut off from the majority of the seeds, so it can't know whether {unknown}.");
+    (summary, vec!["gms status names the seeds that it misses. Ask one of them with --at.".into()])
 }
 
 fn unremarkable(name: &str, events: &[Arc<Event>], now: Now<'_>) -> String {

@@ -40,7 +40,8 @@ fn archive(events: &[Event]) -> Archive {
 }
 
 fn told(archive: &Archive, name: &str, joined_in: Option<u64>) -> (String, Vec<String>) {
-    let story = explain(archive, name, Now { me: "a", joined_in, doubted_after_ms: None }).unwrap();
+    let story = explain(archive, name, Now { me: "a", joined_in, doubted_after_ms: None, is_cut_off: false })
+        .unwrap();
     let lines = story.story.iter().map(|line| format!("{} {}", &line.at[17..23], line.text));
     (story.summary, lines.collect())
 }
@@ -126,7 +127,7 @@ fn the_member_asked_explains_itself() {
 fn a_member_with_another_key_is_explained() {
     let mut removal = json!(removal(1));
     removal["removals"][0]["evidence"] = evidence("silent", "answered garbage");
-    let now = Now { me: "a", joined_in: None, doubted_after_ms: None };
+    let now = Now { me: "a", joined_in: None, doubted_after_ms: None, is_cut_off: false };
     let story = explain(&archive(&[sample(removal)]), "c", now).unwrap();
     let advice = &story.advice[0];
     assert!(advice.contains("It may have another key (see gms key status)"), "{advice}");
@@ -157,7 +158,11 @@ fn a_removal_outlives_the_troubles_that_follow() {
 #[test]
 fn nobody_knows_a_member_that_never_was() {
     assert_eq!(
-        explain(&archive(&[removal(1)]), "x", Now { me: "a", joined_in: None, doubted_after_ms: None }),
+        explain(
+            &archive(&[removal(1)]),
+            "x",
+            Now { me: "a", joined_in: None, doubted_after_ms: None, is_cut_off: false }
+        ),
         None
     );
 }
@@ -182,7 +187,7 @@ fn who_was_there_before_did_not_join() {
 
 #[test]
 fn a_check_that_goes_on_is_told() {
-    let now = Now { me: "a", joined_in: Some(1), doubted_after_ms: Some(6251) };
+    let now = Now { me: "a", joined_in: Some(1), doubted_after_ms: Some(6251), is_cut_off: false };
     let story = explain(&archive(&[]), "b", now).unwrap();
     assert_eq!(
         story.summary,

@@ -76,6 +76,11 @@ pub(super) async fn report(call: Call<Report>) -> Result<Claim, Problem> {
     Ok(convert::claim(call.name, claim.report(report).await?))
 }
 
+pub(super) async fn publish(call: Call<gms_api::PublishRequest>) -> Result<Claim, Problem> {
+    let (claim, request) = (call.app.claims.counted(&call.name)?, call.body(r#"send {"text": "TEXT"}"#)?);
+    Ok(convert::claim(call.name, claim.publish(request.text).await?))
+}
+
 pub(super) async fn propose(call: Call<Entry>) -> Result<Claim, Problem> {
     let claim = call.app.claims.counted(&call.name)?;
     let entry = convert::read_entry(&call.body(ENTRY_SHAPE)?);

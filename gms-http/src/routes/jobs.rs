@@ -27,7 +27,9 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
     let mut story = JobStory::default();
     story.summary = match &roles[..] {
         [] if past.is_empty() => {
-            let detail = format!("{me} has never seen a job {name:?}: gms roles lists the jobs");
+            let detail = format!(
+                "{me} knows no job {name:?}, and a lock leaves no trace once it is released: gms roles lists both"
+            );
             return Err(Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_role"));
         }
         _ if status.is_stale() => {
@@ -60,7 +62,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
 fn summary(role: &Role) -> String {
     let name = label(&role.role);
     let Some(job) = &role.job else {
-        return format!("{name} is a lock, and {} holds it.", role.owner.as_deref().unwrap_or("nobody"));
+        return format!("{name} is a lock, and {} holds it.", role.holder().as_deref().unwrap_or("nobody"));
     };
     let Some(owner) = &role.owner else { return String::new() };
     let mut text = format!("{owner} {} {name}.", if job.state == JobState::Running { "runs" } else { "has" });

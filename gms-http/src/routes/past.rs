@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use gms_api::convert::whole_millis;
 use gms_api::{History, HistoryQuery, Story};
-use gms_core::event::MemberStatus;
+use gms_core::event::{MemberStatus, State};
 
 use super::call::Call;
 use crate::archive::{Now, explain};
@@ -19,6 +19,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         me: &status.me.name,
         joined_in: row.map(|row| row.joined_in.0),
         doubted_after_ms: doubted.map(|row| whole_millis(row.silent_for)),
+        is_cut_off: status.state == State::Isolated,
     };
     match explain(&app.archive, &name, now) {
         Some(mut story) => {

@@ -44,6 +44,9 @@ impl Problems {
             warning("job_ownerless", &format!("{name} has no owner: {because}"), next)
         };
         list.push(match job.state {
+            JobState::Starting if job.owner.is_some() => {
+                warning("job_starting", &format!("{name} waits until the new cluster may act"), "gms wait")
+            }
             JobState::Starting => {
                 warning("job_starting", &format!("{name} waits for its first owner"), "gms roles")
             }

@@ -1,10 +1,12 @@
 //! `gms lead --at` and `gms lock`: supervisors that are not members, but take turns through one.
 
+use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
 use gms_api::ClaimRequest;
+use gms_api::client::Client;
 use signal_hook::consts::SIGTERM;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
@@ -13,10 +15,11 @@ use super::candidate::{Candidate, Turn};
 use super::claimant::{Claimant, Kind};
 use super::run::{self, Ended};
 use super::standby::Standby;
-use super::{Checker, Job, no_thread, supervise_all, tree};
+use super::{Checker, Job, holder, no_thread, supervise_all, tree};
 use crate::args::{At, LeadArgs, LockArgs, LogFormat, OutsideArgs, Secret};
 use crate::daemon::{executable, logging, realtime};
 use crate::exit::{Code, Failure};
+use crate::{output, remote};
 
 /// How long `gms lead --at` waits for the first answers of all its members together.
 const ANSWERS_IN: Duration = Duration::from_secs(5);
@@ -63,13 +66,22 @@ pub(crate) fn lock(args: &LockArgs) -> Result<Code, Failure> {
     let wait = args.wait.filter(|_| !request.is_try).unwrap_or(Duration::MAX);
     let at = At { timeout: args.at.timeout.min(wait), ..args.at.clone() };
     let claimant = Claimant::new(&at, &args.secret, request, &job)?;
+    let member = remote::client(&at, &args.secret)?;
+    let informant = (args.verbose || std::io::stderr().is_terminal()).then_some(&member);
     let log = Targets::new().with_default(LevelFilter::WARN);
     execute(&job, claimant, (&log, LogFormat::Text), async |claimant, standby| {
         job.warn_of_containers();
-        match run_locked(&job, claimant, standby, wait).await? {
+        match run_locked(&job, claimant, standby, wait, informant).await? {
             Some(code) => Ok(code),
-            // As quiet as `flock`: cron mails whatever a job prints.
-            None if claimant.wait_reason.kind == Kind::Held => Ok(args.conflict_exit_code.into()),
+            None if claimant.wait_reason.kind == Kind::Held => {
+                // Else as quiet as `flock`: cron mails whatever a job prints.
+                if args.verbose
+                    && let Some(held) = holder::sentence(&member, &args.name).await
+                {
+                    output::complain(&held);
+                }
+                Ok(args.conflict_exit_code.into())
+            }
             None => Err(Failure { code: Code::Unavailable, sentence: claimant.wait_reason.sentence.clone() }),
         }
     })
@@ -81,6 +93,7 @@ async fn run_locked(
     claimant: &mut Claimant,
     standby: &mut Standby,
     wait: Duration,
+    informant: Option<&Client>,
 ) -> Result<Option<i32>, Failure> {
     let not_started = |error| Failure {
         code: Code::NotRunnable,
@@ -94,6 +107,7 @@ async fn run_locked(
             biased;
             () = caller.stopped() => return Ok(caller.stop_code()),
             loan = claimant.next() => loan,
+            never = holder::follow(informant, &job.role) => match never {},
             () = &mut waited => {
                 claimant.time_out();
                 None
@@ -101,7 +115,11 @@ async fn run_locked(
         };
         let Some(turn) = loan.map(Turn::Lent) else { return Ok(None) };
         // The holder of a lock finishes its work, even if a handover is asked.
-        let ended = run::once(job, standby, &turn, &[], turn.ended()).await.map_err(not_started)?;
+        let ended = tokio::select! {
+            biased;
+            ended = run::once(job, standby, &turn, &[], turn.ended()) => ended.map_err(not_started)?,
+            never = holder::introduce(&turn, &job.program[0]) => match never {},
+        };
         // After a freeze, nobody knows whether the program ended in time.
         let in_time = !turn.remaining().is_zero();
         match ended {

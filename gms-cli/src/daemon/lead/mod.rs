@@ -34,6 +34,7 @@ mod gate;
 mod guardian;
 mod handling;
 mod health;
+mod holder;
 mod job;
 mod journal;
 mod link;

@@ -1,10 +1,12 @@
 //! Opens the HTTP interface of the member.
 
 use std::io::ErrorKind;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::os::unix::net::UnixListener;
+use std::time::Duration;
 
 use gms_api::Config;
+use gms_api::client::Client;
 use gms_api::convert::variant_name;
 use gms_core::member::Member;
 use gms_http::daemon::{Extras, KeySource, Recorder, Serving, serve_recorded};
@@ -15,6 +17,9 @@ use crate::args::{HttpAddr, OutsideArgs, RunArgs};
 use crate::exit::Failure;
 use crate::files::read_secret;
 use crate::network;
+
+/// How long the program at a busy port may take to say that it is a member.
+const NEIGHBOUR_ANSWERS_IN: Duration = Duration::from_secs(2);
 
 /// An open port that nobody serves yet.
 pub(super) struct Port {
@@ -57,6 +62,21 @@ pub(super) fn listen(args: &OutsideArgs) -> Result<Option<Port>, Failure> {
             _ => format!("--http {addr} can't be opened ({error}): choose another address, or off"),
         })),
     }
+}
+
+/// Explains a busy port better, if a member of this host answers there.
+pub(super) async fn blame_neighbour(args: &OutsideArgs) -> Option<Failure> {
+    let HttpAddr::At(addr) = args.http else { return None };
+    let mut at = addr;
+    if at.ip().is_unspecified() {
+        at.set_ip(if at.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+    }
+    let name = Client::new(&at.to_string()).with_timeout(NEIGHBOUR_ANSWERS_IN).view().await.ok()?.me;
+    Some(Failure::fault(format!(
+        "--http {addr} is in use by the member {name}, and one member serves all jobs of a host\n  \
+         For several jobs, start `gms run` once, and each job with `gms lead NAME --at {at} -- PROGRAM`.\n  \
+         A second member needs its own --name, --bind and --http."
+    )))
 }
 
 /// Serves the member on the open port and socket.

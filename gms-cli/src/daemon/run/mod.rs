@@ -116,7 +116,12 @@ struct Prepared {
 /// Opens everything. That may take for ever: files that are named may be pipes, or on a file system that hangs.
 async fn prepare(args: &RunArgs, hangup: Signal, watches: Option<Arc<Watches>>) -> Result<Prepared, Failure> {
     let mut options = http::options(&args.outside)?;
-    let http = http::listen(&args.outside)?;
+    let http = match http::listen(&args.outside) {
+        Err(busy) if is_busy(&busy) => {
+            return Err(http::blame_neighbour(&args.outside).await.unwrap_or(busy));
+        }
+        opened => opened?,
+    };
     if let Some(file) = &args.outside.history_file {
         options = options.history_file(file)?;
     }
@@ -125,7 +130,15 @@ async fn prepare(args: &RunArgs, hangup: Signal, watches: Option<Arc<Watches>>) 
         options = options.runs_folder(folder);
     }
     let bind = binding::choose(&settings::with_stored_seeds(args)?).await;
-    let transport = Opened::open_sharing(args, bind, hangup, watches).await?;
+    let has_job = watches.is_some();
+    let transport = Opened::open_sharing(args, bind, hangup, watches).await.map_err(|mut failure| {
+        if has_job && is_busy(&failure) {
+            failure.sentence.push_str(
+                "\n  If a member has it, start one `gms run` on this host, and give each job --at.",
+            );
+        }
+        failure
+    })?;
     let socket =
         args.outside.socket.as_ref().map(|path| socket::open(path, args.outside.socket_mode)).transpose()?;
     let mut builder = settings::builder(args)?;
@@ -137,6 +150,10 @@ async fn prepare(args: &RunArgs, hangup: Signal, watches: Option<Arc<Watches>>) 
         trace = Some(lines);
     }
     Ok(Prepared { http, socket, bind, transport, builder, trace, options })
+}
+
+fn is_busy(port: &Failure) -> bool {
+    port.sentence.contains(" is in use")
 }
 
 /// What `prepare` gives, unless `told` to end before.

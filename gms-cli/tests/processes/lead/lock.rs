@@ -33,6 +33,25 @@ fn streams_and_exit_codes_pass_through() {
 }
 
 #[test]
+fn operators_and_waiters_learn_who_holds_it() {
+    let host = Host::start();
+    let mut holder = host.spawn(HOLD);
+    host.program(0);
+    let who = format!(", pid {}, sh, since 20", holder.0.id());
+    for line in ["why x", "roles"] {
+        let said = crate::jobs::expect(&host.member.http, line, 0, &who);
+        assert!(!said.contains("$WORK") && !said.contains("starts"), "{said}");
+    }
+    host.expect("gms lock -n --verbose x true", 1, &who);
+    let mut waiter = host.spawn("gms lock --verbose x true");
+    host.wait_for("log", "still waiting: \"x\" is held at ");
+    signal(&holder, Signal::TERM);
+    holder.ended();
+    assert!(waiter.ended().success());
+    crate::jobs::expect(&host.member.http, "why x", 1, "a lock leaves no trace once it is released");
+}
+
+#[test]
 fn a_held_lock_differs_from_an_outage() {
     let host = Host::start();
     let _holder = host.spawn(HOLD);

@@ -115,6 +115,13 @@ impl Loan {
         self.member.clone().with_timeout(Duration::from_secs(5))
     }
 
+    /// Shows a text to operators. An old member refuses it, which does no harm.
+    pub(crate) async fn publish(&self, text: String) {
+        if let Err(error) = self.member.publish(&self.claim, text).await {
+            tracing::debug!(%error, "the holder was not published");
+        }
+    }
+
     /// Tries until the turn ends: if a result is lost, its run is repeated.
     pub(crate) async fn propose(&self, entry: Entry) {
         self.expects_until.send_replace(clock::now() + self.member_timeout / 2);

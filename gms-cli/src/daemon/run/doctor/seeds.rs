@@ -150,6 +150,10 @@ pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: 
         let next = format!("the cluster works as soon as {needed} are up");
         findings.push(Finding::new(Grade::Note, "majority", what, next));
     }
+    if seeds.len() == 2 {
+        let what = "with two seeds, the cluster stops when either fails";
+        findings.push(Finding::new(Grade::Note, "seeds", what, "add a third seed on any small host"));
+    }
     findings
 }
 

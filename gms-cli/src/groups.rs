@@ -1,0 +1,40 @@
+//! Operators think of a group of shards as one job.
+
+use std::collections::BTreeMap;
+
+use gms_api::Role;
+
+/// One role, or all shards of a group.
+pub(crate) struct Row<'a> {
+    /// The role, or the shard that most needs attention.
+    pub(crate) worst: &'a Role,
+    /// The name of the group, and its shards.
+    pub(crate) group: Option<(&'a str, Vec<&'a Role>)>,
+}
+
+/// Keeps the order, with each group in the place of its first shard.
+pub(crate) fn fold(roles: &[Role]) -> Vec<Row<'_>> {
+    let mut rows: Vec<Row<'_>> = Vec::new();
+    let mut places = BTreeMap::new();
+    for role in roles {
+        // Members of 0.1.2 name the group only in the job.
+        let Some(name) = role.shard_of.as_deref().or_else(|| role.job.as_ref()?.group.as_deref()) else {
+            rows.push(Row { worst: role, group: None });
+            continue;
+        };
+        let place = *places.entry(name).or_insert(rows.len());
+        if place == rows.len() {
+            rows.push(Row { worst: role, group: None });
+        }
+        let row = &mut rows[place];
+        row.group.get_or_insert_with(|| (name, Vec::new())).1.push(role);
+        if trouble(role) > trouble(row.worst) {
+            row.worst = role;
+        }
+    }
+    rows
+}
+
+fn trouble(role: &Role) -> (bool, bool) {
+    (role.owner.is_none(), role.job.as_ref().is_some_and(|job| !job.problems.is_empty()))
+}
