@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::jobs::{host, seed};
-use crate::support::{DEADLINE, Guard, cluster};
+use crate::support::{DEADLINE, Guard, cluster, gms};
 
 /// A browser that ends with its test.
 struct Browser {
@@ -144,6 +144,20 @@ fn the_page_opens_with_jobs_and_their_owners() {
     hosts.iter().for_each(|host| host.signal(Signal::KILL));
     browser.wait_text("verdict", "text.startsWith('Degraded: web has no owner')");
     browser.wait_text("timeline", "text.includes('nobody')");
+}
+
+#[test]
+fn the_page_lists_every_problem_worst_first() {
+    let Some(browser) = Browser::start() else { return };
+    let members = cluster(3);
+    let at = &members[0].http;
+    assert_eq!(members[0].http("POST /v1/drain", "").0, 202);
+    let _job = Guard(gms(&["lead", "web", "--at", at, "--log", "off", "--", "true"]).spawn().unwrap());
+    browser.open(&format!("http://{at}/"));
+    browser.wait_text("verdict", "text.startsWith('Degraded: web has no owner')");
+    members[2].signal(Signal::KILL);
+    browser.wait_text("verdict", "text.startsWith('Degraded: nobody runs at ')");
+    browser.wait_text("problems", "text.startsWith('web has no owner')");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -17,6 +17,7 @@ const PAGE: &str = concat!(
     "<script>",
     include_str!("dashboard/common.js"),
     include_str!("dashboard/jobs.js"),
+    include_str!("dashboard/job.js"),
     include_str!("dashboard/app.js"),
     "</script></body></html>"
 );

@@ -66,7 +66,10 @@ function distrust(members) {
 
 const toneOf = (member) => ({ alive: "alive", unknown: "soft" })[member.status] ?? "doubt";
 
-function judge(tone, verdict, advice) {
+function judge(tone, verdict, advice, others = []) {
+  const lines = others.slice(0, ROWS_MAX).map(({ what, next }) => node("li", {}, node("span", { class: "doubt" }, what), node("span", { class: "soft" }, ` Next: ${next}.`)));
+  const text = lines.map((line) => line.textContent).join("");
+  if ($("problems").textContent !== text) $("problems").replaceChildren(...lines);
   $("verdict").className = tone;
   // A live region speaks whenever it is set, so it is set only when it says something new.
   if ($("verdict").textContent !== verdict) $("verdict").textContent = verdict;
@@ -83,14 +86,22 @@ function health() {
   if (state === "excluded") return ["gone", "The cluster has removed this member.", "It joins again by itself, unless it runs with --no-rejoin."];
   if (state === "resting") return ["calm", "Starting: the cluster is new, and nobody may act for it yet.", `This ends in ${ms(view.rest_left_ms)}.`];
   if (state === "leaving") return ["doubt", "This member is leaving.", "Open this page at another member."];
-  const problems = roles.roles.flatMap((role) => role.job?.problems ?? []).concat(view.warnings);
-  const [problem, ...others] = new Map(problems.filter((one) => one.kind !== "job_starting").map((one) => [one.what, one])).values();
-  const more = others.length ? ` gms status shows ${others.length} more.` : "";
-  if (problem) return ["doubt", `Degraded: ${problem.what}`, `Next: ${problem.next}.${more}`];
-  if (doubted.length) return ["doubt", `Being checked: ${doubted.join(", ")}.`, spare];
-  if (missing.length) return ["doubt", `Degraded: nobody runs at ${missing.join(", ")}.`, `Everything works. ${spare}`];
-  if (problems.length) return ["calm", `Starting: ${problems[0].what}`, spare];
-  return ["alive", `Healthy. ${count(members.length, "member")}.`, spare];
+  const ofJobs = roles.roles.flatMap((role) => role.job?.problems ?? []);
+  const isOwnerless = (one) => one.kind === "job_ownerless";
+  // The worst first: a missing seed threatens all jobs, and a job without an owner does nothing.
+  const problems = [
+    ...(missing.length ? [{ what: `nobody runs at ${missing.join(", ")}.`, next: `start it, or repair its network. ${spare.slice(0, -1)}` }] : []),
+    ...ofJobs.filter(isOwnerless),
+    ...(doubted.length ? [{ what: `${doubted.join(", ")} may have failed.`, next: `gms why ${doubted[0]}`, isDoubt: true }] : []),
+    ...ofJobs.filter((one) => !isOwnerless(one) && one.kind !== "job_starting"),
+    ...view.warnings,
+  ];
+  const [worst, ...others] = new Map(problems.map((one) => [one.what, one])).values();
+  if (worst?.isDoubt) return ["doubt", `Being checked: ${doubted.join(", ")}.`, spare, others];
+  if (worst) return ["doubt", `Degraded: ${worst.what}`, `Next: ${worst.next}.`, others];
+  if (ofJobs.length) return ["calm", `Starting: ${ofJobs[0].what}`, spare];
+  const notes = (view.notes ?? []).map(({ what, next }) => ` ${what} To change that, ${next}.`);
+  return ["alive", `Healthy. ${count(members.length, "member")}.`, spare + notes.join("")];
 }
 
 function draw() {
@@ -99,6 +110,7 @@ function draw() {
   $("cluster").textContent = `${view.cluster} · as ${view.me} sees it`;
   document.title = `GMS ${view.cluster}`;
   drawJobs(roles);
+  drawPage(roles);
   $("number").textContent = view.view;
   $("count").textContent = count(view.members.length, "member");
   drawRing();
@@ -252,5 +264,7 @@ async function follow() {
 
 $("filter").addEventListener("input", () => view && drawMembers());
 $("window").addEventListener("change", () => drawJobs(roles));
+addEventListener("hashchange", () => openPage(roles));
+openPage(roles);
 refresh();
 follow();

@@ -20,6 +20,12 @@ function node(name, attributes = {}, ...children) {
   return made;
 }
 
+function groupBy(items, keyOf) {
+  const groups = new Map(items.map((item) => [keyOf(item), []]));
+  items.forEach((item) => groups.get(keyOf(item)).push(item));
+  return groups;
+}
+
 const count = (n, one) => `${n} ${one}${n === 1 ? "" : "s"}`;
 const ms = (n) => (n >= 1000 ? `${(n / 1000).toFixed(1)} s` : `${n} ms`);
 const percent = (share) => `${(share * 100).toFixed(1)} %`;

@@ -6,7 +6,7 @@ const MOVES_SHOWN = 4;
 // Colours for owners in the style sheet.
 const HUES = 6;
 const DAY_MS = 86400000;
-const JOB_TONES = { running: "alive", scheduled: "calm", starting: "calm", moving: "doubt" };
+const JOB_TONES = { running: "alive", scheduled: "calm", starting: "calm", paused: "soft", moving: "doubt" };
 
 let moves = [];
 // Times come from the member, whose clock may differ from the browser's.
@@ -31,34 +31,62 @@ function hue(owner) {
   return `hue${hues.get(owner)}`;
 }
 
-function drawJobs({ roles, stale }) {
+// A group of shards is one job, in the state of the shard that most needs attention.
+function foldShards(roles) {
+  const groups = groupBy(roles.filter((role) => role.shard_of), (role) => role.shard_of);
+  return roles.filter((role) => !role.shard_of).concat([...groups].map(([name, shards]) => {
+    const worst = shards.find((shard) => !shard.owner) ?? shards.find((shard) => shard.job?.problems.length) ?? shards[0];
+    const shares = [...groupBy(shards, (shard) => shard.owner ?? "nobody")].map(([owner, own]) => `${owner}: ${own.length}`);
+    const owner = shares.slice(0, 4).join(", ") + (shares.length > 4 ? ", …" : "");
+    return { ...worst, role: name, label: `${name} (${count(shards.length, "shard")})`, owner: worst.stale ? null : owner, moves_to: null, published: null };
+  }));
+}
+
+const stateOf = (role) => role.job?.state ?? (role.stale ? "unknown" : role.lock ? "lock" : role.state);
+const pill = (state, job) => node("span", { class: `pill ${JOB_TONES[state] ?? (job ? "gone" : "soft")}` }, state);
+
+function lastResult(job) {
+  if (job.gap) return "unknown";
+  return job.last_result && job.last_result + (job.acknowledged && job.last_result !== "ok" ? " (acknowledged)" : "");
+}
+
+function nextRun(job) {
+  if (!job.retry_at && (job.requested_at || job.paused_since)) return job.requested_at ? "requested" : "paused";
+  const left = Date.parse(job.retry_at ?? job.next_run) - memberNow();
+  return Number.isNaN(left) ? null : (job.retry_at ? "retry " : "") + (left > -1000 ? `in ${span(left)}` : `${span(-left)} late`);
+}
+
+function drawJobs({ roles: unfolded, stale }) {
+  const roles = foldShards(unfolded);
   // Jobs that need attention come first, and shards and locks last.
   const rank = (role) => (role.job?.problems.length ? 0 : 2) + (role.lock || role.job?.group ? 1 : 0);
   const rows = [...roles].sort((one, other) => rank(one) - rank(other)).slice(0, ROWS_MAX).map(jobRow);
-  const note = (text) => node("tr", {}, node("td", { colspan: 8, class: "soft" }, text));
+  const note = (text) => node("tr", {}, node("td", { colspan: 9, class: "soft" }, text));
   if (roles.length > ROWS_MAX) rows.push(note(`${roles.length - ROWS_MAX} more: see gms roles.`));
   if (!roles.length) rows.push(note(stale ? "Unknown. Ask another member." : "No jobs yet. Start one with gms lead."));
+  const focused = document.activeElement?.closest("#roles a")?.hash;
   $("roles").replaceChildren(...rows);
-  drawTimeline(roles, stale);
+  if (focused) [...$("roles").querySelectorAll("a")].find((link) => link.hash === focused)?.focus();
+  drawTimeline(unfolded, stale);
 }
 
 function jobRow(role) {
   const { job } = role;
-  const state = job?.state ?? (role.stale ? "unknown" : role.lock ? "lock" : role.state);
   const cell = (text, attributes = {}) => node("td", attributes, text ?? node("span", { class: "soft" }, "–"));
   const owner = role.owner
-    ? node("span", { class: `owner ${hue(role.owner)}`, title: `token ${role.token}` }, role.owner + (role.moves_to ? ` → ${role.moves_to}` : ""))
+    ? node("span", role.shard_of ? {} : { class: `owner ${hue(role.owner)}`, title: role.published ?? `token ${role.token}` }, role.owner + (role.moves_to ? ` → ${role.moves_to}` : ""))
     : node("span", { class: "soft" }, role.stale ? `unknown, was ${role.last_owner ?? "nobody"}` : "nobody");
-  const left = Date.parse(job?.next_run) - memberNow();
+  const duration = job?.results?.at(-1).duration_ms ?? null;
   const candidates = job?.candidates.length ? job.candidates.map(candidate) : role.candidates;
   return node("tr", {},
-    cell(role.label, { class: "name" }),
-    cell(node("span", { class: `pill ${JOB_TONES[state] ?? (job ? "gone" : "soft")}` }, state)),
+    cell(node("a", { href: jobLink(role.role) }, role.label), { class: "name" }),
+    cell(pill(stateOf(role), job)),
     cell(owner),
     cell(job?.since && `${span(memberNow() - Date.parse(job.since))} ago`, { title: job?.since }),
     cell(job && String(job.restarts)),
-    cell(job?.last_result),
-    cell(job?.next_run && (left > -1000 ? `in ${span(left)}` : `${span(-left)} late`), { title: job?.next_run && `${job.next_run} (${job.schedule})` }),
+    cell(job && lastResult(job)),
+    cell(duration === null ? null : took(duration)),
+    cell(job && nextRun(job), { title: job?.next_run && `${job.next_run} (${job.schedule})` }),
     node("td", { class: "wrap" }, ...candidates.flatMap((one) => [", ", one]).slice(1)));
 }
 
