@@ -29,6 +29,56 @@ groups:
           summary: "{{ $labels.role }} has missed a scheduled run in cluster {{ $labels.cluster }}"
           description: The job had no owner, or the run before took too long. Run `gms why --role {{ $labels.role }}`.
 
+      - alert: GmsJobGap
+        expr: max by (cluster, role) (gms_job_gap) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.role }} may have lost a run in cluster {{ $labels.cluster }}"
+          description: Most seeds lost their memory. Run `gms roles run {{ $labels.role }}` or `gms roles ack {{ $labels.role }}`.
+
+      - alert: GmsJobForgotItsRuns
+        # Without any memo, the cluster can't know of a gap. Only Prometheus remembers that the job had a past.
+        expr: >
+          max by (cluster, role) (gms_job_known_since_timestamp_seconds)
+          > max by (cluster, role) (max_over_time(gms_job_last_success_timestamp_seconds[1d]))
+          unless max by (cluster, role) (gms_job_last_success_timestamp_seconds)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has forgotten the runs of {{ $labels.role }}
+          description: Check whether a run was due while the seeds were down. Start them with --durable-schedules.
+
+      - alert: GmsJobNoSuccess
+        # A job that runs less than daily is judged only after a run has started, and not during its first.
+        expr: >
+          time() - max by (cluster, role) (gms_job_last_success_timestamp_seconds) > 26 * 3600
+          and on (cluster, role) (
+            changes(gms_job_next_run_timestamp_seconds[1d]) > 1
+            or (changes(gms_job_next_run_timestamp_seconds[1d]) == 1 unless gms_job_run_start_timestamp_seconds)
+          )
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.role }} has not succeeded for a day in cluster {{ $labels.cluster }}"
+          description: Run `gms roles logs {{ $labels.role }}`.
+
+      - alert: GmsJobSlow
+        expr: >
+          time() - max by (cluster, role) (gms_job_run_start_timestamp_seconds)
+          > 300 + 2 * max by (cluster, role) (max_over_time(gms_job_last_duration_seconds[1d]))
+        labels: { severity: warning }
+        annotations:
+          summary: A run of {{ $labels.role }} takes much longer than usual in cluster {{ $labels.cluster }}
+          description: It may hang. `gms roles` shows its host, and --run-timeout would end it.
+
+      - alert: GmsJobPaused
+        expr: max by (cluster, role) (gms_job_paused) > 0
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.role }} has been paused for a day in cluster {{ $labels.cluster }}"
+          description: Run `gms roles resume {{ $labels.role }}`, or retire the job.
+
   - name: gms
     rules:
       - alert: GmsClusterDown

@@ -164,6 +164,67 @@ tests:
               summary: backup has missed a scheduled run in cluster orders
               description: The job had no owner, or the run before took too long. Run `gms why --role backup`.
 
+  - name: a new cluster has a gap
+    interval: 10s
+    input_series:
+      - series: 'gms_job_gap{cluster="orders",member="a",role="backup"}'
+        values: 0x9 1x9
+    alert_rule_test:
+      - alertname: GmsJobGap
+        eval_time: 1m
+        exp_alerts: []
+      - alertname: GmsJobGap
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { cluster: orders, role: backup, severity: critical }
+            exp_annotations:
+              summary: backup may have lost a run in cluster orders
+              description: Most seeds lost their memory. Run `gms roles run backup` or `gms roles ack backup`.
+
+  - name: a lost past is told from a resumed job and a new one
+    interval: 1m
+    input_series:
+      - series: 'gms_job_last_success_timestamp_seconds{cluster="orders",member="a",role="backup"}'
+        values: 100x5 stale
+      - series: 'gms_job_known_since_timestamp_seconds{cluster="orders",member="a",role="backup"}'
+        values: 0x5 400x10
+      - series: 'gms_job_last_success_timestamp_seconds{cluster="orders",member="a",role="resumed"}'
+        values: 100x16
+      - series: 'gms_job_known_since_timestamp_seconds{cluster="orders",member="a",role="resumed"}'
+        values: 0x5 400x10
+      - series: 'gms_job_known_since_timestamp_seconds{cluster="orders",member="a",role="new"}'
+        values: _x5 400x10
+    alert_rule_test:
+      - alertname: GmsJobForgotItsRuns
+        eval_time: 5m
+        exp_alerts: []
+      - alertname: GmsJobForgotItsRuns
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { cluster: orders, role: backup, severity: warning }
+            exp_annotations:
+              summary: Cluster orders has forgotten the runs of backup
+              description: Check whether a run was due while the seeds were down. Start them with --durable-schedules.
+
+  - name: a run hangs
+    interval: 1m
+    input_series:
+      - series: 'gms_job_last_duration_seconds{cluster="orders",member="a",role="backup"}'
+        values: 120x15
+      - series: 'gms_job_run_start_timestamp_seconds{cluster="orders",member="a",role="backup"}'
+        values: 60x15
+    alert_rule_test:
+      - alertname: GmsJobSlow
+        eval_time: 9m
+        exp_alerts: []
+      - alertname: GmsJobSlow
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { cluster: orders, role: backup, severity: warning }
+            exp_annotations:
+              summary: A run of backup takes much longer than usual in cluster orders
+              description: It may hang. `gms roles` shows its host, and --run-timeout would end it.
+
   - name: frequent views are quiet until a member falls behind
     interval: 10s
     input_series:
