@@ -12,7 +12,7 @@ groups:
 
       - alert: GmsJobFailing
         # A program that keeps crashing looks well for a moment after each start.
-        expr: max by (cluster, role) (avg_over_time(gms_job_failing[2m])) > 0.5
+        expr: max by (cluster, role) (avg_over_time(gms_job_failing[2m])) > 0.5 unless on (cluster, role) gms_job_gap > 0
         for: 1m
         labels: { severity: critical }
         annotations:

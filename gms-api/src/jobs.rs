@@ -30,6 +30,30 @@ pub struct Job {
     pub next_run: Option<String>,
     /// How far the schedule has come.
     pub progress: Option<Progress>,
+    /// The cluster can't tell what became of scheduled times up to this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub known_since: Option<String>,
+    /// Scheduled times that may not have run. It stays until a good run, or an acknowledgement.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gap: Option<Gap>,
+    /// When an operator paused its schedule.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused_since: Option<String>,
+    /// When an operator asked for a run that has not started yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requested_at: Option<String>,
+    /// When a failed run gets its next attempt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry_at: Option<String>,
+    /// When a run last succeeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_success: Option<String>,
+    /// True if an operator has acknowledged its last failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<bool>,
+    /// How its last runs ended, oldest first. The list of all roles has only the newest.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub results: Vec<JobResult>,
     /// All who ask for it, even if they can't take it now. Empty for a shard.
     pub candidates: Vec<Candidate>,
     /// What needs an operator.
@@ -37,6 +61,47 @@ pub struct Job {
     #[serde(flatten)]
     #[schema(ignore)]
     pub(crate) unknown: Unknown,
+}
+
+/// Scheduled times that a new cluster knows nothing about. None of them starts late.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Gap {
+    /// The first of them.
+    pub from: String,
+    /// When the schedule began anew.
+    pub until: String,
+}
+
+/// How a run ended. Times are milliseconds since 1970.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct JobResult {
+    /// Its scheduled time. It grows from run to run, also for manual ones.
+    pub slot_ms: u64,
+    /// The number of its last attempt, from 1.
+    pub attempt: u32,
+    /// Whether an operator asked for it, beside the schedule.
+    pub manual: bool,
+    /// `exited`, `timed_out`, `interrupted` or `missed`.
+    pub outcome: String,
+    /// The exit code, if it has exited.
+    pub exit_code: Option<i32>,
+    /// When that attempt started. Null before wire version 3.
+    pub started_ms: Option<u64>,
+    /// How long it took.
+    pub duration_ms: Option<u64>,
+}
+
+/// An order for a scheduled job that the cluster has taken.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Ordered {
+    /// The job.
+    pub role: String,
+    /// For `run`: the first run with a higher `slot_ms` is the one that was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after_ms: Option<u64>,
 }
 
 words! {
@@ -47,6 +112,8 @@ words! {
         Running = "running",
         /// Its owner waits for the next scheduled time.
         Scheduled = "scheduled",
+        /// An operator has paused its schedule.
+        Paused = "paused",
         /// Its program keeps failing, or its last scheduled run failed.
         Failing = "failing",
         /// A signal has stopped its program.
@@ -104,6 +171,9 @@ pub struct JobChange {
     /// Why the turn of `from` ended, such as `crashed`, `moved`, `unhealthy` or `failed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
+    /// For the end of a run: how it ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result: Option<JobResult>,
     /// The same in a sentence.
     pub text: String,
 }
@@ -125,6 +195,17 @@ words! {
         RunSucceeded = "run_succeeded",
         RunFailed = "run_failed",
         RunsMissed = "runs_missed",
+        /// An attempt failed, and another will follow.
+        RunRetries = "run_retries",
+        /// A new cluster took the schedule over from the last one.
+        Restored = "restored",
+        /// A new cluster can't tell whether some scheduled times ran.
+        Gap = "gap",
+        /// An operator asked for a run.
+        Requested = "requested",
+        Paused = "paused",
+        Resumed = "resumed",
+        Acknowledged = "acknowledged",
         /// A job without an owner was dropped from the list.
         Forgotten = "forgotten",
     }

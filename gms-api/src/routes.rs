@@ -11,9 +11,9 @@ use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
 use crate::{
     Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Healthy, History,
     HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted,
-    MoveRequest, Proof, ProofRequest, PublishRequest, Ready, ReasonRequest, RecoverRequest, Released, Report,
-    Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted,
-    TagsRequest, Target, Timeline, TurnId, TurnsRequest, View,
+    MoveRequest, Ordered, Proof, ProofRequest, PublishRequest, Ready, ReasonRequest, RecoverRequest,
+    Released, Report, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story,
+    TagsAccepted, TagsRequest, Target, Timeline, TurnId, TurnsRequest, View,
 };
 
 /// A route that takes `In` and returns `Out`. `In` is the query of a GET, or the body of a POST.
@@ -146,6 +146,14 @@ routes! {
     MOVE_ROLE: Post "/v1/roles/{name}/move", MoveRequest => 202 JSON MoveAccepted;
     /// Drops a job that nobody asks for any more.
     FORGET_ROLE: Post "/v1/roles/{name}/forget", () => 200 JSON Forgotten;
+    /// Asks for one extra run of a scheduled job. It starts when no other run is going.
+    RUN_ROLE: Post "/v1/roles/{name}/run", () => 202 JSON Ordered, or 504;
+    /// Pauses a schedule on all hosts. A run that is going finishes.
+    PAUSE_ROLE: Post "/v1/roles/{name}/pause", () => 200 JSON Ordered, or 504;
+    /// Ends a pause. The times that fell into it don't run.
+    RESUME_ROLE: Post "/v1/roles/{name}/resume", () => 200 JSON Ordered, or 504;
+    /// Acknowledges a failed run or a gap, so that it no longer counts as a problem.
+    ACKNOWLEDGE_ROLE: Post "/v1/roles/{name}/ack", () => 200 JSON Ordered, or 504;
     /// Changes the member's tags.
     CHANGE_TAGS: Post "/v1/tags", TagsRequest => 202 JSON TagsAccepted;
     /// Limits the wire version, before a downgrade.

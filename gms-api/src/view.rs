@@ -62,6 +62,9 @@ pub struct View {
     /// What needs an operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warnings: Option<Vec<Warning>>,
+    /// `durable`, `in_memory`, or `restoring` while a new cluster waits for the seeds' memos. Absent without schedules.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedules: Option<String>,
     /// What could be set up better. Nothing is broken.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Warning>,

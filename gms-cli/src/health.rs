@@ -62,6 +62,8 @@ pub(crate) struct Health {
     pub(crate) view: u64,
     /// How many jobs are in each state. A group of shards counts once.
     pub(crate) jobs: BTreeMap<String, usize>,
+    /// Where the cluster keeps its schedules.
+    pub(crate) schedules: Option<String>,
     pub(crate) members: usize,
     pub(crate) coordinator: Option<String>,
     pub(crate) draining: Vec<String>,
@@ -112,6 +114,7 @@ impl Health {
                     .filter(|it| it.worst.lock != Some(true))
                     .map(|it| it.worst.condition()),
             ),
+            schedules: view.schedules.clone(),
             members: view.members.len(),
             coordinator: view.coordinator.clone(),
             draining: view.members.iter().filter(|it| it.drains).map(|it| it.name.clone()).collect(),

@@ -8,11 +8,12 @@ use gms_core::clients::ClaimRequest;
 use gms_core::event::{Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
+use gms_core::roles::{Order, Progress};
 use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::view::View;
 use gms_core::wire::WireVersion;
 use gms_core::{
-    AskError, ClaimError, ClientClaim, CommandError, ForgetError, Gms, MoveError, SeedsError, Stats, Token,
+    AskError, ClaimError, ClientClaim, CommandError, ForgetError, Gms, MoveError, OrderError, SeedsError, Stats, Token,
 };
 use tokio::time::timeout;
 
@@ -46,6 +47,8 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn move_role(&self, role: String, to: MemberId) -> Result<(), MoveError>;
     /// Drops a job that nobody asks for.
     async fn forget_role(&self, role: String) -> Result<(), ForgetError>;
+    /// Gives a scheduled job an order, and waits for the view that has it.
+    async fn order(&self, role: String, order: Order) -> Result<Progress, OrderError>;
     /// Has its roles handed over, or lets it have some again.
     async fn drain(&self, drains: bool) -> Result<(), CommandError>;
     /// Keeps the cluster at a wire version, or lets it use the newest again.
@@ -108,6 +111,10 @@ impl Control for Gms {
 
     async fn forget_role(&self, role: String) -> Result<(), ForgetError> {
         Self::forget_role(self, role).await
+    }
+
+    async fn order(&self, role: String, order: Order) -> Result<Progress, OrderError> {
+        Self::order(self, role, order).await
     }
 
     async fn drain(&self, drains: bool) -> Result<(), CommandError> {

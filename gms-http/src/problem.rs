@@ -4,7 +4,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use gms_api::convert;
 use gms_core::roles::MoveRefusal;
-use gms_core::{ClaimError, CommandError, ForgetError, MoveError, SeedsError};
+use gms_core::{ClaimError, CommandError, ForgetError, MoveError, OrderError, SeedsError};
 
 /// An error as the client sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -88,6 +88,19 @@ impl From<ForgetError> for Problem {
             ForgetError::Unknown(_) => {
                 Self::new(StatusCode::NOT_FOUND, error.to_string()).with_code("unknown_role")
             }
+            _ => Self::new(StatusCode::CONFLICT, error.to_string()),
+        }
+    }
+}
+
+impl From<OrderError> for Problem {
+    fn from(error: OrderError) -> Self {
+        match error {
+            OrderError::Command(error) => error.into(),
+            OrderError::NoSchedule(_) => {
+                Self::new(StatusCode::NOT_FOUND, error.to_string()).with_code("unknown_role")
+            }
+            OrderError::Unconfirmed => Self::new(StatusCode::GATEWAY_TIMEOUT, error.to_string()),
             _ => Self::new(StatusCode::CONFLICT, error.to_string()),
         }
     }

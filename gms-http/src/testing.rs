@@ -9,11 +9,11 @@ use gms_core::clients::ClaimRequest;
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
-use gms_core::roles::MoveRefusal;
+use gms_core::roles::{MoveRefusal, Order, Progress};
 use gms_core::seeds::{RecoveryRefusal, SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::wire::WireVersion;
 use gms_core::{
-    AskError, ClaimError, ClientClaim, CommandError, ForgetError, MoveError, SeedsError, Stats, Token,
+    AskError, ClaimError, ClientClaim, CommandError, ForgetError, MoveError, OrderError, SeedsError, Stats, Token,
 };
 use serde_json::json;
 
@@ -108,6 +108,11 @@ impl Control for Fake {
     async fn forget_role(&self, role: String) -> Result<(), ForgetError> {
         self.note(format!("forget {role}"));
         Ok(())
+    }
+
+    async fn order(&self, role: String, order: Order) -> Result<Progress, OrderError> {
+        self.note(format!("{order:?} {role}"));
+        Ok(Progress::default())
     }
 
     async fn drain(&self, drains: bool) -> Result<(), CommandError> {

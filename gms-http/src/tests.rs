@@ -116,6 +116,23 @@ fn roles_are_moved() {
 }
 
 #[test]
+fn orders_need_the_secret_and_refuse_other_sites() {
+    let (open, guarded) =
+        (serve(State::Member, Writes::Anyone), serve(State::Member, Writes::Bearer("s".into())));
+    let (from_page, with_secret) =
+        (format!("{JSON}origin: http://other.test\r\n"), format!("{JSON}authorization: Bearer s\r\n"));
+    for (order, status) in [("run", 202), ("pause", 200), ("resume", 200), ("ack", 200)] {
+        let request = format!("POST /v1/roles/a%2Fb/{order}");
+        assert_eq!(open.ask(&request, &from_page, "").0, 403);
+        assert_eq!(open.ask(&request, "content-type: text/plain\r\n", "").0, 415);
+        assert_eq!(guarded.ask(&request, &from_page, "").0, 401);
+        assert_eq!(guarded.ask(&request, &with_secret, "").0, status);
+    }
+    assert!(open.asked.lock().unwrap().is_empty());
+    assert_eq!(*guarded.asked.lock().unwrap(), ["Run a/b", "Pause a/b", "Resume a/b", "Acknowledge a/b"]);
+}
+
+#[test]
 fn reads_are_answered() {
     let running = serve(State::Member, Writes::Nobody);
     let (status, view) = running.ask("GET /v1/view", "", "");

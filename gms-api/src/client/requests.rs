@@ -4,9 +4,9 @@ use super::{Client, Error, ErrorKind};
 use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
 use crate::{
     Accepted, Checked, Config, Forgotten, Healthy, History, HistoryQuery, JobStory, Keys, Left,
-    LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ready, ReasonRequest,
-    RecoverRequest, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story,
-    TagsAccepted, TagsRequest, Target, Timeline, View, routes,
+    LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ordered, Ready,
+    ReasonRequest, RecoverRequest, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest,
+    Story, TagsAccepted, TagsRequest, Target, Timeline, View, routes,
 };
 
 impl Client {
@@ -107,6 +107,26 @@ impl Client {
     /// Drops a job that nobody asks for any more.
     pub async fn forget_role(&self, name: &str) -> Result<Forgotten, Error> {
         self.call(routes::FORGET_ROLE, name, ()).await
+    }
+
+    /// Asks for one extra run of a scheduled job.
+    pub async fn run_role(&self, name: &str) -> Result<Ordered, Error> {
+        self.call(routes::RUN_ROLE, name, ()).await
+    }
+
+    /// Pauses a schedule on all hosts.
+    pub async fn pause_role(&self, name: &str) -> Result<Ordered, Error> {
+        self.call(routes::PAUSE_ROLE, name, ()).await
+    }
+
+    /// Ends a pause.
+    pub async fn resume_role(&self, name: &str) -> Result<Ordered, Error> {
+        self.call(routes::RESUME_ROLE, name, ()).await
+    }
+
+    /// Acknowledges a failed run or a gap.
+    pub async fn acknowledge_role(&self, name: &str) -> Result<Ordered, Error> {
+        self.call(routes::ACKNOWLEDGE_ROLE, name, ()).await
     }
 
     /// Tells which member uses which key.

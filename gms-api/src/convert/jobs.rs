@@ -14,7 +14,7 @@ pub use changes::job_changes;
 
 use super::variant_name;
 use crate::values::Unknown;
-use crate::{Candidate, Job, Role, RoleState, Roles};
+use crate::{Candidate, Gap, Job, Role, RoleState, Roles};
 
 /// All jobs and locks, as they stand at this Unix time.
 pub fn roles(status: &Status, now_ms: u64) -> Roles {
@@ -95,15 +95,28 @@ fn job(view: &View, name: &str, is_resting: bool, now_ms: u64) -> Job {
     if is_resting && job.state == JobState::Running {
         job.state = JobState::Starting;
     }
+    let progress = job.progress().unwrap_or_default();
+    let is_paused = progress.paused_ms.is_some();
     Job {
-        state: variant_name(job.state).into(),
+        state: match job.state {
+            JobState::Scheduled if is_paused => crate::JobState::Paused,
+            state => variant_name(state).into(),
+        },
         since: job.mark.as_ref().map(|mark| words::time(mark.since_ms)),
         group: view.group_of(name).map(String::from),
         restarts: job.restarts(),
         last_result: last_result(&job),
         schedule: job.mark.as_ref().and_then(|mark| mark.schedule.clone()),
-        next_run: job.progress().and_then(|progress| progress.next_ms).map(words::time),
+        next_run: progress.next_ms.filter(|_| !is_paused).map(words::time),
         progress: job.progress().map(Into::into),
+        known_since: job.progress().map(|progress| words::time(progress.from_ms)),
+        gap: progress.gap.map(|gap| Gap { from: words::time(gap.from_ms), until: words::time(gap.until_ms) }),
+        paused_since: progress.paused_ms.map(words::time),
+        requested_at: progress.requested_ms.map(words::time),
+        retry_at: progress.retry.map(|retry| words::time(retry.at_ms)),
+        last_success: progress.succeeded_ms.map(words::time),
+        acknowledged: progress.is_acknowledged.then_some(true),
+        results: progress.last_result().map(words::result).into_iter().collect(),
         candidates: Vec::new(),
         problems: problems::of(view, name, &job, now_ms),
         unknown: Unknown::default(),
@@ -130,7 +143,7 @@ fn candidate(member: &Member, candidacy: &Candidacy, conflict: Option<ScheduleCo
 
 fn last_result(job: &JobStatus<'_>) -> Option<String> {
     if let Some(progress) = job.progress() {
-        return progress.last.map(|(_, outcome)| words::outcome(outcome));
+        return progress.last_result().map(|(_, outcome)| words::outcome(outcome));
     }
     // Reports carry no times, but these two hosts ran the program last.
     let last_owner = job.mark.as_ref().and_then(|mark| mark.last_owner.as_ref());

@@ -10,6 +10,8 @@ use crate::{
     AnswerKind, Member, Office, Quorum, Recipients, Seat, Seed, Seeds, Timing, View, Warning, WireVersions,
 };
 
+const IN_MEMORY: &str = "in_memory";
+
 /// The whole status. `cluster` is the configured name, which a process has before it is in a view.
 pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View {
     let (view, quorum) = (status.view.as_deref(), &status.quorum);
@@ -49,6 +51,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         members: status.members.iter().map(|row| member(view, row)).collect(),
         warnings: Some(warnings.iter().map(warning).collect()),
         notes: notes(status),
+        schedules: view.and_then(schedules).map(String::from),
         unknown: Unknown::default(),
     }
 }
@@ -64,7 +67,28 @@ fn notes(status: &Status) -> Vec<Warning> {
         let what = "With two seeds, the cluster stops when either fails.";
         notes.push(note("two_seeds", what, "add a third seed on any small host, with gms seeds set"));
     }
+    let can_be_durable =
+        |view: &&view::View| view.role_marks().any(|(_, it)| it.progress.is_some_and(|it| it.has_orders));
+    if status.view.as_deref().filter(can_be_durable).and_then(schedules) == Some(IN_MEMORY) {
+        let what = "Schedules live in memory, so a run can be lost when most seeds restart together.";
+        notes.push(note(
+            "schedules_in_memory",
+            what,
+            "start the seeds with --state-dir and --durable-schedules",
+        ));
+    }
     notes
+}
+
+/// Where the cluster keeps its schedules.
+fn schedules(view: &view::View) -> Option<&'static str> {
+    if view.is_restoring_schedules() {
+        Some("restoring")
+    } else if view.has_durable_schedules() {
+        Some("durable")
+    } else {
+        view.role_marks().any(|(_, mark)| mark.schedule.is_some()).then_some(IN_MEMORY)
+    }
 }
 
 /// One member's row.

@@ -38,7 +38,9 @@ pub(crate) use job::{HealthArgs, ScheduleArgs};
 pub(crate) use keys::{KeyArgs, KeyCommand, KeygenArgs};
 pub(crate) use lead::{GuardArgs, LeadArgs};
 pub(crate) use lock::LockArgs;
-pub(crate) use roles::{DrainArgs, DrainWaitArgs, LogsArgs, RolesArgs, RolesCommand, TagArgs, TagCommand};
+pub(crate) use roles::{
+    DrainArgs, DrainWaitArgs, LogsArgs, OrderArgs, RolesArgs, RolesCommand, TagArgs, TagCommand,
+};
 pub(crate) use run::{DoctorArgs, LogFormat, OutsideArgs, ProfileName, RunArgs, SentinelArgs};
 pub(crate) use seeds::{RecoverArgs, SeedsArgs, SeedsCommand, SetSeedsArgs};
 pub(crate) use simulate::{FaultArgs, SimulateArgs, WorldArgs};

@@ -10,6 +10,8 @@ const ROLES_EXAMPLES: &str = "\
 Examples:
   gms roles
   gms roles --json
+  gms roles run backup --wait
+  gms roles pause backup
   gms roles logs backup
   gms roles move backup --to orders-2
   gms roles forget backup
@@ -44,9 +46,69 @@ Example:
 The cluster keeps reporting a scheduled job, and one whose last host failed,
 until you forget it. Stop the job on all hosts first.";
 
+const RUN_EXAMPLES: &str = "\
+Example:
+  gms roles run backup --wait
+
+The run starts when no other is going, also while the job is paused. If a
+scheduled time is due, its run serves the request. A good run clears a failure.
+
+With --wait, exits with the program's code, or with:
+  75   The run was interrupted, or its result is unknown
+  124  The run reached its --run-timeout";
+
+const PAUSE_EXAMPLES: &str = "\
+Example:
+  gms roles pause backup
+
+A run that is going finishes. The pause lasts until gms roles resume.";
+
+const RESUME_EXAMPLES: &str = "\
+Example:
+  gms roles resume backup
+
+The times that fell into the pause don't run. This also mends a schedule that
+a wrong clock has moved into the future.";
+
+const ACK_EXAMPLES: &str = "\
+Example:
+  gms roles ack backup
+
+Status and metrics then count the job as well, until it fails again.";
+
+/// The scheduled job that an order is for.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct OrderArgs {
+    /// The job
+    #[arg(value_name = "ROLE", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) role: String,
+    #[command(flatten)]
+    pub(crate) at: At,
+    #[command(flatten)]
+    pub(crate) secret: Secret,
+}
+
 /// What to do with roles.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum RolesCommand {
+    /// Run a scheduled job once more, now
+    #[command(after_help = RUN_EXAMPLES)]
+    Run {
+        #[command(flatten)]
+        job: OrderArgs,
+        /// Wait for the end of the run, and exit with its code
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Pause a schedule on all hosts
+    #[command(after_help = PAUSE_EXAMPLES)]
+    Pause(OrderArgs),
+    /// End a pause
+    #[command(after_help = RESUME_EXAMPLES)]
+    Resume(OrderArgs),
+    /// Acknowledge a failed run or a gap
+    #[command(after_help = ACK_EXAMPLES)]
+    Ack(OrderArgs),
     /// Show the last runs of a scheduled job, and their output
     Logs(LogsArgs),
     /// Give a role to another member

@@ -35,6 +35,9 @@ pub(crate) enum VersionsCommand {
     /// Let older builds join again, by limiting the wire version of the whole cluster
     ///
     /// The limit lasts as long as the member that you ask. Restart that member last.
+    ///
+    /// Below version 3, schedules are not durable, and gaps, requested runs and undelivered notices are dropped.
+    /// The member refuses such a limit while a job is paused.
     #[command(after_help = "Example:\n  gms versions limit 1")]
     Limit {
         /// The newest wire version to use, or `newest` to end the limit

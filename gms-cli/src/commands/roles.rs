@@ -1,4 +1,6 @@
-//! `gms roles`: lists the roles, and moves or forgets one.
+//! `gms roles`: lists the roles, and gives orders to one.
+
+mod orders;
 
 use gms_api::client::{Client, Error, ErrorKind};
 use gms_core::roles::label;
@@ -10,6 +12,10 @@ use crate::{output, remote};
 
 pub(crate) fn command(args: &RolesArgs) -> Result<Code, Failure> {
     match &args.command {
+        Some(RolesCommand::Run { job, wait }) => return orders::run(job, *wait),
+        Some(RolesCommand::Pause(job)) => orders::pause(job)?,
+        Some(RolesCommand::Resume(job)) => orders::resume(job)?,
+        Some(RolesCommand::Ack(job)) => orders::acknowledge(job)?,
         Some(RolesCommand::Move { role, to, at, secret }) => {
             let answer = remote::writer(at, secret)?.ask(async |client| client.move_role(role, to).await)?;
             let (owner, role) = (answer.owner.as_deref().unwrap_or("its owner"), label(role));

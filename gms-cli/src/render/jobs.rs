@@ -2,15 +2,26 @@
 
 use std::collections::BTreeMap;
 
-use gms_api::{Candidate, JobState, Role, RoleState, Roles};
+use gms_api::{Candidate, Job, JobState, Role, RoleState, Roles};
 use gms_core::roles::label;
 use jiff::Timestamp;
 
 use super::{Paint, Tone, aligned, stale_note, words};
 use crate::groups::{self, Row};
 
-const HEADINGS: [&str; 9] =
-    ["ROLE", "OWNER", "SINCE", "STATE", "RESTARTS", "LAST RESULT", "NEXT RUN", "TOKEN", "CANDIDATES"];
+const HEADINGS: [&str; 11] = [
+    "ROLE",
+    "OWNER",
+    "SINCE",
+    "STATE",
+    "RESTARTS",
+    "LAST RESULT",
+    "NEXT RUN",
+    "TOOK",
+    "SCHEDULE",
+    "TOKEN",
+    "CANDIDATES",
+];
 
 /// The table of `gms roles`.
 pub(crate) fn roles_table(roles: &Roles, now: Timestamp, paint: Paint) -> String {
@@ -66,7 +77,16 @@ fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {
     let job = role.job.as_ref();
     let seconds_ago = |at: &String| Some(now.duration_since(at.parse().ok()?).as_secs());
     let since = job.and_then(|job| seconds_ago(job.since.as_ref()?)).map(|ago| format!("{} ago", span(ago)));
-    let next = job.and_then(|job| seconds_ago(job.next_run.as_ref()?));
+    let when = |at: &Option<String>| {
+        let ago = seconds_ago(at.as_ref()?)?;
+        Some(if ago > 0 { format!("{} late", span(ago)) } else { format!("in {}", span(-ago)) })
+    };
+    let next = job.and_then(|job| match job {
+        Job { requested_at: Some(_), .. } => Some("requested".into()),
+        Job { paused_since: Some(_), .. } => Some("paused".into()),
+        Job { retry_at: Some(_), .. } => Some(format!("retry {}", when(&job.retry_at)?)),
+        _ => when(&job.next_run),
+    });
     let candidates = match job.filter(|job| !job.candidates.is_empty()) {
         Some(job) => job.candidates.iter().map(candidate).collect(),
         None => role.candidates.clone(),
@@ -77,12 +97,30 @@ fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {
         since.or_else(|| (role.since_view > 0).then(|| format!("view {}", role.since_view))),
         Some(role.condition().into()),
         job.map(|job| job.restarts.to_string()),
-        job.and_then(|job| job.last_result.clone()),
-        next.map(|ago| if ago > 0 { format!("{} late", span(ago)) } else { format!("in {}", span(-ago)) }),
+        job.and_then(last_result),
+        next,
+        job.and_then(|job| job.results.last()?.duration_ms).map(took),
+        job.and_then(|job| job.schedule.clone()),
         role.token.map(|token| token.to_string()),
         (!candidates.is_empty()).then(|| candidates.join(", ")),
     ]
     .map(|cell| cell.unwrap_or_else(|| "-".into()))
+}
+
+fn last_result(job: &Job) -> Option<String> {
+    let is_bad = job.results.last().is_some_and(|result| result.exit_code != Some(0));
+    match &job.last_result {
+        _ if job.gap.is_some() => Some("unknown".into()),
+        Some(result) if is_bad && job.acknowledged == Some(true) => Some(format!("{result} (acknowledged)")),
+        result => result.clone(),
+    }
+}
+
+fn took(ms: u64) -> String {
+    match ms {
+        ..1000 => format!("{ms}ms"),
+        _ => span(i64::try_from(ms / 1000).unwrap_or(i64::MAX)),
+    }
 }
 
 /// Who has the role, and who gets it next.
@@ -109,7 +147,11 @@ fn tone(role: &Role) -> Tone {
     match &role.job {
         Some(job) if job.problems.is_empty() => Tone::Plain,
         Some(job) => match job.state {
-            JobState::Running | JobState::Scheduled | JobState::Starting | JobState::Moving => Tone::Warn,
+            JobState::Running
+            | JobState::Scheduled
+            | JobState::Paused
+            | JobState::Starting
+            | JobState::Moving => Tone::Warn,
             _ => Tone::Bad,
         },
         None if role.owner.is_some() => Tone::Plain,

@@ -24,6 +24,11 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
         let jobs: Vec<_> = health.jobs.iter().map(|(state, count)| format!("{count} {state}")).collect();
         out.push_str(&format!("jobs         {}\n", jobs.join(", ")));
     }
+    if let Some(word) = &health.schedules {
+        let kept =
+            if word == "restoring" { "waiting for the seeds' memos".into() } else { word.replace('_', " ") };
+        out.push_str(&format!("schedules    {kept}\n"));
+    }
     out.push_str(&format!("members      {}\n", health.members));
     out.push_str(&format!("coordinator  {}\n", health.coordinator.as_deref().unwrap_or("-")));
     if !draining.is_empty() {

@@ -175,16 +175,21 @@ fn roles_show_how_their_jobs_are_doing() {
     let roles = sample(json!({ "roles": [
         { "role": "backup", "state": "owned", "owner": "a", "token": 7, "job": {
             "state": "scheduled", "since": "2026-01-01T00:00:00Z", "last_result": "ok",
-            "next_run": "2026-01-05T03:00:00Z",
+            "next_run": "2026-01-05T03:00:00Z", "schedule": "0 3 * * *",
+            "results": [{ "exit_code": 0, "duration_ms": 95_000 }],
             "candidates": [{ "name": "a", "priority": 5 }, { "name": "b", "obstacle": "unhealthy" }] } },
         { "role": "mail", "state": "free", "job": { "state": "orphaned", "next_run": "2026-01-04T19:50:00Z" } },
+        { "role": "nap", "state": "owned", "owner": "a", "token": 8, "job": {
+            "state": "paused", "paused_since": "2026-01-01T00:00:00Z", "last_result": "exit 3", "acknowledged": true,
+            "results": [{ "exit_code": 3, "duration_ms": 20 }] } },
         { "role": "old", "state": "owned", "owner": "b", "token": 9, "since_view": 4, "candidates": ["b"] },
     ] }));
     let expected = "\
-ROLE    OWNER     SINCE   STATE      RESTARTS  LAST RESULT  NEXT RUN  TOKEN  CANDIDATES
-backup  a         3d ago  scheduled  0         ok           in 7h05m  7      a (priority 5), b (unhealthy)
-mail    (nobody)  -       orphaned   0         -            5m late   -      -
-old     b         view 4  owned      -         -            -         9      b";
+ROLE    OWNER     SINCE   STATE      RESTARTS  LAST RESULT            NEXT RUN  TOOK  SCHEDULE   TOKEN  CANDIDATES
+backup  a         3d ago  scheduled  0         ok                     in 7h05m  1m    0 3 * * *  7      a (priority 5), b (unhealthy)
+mail    (nobody)  -       orphaned   0         -                      5m late   -     -          -      -
+nap     a         -       paused     0         exit 3 (acknowledged)  paused    20ms  -          8      -
+old     b         view 4  owned      -         -                      -         -     -          9      b";
     assert_eq!(roles_table(&roles, "2026-01-04T19:55:00Z".parse().unwrap(), Paint(false)), expected);
 }
 

@@ -11,6 +11,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::jobs::{host, seed};
+use crate::operate::Site;
 use crate::support::{DEADLINE, Guard, cluster, gms};
 
 /// A browser that ends with its test.
@@ -80,6 +81,25 @@ impl Browser {
         self.ask(&format!("POST {}/url", self.window), &json!({ "url": url }));
     }
 
+    /// Sends a command of WebDriver, such as `click`, to the element that `css` selects.
+    fn act(&self, css: &str, command: &str, body: &Value) {
+        let found = self
+            .ask(&format!("POST {}/element", self.window), &json!({ "using": "css selector", "value": css }));
+        let element = found.as_object().unwrap().values().next().unwrap().as_str().unwrap();
+        self.ask(&format!("POST {}/element/{element}/{command}", self.window), body);
+    }
+
+    fn click(&self, css: &str) {
+        self.act(css, "click", &json!({}));
+    }
+
+    /// A window can't be as narrow as a phone.
+    fn emulate_phone(&self) {
+        let params = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
+        let command = json!({ "cmd": "Emulation.setDeviceMetricsOverride", "params": params });
+        self.ask(&format!("POST {}/goog/cdp/execute", self.window), &command);
+    }
+
     /// Waits until the text of the element `id` satisfies `test`, an expression over `text`.
     fn wait_text(&self, id: &str, test: &str) {
         let limits = json!({ "script": DEADLINE.as_millis() as u64 });
@@ -144,6 +164,41 @@ fn the_page_opens_with_jobs_and_their_owners() {
     hosts.iter().for_each(|host| host.signal(Signal::KILL));
     browser.wait_text("verdict", "text.startsWith('Degraded: web has no owner')");
     browser.wait_text("timeline", "text.includes('nobody')");
+}
+
+#[test]
+fn a_job_is_operated_from_a_phone() {
+    let Some(browser) = Browser::start() else { return };
+    let site = Site::start("@yearly", &["--http-secret", "secret"]);
+    site.script("echo '<b id=bold>disk full</b>'; printf '%0300d' 0; exit 3");
+    browser.emulate_phone();
+    browser.open(&format!("http://{}/", site.member.http));
+    browser.wait_text(
+        "roles",
+        "text.startsWith('backup') && (location.hash = document.querySelector('#roles a').hash)",
+    );
+    browser.wait_text("facts", "text.includes('@yearly')");
+    browser.click("#run");
+    browser.wait_text("done", "text.startsWith('Enter the member')");
+    browser.act("#secret", "value", &json!({ "text": "wrong" }));
+    browser.click("#run");
+    browser.wait_text("done", "text.includes('the secret is wrong')");
+    browser.act("#secret", "clear", &json!({}));
+    browser.act("#secret", "value", &json!({ "text": Site::SECRET }));
+    browser.click("#run");
+    browser.wait_text("runs", "text.includes('exit 3') && text.includes('Show')");
+    browser.wait_text("chart", "document.querySelectorAll('#chart .run.gone').length === 1");
+    browser.click("#runs button");
+    browser
+        .wait_text("output", "text.includes('<b id=bold>disk full</b>') && !document.getElementById('bold')");
+    browser.wait_text("job", "innerWidth === 360 && document.documentElement.scrollWidth <= innerWidth");
+
+    browser.click("#ack");
+    browser.wait_text("verdict", "text.startsWith('Healthy.')");
+    browser.click("#pause");
+    browser.wait_text("job-title", "text === 'backup paused'");
+    browser.click("#resume");
+    browser.wait_text("job-title", "text === 'backup scheduled'");
 }
 
 #[test]

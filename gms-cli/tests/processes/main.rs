@@ -18,6 +18,7 @@ mod jobs;
 mod keys;
 mod lead;
 mod outages;
+mod operate;
 mod proof;
 #[cfg(target_os = "linux")]
 mod quic;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::member::Member;
 use crate::model::candidacy::{Candidacy, Unfit};
-use crate::model::job::{Progress, RoleMark};
+use crate::model::job::{Outcome, Progress, RoleMark, Run};
 use crate::model::request::{RoleRequest, shard_of};
 use crate::token::Token;
 use crate::view::View;
@@ -65,6 +65,20 @@ impl JobStatus<'_> {
     /// How often its present candidates have restarted the program.
     pub fn restarts(&self) -> u64 {
         self.candidacies.iter().map(|(_, it)| u64::from(it.report.restarts)).sum()
+    }
+}
+
+impl Progress {
+    /// Returns the last result if it is bad, unless an operator has acknowledged it.
+    pub fn open_failure(&self) -> Option<(Run, Outcome)> {
+        self.last_result().filter(|(_, outcome)| *outcome != Outcome::Exited(0) && !self.is_acknowledged)
+    }
+}
+
+impl Run {
+    /// Returns how long its last attempt took, if that has ended and the cluster knows both times.
+    pub fn duration_ms(&self) -> Option<u64> {
+        self.ended_ms.checked_sub(self.started_ms).filter(|_| self.started_ms > 0)
     }
 }
 

@@ -37,6 +37,10 @@ impl Jobs {
         if change.change == JobChangeKind::Found && last_move.is_some_and(is_same) {
             return;
         }
+        // Or a gap.
+        if change.change == JobChangeKind::Gap && past.iter().any(|(_, it)| it.text == change.text) {
+            return;
+        }
         let class = |it: &JobChange| (it.is_move(), it.is_routine());
         let most = match class(change) {
             (true, _) => MOVES_MAX,

@@ -47,9 +47,11 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
         if !story.summary.contains(&problem.what) {
             story.summary = format!("{} {}", story.summary, problem.what).trim_start().into();
             // The reader has just followed that advice.
-            story
-                .advice
-                .extend((!problem.next.starts_with("gms why")).then(|| format!("Next: {}", problem.next)));
+            let next = match problem.next.strip_prefix("gms why") {
+                Some(rest) => rest.split_once("; then ").map(|(_, then)| then),
+                None => Some(problem.next.as_str()),
+            };
+            story.advice.extend(next.map(|next| format!("Next: {next}")));
         }
     }
     story.advice.extend(last_loss(&past));
@@ -67,6 +69,7 @@ fn summary(role: &Role) -> String {
     let Some(owner) = &role.owner else { return String::new() };
     let mut text = format!("{owner} {} {name}.", if job.state == JobState::Running { "runs" } else { "has" });
     text.extend(role.moves_to.iter().map(|to| format!(" It is moving to {to}.")));
+    text.extend(job.paused_since.iter().map(|at| format!(" It is paused since {at}.")));
     text.extend(job.next_run.iter().map(|at| format!(" Its next run is due at {at}.")));
     text
 }

@@ -4,10 +4,14 @@ use axum::http::StatusCode;
 use gms_api::convert::{self, variant_name};
 use gms_api::{Config, Left, LimitAccepted, LimitRequest, MemberAccepted, TagsAccepted, TagsRequest};
 use gms_core::event::StopReason;
+use gms_core::roles::{RoleMark, label};
 use gms_core::wire::WireVersion;
 
 use super::call::Call;
 use crate::problem::Problem;
+
+/// The first wire version that has pauses.
+const PAUSES_SINCE: u8 = 3;
 
 pub(super) async fn config(Call { app, .. }: Call) -> Result<Config, Problem> {
     let Some(mut config) = app.extras.config.clone() else {
@@ -56,6 +60,26 @@ pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted,
 
 pub(super) async fn limit_wire_version(call: Call<LimitRequest>) -> Result<LimitAccepted, Problem> {
     let limit = call.body(r#"send {"limit": NUMBER} or {"limit": null}"#)?.limit;
+    let view = call.app.status().await?.view;
+    if let Some(view) =
+        view.filter(|view| limit.is_some_and(|limit| limit < PAUSES_SINCE && limit < view.wire_version().0))
+    {
+        let is_paused = |mark: &RoleMark| mark.progress.is_some_and(|it| it.paused_ms.is_some());
+        let paused: Vec<_> = view
+            .role_marks()
+            .filter(|(_, mark)| is_paused(mark))
+            .map(|(name, _)| label(name))
+            .take(10)
+            .collect();
+        if !paused.is_empty() {
+            let detail = format!(
+                "a lower wire version has no pauses, so these jobs would run again: {}; first resume them with \
+                 gms roles resume, or stop them on all hosts and forget them",
+                paused.join(", ")
+            );
+            return Err(Problem::new(StatusCode::CONFLICT, detail).with_code("paused_jobs"));
+        }
+    }
     call.app.control.limit_wire_version(limit.map(WireVersion)).await?;
     Ok(convert::limit_accepted(call.app.status().await?.me.name, limit))
 }

@@ -1,7 +1,8 @@
 //! The requests about roles.
 
 use axum::http::StatusCode;
-use gms_api::{Forgotten, MoveAccepted, MoveRequest, Role, Roles, RolesQuery, TurnId, convert};
+use gms_api::{Forgotten, MoveAccepted, MoveRequest, Ordered, Role, Roles, RolesQuery, TurnId, convert};
+use gms_core::roles::Order;
 
 use super::call::Call;
 use super::members::find;
@@ -16,7 +17,13 @@ pub(super) async fn list(call: Call<RolesQuery>) -> Result<Roles, Problem> {
 
 pub(super) async fn one(Call { app, name, .. }: Call) -> Result<Role, Problem> {
     let status = app.status().await?;
-    convert::role(&status, &name, now_ms()).ok_or_else(|| {
+    let mut role = convert::role(&status, &name, now_ms());
+    if let Some(job) = role.as_mut().and_then(|role| role.job.as_mut()) {
+        job.results.extend(app.archive.job(&name).into_iter().filter_map(|change| change.result));
+        job.results.sort_by_key(|result| result.slot_ms);
+        job.results.dedup_by_key(|result| result.slot_ms);
+    }
+    role.ok_or_else(|| {
         let detail = if status.is_stale() {
             format!(
                 "this member knows no role {name:?}, but it is not in contact with the cluster: ask another"
@@ -49,6 +56,17 @@ pub(super) async fn forget(Call { app, name, .. }: Call) -> Result<Forgotten, Pr
     app.control.forget_role(name.clone()).await?;
     let mut answer = Forgotten::default();
     answer.forgotten = name;
+    Ok(answer)
+}
+
+pub(super) async fn order(Call { app, name, .. }: Call, order: Order) -> Result<Ordered, Problem> {
+    let progress = app.control.order(name.clone(), order).await?;
+    let newest_ms =
+        progress.running.or_else(|| Some(progress.last?.0)).map_or(progress.from_ms, |run| run.slot_ms);
+    // If no request waits, the newest run has served it already.
+    let after_ms = newest_ms.saturating_sub(progress.requested_ms.is_none().into());
+    let mut answer = Ordered::default();
+    (answer.role, answer.after_ms) = (name, (order == Order::Run).then_some(after_ms));
     Ok(answer)
 }
 

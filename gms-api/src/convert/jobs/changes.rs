@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use gms_core::event::ViewChange;
 use gms_core::member::Member;
-use gms_core::roles::{Cause, JobStatus, Outcome, Report, Unfit, label};
+use gms_core::roles::{Cause, JobStatus, Outcome, Progress, Report, Run, Unfit, label};
 use gms_core::view::View;
 
 use super::words;
@@ -16,7 +16,9 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
     let mut list = Vec::new();
     let Some(before) = before else {
         for role in view.job_names().iter().filter(|role| view.group_of(role).is_none()) {
-            Teller { role, job: view.job(role), at, list: &mut list }.found();
+            let mut teller = Teller { role, job: view.job(role), at, list: &mut list };
+            teller.found();
+            teller.gap(None);
         }
         return list;
     };
@@ -33,7 +35,7 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
         }
         let mut teller = Teller { role, job: new, at, list: &mut list };
         teller.reports(&old);
-        teller.runs(&old);
+        teller.schedule(&old, before.is_restoring_schedules());
         if has_moved && teller.job.token.is_some_and(|token| token != view.token()) {
             teller.found();
         } else if has_moved {
@@ -80,6 +82,7 @@ fn entry(at: &str, role: &str, change: Kind, text: String) -> JobChange {
         owner: None,
         token: None,
         cause: None,
+        result: None,
         text,
     }
 }
@@ -133,36 +136,88 @@ impl Teller<'_> {
         self.list.push(JobChange { from, cause, ..self.entry(Kind::Owner, text) });
     }
 
-    fn runs(&mut self, old: &JobStatus<'_>) {
+    fn schedule(&mut self, old: &JobStatus<'_>, is_restored: bool) {
         let Some(now) = self.job.progress() else { return };
+        let (name, from, before) = (label(self.role), words::time(now.from_ms), old.progress());
+        let schedule = self.job.mark.as_ref().and_then(|mark| mark.schedule.clone()).unwrap_or_default();
+        let follows = format!("{name} follows the schedule {schedule:?} after {from}");
+        match before {
+            // The last cluster has told its results.
+            _ if is_restored => {
+                let paused = if now.paused_ms.is_some() { ". It is paused" } else { "" };
+                let text = format!(
+                    "{name} keeps the schedule {schedule:?}, and knows its runs after {from}{paused}"
+                );
+                self.tell(Kind::Restored, text);
+            }
+            None => self.tell(Kind::Schedule, format!("{follows}. Earlier times are unknown, and don't run")),
+            Some(before) => {
+                if before.from_ms != now.from_ms && before.paused_ms.is_some() == now.paused_ms.is_some() {
+                    self.tell(Kind::Schedule, format!("{follows}. Earlier times start no new run"));
+                }
+                self.orders(&before, &now);
+                self.runs(&before, &now);
+            }
+        }
+        self.gap(before.and_then(|before| before.gap));
+    }
+
+    fn gap(&mut self, known: Option<gms_core::roles::Gap>) {
+        if let Some(gap) = self.job.progress().and_then(|now| now.gap).filter(|gap| Some(*gap) != known) {
+            self.tell(Kind::Gap, words::gap(&label(self.role), gap));
+        }
+    }
+
+    fn orders(&mut self, before: &Progress, now: &Progress) {
         let name = label(self.role);
-        if old.progress().is_none_or(|before| before.from_ms != now.from_ms) {
-            let schedule =
-                self.job.mark.as_ref().and_then(|mark| mark.schedule.as_deref()).unwrap_or_default();
-            let earlier =
-                if old.progress().is_some() { "start no new run" } else { "are unknown, and don't run" };
-            let text = format!(
-                "{name} follows the schedule {schedule:?} after {}. Earlier times {earlier}",
-                words::time(now.from_ms)
+        let begins = |field: fn(&Progress) -> bool| field(now) && !field(before);
+        let resumed = if now.has_orders { "an operator resumed" } else { "a lower wire version resumed" };
+        let news = [
+            (begins(|it| it.paused_ms.is_some()), Kind::Paused, "an operator paused"),
+            (begins(|it| it.paused_ms.is_none()), Kind::Resumed, resumed),
+            (begins(|it| it.requested_ms.is_some()), Kind::Requested, "an operator asked for a run of"),
+            (
+                begins(|it| it.is_acknowledged && it.gap.is_none()),
+                Kind::Acknowledged,
+                "an operator acknowledged the failure of",
+            ),
+        ];
+        for (_, kind, text) in news.into_iter().filter(|(applies, ..)| *applies) {
+            self.tell(kind, format!("{text} {name}"));
+        }
+    }
+
+    fn runs(&mut self, before: &Progress, now: &Progress) {
+        let name = label(self.role);
+        // Other fields come and go with the wire version.
+        let id = |run: Run| (run.slot_ms, run.attempt);
+        let is_new =
+            |(run, _): &(Run, Outcome)| before.last_result().is_none_or(|(known, _)| id(known) != id(*run));
+        if let Some((run, outcome)) = now.last_result().filter(is_new) {
+            let ended = format!("{name} ended {}: {}", words::run(run), words::outcome(outcome));
+            let (kind, text) = match outcome {
+                Outcome::Exited(0) => (Kind::RunSucceeded, ended),
+                Outcome::Missed => (Kind::RunsMissed, format!("{name} missed {}", words::run(run))),
+                _ => (Kind::RunFailed, ended),
+            };
+            self.list
+                .push(JobChange { result: Some(words::result((run, outcome))), ..self.entry(kind, text) });
+        }
+        let Some(run) = now.running else { return };
+        if let Some(retry) = now.retry.filter(|_| now.retry != before.retry) {
+            let (outcome, at) = (words::outcome(retry.outcome), words::time(retry.at_ms));
+            self.tell(
+                Kind::RunRetries,
+                format!("{name} failed {} ({outcome}), and tries again at {at}", words::run(run)),
             );
-            self.tell(Kind::Schedule, text);
         }
-        let Some(before) = old.progress() else { return };
-        if let Some((run, outcome)) = now.last.filter(|_| now.last != before.last) {
-            let kind = if outcome == Outcome::Exited(0) { Kind::RunSucceeded } else { Kind::RunFailed };
-            let (slot, outcome) = (words::time(run.slot_ms), words::outcome(outcome));
-            self.tell(kind, format!("{name} ended its run of {slot}: {outcome}"));
-        }
-        if let Some(run) = now.running.filter(|_| now.running != before.running) {
-            if run.missed > 0 && run.attempt == 1 {
+        if before.running.map(id) != Some(id(run)) {
+            if run.missed > 0 && before.running.is_none_or(|known| known.slot_ms != run.slot_ms) {
                 self.tell(Kind::RunsMissed, words::missed(&name, run));
             }
             let on = self.job.owner.map(|owner| format!(" on {}", owner.name)).unwrap_or_default();
             let again = if run.attempt > 1 { format!(", attempt {}", run.attempt) } else { String::new() };
-            self.tell(
-                Kind::RunStarted,
-                format!("{name} began its run of {}{on}{again}", words::time(run.slot_ms)),
-            );
+            self.tell(Kind::RunStarted, format!("{name} began {}{on}{again}", words::run(run)));
         }
     }
 

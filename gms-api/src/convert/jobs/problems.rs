@@ -25,7 +25,8 @@ pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> V
     found.candidates(view, role, job);
     if let Some(progress) = job.progress() {
         let patience = whole_millis(view.timing().member_timeout * OVERDUE_TIMEOUTS);
-        found.schedule(job, progress, now_ms.saturating_sub(patience));
+        found.past(progress);
+        found.schedule(job, progress, now_ms, patience);
     }
     found.list
 }
@@ -104,18 +105,47 @@ impl Problems {
         }
     }
 
-    fn schedule(&mut self, job: &JobStatus<'_>, progress: Progress, overdue_ms: u64) {
-        let Self { name, why, list, .. } = self;
-        if let Some((run, outcome)) = progress.last.filter(|(_, outcome)| *outcome != Outcome::Exited(0)) {
-            let (slot, outcome) = (words::time(run.slot_ms), words::outcome(outcome));
-            list.push(warning("job_failing", &format!("{name} failed its run of {slot} ({outcome})"), why));
+    /// What has gone wrong, until a good run or an acknowledgement.
+    fn past(&mut self, progress: Progress) {
+        let Self { name, argument, why, list } = self;
+        let mend = format!("gms roles run {argument}, or accept it with gms roles ack {argument}");
+        if let Some(gap) = progress.gap {
+            list.push(warning("schedule_gap", &words::gap(name, gap), &format!("catch up with {mend}")));
         }
+        match progress.open_failure() {
+            Some((run, Outcome::Missed)) => {
+                let what = format!("{name} missed {}: it could not start in time", words::run(run));
+                list.push(warning("job_failing", &what, &format!("{why}; then {mend}")));
+            }
+            Some((run, outcome)) => {
+                let what = format!("{name} failed {} ({})", words::run(run), words::outcome(outcome));
+                list.push(warning("job_failing", &what, &format!("gms roles logs {argument}; then {mend}")));
+            }
+            None => {}
+        }
+    }
+
+    fn schedule(&mut self, job: &JobStatus<'_>, progress: Progress, now_ms: u64, patience: u64) {
+        let Self { name, argument, why, list } = self;
         let newest = progress.running.or_else(|| Some(progress.last?.0));
-        if let Some(due) = progress.next_ms.filter(|due| *due < overdue_ms) {
+        let reached_ms = newest.map_or(0, |run| run.slot_ms).max(progress.from_ms);
+        let is_overdue = |due: &u64| due.saturating_add(patience) < now_ms && progress.paused_ms.is_none();
+        // A young schedule begins R ahead, which is less than the patience.
+        if reached_ms > now_ms.saturating_add(patience) {
+            let what = format!(
+                "{name} runs nothing until {}, because a clock was or is wrong",
+                words::time(reached_ms)
+            );
+            list.push(warning(
+                "schedule_ahead",
+                &what,
+                &format!("correct the clocks, then gms roles resume {argument}"),
+            ));
+        } else if let Some(due) = progress.next_ms.filter(is_overdue) {
             let busy = if job.state == JobState::Running { ": the one before is still running" } else { "" };
             let what = format!("{name} has not started its run of {}{busy}", words::time(due));
             list.push(warning("run_overdue", &what, why));
-        } else if let Some(run) = newest.filter(|run| run.missed > 0) {
+        } else if let Some(run) = newest.filter(|run| run.missed > 0 && !progress.is_acknowledged) {
             list.push(warning("runs_missed", &words::missed(name, run), why));
         }
     }

@@ -1,7 +1,9 @@
 //! Parts of the sentences about jobs.
 
 use gms_core::member::Member;
-use gms_core::roles::{Candidacy, Cause, Outcome, Run, Unfit};
+use gms_core::roles::{Candidacy, Cause, Gap, Outcome, Run, Unfit};
+
+use crate::JobResult;
 
 /// Unix milliseconds in RFC 3339.
 pub(super) fn time(ms: u64) -> String {
@@ -35,6 +37,27 @@ pub(super) fn outcome(outcome: Outcome) -> String {
         Outcome::Exited(code) => format!("exit {code}"),
         other => other.code().replace('_', " "),
     }
+}
+
+pub(super) fn result((run, outcome): (Run, Outcome)) -> JobResult {
+    JobResult {
+        slot_ms: run.slot_ms,
+        attempt: run.attempt,
+        manual: run.is_manual,
+        outcome: outcome.code().into(),
+        exit_code: outcome.exit_code(),
+        started_ms: Some(run.started_ms).filter(|ms| *ms > 0),
+        duration_ms: run.duration_ms(),
+    }
+}
+
+pub(super) fn run(run: Run) -> String {
+    format!("its {}run of {}", if run.is_manual { "manual " } else { "" }, time(run.slot_ms))
+}
+
+pub(super) fn gap(job: &str, gap: Gap) -> String {
+    let (from, until) = (time(gap.from_ms), time(gap.until_ms));
+    format!("{job} may not have run from {from} to {until}, because most seeds lost their memory")
 }
 
 pub(super) fn missed(job: &str, next: Run) -> String {

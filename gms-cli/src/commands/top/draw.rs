@@ -14,7 +14,7 @@ use crate::render::{Tone, aligned, event_tone, member_status, role_rows};
 const LIST_LINES_MIN: usize = 4;
 /// Longest name that is shown whole.
 const NAME_COLUMNS_MAX: usize = 20;
-/// The columns of `gms roles` that fit a terminal: all but the token and the candidates.
+/// The columns of `gms roles` that fit a terminal: all up to the next run.
 const ROLE_COLUMNS: usize = 7;
 
 const HELP: &str = "\

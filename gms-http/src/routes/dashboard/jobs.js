@@ -51,7 +51,7 @@ function lastResult(job) {
 }
 
 function nextRun(job) {
-  if (!job.retry_at && (job.requested_at || job.paused_since)) return job.requested_at ? "requested" : "paused";
+  if (job.requested_at || job.paused_since) return job.requested_at ? "requested" : "paused";
   const left = Date.parse(job.retry_at ?? job.next_run) - memberNow();
   return Number.isNaN(left) ? null : (job.retry_at ? "retry " : "") + (left > -1000 ? `in ${span(left)}` : `${span(-left)} late`);
 }

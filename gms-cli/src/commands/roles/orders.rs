@@ -1,0 +1,123 @@
+//! `gms roles run`, `pause`, `resume` and `ack`.
+
+use std::time::Duration;
+
+use gms_api::client::{Blocking, Client, Error, ErrorKind};
+use gms_api::{Job, JobResult, Ordered};
+use gms_core::clock;
+use gms_core::roles::label;
+
+use crate::args::OrderArgs;
+use crate::exit::{Code, Failure};
+use crate::render::words;
+use crate::{output, remote};
+
+/// How often `--wait` asks.
+const PERIOD: Duration = Duration::from_millis(100);
+/// How long `--wait` bears with a member that is restarting or cut off.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// `EX_TEMPFAIL`, as from `gms lock`.
+const NO_RESULT: Code = Code::OfProgram(75);
+/// As from `timeout`.
+const TIMED_OUT: Code = Code::OfProgram(124);
+
+pub(super) fn pause(args: &OrderArgs) -> Result<(), Failure> {
+    order(args, Client::pause_role)?;
+    output::one_line(&format!("{} is paused on all hosts; a run that is going finishes", label(&args.role)))
+}
+
+pub(super) fn resume(args: &OrderArgs) -> Result<(), Failure> {
+    order(args, Client::resume_role)?;
+    output::one_line(&format!("{} follows its schedule; gms roles shows the next run", label(&args.role)))
+}
+
+pub(super) fn acknowledge(args: &OrderArgs) -> Result<(), Failure> {
+    order(args, Client::acknowledge_role)?;
+    output::one_line(&format!("{} counts as well until it fails again", label(&args.role)))
+}
+
+pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
+    let member = remote::reader(&args.at)?;
+    // A wrong clock may have left results whose times lie in the future.
+    let known = if waits { member.ask(async |client| client.role(&args.role).await).ok() } else { None };
+    let known = known.and_then(|role| role.job).map(|job| job.results).unwrap_or_default();
+    let (after_ms, name) = (order(args, Client::run_role)?.after_ms.unwrap_or(0), label(&args.role));
+    if !waits {
+        output::one_line(&format!("{name} runs as soon as it can; gms roles shows the result"))?;
+        return Ok(Code::Success);
+    }
+    let result = wait(&member, &args.role, after_ms, &known).map_err(|why| Failure {
+        code: NO_RESULT,
+        sentence: format!("the result of {name} is unknown: {why}"),
+    })?;
+    let took = result.duration_ms.map(|ms| format!(" after {}", words::time(Duration::from_millis(ms))));
+    let (code, how) = match (result.exit_code, result.outcome.as_str()) {
+        (Some(0), _) => {
+            output::one_line(&format!("{name} succeeded{}", took.unwrap_or_default()))?;
+            return Ok(Code::Success);
+        }
+        (Some(code), _) => {
+            (Code::OfProgram(code.try_into().unwrap_or(u8::MAX)), format!("exited with {code}"))
+        }
+        (None, "timed_out") => (TIMED_OUT, "timed out".into()),
+        (None, other) => (NO_RESULT, format!("was {other}")),
+    };
+    Err(Failure {
+        code,
+        sentence: format!("{name} {how}{}: gms roles logs shows its output", took.unwrap_or_default()),
+    })
+}
+
+fn order(
+    args: &OrderArgs,
+    send: impl AsyncFn(&Client, &str) -> Result<Ordered, Error>,
+) -> Result<Ordered, Failure> {
+    let answer = remote::writer(&args.at, &args.secret)?.ask(async |client| send(client, &args.role).await);
+    answer.map_err(|error| match &error.kind {
+        // A member that has the route gives its 404 a code.
+        ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => {
+            Failure::fault(format!("the member at {} is too old to operate jobs: upgrade it", error.address))
+        }
+        _ => error.into(),
+    })
+}
+
+/// Waits for the result of the first run after `after_ms`.
+fn wait(member: &Blocking, role: &str, after_ms: u64, known: &[JobResult]) -> Result<JobResult, String> {
+    let (mut known_at, mut has_warned) = (clock::now(), false);
+    loop {
+        let answer =
+            member.ask(async |client| client.role(role).await).map_err(|it| Failure::from(it).sentence);
+        let job = answer
+            .and_then(|role| role.job.ok_or_else(|| "the member has no contact with the cluster".into()));
+        let trouble: Option<String> = match job {
+            Ok(job) => {
+                let is_ours =
+                    |it: &&JobResult| it.slot_ms > after_ms && it.outcome != "missed" && !known.contains(it);
+                if let Some(result) = job.results.iter().find(is_ours) {
+                    return Ok(result.clone());
+                }
+                if let Some(problem) =
+                    job.problems.iter().find(|it| it.kind == "job_ownerless" && !has_warned)
+                {
+                    output::complain(&format!("still waiting: {}", problem.what));
+                    has_warned = true;
+                }
+                (!is_pending(&job, after_ms)).then(|| "the cluster has lost the request".into())
+            }
+            Err(why) => Some(why),
+        };
+        match trouble {
+            None => known_at = clock::now(),
+            // A new cluster may still restore the request.
+            Some(why) if clock::now().since(known_at) > SILENCE_MAX => return Err(why),
+            Some(_) => {}
+        }
+        std::thread::sleep(PERIOD);
+    }
+}
+
+fn is_pending(job: &Job, after_ms: u64) -> bool {
+    let running = job.progress.as_ref().and_then(|progress| progress.running.as_ref());
+    job.requested_at.is_some() || running.is_some_and(|run| run.slot_ms > after_ms)
+}

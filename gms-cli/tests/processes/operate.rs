@@ -1,0 +1,141 @@
+//! What operators do to a scheduled job, and what they see when a cluster forgets.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
+
+use rustix::process::Signal;
+use tempfile::TempDir;
+
+use crate::jobs::expect;
+use crate::support::{MEMBER_TIMEOUT, Member, free_addr, gms, outcome};
+
+/// `gms lead backup` as the member `a`. The flags follow.
+fn lead(schedule: &str) -> Command {
+    gms(&[
+        "lead",
+        "backup",
+        "--name",
+        "a",
+        "--http",
+        "127.0.0.1:0",
+        "--json",
+        "--log",
+        "error",
+        "--schedule",
+        schedule,
+    ])
+}
+
+/// A lone host whose job runs the shell script `job` in its folder.
+pub(crate) struct Site {
+    pub(crate) member: Member,
+    dir: TempDir,
+}
+
+impl Site {
+    pub(crate) const SECRET: &str = "0123456789abcdef0123456789abcdef";
+
+    pub(crate) fn start(schedule: &str, flags: &[&str]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("job"), "").unwrap();
+        fs::write(dir.path().join("secret"), Self::SECRET).unwrap();
+        let mut command = lead(schedule);
+        command.args(["--alone", "--bind", "127.0.0.1:0", "--member-timeout", "1s"]).args(flags);
+        let member = Member::spawn("a", command.args(["--", "sh", "job"]).current_dir(&dir));
+        member.wait_answer("GET /v1/roles/backup", |role| role["job"]["next_run"].is_string());
+        Self { member, dir }
+    }
+
+    pub(crate) fn script(&self, text: &str) {
+        fs::write(self.dir.path().join("job"), text).unwrap();
+    }
+
+    /// Runs a command once.
+    #[track_caller]
+    fn order(&self, line: &str, code: i32, complaint: &str) {
+        let args: Vec<_> = line.split(' ').chain(["--at", &self.member.http]).collect();
+        let said = outcome(&args);
+        assert!(said.0 == code && said.1.contains(complaint), "gms {line}: {said:?}");
+    }
+}
+
+fn metric(member: &Member, name: &str) -> Option<f64> {
+    let start = format!("gms_job_{name}{{role=\"backup\"}} ");
+    member.http_text("GET /metrics").lines().find_map(|line| line.strip_prefix(&start)?.parse().ok())
+}
+
+#[test]
+fn a_failure_is_acknowledged_or_run_again() {
+    let site = Site::start("@yearly", &[]);
+    let (member, at) = (&site.member, &site.member.http);
+    expect(at, "status", 0, "--durable-schedules");
+    site.order("roles run other", 1, "is no scheduled job");
+    site.script("sleep 0.2; exit 3");
+    site.order("roles run backup --wait", 3, "backup exited with 3 after ");
+    expect(at, "status", 1, "backup failed its manual run of ");
+    assert!(metric(member, "last_duration_seconds") >= Some(0.2));
+    assert_eq!(metric(member, "last_success_timestamp_seconds"), None);
+
+    site.order("roles ack backup", 0, "");
+    site.order("status", 0, "");
+    expect(at, "roles", 0, "exit 3 (acknowledged)");
+    site.order("roles run backup --wait", 3, "");
+    assert_eq!(metric(member, "failing"), Some(1.0));
+    site.script("true");
+    site.order("roles run backup --wait", 0, "");
+    site.order("status", 0, "");
+    assert!(
+        metric(member, "last_success_timestamp_seconds") > metric(member, "known_since_timestamp_seconds")
+    );
+    expect(at, "history", 0, "an operator asked for a run of backup");
+    expect(at, "history", 0, "an operator acknowledged the failure of backup");
+}
+
+#[test]
+fn a_pause_is_no_problem_and_blocks_downgrades() {
+    let site = Site::start("@every 1s", &[]);
+    let (member, at) = (&site.member, &site.member.http);
+    site.order("roles pause backup", 0, "");
+    assert!(expect(at, "roles", 0, " paused  ").contains("@every 1s"));
+    assert_eq!((metric(member, "paused"), metric(member, "next_run_timestamp_seconds")), (Some(1.0), None));
+    site.order("roles run backup --wait", 0, "");
+    expect(at, "status", 0, "1 paused");
+    site.order("versions limit 2", 1, "these jobs would run again: backup");
+
+    site.order("roles resume backup", 0, "");
+    assert!(expect(at, "history", 0, "an operator resumed backup").contains("an operator paused backup"));
+    site.order("versions limit 2", 0, "below wire version 3, schedules are not durable");
+    member.wait_answer("GET /v1/view", |view| view["wire_version"] == 2);
+    site.order("roles pause backup", 1, "needs wire version 3");
+}
+
+#[test]
+fn a_gap_shows_until_it_is_acknowledged() {
+    let addrs = [free_addr(), free_addr(), free_addr()];
+    let join = addrs.join(",");
+    let mut command = lead("@every 1s");
+    // Only failures, because a good run would clear the gap.
+    command.args(["--bind", &addrs[0], "--join", &join, "--member-timeout", MEMBER_TIMEOUT, "--", "false"]);
+    let mut host = Member::spawn("a", command);
+    let others = || [("b", 1), ("c", 2)].map(|(name, n)| Member::start_at(name, &addrs[n], &[&join], &[]));
+    let (first, at) = (others(), host.http.clone());
+    expect(&at, "history", 0, ": exit 1");
+    first.iter().for_each(|seed| seed.signal(Signal::STOP));
+    drop(first);
+    host.wait_event("isolated");
+    let _second = others();
+
+    expect(&at, "status", 1, "backup may not have run from 20");
+    expect(&at, "roles", 0, " unknown ");
+    host.wait_answer("GET /v1/roles/backup", |role| {
+        role["job"]["gap"]["until"] == role["job"]["known_since"]
+    });
+    assert_eq!(metric(&host, "gap"), Some(1.0));
+    let history = expect(&at, "history --last 1000", 0, "backup may not have run from 20");
+    let ends: Vec<_> = history.split("ended its run of ").skip(1).map(|rest| &rest[..20]).collect();
+    assert_eq!(ends.len(), BTreeSet::from_iter(&ends).len(), "{history}");
+    assert!(history.contains("backup keeps the schedule"), "{history}");
+    expect(&at, "roles ack backup", 0, "counts as well");
+    assert_eq!(metric(&host, "gap"), Some(0.0));
+}
