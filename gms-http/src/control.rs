@@ -13,7 +13,8 @@ use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::view::View;
 use gms_core::wire::WireVersion;
 use gms_core::{
-    AskError, ClaimError, ClientClaim, CommandError, ForgetError, Gms, MoveError, OrderError, SeedsError, Stats, Token,
+    AskError, ClaimError, ClientClaim, CommandError, ForgetError, Gms, MoveError, OrderError, SeedsError,
+    Stats, Token,
 };
 use tokio::time::timeout;
 

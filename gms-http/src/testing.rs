@@ -13,7 +13,8 @@ use gms_core::roles::{MoveRefusal, Order, Progress};
 use gms_core::seeds::{RecoveryRefusal, SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::wire::WireVersion;
 use gms_core::{
-    AskError, ClaimError, ClientClaim, CommandError, ForgetError, MoveError, OrderError, SeedsError, Stats, Token,
+    AskError, ClaimError, ClientClaim, CommandError, ForgetError, MoveError, OrderError, SeedsError, Stats,
+    Token,
 };
 use serde_json::json;
 

@@ -91,7 +91,7 @@ fn row(status: &Status, view: &View, name: &str, now_ms: u64) -> Role {
 
 fn job(view: &View, name: &str, is_resting: bool, now_ms: u64) -> Job {
     let mut job = view.job(name);
-    // A new cluster names owners at once, but none of them may work yet.
+    // A view may name an owner before that member may act.
     if is_resting && job.state == JobState::Running {
         job.state = JobState::Starting;
     }

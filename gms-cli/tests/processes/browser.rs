@@ -177,7 +177,7 @@ fn a_job_is_operated_from_a_phone() {
         "roles",
         "text.startsWith('backup') && (location.hash = document.querySelector('#roles a').hash)",
     );
-    browser.wait_text("facts", "text.includes('@yearly')");
+    browser.wait_text("facts", "text.includes('0 0 1 1 *')");
     browser.click("#run");
     browser.wait_text("done", "text.startsWith('Enter the member')");
     browser.act("#secret", "value", &json!({ "text": "wrong" }));

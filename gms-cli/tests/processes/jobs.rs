@@ -186,13 +186,16 @@ fn a_new_cluster_is_discovered_and_starting() {
     expect(&first.http, "status", 1, "starting: ");
 }
 
-#[test]
-fn nothing_is_running_while_a_cluster_rests() {
-    let mut command = gms(&["lead", "web", "--alone", "--name", "a", "--bind", "127.0.0.1:0", "--json"]);
-    let host =
-        Member::spawn("a", command.args(["--http", "127.0.0.1:0", "--member-timeout", "5m", "--", "true"]));
-    host.wait_answer("GET /v1/roles/web", |role| role["owner"] == "a");
-    assert!(!expect(&host.http, "roles", 0, "starting").contains("running"));
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_running_while_a_cluster_rests() {
+    let (gms, _) = embedded().await;
+    let mut role = gms.role("web").unwrap();
+    let _turn = timeout(DEADLINE, role.next()).await.unwrap().unwrap();
+    let mut status = gms.status().await.unwrap();
+    let state = |status: &_| gms_api::convert::roles(status, 0).roles[0].condition().to_owned();
+    assert_eq!(state(&status), "running");
+    status.state = gms_core::event::State::Resting;
+    assert_eq!(state(&status), "starting");
 }
 
 #[test]

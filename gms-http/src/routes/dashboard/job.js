@@ -102,8 +102,8 @@ function drawRuns(job) {
       node("td", { title: fullTime(run.started_ms) }, moment(run.started_ms)),
       node("td", { class: `wrap ${runTone(run)}` }, resultOf(run)),
       node("td", {}, run.duration_ms === null ? "–" : took(run.duration_ms)),
-      node("td", {}, run.member ?? "–"),
-      node("td", {}, run.id ? node("button", { onclick: () => showOutput(run) }, "Show") : "–"))));
+      node("td", {}, run.id ? node("button", { onclick: () => showOutput(run) }, "Show") : "–"),
+      node("td", {}, run.member ?? "–"))));
   $("chart").hidden = !runs.length;
   if (runs.length) drawChart(runs, job);
 }
