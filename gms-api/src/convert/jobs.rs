@@ -5,7 +5,7 @@ mod crontab;
 mod problems;
 mod words;
 
-use gms_core::event::{State, Status};
+use gms_core::event::Status;
 use gms_core::member::Member;
 use gms_core::roles::{Candidacy, JobState, JobStatus, Owner, ScheduleConflict, label};
 use gms_core::view::View;
@@ -57,7 +57,7 @@ fn add_candidates(view: &View, role: &mut Role) {
 }
 
 fn row(status: &Status, view: &View, name: &str, now_ms: u64) -> Role {
-    let (is_stale, is_resting) = (status.is_stale(), status.state == State::Resting);
+    let (is_stale, is_resting) = (status.is_stale(), !status.rest_left.is_zero());
     let role = view.role(name);
     let named = role.and_then(|role| view.member(&role.member()?));
     // A stale view names no owner: a script that reads only `owner` must not find two.

@@ -194,7 +194,7 @@ async fn nothing_is_running_while_a_cluster_rests() {
     let mut status = gms.status().await.unwrap();
     let state = |status: &_| gms_api::convert::roles(status, 0).roles[0].condition().to_owned();
     assert_eq!(state(&status), "running");
-    status.state = gms_core::event::State::Resting;
+    status.rest_left = Duration::from_secs(1);
     assert_eq!(state(&status), "starting");
 }
 
