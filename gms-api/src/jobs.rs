@@ -33,24 +33,6 @@ pub struct Job {
     /// The cluster can't tell what became of scheduled times up to this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known_since: Option<String>,
-    /// Scheduled times that may not have run. It stays until a good run, or an acknowledgement.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gap: Option<Gap>,
-    /// When an operator paused its schedule.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub paused_since: Option<String>,
-    /// When an operator asked for a run that has not started yet.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub requested_at: Option<String>,
-    /// When a failed run gets its next attempt.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub retry_at: Option<String>,
-    /// When a run last succeeded.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_success: Option<String>,
-    /// True if an operator has acknowledged its last failure.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub acknowledged: Option<bool>,
     /// How its last runs ended, oldest first. The list of all roles has only the newest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub results: Vec<JobResult>,
@@ -61,16 +43,6 @@ pub struct Job {
     #[serde(flatten)]
     #[schema(ignore)]
     pub(crate) unknown: Unknown,
-}
-
-/// Scheduled times that a new cluster knows nothing about. None of them starts late.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct Gap {
-    /// The first of them.
-    pub from: String,
-    /// When the schedule began anew.
-    pub until: String,
 }
 
 /// How a run ended. Times are milliseconds since 1970.

@@ -14,7 +14,7 @@ pub use changes::job_changes;
 
 use super::variant_name;
 use crate::values::Unknown;
-use crate::{Candidate, Gap, Job, Role, RoleState, Roles};
+use crate::{Candidate, Job, Role, RoleState, Roles};
 
 /// All jobs and locks, as they stand at this Unix time.
 pub fn roles(status: &Status, now_ms: u64) -> Roles {
@@ -110,12 +110,6 @@ fn job(view: &View, name: &str, is_resting: bool, now_ms: u64) -> Job {
         next_run: progress.next_ms.filter(|_| !is_paused).map(words::time),
         progress: job.progress().map(Into::into),
         known_since: job.progress().map(|progress| words::time(progress.from_ms)),
-        gap: progress.gap.map(|gap| Gap { from: words::time(gap.from_ms), until: words::time(gap.until_ms) }),
-        paused_since: progress.paused_ms.map(words::time),
-        requested_at: progress.requested_ms.map(words::time),
-        retry_at: progress.retry.map(|retry| words::time(retry.at_ms)),
-        last_success: progress.succeeded_ms.map(words::time),
-        acknowledged: progress.is_acknowledged.then_some(true),
         results: progress.last_result().map(words::result).into_iter().collect(),
         candidates: Vec::new(),
         problems: problems::of(view, name, &job, now_ms),

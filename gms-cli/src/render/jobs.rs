@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gms_api::{Candidate, Job, JobState, Role, RoleState, Roles};
+use gms_api::{Candidate, Job, JobState, Progress, Role, RoleState, Roles};
 use gms_core::roles::label;
 use jiff::Timestamp;
 
@@ -77,16 +77,6 @@ fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {
     let job = role.job.as_ref();
     let seconds_ago = |at: &String| Some(now.duration_since(at.parse().ok()?).as_secs());
     let since = job.and_then(|job| seconds_ago(job.since.as_ref()?)).map(|ago| format!("{} ago", span(ago)));
-    let when = |at: &Option<String>| {
-        let ago = seconds_ago(at.as_ref()?)?;
-        Some(if ago > 0 { format!("{} late", span(ago)) } else { format!("in {}", span(-ago)) })
-    };
-    let next = job.and_then(|job| match job {
-        Job { requested_at: Some(_), .. } => Some("requested".into()),
-        Job { paused_since: Some(_), .. } => Some("paused".into()),
-        Job { retry_at: Some(_), .. } => Some(format!("retry {}", when(&job.retry_at)?)),
-        _ => when(&job.next_run),
-    });
     let candidates = match job.filter(|job| !job.candidates.is_empty()) {
         Some(job) => job.candidates.iter().map(candidate).collect(),
         None => role.candidates.clone(),
@@ -98,7 +88,7 @@ fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {
         Some(role.condition().into()),
         job.map(|job| job.restarts.to_string()),
         job.and_then(last_result),
-        next,
+        job.and_then(|job| next_run(job, now)),
         job.and_then(|job| job.results.last()?.duration_ms).map(took),
         job.and_then(|job| job.schedule.clone()),
         role.token.map(|token| token.to_string()),
@@ -109,11 +99,24 @@ fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {
 
 fn last_result(job: &Job) -> Option<String> {
     let is_bad = job.results.last().is_some_and(|result| result.exit_code != Some(0));
-    match &job.last_result {
-        _ if job.gap.is_some() => Some("unknown".into()),
-        Some(result) if is_bad && job.acknowledged == Some(true) => Some(format!("{result} (acknowledged)")),
-        result => result.clone(),
+    match (&job.progress, &job.last_result) {
+        (Some(Progress { gap: Some(_), .. }), _) => Some("unknown".into()),
+        (Some(Progress { acknowledged: Some(true), .. }), Some(result)) if is_bad => {
+            Some(format!("{result} (acknowledged)"))
+        }
+        (_, result) => result.clone(),
     }
+}
+
+fn next_run(job: &Job, now: Timestamp) -> Option<String> {
+    let (what, at) = match &job.progress {
+        Some(Progress { requested_ms: Some(_), .. }) => return Some("requested".into()),
+        Some(Progress { paused_ms: Some(_), .. }) => return Some("paused".into()),
+        Some(Progress { retry: Some(retry), .. }) => ("retry ", crate::schedule::timestamp(retry.at_ms)),
+        _ => ("", job.next_run.as_ref()?.parse().ok()?),
+    };
+    let ago = now.duration_since(at).as_secs();
+    Some(if ago > 0 { format!("{what}{} late", span(ago)) } else { format!("{what}in {}", span(-ago)) })
 }
 
 fn took(ms: u64) -> String {

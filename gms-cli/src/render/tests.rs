@@ -180,7 +180,7 @@ fn roles_show_how_their_jobs_are_doing() {
             "candidates": [{ "name": "a", "priority": 5 }, { "name": "b", "obstacle": "unhealthy" }] } },
         { "role": "mail", "state": "free", "job": { "state": "orphaned", "next_run": "2026-01-04T19:50:00Z" } },
         { "role": "nap", "state": "owned", "owner": "a", "token": 8, "job": {
-            "state": "paused", "paused_since": "2026-01-01T00:00:00Z", "last_result": "exit 3", "acknowledged": true,
+            "state": "paused", "last_result": "exit 3", "progress": { "paused_ms": 1, "acknowledged": true },
             "results": [{ "exit_code": 3, "duration_ms": 20 }] } },
         { "role": "old", "state": "owned", "owner": "b", "token": 9, "since_view": 4, "candidates": ["b"] },
     ] }));

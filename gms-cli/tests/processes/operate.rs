@@ -128,9 +128,9 @@ fn a_gap_shows_until_it_is_acknowledged() {
 
     expect(&at, "status", 1, "backup may not have run from 20");
     expect(&at, "roles", 0, " unknown ");
-    host.wait_answer("GET /v1/roles/backup", |role| {
-        role["job"]["gap"]["until"] == role["job"]["known_since"]
-    });
+    let job = host.http("GET /v1/roles/backup", "").1["job"].take();
+    let known_since: jiff::Timestamp = job["known_since"].as_str().unwrap().parse().unwrap();
+    assert_eq!(job["progress"]["gap"]["until_ms"], known_since.as_millisecond());
     assert_eq!(metric(&host, "gap"), Some(1.0));
     let history = expect(&at, "history --last 1000", 0, "backup may not have run from 20");
     let ends: Vec<_> = history.split("ended its run of ").skip(1).map(|rest| &rest[..20]).collect();

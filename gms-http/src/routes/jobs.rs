@@ -69,7 +69,9 @@ fn summary(role: &Role) -> String {
     let Some(owner) = &role.owner else { return String::new() };
     let mut text = format!("{owner} {} {name}.", if job.state == JobState::Running { "runs" } else { "has" });
     text.extend(role.moves_to.iter().map(|to| format!(" It is moving to {to}.")));
-    text.extend(job.paused_since.iter().map(|at| format!(" It is paused since {at}.")));
+    if job.progress.as_ref().is_some_and(|progress| progress.paused_ms.is_some()) {
+        text.push_str(" It is paused.");
+    }
     text.extend(job.next_run.iter().map(|at| format!(" Its next run is due at {at}.")));
     text
 }

@@ -118,6 +118,7 @@ fn wait(member: &Blocking, role: &str, after_ms: u64, known: &[JobResult]) -> Re
 }
 
 fn is_pending(job: &Job, after_ms: u64) -> bool {
-    let running = job.progress.as_ref().and_then(|progress| progress.running.as_ref());
-    job.requested_at.is_some() || running.is_some_and(|run| run.slot_ms > after_ms)
+    job.progress.as_ref().is_some_and(|progress| {
+        progress.requested_ms.is_some() || progress.running.as_ref().is_some_and(|run| run.slot_ms > after_ms)
+    })
 }

@@ -38,8 +38,8 @@ function drawPage({ roles, stale }) {
   fill("job-title", [role?.label ?? page.name, state], ([label]) => [label, " ", pill(state, job)]);
   fill("facts", facts(role).filter(([, value]) => value), (all) => all.flatMap(([key, value]) => [node("dt", {}, key), node("dd", {}, value)]));
   document.querySelectorAll(".scheduled").forEach((section) => (section.hidden = !job?.schedule && !page.runs.length));
-  $("pause").hidden = !!job?.paused_since;
-  $("resume").hidden = !job?.paused_since;
+  $("pause").hidden = !!job?.progress?.paused_ms;
+  $("resume").hidden = !job?.progress?.paused_ms;
   $("ack").disabled = !job?.problems.some(({ kind }) => ["job_failing", "schedule_gap", "runs_missed"].includes(kind));
   drawRuns(job);
   fill("story", page.story, (lines) => [...lines].reverse().map(({ at, text }) => node("li", {}, node("time", { datetime: at }, moment(at)), text)));
@@ -49,18 +49,19 @@ function drawPage({ roles, stale }) {
 
 function facts(role) {
   const job = role?.job;
+  const progress = job?.progress ?? {};
   const time = (at) => at && fullTime(at);
   return [
     ["Owner", role && (role.owner ?? (role.stale ? "unknown" : "nobody"))],
     ["Published", role?.published],
     ["Schedule", job?.schedule],
-    ["Paused since", time(job?.paused_since)],
-    ["Run requested", time(job?.requested_at)],
-    ["Next attempt", time(job?.retry_at)],
+    ["Paused since", time(progress.paused_ms)],
+    ["Run requested", time(progress.requested_ms)],
+    ["Next attempt", time(progress.retry?.at_ms)],
     ["Next run", time(job?.next_run)],
     ["Last result", job && lastResult(job)],
-    ["Last success", time(job?.last_success)],
-    ["May not have run", job?.gap && `from ${time(job.gap.from)} to ${time(job.gap.until)}`],
+    ["Last success", time(progress.succeeded_ms)],
+    ["May not have run", progress.gap && `from ${time(progress.gap.from_ms)} to ${time(progress.gap.until_ms)}`],
     ["Runs known since", time(job?.known_since)],
     ["Candidates", role?.candidates.join(", ")],
   ];
@@ -114,9 +115,10 @@ function drawChart(runs, job) {
   const length = Math.max(10000, (now - runs.at(-1).started_ms) * 1.02);
   const place = (time) => Math.min(100, Math.max(0, 100 - (100 * (now - time)) / length));
   const longest = Math.max(1, ...runs.map((run) => run.duration_ms));
-  const idle = [job?.gap && ["unknown", job.gap.from, job.gap.until], job?.paused_since && ["paused", job.paused_since, now]];
+  const { gap, paused_ms: paused } = job?.progress ?? {};
+  const idle = [gap && ["unknown", gap.from_ms, gap.until_ms], paused && ["paused", paused, now]];
   const spans = idle.filter(Boolean).map(([text, from, to]) =>
-    node("div", { class: "turn unsure", style: `left:${place(+new Date(from))}%;right:${100 - place(+new Date(to))}%` }, node("span", {}, text)));
+    node("div", { class: "turn unsure", style: `left:${place(from)}%;right:${100 - place(to)}%` }, node("span", {}, text)));
   const bars = runs.map((run) => node("div", {
     class: `run ${runTone(run)}`,
     style: `left:min(${place(run.started_ms)}%,100% - 6px);width:${(100 * run.duration_ms) / length}%;height:${(80 * run.duration_ms) / longest}%`,

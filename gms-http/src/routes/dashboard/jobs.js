@@ -45,15 +45,15 @@ function foldShards(roles) {
 const stateOf = (role) => role.job?.state ?? (role.stale ? "unknown" : role.lock ? "lock" : role.state);
 const pill = (state, job) => node("span", { class: `pill ${JOB_TONES[state] ?? (job ? "gone" : "soft")}` }, state);
 
-function lastResult(job) {
-  if (job.gap) return "unknown";
-  return job.last_result && job.last_result + (job.acknowledged && job.last_result !== "ok" ? " (acknowledged)" : "");
+function lastResult({ progress, last_result: result }) {
+  if (progress?.gap) return "unknown";
+  return result && result + (progress?.acknowledged && result !== "ok" ? " (acknowledged)" : "");
 }
 
-function nextRun(job) {
-  if (job.requested_at || job.paused_since) return job.requested_at ? "requested" : "paused";
-  const left = Date.parse(job.retry_at ?? job.next_run) - memberNow();
-  return Number.isNaN(left) ? null : (job.retry_at ? "retry " : "") + (left > -1000 ? `in ${span(left)}` : `${span(-left)} late`);
+function nextRun({ progress, next_run: next }) {
+  if (progress?.requested_ms || progress?.paused_ms) return progress.requested_ms ? "requested" : "paused";
+  const left = (progress?.retry?.at_ms ?? Date.parse(next)) - memberNow();
+  return Number.isNaN(left) ? null : (progress?.retry ? "retry " : "") + (left > -1000 ? `in ${span(left)}` : `${span(-left)} late`);
 }
 
 function drawJobs({ roles: unfolded, stale }) {
