@@ -65,7 +65,10 @@ pub use event::parts::{
 };
 pub use evidence::{Accusation, Connection, Evidence, Finding, Reason, Verdict, Verifier};
 pub use history::{History, HistoryQuery, JobStory, PastView, Story, StoryLine};
-pub use jobs::{CRONTAB_PREFIX, Candidate, Forgotten, Job, JobChange, JobChangeKind, JobResult, JobState, Ordered, Timeline};
+pub use jobs::{
+    CRONTAB_PREFIX, Candidate, Forgotten, Job, JobChange, JobChangeKind, JobResult, JobState, Ordered,
+    Timeline,
+};
 pub use keys::{KeyDrops, Keys, MemberKey};
 pub use monitoring::{Healthy, Ready, Target};
 pub use openapi::openapi;

@@ -17,8 +17,8 @@ mod input;
 mod jobs;
 mod keys;
 mod lead;
-mod outages;
 mod operate;
+mod outages;
 mod proof;
 #[cfg(target_os = "linux")]
 mod quic;

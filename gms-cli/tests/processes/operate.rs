@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::jobs::expect;
-use crate::support::{MEMBER_TIMEOUT, Member, free_addr, gms, outcome};
+use crate::support::{DEADLINE, MEMBER_TIMEOUT, Member, free_addr, gms, outcome};
 
 /// `gms lead backup` as the member `a`. The flags follow.
 fn lead(schedule: &str) -> Command {
@@ -128,14 +129,24 @@ fn a_gap_shows_until_it_is_acknowledged() {
 
     expect(&at, "status", 1, "backup may not have run from 20");
     expect(&at, "roles", 0, " unknown ");
-    let job = host.http("GET /v1/roles/backup", "").1["job"].take();
-    let known_since: jiff::Timestamp = job["known_since"].as_str().unwrap().parse().unwrap();
-    assert_eq!(job["progress"]["gap"]["until_ms"], known_since.as_millisecond());
-    assert_eq!(metric(&host, "gap"), Some(1.0));
+    host.wait_answer("GET /v1/roles/backup", |role| {
+        let since = role["job"]["known_since"].as_str().map(|at| at.parse::<jiff::Timestamp>().unwrap());
+        since.is_some_and(|since| role["job"]["progress"]["gap"]["until_ms"] == since.as_millisecond())
+    });
+    wait_gap(&host, 1.0);
     let history = expect(&at, "history --last 1000", 0, "backup may not have run from 20");
     let ends: Vec<_> = history.split("ended its run of ").skip(1).map(|rest| &rest[..20]).collect();
     assert_eq!(ends.len(), BTreeSet::from_iter(&ends).len(), "{history}");
     assert!(history.contains("backup keeps the schedule"), "{history}");
     expect(&at, "roles ack backup", 0, "counts as well");
-    assert_eq!(metric(&host, "gap"), Some(0.0));
+    wait_gap(&host, 0.0);
+}
+
+/// On a busy machine the member loses its lease for moments, and then reports no jobs.
+fn wait_gap(member: &Member, expected: f64) {
+    let deadline = Instant::now() + DEADLINE;
+    while metric(member, "gap") != Some(expected) {
+        assert!(Instant::now() < deadline, "gms_job_gap is not {expected}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
 }
