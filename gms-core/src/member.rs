@@ -129,11 +129,13 @@ impl Member {
     ///
     /// Only members that ask for a scheduled role, and the seeds of their cluster, compare their clocks.
     pub fn clock_error_ms(&self) -> Option<i64> {
-        self.extension().map(|v3::ClockError(ms)| ms)
+        let v3::ClockError { is_behind, ms } = self.extension()?;
+        i64::try_from(ms).ok().map(|ms| if is_behind { -ms } else { ms })
     }
 
     pub(crate) fn set_clock_error_ms(&mut self, error_ms: Option<i64>) {
-        self.set_extension(error_ms.map(v3::ClockError).as_ref());
+        let error = error_ms.map(|ms| v3::ClockError { is_behind: ms < 0, ms: ms.unsigned_abs() });
+        self.set_extension(error.as_ref());
     }
 
     /// How many bytes its extensions take.

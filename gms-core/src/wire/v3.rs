@@ -39,9 +39,12 @@ pub(crate) const MEMO_SUMMARY: u8 = 3;
 /// The number of the extension that says what a member has synced.
 pub(crate) const STORAGE: u8 = 4;
 
-/// How many milliseconds a member's wall clock is ahead, if it is wrong.
+/// How wrong a member's wall clock is. The decoder takes no `i64`.
 #[derive(Serialize, serde::Deserialize)]
-pub(crate) struct ClockError(pub(crate) i64);
+pub(crate) struct ClockError {
+    pub(crate) is_behind: bool,
+    pub(crate) ms: u64,
+}
 
 impl Extension for ClockError {
     const NUMBER: u8 = 5;
