@@ -12,12 +12,13 @@ use axum::http::StatusCode;
 use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
 use gms_core::member::MemberId;
 use gms_core::roles::label;
+use gms_core::view::View;
 use gms_core::{AskError, Gms};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
-use crate::app::in_time;
 use crate::control::Control;
 use crate::problem::Problem;
 pub(crate) use store::Store;
@@ -86,7 +87,7 @@ impl RunKeeper {
     pub(crate) async fn list(&self, role: &str) -> Result<Runs, Problem> {
         let (mut all, mut asking) = (Runs::default(), JoinSet::new());
         (all.role, all.runs) = (role.into(), self.store.list(role));
-        let view = in_time(self.control.status()).await?.view;
+        let view = self.view().await?;
         if let Some(view) = &view {
             let ran_on = view.role_mark(role).and_then(|mark| mark.ran_on);
             let candidates: Vec<_> =
@@ -134,7 +135,7 @@ impl RunKeeper {
         } else if *name == self.name {
             None
         } else {
-            let view = in_time(self.control.status()).await?.view;
+            let view = self.view().await?;
             let member = view.iter().flat_map(|view| view.members()).find(|it| it.member.name == *name);
             let member = member.ok_or_else(|| unreachable(name, AskError::NoSuchMember))?.member.id;
             let question = Question::Output { role: role.into(), id: id.clone() };
@@ -144,6 +145,10 @@ impl RunKeeper {
             let detail = format!("{name} does not keep that run: gms roles logs lists those there are");
             Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_run")
         })
+    }
+
+    async fn view(&self) -> Result<Option<Arc<View>>, Problem> {
+        Ok(timeout(ANSWER_MAX, self.control.status()).await.map_err(|_| Problem::stuck())??.view)
     }
 
     async fn ask<T: DeserializeOwned>(

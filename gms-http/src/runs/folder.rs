@@ -51,7 +51,7 @@ impl Folder {
     pub(super) fn read(&self) -> impl Iterator<Item = Kept> + use<> {
         let entries = fs::read_dir(&self.path).inspect_err(|error| {
             if error.kind() != io::ErrorKind::NotFound {
-                tracing::warn!(%error, "earlier runs can't be read from {}", self.path.display());
+                tracing::warn!(target: "gms::http", %error, "earlier runs can't be read from {}", self.path.display());
             }
         });
         let number = |entry: fs::DirEntry| entry.file_name().to_str()?.strip_suffix(".json")?.parse().ok();
@@ -62,7 +62,7 @@ impl Folder {
             let path = file(&folder, number);
             let text = gms_text::read_plain(&path, FILE_BYTES_MAX);
             let kept = text.and_then(|text| Ok(serde_json::from_str::<Kept>(&text)?)).inspect_err(|error| {
-                tracing::warn!(%error, "the run in {} can't be read, and is dropped", path.display());
+                tracing::warn!(target: "gms::http", %error, "the run in {} can't be read, and is dropped", path.display());
                 let _ = fs::remove_file(&path);
             });
             Some(Kept { number, ..kept.ok()? })
@@ -92,7 +92,7 @@ impl Folder {
             self.tasks = thread.ok().map(|_| tasks);
         }
         if self.tasks.as_ref().is_none_or(|tasks| tasks.try_send(task).is_err()) {
-            tracing::warn!("{} is not written in time, so it may lack runs", self.path.display());
+            tracing::warn!(target: "gms::http", "{} is not written in time, so it may lack runs", self.path.display());
         }
     }
 }
@@ -107,7 +107,7 @@ fn work(folder: &Path, queue: Receiver<Task>) {
                 if let Err(error) = &written {
                     let _ = fs::remove_file(file(folder, kept.number));
                     if !has_failed {
-                        tracing::warn!(%error, "{} can't be written: runs stay in memory", folder.display());
+                        tracing::warn!(target: "gms::http", %error, "{} can't be written: runs stay in memory", folder.display());
                     }
                 }
                 has_failed = written.is_err();
