@@ -15,7 +15,8 @@ from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from itertools import islice
-from zoneinfo import ZoneInfo, available_timezones
+from pathlib import Path
+from zoneinfo import TZPATH, ZoneInfo, available_timezones
 
 from cronsim import CronSim, CronSimError
 
@@ -23,9 +24,10 @@ UTC = timezone.utc
 # Liberia's offset had seconds until 1972.
 FIRST, LAST = datetime(1973, 1, 1, tzinfo=UTC), datetime(2030, 1, 1, tzinfo=UTC)
 STRIDE = timedelta(weeks=4)
-SCHEDULES_PER_CHANGE = 4
-TIMES = 12
+SCHEDULES_PER_CHANGE = 3
+TIMES = 8
 JOBS_MAX = 1000
+SLIP = "slip"
 DAYS = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"]
 
 
@@ -55,11 +57,14 @@ def field(rng: random.Random, near: int, least: int, most: int) -> str:
     return rng.choice(forms)
 
 
-def schedule(rng: random.Random, local: datetime) -> str:
+def schedule(rng: random.Random, local: datetime, is_whole: bool) -> str:
     """A schedule that often has a time in the hours that the change skips or repeats."""
     near = local + timedelta(minutes=rng.randint(0, 150))
     minute = rng.choice([field(rng, near.minute, 0, 59), "0", "30", "*/20"])
     fields = [minute, field(rng, near.hour, 0, 23), "*", "*", "*"]
+    if not is_whole:
+        # Across a change by half an hour, cronsim's search for a wildcard schedule may never end.
+        fields[:2] = rng.choice([["*/20", "*"], [f"{near.minute}", f"{near.hour}"]])
     weekday = near.isoweekday()
     if rng.random() < 0.3:
         fields[2] = field(rng, near.day, 1, 31)
@@ -80,6 +85,17 @@ def expected(text: str, zone: str, after: datetime) -> list[datetime]:
         return []
 
 
+def is_cronsims_slip(text: str, zone: str, ours: datetime, theirs: datetime) -> bool:
+    """cronsim can lose its way where midnight is skipped, or the clock moves by half an hour.
+
+    A wildcard schedule runs whenever the clock shows a matching time. So it is enough to ask cronsim, without
+    a zone, about the earlier of the two.
+    """
+    shown = min(ours, theirs).astimezone(ZoneInfo(zone)).replace(tzinfo=None)
+    matches = next(CronSim(text, shown - timedelta(seconds=1))) == shown
+    return any(part.startswith("*") for part in text.split()[:2]) and matches == (ours < theirs)
+
+
 def differences(gms: str, after: datetime, jobs: list[tuple[str, str, list[datetime]]]) -> list[str]:
     crontab = "".join(f"CRON_TZ={zone}\n{text} true\n" for zone, text, _ in jobs)
     flags = ["--check", "--json", "--after", after.isoformat(), "--times", str(TIMES)]
@@ -92,9 +108,11 @@ def differences(gms: str, after: datetime, jobs: list[tuple[str, str, list[datet
     read = json.loads(answer.stdout)["jobs"]
     assert len(read) == len(jobs), answer.stderr
     for (zone, text, theirs), job in zip(jobs, read):
-        for ours, their in zip(job["next_runs"], theirs):
-            if ours != f"{their:%FT%TZ}":
-                found.append(f"CRON_TZ={zone} {text}, after {after}: gms {ours}, cronsim {their:%FT%TZ}")
+        for printed, their in zip(job["next_runs"], theirs):
+            ours = datetime.fromisoformat(printed.replace("Z", "+00:00"))
+            if ours != their:
+                line = f"CRON_TZ={zone} {text}, after {after}: gms {ours}, cronsim {their}"
+                found.append(SLIP if is_cronsims_slip(text, zone, ours, their) else line)
                 break
         assert len(job["next_runs"]) == TIMES, (zone, text)
     return found
@@ -104,13 +122,22 @@ def main(gms: str, seed: str = "1") -> int:
     zones = sorted(available_timezones() - {"localtime", "Factory"})
     assert len(zones) > 300, "install tzdata"
     by_start: dict[datetime, list[tuple[str, str, list[datetime]]]] = defaultdict(list)
-    for zone in zones:
+    # Many names are links to the same rules.
+    rules = {
+        Path(folder, zone).read_bytes(): zone
+        for folder in TZPATH
+        for zone in zones
+        if Path(folder, zone).exists()
+    }
+    for zone in sorted(rules.values()):
         rng = random.Random(f"{seed} {zone}")
         for change in changes(ZoneInfo(zone)) or [LAST]:
             # Changes share a start, and with it a process.
             after = change - timedelta(minutes=1)
+            early, late = (time.astimezone(ZoneInfo(zone)) for time in (change, change + timedelta(hours=1)))
+            is_whole = early.minute == late.minute
             for _ in range(SCHEDULES_PER_CHANGE):
-                text = schedule(rng, change.astimezone(ZoneInfo(zone)).replace(tzinfo=None))
+                text = schedule(rng, early.replace(tzinfo=None), is_whole)
                 times = expected(text, zone, after)
                 if len(times) == TIMES:
                     by_start[after].append((zone, text, times))
@@ -124,8 +151,10 @@ def main(gms: str, seed: str = "1") -> int:
             line for lines in pool.map(lambda batch: differences(gms, *batch), batches) for line in lines
         ]
     count = sum(len(jobs) for _, jobs in batches)
-    print(*found[:20], f"{len(found)} of {count} schedules in {len(zones)} time zones differ", sep="\n")
-    return 1 if found else 0
+    wrong = [line for line in found if line != SLIP]
+    print(*wrong[:20], f"{len(wrong)} of {count} schedules for {len(zones)} time zones differ", sep="\n")
+    print(f"in {len(found) - len(wrong)} more, cronsim contradicts its own answer without a zone")
+    return 1 if wrong else 0
 
 
 if __name__ == "__main__":

@@ -109,7 +109,8 @@ impl Client {
         input: In,
     ) -> Result<Out, Error> {
         let input = serde_json::to_value(input).expect("all keys are text");
-        let (asked, body) = self.exchange(route.spec, name, input).await?;
+        // A task that only waits between its requests then needs no room for one.
+        let (asked, body) = Box::pin(self.exchange(route.spec, name, input)).await?;
         parse(&body).map_err(|kind| asked.error(kind))
     }
 

@@ -75,7 +75,11 @@ fn at_percent(text: &str) -> (String, String) {
 /// What cron reads in another way than its author is likely to think.
 pub(super) fn doubts(text: &str) -> impl Iterator<Item = &'static str> {
     let (command, input) = at_percent(text);
-    let has_open_quote = ['"', '\''].into_iter().any(|quote| command.matches(quote).count() % 2 == 1);
+    let follow = |quote, c| match quote {
+        None if c == '"' || c == '\'' => Some(c),
+        _ => quote.filter(|open| *open != c),
+    };
+    let has_open_quote = command.chars().fold(None, follow).is_some();
     let rules = [
         (
             !input.is_empty()

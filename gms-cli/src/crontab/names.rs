@@ -11,7 +11,7 @@ use super::{Entry, Remark};
 /// Commands that only prepare the next one.
 const PREPARATIONS: &str = "cd test [ [[ sleep . source export command which umask set if";
 /// Commands that start the program which is named after them.
-const STARTERS: &str = "sh bash dash env exec nice ionice nohup timeout time flock chronic sudo then \
+const STARTERS: &str = "sh bash dash env exec nice ionice nohup timeout time flock chronic cronic sudo then \
                         python php perl ruby node bundle";
 const STEM_BYTES_MAX: usize = 32;
 
@@ -47,6 +47,9 @@ fn stem(command: &str) -> String {
             |file: &str| is_among(STARTERS, file.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'));
         files.find(|file| !is_starter(file)).filter(|file| !is_among(PREPARATIONS, file))
     });
+    // The first parts of a Python module are the same for all jobs of a project.
+    let is_module = |file: &&str| command.contains(&format!(" -m {file}"));
+    let program = program.filter(is_module).and_then(|module| module.rsplit('.').next()).or(program);
     let letters =
         program.unwrap_or("").chars().take_while(|c| c.is_ascii_alphanumeric() || "-_".contains(*c));
     let stem: String = letters.take(STEM_BYTES_MAX).collect();

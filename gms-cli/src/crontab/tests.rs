@@ -87,6 +87,7 @@ fn derived_names_are_stable() {
         ("cd /srv/app && nice -n 19 /usr/bin/php8.2 artisan schedule:run", "artisan-24f675"),
         ("test -x /usr/sbin/anacron || { cd / && run-parts /etc/cron.daily; }", "run-parts-c930c9"),
         ("A=1 flock -n /tmp/x.lock bash -lc 'sync_all now'", "sync_all-3870bd"),
+        ("python3 -m src.jobs.pulse", "pulse-94a596"),
         ("/opt/备份", "job-168929"),
     ] {
         assert_eq!(names(&format!("@daily {command}")), [name]);
@@ -165,5 +166,5 @@ fn what_cron_reads_in_a_surprising_way_gets_a_warning() {
             "{text}: {doubts:?}"
         );
     }
-    assert_eq!(read("TZ=UTC\nMAILTO=$USER@a\n*/60 */24 * * * mail a%b", false).doubts, []);
+    assert_eq!(read("TZ=UTC\nMAILTO=$USER@a\n*/60 */24 * * * mail \"it's\" a%b", false).doubts, []);
 }

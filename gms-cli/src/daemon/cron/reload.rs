@@ -9,7 +9,7 @@ use std::time::Duration;
 use signal_hook::consts::SIGHUP;
 use tokio::sync::watch;
 
-use super::load::{Loaded, load};
+use super::load::{Loaded, Refusal, load};
 use crate::args::CronArgs;
 use crate::daemon::lead::{Roster, no_thread};
 use crate::exit::Failure;
@@ -52,7 +52,15 @@ fn roster(Loaded { tasks, version, warnings }: Loaded) -> Roster {
 }
 
 fn next_roster(args: &CronArgs, old: &Roster) -> Roster {
-    let mut new = match load(args) {
+    let is_empty = !old.tasks.is_empty() && args.file.metadata().is_ok_and(|file| file.size() == 0);
+    let loaded = if is_empty {
+        // A full disk or a failed template leaves such a file, and the cluster would forget every job.
+        let sentence = format!("{} is empty: to remove all jobs, leave a comment in it", args.file.display());
+        Err(Refusal { summary: "the file is empty".into(), sentences: vec![sentence] })
+    } else {
+        load(args)
+    };
+    let mut new = match loaded {
         Ok(loaded) => roster(loaded),
         Err(refusal) => {
             return Roster { mistake: Some(refusal.summary), warnings: refusal.sentences, ..old.clone() };

@@ -125,13 +125,13 @@ impl Claimant {
 
     /// Gives the last turn up, and waits for the next. After `None`, `wait_reason` has the reason.
     pub(crate) async fn next(&mut self) -> Option<Loan> {
-        if let Some(loan) = self.queue_again().await {
+        if let Some(loan) = Box::pin(self.queue_again()).await {
             return Some(loan);
         }
         loop {
             for place in 0..self.members.len() {
                 self.close().await;
-                match self.wait_at(place).await {
+                match Box::pin(self.wait_at(place)).await {
                     Ok(loan) => return Some(loan),
                     Err(wait_reason) => self.note(wait_reason),
                 }

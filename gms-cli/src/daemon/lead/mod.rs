@@ -48,6 +48,7 @@ mod scheduler;
 mod standby;
 mod supervisor;
 mod task;
+mod thrift;
 mod tree;
 mod watches;
 

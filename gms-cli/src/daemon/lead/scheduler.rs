@@ -4,8 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use gms_core::Token;
 use gms_core::roles::{Action, Outcome, Planner, Progress, Run, Step};
+use gms_core::{Token, clock};
 use tokio::time::{sleep, timeout};
 
 use super::Job;
@@ -15,6 +15,7 @@ use super::journal::Journal;
 use super::notices::{Failure, Notices};
 use super::run::Next;
 use super::standby::Standby;
+use super::thrift::{LastAnswer, Repeats};
 use crate::schedule::Schedule;
 
 /// Timers don't notice when the wall clock is set.
@@ -47,6 +48,7 @@ impl<'a> Scheduler<'a> {
         let planner = job.handling.planner(Token(turn.token()), job.attempts);
         let mut shift =
             Shift { turn, planner, notices: Notices::default(), next: Next::Wait, is_over: false };
+        let (next_time, mut repeats) = (LastAnswer::default(), Repeats::default());
         loop {
             let must_stop = job.must_stop().now_or_never().is_some();
             let winds_down = must_stop
@@ -63,14 +65,16 @@ impl<'a> Scheduler<'a> {
                 let _ = timeout(ask_again * 5, turn.progress_changed(progress.revision)).await;
                 continue;
             }
-            let slot_after = |ms| self.schedule.slot_after_run(&progress, ms);
+            let find = |ms| self.schedule.slot_after_run(&progress, ms);
+            let slot_after = |ms| next_time.to(clock::now(), (ms, progress.revision.0), || find(ms));
             let step = shift.planner.step(&progress, turn.now_ms(), slot_after);
             shift.notices.advance(job, turn, shift.planner.notice().map(Failure::from));
             // A result that was sent counts without this host. Only a notice needs it to wait for the cluster.
             let has_notices = job.handling.on_failure.is_some() && job.caller.is_stopped();
             let pause = match step {
                 Step::Run(run) => {
-                    self.attempt(run, &mut shift, standby).await?;
+                    // Most jobs of a crontab are idle, and need no room for a run.
+                    Box::pin(self.attempt(run, &mut shift, standby)).await?;
                     if shift.is_over {
                         return Ok(shift.next);
                     }
@@ -83,7 +87,9 @@ impl<'a> Scheduler<'a> {
                     until.map_or(SLEEP_MAX, |ms| Duration::from_millis(ms.saturating_sub(turn.now_ms())))
                 }
                 Step::Propose(entry) => {
-                    turn.propose(entry).await;
+                    if !job.is_one_of_many() || repeats.admit(clock::now(), entry, ask_again) {
+                        turn.propose(entry).await;
+                    }
                     ask_again
                 }
             };

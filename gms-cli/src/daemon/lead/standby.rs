@@ -9,6 +9,7 @@ use std::time::Duration;
 use gms_core::clock;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio::process::{Child, Command};
+use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::capture::{Capture, Pipes};
@@ -16,6 +17,7 @@ use super::descriptors::Shelf;
 use super::exit_notice::ExitNotice;
 use super::gate::{Gate, Waiting};
 use super::link::{self, Notice, Permission, ToGuardian};
+use super::thrift::LastAnswer;
 use super::tree::{self, Tree};
 use super::{Job, guardian};
 
@@ -32,6 +34,12 @@ const EXIT_MAX: Duration = Duration::from_secs(1);
 const NEAR_MS: u64 = 3000;
 /// Timers don't notice when the wall clock is set.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
+
+/// How long guardians that are slow to start keep others waiting.
+const START_MAX: Duration = Duration::from_secs(1);
+
+/// So many runs of a crontab start their guardians at once. Each start blocks the thread that renews all permissions.
+static STARTS: Semaphore = Semaphore::const_new(4);
 
 /// Both guardians of one run, and below them the process that becomes the program.
 pub(super) struct Guardians {
@@ -139,6 +147,7 @@ pub(super) struct Standby {
     pub(super) capture: Option<Capture>,
     /// Whether this host owns the job.
     pub(super) has_turn: bool,
+    next_time: LastAnswer<u64>,
 }
 
 impl Standby {
@@ -147,7 +156,7 @@ impl Standby {
         sleep(START_AFTER).await;
         loop {
             if job.is_one_of_many() {
-                if self.has_turn && is_near(job) {
+                if self.has_turn && self.is_near(job) {
                     let _ = self.prepare(job).await;
                 } else {
                     self.dismiss().await;
@@ -166,6 +175,18 @@ impl Standby {
         }
     }
 
+    /// Whether a run is about to start. Many may be due at once, and starting their guardians then would delay them all.
+    fn is_near(&self, job: &Job) -> bool {
+        let Some(schedule) = &job.schedule else { return false };
+        let (now_ms, minute_ms) = (clock::unix_us() / 1000, 60_000);
+        let (from_ms, to_ms) = (now_ms.saturating_sub(NEAR_MS), now_ms + NEAR_MS);
+        let minute = from_ms / minute_ms;
+        let first = self
+            .next_time
+            .to(clock::now(), minute, || schedule.slot_after((minute * minute_ms).saturating_sub(1)));
+        first.is_some_and(|ms| ms <= to_ms) && schedule.slot_after(from_ms).is_some_and(|ms| ms <= to_ms)
+    }
+
     /// Waits until only the gate holds the program back. Starts guardians unless unused ones are alive.
     pub(super) async fn prepare(&mut self, job: &Job) -> io::Result<Waiting> {
         let is_alive = self.guardians.as_mut().is_some_and(|all| matches!(all.outer.try_wait(), Ok(None)));
@@ -173,9 +194,13 @@ impl Standby {
             Some(gate) if is_alive => gate,
             _ => {
                 self.dismiss().await;
+                let _seat = STARTS.acquire().await;
                 let (guardians, gate) = Guardians::start(job)?;
                 self.guardians = Some(guardians);
-                self.gate.insert(gate)
+                let gate = self.gate.insert(gate);
+                // The next call has the same result.
+                let _ = timeout(START_MAX, gate.reached()).await;
+                gate
             }
         };
         let waiting = gate.reached().await?;
@@ -219,11 +244,4 @@ impl Standby {
         }
         self.guardians = None;
     }
-}
-
-/// Whether a run is about to start. Many may be due at once, and starting their guardians then would delay them all.
-fn is_near(job: &Job) -> bool {
-    let now_ms = clock::unix_us() / 1000;
-    let next = job.schedule.as_ref().and_then(|schedule| schedule.slot_after(now_ms.saturating_sub(NEAR_MS)));
-    next.is_some_and(|ms| ms <= now_ms + NEAR_MS)
 }

@@ -123,6 +123,8 @@ fn idle_jobs_have_no_processes() {
     write(&host, "b", "@yearly a\n@every 1s touch ran");
     let cron = as_client(&host, "b");
     wait_until("a job has run", || host.dir().join("ran").exists());
+    fs::write(host.dir().join("b"), "").unwrap();
+    host.wait_for("log", "b is empty");
     write(&host, "b", "@yearly a");
     host.wait_for("log", "no longer in the crontab");
     assert_eq!(only_child(Pid::from_child(&cron.0)), None);
