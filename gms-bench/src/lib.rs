@@ -6,6 +6,7 @@
 //! - `gms-bench nemesis` ([`nemesis`]) hits such members with overlapping faults, and judges what their programs write.
 //! - `gms-bench late-writes` freezes an owner or kills its supervisor, and looks for writes after the next owner's.
 //! - `gms-bench clients` measures roles and locks that programs take through a member, beside etcd.
+//! - `gms-bench cron` measures what idle jobs of a crontab cost, and how soon due ones start, beside cron.
 //! - `gms-bench floating-ip` measures the outage of a floating address, beside keepalived.
 //! - `gms-bench scale` ([`scale`]) measures clusters of up to a thousand processes.
 //! - `gms-bench kills` measures how soon ten members know of a kill, in two builds.
@@ -22,6 +23,7 @@ mod clients;
 pub mod cluster;
 pub mod compare;
 mod cost;
+mod cron;
 pub mod failure;
 mod floating_ip;
 mod flood;
@@ -90,6 +92,8 @@ enum Command {
     Relay(nemesis::relay::RelayArgs),
     /// How fast clients take over and lock, beside etcd, and what they cost their member
     Clients(clients::ClientsArgs),
+    /// What the idle jobs of a crontab cost, and how soon due ones start, beside cron
+    Cron(cron::CronArgs),
     /// How long a floating address gives no answer when nginx stops, beside keepalived
     FloatingIp(floating_ip::FloatingIpArgs),
     /// The client of that address, for `floating-ip`
@@ -146,6 +150,7 @@ pub fn main() -> ExitCode {
         Command::LateWrites(args) => late_writes::command(&args),
         Command::Relay(args) => nemesis::relay::run(&args),
         Command::Clients(args) => clients::command(&args),
+        Command::Cron(args) => cron::command(&args),
         Command::FloatingIp(args) => floating_ip::command(&args),
         Command::Probe { address } => floating_ip::probe::run(address),
         Command::Scale(args) => scale::command(&args),
