@@ -1,6 +1,6 @@
 //! `gms-bench nemesis --durable-schedules`: outages of a whole site, against schedules that must survive them.
 //!
-//! Three seeds have a disk and a wall clock each, and every job has `gms lead --at` on two of them. A round sets its hardships,
+//! Three seeds run `gms cron` with the same jobs, and have a disk and a wall clock each. A round sets its hardships,
 //! goes through one outage, and waits until every job has caught up. The [`Calendar`] says what should have run.
 
 mod calendar;
@@ -24,9 +24,9 @@ use crate::line::now;
 
 pub(super) use disk::obstacle;
 
-/// Jobs catch up within so many T: a founding and a takeover by a client take 10, and a round may set the timeout to 1.5 T.
-const CATCHING_UP: u32 = 20;
-/// Each job adds so much to that limit, because its processes have to start.
+/// Jobs catch up within so many T: a founding and a takeover take 8, and a round may set the timeout to 1.5 T.
+const CATCHING_UP: u32 = 12;
+/// Each job adds so much to that limit, because all may have to start at once.
 const START_OF_A_JOB: Duration = Duration::from_millis(200);
 const TICK: Duration = Duration::from_millis(200);
 

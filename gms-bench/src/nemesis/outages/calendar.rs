@@ -1,6 +1,6 @@
 //! Judges scheduled runs. What was due follows from the periods and this machine's clock, and what ran from the programs' lines.
 //!
-//! The logs of `gms lead` excuse nothing. They only have to name each time that did not run. All times are in nanoseconds: slots
+//! The logs of the hosts excuse nothing. They only have to name each time that did not run. All times are in nanoseconds: slots
 //! since 1970, and everything else on the boot clock.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ done
 note end
 "#;
 pub(super) const LONGEST_RUN: Duration = Duration::from_secs(3);
-/// `gms lead` gives a time up after so many attempts.
+/// GMS gives a time up after so many attempts.
 const ATTEMPTS: u32 = 3;
 const SECOND: u64 = 1_000_000_000;
 /// How exactly a line says when it was written, with room for a clock that is being adjusted.
@@ -152,7 +152,7 @@ impl Calendar {
         Some(faults.iter().find(|(is_there, _)| *is_there).map_or(Ok(()), |(_, fault)| Err(*fault)))
     }
 
-    /// Takes a line of the log of `gms lead`. Most are about other things.
+    /// Takes a line of the log of the hosts. Most are about other things.
     pub(super) fn add_logged(&mut self, line: &str) -> Option<()> {
         match serde_json::from_str::<LogLine>(line).ok()?.fields {
             Logged::Finished { role, scheduled_at, attempt } => {
