@@ -86,6 +86,11 @@ impl Memo {
         self.rest
     }
 
+    /// Whether it has schedules that were durable.
+    pub fn has_durable_schedules(&self) -> bool {
+        self.schedules.as_ref().is_some_and(|it| it.is_durable && !it.rows.is_empty())
+    }
+
     pub(crate) fn summary(&self) -> Summary {
         let has_schedules = self.schedules.as_ref().is_some_and(|it| !it.rows.is_empty());
         Summary {

@@ -8,6 +8,7 @@ mod client;
 mod clock;
 mod conditions;
 pub mod coverage;
+mod disks;
 pub mod invariants;
 pub mod journal;
 pub mod metrics;

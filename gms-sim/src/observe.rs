@@ -7,7 +7,7 @@ use gms_core::Timestamp;
 use gms_core::member::ShortId;
 use gms_core::trace::StepKind;
 
-use crate::coverage::{Exemption, Tally};
+use crate::coverage::Tally;
 use crate::network::Network;
 use crate::process::Process;
 use crate::scenario::{Fault, Scenario};
@@ -48,15 +48,6 @@ impl Look<'_> {
     /// Whether a process runs on a host that is on the network.
     pub(crate) fn is_present(&self, process: &Process) -> bool {
         process.is_running() && !self.network.is_down(process.host())
-    }
-
-    /// Counts a known fault as exempt, unless the scenario forbids it.
-    pub(crate) fn pardon(&self, exemption: Exemption, tally: &mut Tally, text: &str) -> Result<(), String> {
-        if self.scenario.faults.iter().any(|step| step.fault == Fault::Forbid { exemption }) {
-            return Err(format!("{exemption}: {text}"));
-        }
-        tally.exempt(exemption);
-        Ok(())
     }
 
     /// What broke at this moment.

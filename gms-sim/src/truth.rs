@@ -15,6 +15,7 @@ use gms_core::{Timestamp, View};
 use crate::client::{Client, Work};
 use crate::conditions::Conditions;
 use crate::coverage::Exemption;
+use crate::disks::Disks;
 use crate::process::{Process, seed_list};
 use crate::scenario::Scenario;
 
@@ -85,6 +86,7 @@ pub struct Truth {
     /// The seed list with which the operator starts processes.
     pub(crate) seeds: SeedList,
     pub(crate) conditions: Conditions,
+    pub(crate) disks: Disks,
     pub(crate) clients: Vec<Client>,
     pub(crate) work: Vec<Work>,
     /// The scheduled runs that clients started, in order.
@@ -106,6 +108,7 @@ impl Truth {
             heard: Vec::new(),
             seeds: seed_list(0..scenario.seed_count()),
             conditions: Conditions::default(),
+            disks: Disks::default(),
             clients: Vec::new(),
             work: Vec::new(),
             runs: Vec::new(),
@@ -222,17 +225,24 @@ impl Truth {
             return;
         }
         let Some(before) = self.newest.replace(Arc::clone(view)) else { return };
-        let founder = self.process_of(&view.coordinator().id).map(|index| processes[index].engine.setup());
+        let process = |id: &MemberId| self.process_of(id).map(|index| &processes[index]);
+        // A member may never have got the view that let it in.
+        let knew = || {
+            before
+                .members()
+                .iter()
+                .filter(|m| m.joined_in < before.id())
+                .filter_map(|m| process(&m.member.id))
+        };
+        let remembers = |holder: &Process| {
+            let stored = holder.engine.setup().stored_memo.as_ref();
+            stored.is_some_and(|memo| memo.rest() >= before.timing().removal_silence())
+                || knew().any(|it| (it.host, it.born_at) == (holder.host, holder.born_at))
+        };
+        let founder = process(&view.coordinator().id).map(|it| it.engine.setup());
         if before.timing().member_timeout > view.timing().member_timeout
             && founder.is_some_and(|setup| setup.config.timing.member_timeout.is_none())
-            && !view.holders().flatten().filter_map(|m| self.process_of(&m.id)).any(|index| {
-                processes[index]
-                    .engine
-                    .setup()
-                    .stored_memo
-                    .as_ref()
-                    .is_some_and(|memo| memo.rest() >= before.timing().removal_silence())
-            })
+            && !view.office().filter_map(|m| process(&m.id)).any(remembers)
         {
             self.timing_forgotten_until = now + before.timing().member_timeout;
         }

@@ -14,6 +14,8 @@ use crate::clock::Clock;
 pub(crate) const JOB: &str = "client-job";
 /// The first wire version that has schedules.
 pub(crate) const SCHEDULES_SINCE: WireVersion = WireVersion(2);
+/// The first in which they survive a founding.
+pub(crate) const MEMOS_SINCE: WireVersion = WireVersion(3);
 /// How often a slot is tried.
 pub(crate) const ATTEMPTS: u32 = 3;
 /// Of so many health checks, one fails, and one sees the wall clock step.
@@ -24,11 +26,19 @@ pub(crate) fn period_ms(schedule: &str, t: Duration) -> u64 {
     schedule.parse().unwrap_or(t.as_millis() as u64 * 3 / 2)
 }
 
+/// The newest slot that was started, or else the beginning.
+pub(crate) fn through_ms(progress: &Progress) -> u64 {
+    let last = progress.last.map(|(run, _)| run);
+    progress.running.or(last).map_or(0, |run| run.slot_ms).max(progress.from_ms)
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Job {
     pub(crate) report: Report,
     /// The time between two slots, once an operator has changed it.
     pub(crate) every: Option<Duration>,
+    /// The newest slot whose outcome the cluster has confirmed to this client.
+    pub(crate) closed_ms: u64,
     heals_at: Timestamp,
     wall_shift_ms: i64,
     /// Whether it plans by its own clock, as release 0.1.2 does.
@@ -78,6 +88,7 @@ impl Job {
         let Some((told, progress)) = state.turns.first().and_then(|it| Some((it, it.progress?))) else {
             return;
         };
+        self.closed_ms = self.closed_ms.max(progress.last_result().map_or(0, |(run, _)| run.slot_ms));
         let token = told.token;
         self.turn.take_if(|turn| turn.token != token);
         let new = Turn {

@@ -53,10 +53,14 @@ pub enum Exemption {
     WrongSettings,
     /// No majority of the seeds was running with a right wall clock.
     WrongClocks,
-    /// A known fault: a founding forgot the member timeout.
+    /// Some member was limited to a wire version without memos.
+    OldWire,
+    /// No seed of a new cluster remembered the schedule.
+    NoMemo,
+    /// A new cluster was waiting for memos, or a disk was full.
+    AwaitsMemos,
+    /// No seed of a new cluster had, stored or remembered the member timeout.
     ForgottenTiming,
-    /// A known fault: a founding forgot the schedule.
-    ForgottenSchedule,
 }
 
 impl Exemption {
@@ -91,8 +95,10 @@ impl fmt::Display for Exemption {
             Self::Unobserved => "the simulator could not see the step before",
             Self::WrongSettings => "a process had settings that the cluster refuses",
             Self::WrongClocks => "no majority of the seeds was running with a right wall clock",
-            Self::ForgottenTiming => "a founding forgot the member timeout",
-            Self::ForgottenSchedule => "a founding forgot the schedule",
+            Self::OldWire => "a member was limited to a wire version without memos",
+            Self::NoMemo => "no seed of the new cluster remembered the schedule",
+            Self::AwaitsMemos => "the schedule was waiting for memos or disks",
+            Self::ForgottenTiming => "no seed of the new cluster knew the member timeout",
         })
     }
 }

@@ -8,7 +8,7 @@
 //! | p-4 | `one_view_per_number`, `views_go_on`, `majority_decides`, `coordinator_proposes`, `no_ghosts` |
 //! | p-5 | `fences_are_honest`, `fences_of_this_base`, `isolated_first`, `isolated_soon`, `voters_know` |
 //! | p-6 | `removals_explained` |
-//! | leases, tokens and roles | `one_cluster_acts`, `tokens_grow`, `leases_end`, `roles`, `clients`, `shares`, `priorities`, `schedules` |
+//! | leases, tokens and roles | `one_cluster_acts`, `tokens_grow`, `leases_end`, `roles`, `clients`, `shares`, `priorities`, `schedules`, `schedules_survive` |
 //! | rules of the health monitor | `contact_is_first_hand`, `accusers_can_judge`, `one_check_at_a_time`, `pauses_are_noticed`, `verdicts_follow` |
 //! | rules of the views | `leavers_leave_last` |
 //! | recovery | `progress`, `stays_well` |
@@ -43,6 +43,7 @@ mod progress;
 mod removals_explained;
 mod roles;
 mod schedules;
+mod schedules_survive;
 mod seats;
 mod shares;
 mod stays_well;
@@ -76,6 +77,7 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<shares::SharesAreEven>::default(),
         Box::<priorities::BestCandidateOwns>::default(),
         Box::<schedules::SlotsAreCounted>::default(),
+        Box::<schedules_survive::SchedulesSurvive>::default(),
         Box::<leases_end::LeasesEnd>::default(),
         Box::<healthy_stay::HealthyStay>::default(),
         Box::<gone_is_gone::GoneIsGone>::default(),

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 
 use gms_core::{Timestamp, Token};
 
+use crate::client::job::JOB;
 use crate::coverage::Tally;
 use crate::observe::{Look, Observer};
 use crate::process::Process;
 
 use super::clients::{self, ClientWork};
 use super::progress::{are_together, quiet_since, time_limit};
+use super::schedules::may_go_on;
 
 /// Longest time for which a role has no owner where all are together, in T: R twice, for a cluster that has just begun and for an
 /// owner that may still be at work; and for those who look only once in a while.
@@ -111,12 +113,14 @@ impl Observer for RolesAreOwned {
         }));
         self.free_since.retain(|free, _| wanted.iter().any(|(name, _)| name == free));
         for (name, is_owned) in wanted {
-            if is_owned {
+            let is_job = name == JOB;
+            if is_owned || is_job && self.tally.admit(may_go_on(look)).is_none() {
                 self.free_since.remove(&name);
                 continue;
             }
             let since = *self.free_since.entry(name.clone()).or_insert(look.now);
-            if look.now.since(since) > time_limit(look, since, FREE_MAX) {
+            let syncs = look.truth.disks.slowest * if is_job { 4 } else { 0 };
+            if look.now.since(since) > time_limit(look, since, FREE_MAX) + syncs {
                 return Err(format!("nobody has owned {name} for {:?}", look.now.since(since)));
             }
         }

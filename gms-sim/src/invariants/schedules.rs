@@ -7,25 +7,23 @@ use gms_core::Timestamp;
 use gms_core::member::ClusterId;
 use gms_core::roles::{Outcome, Progress};
 
-use crate::client::job::{ATTEMPTS, JOB, SCHEDULES_SINCE, period_ms};
+use crate::client::job::{ATTEMPTS, JOB, SCHEDULES_SINCE, period_ms, through_ms};
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
 use crate::process::{Process, seed_host};
 
 use super::clients::is_waiting;
 use super::progress::{are_together, time_limit};
+use super::schedules_survive::WAITS;
 
 /// Longest time without progress where all is well, in T: a blocked role, a new schedule, a period, and wrong clocks.
 const STALL_MAX: u32 = 8;
 
-/// What a view said about the job, and when.
+/// What a view said about the job.
 #[derive(Debug)]
 struct Seen {
-    at: Timestamp,
     schedule: String,
     progress: Progress,
-    /// How many slots earlier schedules had counted.
-    earlier: u64,
 }
 
 /// How many slots are running or in one of the counts.
@@ -33,16 +31,15 @@ fn counted(progress: &Progress) -> u64 {
     progress.finished + progress.missed + progress.interrupted + u64::from(progress.running.is_some())
 }
 
-/// The newest slot that was started, or else the beginning.
-fn through_ms(progress: &Progress) -> u64 {
-    let last = progress.last.map(|(run, _)| run);
-    progress.running.or(last).map_or(0, |run| run.slot_ms).max(progress.from_ms)
-}
-
 /// The newest process of each seed, dead or alive. It has the host's clock.
 fn seed_hosts<'a>(look: Look<'a>) -> impl Iterator<Item = &'a Process> {
     let hosts = look.truth.seeds.names().iter().map(seed_host);
     hosts.filter_map(move |host| look.processes.iter().rfind(|it| it.host == host))
+}
+
+/// Exempts the time in which a schedule may wait although all members are together.
+pub(super) fn may_go_on(look: Look<'_>) -> Result<(), Exemption> {
+    have_right_clocks(look).and_then(|()| have_memos(look))
 }
 
 /// Whether a majority of the seeds runs with clocks within T/2 of the true time, and so within T of each other.
@@ -53,12 +50,29 @@ fn have_right_clocks(look: Look<'_>) -> Result<(), Exemption> {
     Exemption::WrongClocks.when(2 * right <= look.truth.seeds.len())
 }
 
+/// Exempts the time for which a new cluster may wait for a seed, and that in which too few disks work.
+fn have_memos(look: Look<'_>) -> Result<(), Exemption> {
+    let views = || look.processes.iter().filter(|it| it.is_up()).filter_map(Process::view);
+    let lacks_seed =
+        views().any(|view| view.is_restoring_schedules() && view.holders().any(|it| it.is_none()));
+    let is_durable = seed_hosts(look).any(|it| look.truth.disks.has_schedules(it.host));
+    let since = look.truth.changed_at();
+    let may_wait = lacks_seed && look.now < since + time_limit(look, since, WAITS[usize::from(is_durable)]);
+    let can_sync =
+        seed_hosts(look).filter(|it| look.is_present(it) && !look.truth.disks.fails(it.host)).count();
+    Exemption::AwaitsMemos.when(may_wait || 2 * can_sync <= look.truth.seeds.len())
+}
+
 /// Compares what views say about the job with what its clients really ran.
 #[derive(Debug, Default)]
 pub(crate) struct SlotsAreCounted {
     newest: BTreeMap<ClusterId, Seen>,
-    /// The newest slot to which a view gave an outcome.
-    closed_ms: u64,
+    /// For each schedule and beginning: how many slots were counted before it.
+    earlier: BTreeMap<(String, u64), u64>,
+    /// For each cluster: the newest slot to which it gave an outcome.
+    closed_ms: BTreeMap<ClusterId, u64>,
+    /// The cluster that had a progress last.
+    cluster: Option<ClusterId>,
     /// The latest time that any member's wall clock has shown.
     wall_ms: u64,
     /// The latest time that the wall clocks of a majority of the seeds have reached together.
@@ -94,8 +108,12 @@ impl SlotsAreCounted {
         for run in &look.truth.runs[self.started.len()..] {
             self.tally.check();
             let (new, last) = ((run.slot_ms, run.attempt), self.started.last());
-            if last >= Some(&new) || run.slot_ms <= self.closed_ms || run.attempt > ATTEMPTS {
-                return Err(format!("{run:?} began after {last:?}, with slot {} closed", self.closed_ms));
+            // A power cut may undo an outcome of which no owner has heard.
+            let confirmed =
+                look.truth.clients.iter().filter_map(|client| Some(client.job.as_ref()?.closed_ms));
+            let closed_ms = confirmed.chain(self.cluster.map(|it| self.closed_ms[&it])).max().unwrap_or(0);
+            if last >= Some(&new) || run.slot_ms <= closed_ms || run.attempt > ATTEMPTS {
+                return Err(format!("{run:?} began after {last:?}, with slot {closed_ms} closed"));
             }
             self.started.insert(new);
         }
@@ -124,17 +142,25 @@ impl SlotsAreCounted {
         self.tally.check();
         self.moved_at = look.now;
         let period = period_ms(&schedule, look.scenario.member_timeout);
-        let mut seen = Seen { at: look.now, schedule, progress: new, earlier: 0 };
-        let from_ms;
-        (from_ms, seen.earlier) = match self.newest.remove(&cluster) {
-            Some(old) if old.schedule == seen.schedule => (old.progress.from_ms, old.earlier),
+        let (from_ms, earlier) = match self.newest.remove(&cluster) {
+            Some(old) if old.schedule == schedule => (old.progress.from_ms, None),
             // A changed schedule keeps its counts, and retries or counts the run that was going.
-            Some(old) => (new.from_ms, counted(&old.progress)),
-            None => (self.check_founding(look, &seen).map(|()| new.from_ms)?, 0),
+            Some(old) => (new.from_ms, Some(counted(&old.progress))),
+            // A new cluster goes on from a known beginning, or keeps some counts.
+            None => (
+                new.from_ms,
+                Some(counted(&new).saturating_sub(through_ms(&new) / period - new.from_ms / period)),
+            ),
         };
-        let earlier = seen.earlier;
-        self.newest.insert(cluster, seen);
-        self.closed_ms = self.closed_ms.max(new.last.map_or(0, |(run, _)| run.slot_ms));
+        let earlier = *self.earlier.entry((schedule.clone(), from_ms)).or_insert(earlier.unwrap_or(0));
+        self.newest.insert(cluster, Seen { schedule, progress: new });
+        let inherited =
+            self.cluster.filter(|_| !self.closed_ms.contains_key(&cluster) && !view.has_durable_schedules());
+        let inherited =
+            inherited.filter(|_| look.truth.disks.slowest.is_zero()).map_or(0, |it| self.closed_ms[&it]);
+        let closed_ms = self.closed_ms.entry(cluster).or_insert(inherited);
+        *closed_ms = (*closed_ms).max(new.last.map_or(0, |(run, _)| run.slot_ms));
+        self.cluster = Some(cluster);
         let finished = new.last.filter(|(_, outcome)| *outcome != Outcome::Interrupted);
         // A member carries readings forward by its own clock, which may drift, and right clocks differ too.
         let due_ms = self.majority_ms + view.timing().removal_silence().as_millis() as u64;
@@ -152,41 +178,21 @@ impl SlotsAreCounted {
         Err(format!("{fault}: {new:?}"))
     }
 
-    /// A new cluster should account for the slots since the last one's, unless the processes that knew of them have ended.
-    fn check_founding(&mut self, look: Look<'_>, new: &Seen) -> Result<(), String> {
-        let old = self.newest.values().max_by_key(|old| old.at).filter(|old| old.schedule == new.schedule);
-        let Some(old) = old else { return Ok(()) };
-        let period = period_ms(&new.schedule, look.scenario.member_timeout);
-        let lost = (new.progress.from_ms / period).saturating_sub(through_ms(&old.progress) / period);
-        if lost == 0 {
-            return Ok(());
-        }
-        let has_lived = |host: &usize| {
-            look.processes.iter().any(|it| it.host == *host && it.exists() && it.born_at < old.at)
-        };
-        let seeds = &look.truth.seeds;
-        let lived = seeds.names().iter().map(seed_host).filter(has_lived).count();
-        if 2 * lived <= seeds.len() {
-            self.tally.exempt(Exemption::NoMajority);
-            return Ok(());
-        }
-        let text = format!("{lost} slots are in no count, though {lived} of {} seeds ran on", seeds.len());
-        look.pardon(Exemption::ForgottenSchedule, &mut self.tally, &text)
-    }
-
     fn check_pace(&mut self, look: Look<'_>) -> Result<(), String> {
         if look.now < self.next_look {
             return Ok(());
         }
         self.next_look = look.now + look.scenario.member_timeout / 4;
         let mut jobs = look.truth.clients.iter().filter(|client| client.job.is_some());
-        let is_well = || are_together(look).and_then(|_| have_right_clocks(look));
+        let is_well = || are_together(look).and_then(|()| may_go_on(look));
         if !jobs.any(|client| is_waiting(look, client)) || self.tally.admit(is_well()).is_none() {
             self.moved_at = look.now;
         }
         let since = self.moved_at.max(look.truth.changed_at());
         let changed = look.truth.clients.iter().filter_map(|client| client.job.as_ref()?.every).max();
-        if look.now.since(since) > time_limit(look, since, STALL_MAX) + changed.unwrap_or_default() {
+        if look.now.since(since)
+            > time_limit(look, since, STALL_MAX) + changed.unwrap_or_default() + look.truth.disks.slowest * 4
+        {
             return Err(format!("the schedule has stood still for {:?}", look.now.since(since)));
         }
         Ok(())

@@ -112,8 +112,10 @@ fn marks(base: &View, view: &View) -> Vec<RoleChange> {
         let rows = with.mark_rows().iter().filter(|row| without.role(&row.name).is_none());
         changes.extend(rows.map(|row| RoleChange::owner(&row.name, owner)));
     }
-    changes.sort_by(|one, other| one.role.cmp(&other.role));
-    changes
+    // The row with the terms names no job. A change has it last, the old one before the new.
+    let (terms, mut jobs): (Vec<_>, Vec<_>) = changes.into_iter().partition(|it| it.role.starts_with("\0\0"));
+    jobs.sort_by(|one, other| one.role.cmp(&other.role));
+    [jobs, terms].concat()
 }
 
 impl Observer for ViewsGoOn {

@@ -4,11 +4,13 @@
 //! world, partitions, a lossy network, slow machines, and everything at once. T, the number of seeds, who gets heartbeats, what
 //! shows a death and who was started with a wrong seed list are drawn apart from the faults.
 //!
-//! [`maintenance()`] draws other days from the same seeds, on which operators change a cluster.
+//! [`maintenance()`] draws other days from the same seeds, on which operators change a cluster. On those of
+//! [`restarts()`], a schedule has to outlive its cluster.
 
 mod clients;
 mod day;
 mod maintenance;
+mod restarts;
 mod site;
 
 use std::collections::BTreeMap;
@@ -23,6 +25,7 @@ use crate::scenario::{Fault, Scenario, Step, Transport};
 use day::Day;
 
 pub use maintenance::maintenance;
+pub use restarts::restarts;
 
 /// Longest time that healing may take, in T: who was excluded waits up to 60 T where its returns did not last.
 const HEAL_FOR: u32 = 120;
@@ -177,7 +180,7 @@ mod tests {
     #[test]
     fn every_seed_gives_a_valid_scenario_and_the_same_one_again() {
         for seed in 0..300 {
-            for draw in [scenario, maintenance] {
+            for draw in [scenario, maintenance, restarts] {
                 assert_eq!(draw(seed).validate(), Ok(()), "seed {seed}");
                 assert_eq!(draw(seed), draw(seed));
             }
@@ -202,9 +205,9 @@ mod tests {
             let text = format!("{fault:?}");
             text.split([' ', '{']).next().unwrap_or_default().to_owned()
         };
-        let steps = (0..100).flat_map(|seed| [scenario(seed).faults, maintenance(seed).faults]).flatten();
+        let steps = (0..100).flat_map(|seed| [scenario, maintenance, restarts].map(|draw| draw(seed).faults)).flatten();
         let kinds: BTreeSet<String> = steps.map(|step| kind(&step.fault)).collect();
-        // All but `HangOutgoing` and `Forbid`: the list grows with the enum.
-        assert_eq!(kinds.len(), 45, "{kinds:?}");
+        // All but `HangOutgoing`: the list grows with the enum.
+        assert_eq!(kinds.len(), 46, "{kinds:?}");
     }
 }

@@ -8,7 +8,6 @@ use gms_core::roles::{ROLES_MAX, WISHES_MAX};
 use gms_core::seeds::SEEDS_MAX;
 use gms_core::wire::WireVersions;
 
-use crate::coverage::Exemption;
 use crate::network::{HOSTS_MAX, Host};
 
 use super::{Fault, Scenario, ScenarioError};
@@ -199,8 +198,6 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
         Fault::Reschedule { every, .. } if !(Duration::from_millis(1)..=SPAN_MAX).contains(every) => {
             Some(format!("every is {every:?}: 1ms to 1000h"))
         }
-        Fault::Forbid { exemption: Exemption::ForgottenSchedule } => None,
-        Fault::Forbid { .. } => Some(String::from("only forgotten_schedule can be forbidden")),
         Fault::Partition { groups } => fault_of_groups(groups),
         Fault::Link { link, .. } | Fault::Links { link } => link.fault(),
         _ => None,
@@ -246,6 +243,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::StateDir { host, .. }
         | Fault::FullDisk { host, .. }
         | Fault::LoseStateDir { host }
+        | Fault::DurableSchedules { host, .. }
         | Fault::ChangeAddress { host }
         | Fault::LimitWire { host, .. }
         | Fault::MemberTimeout { host, .. }
@@ -263,6 +261,6 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         }
         Fault::Cut { from, to } | Fault::Link { from, to, .. } => vec![*from, *to],
         Fault::Partition { groups } => groups.concat(),
-        Fault::Loss { .. } | Fault::Links { .. } | Fault::Heal | Fault::Forbid { .. } => Vec::new(),
+        Fault::Loss { .. } | Fault::Links { .. } | Fault::Heal => Vec::new(),
     }
 }

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use super::values;
 use crate::client::Takes;
-use crate::coverage::Exemption;
 use crate::network::link::share;
 use crate::network::{Host, Link, Squatter, StreamMode};
 
@@ -284,7 +283,7 @@ pub enum Fault {
     StateDir {
         /// Where.
         host: Host,
-        /// How long a write takes until it is synced. A crash loses it until then.
+        /// How long a write takes until it is synced. A crash may lose it until then.
         #[serde(default, with = "humantime_serde")]
         sync: Duration,
     },
@@ -299,6 +298,13 @@ pub enum Fault {
     LoseStateDir {
         /// Where.
         host: Host,
+    },
+    /// Processes that start on the host from now on ask for durable schedules, if they have a state directory. At time 0, that includes the first.
+    DurableSchedules {
+        /// Where.
+        host: Host,
+        /// Whether they do.
+        on: bool,
     },
     /// An operator runs `gms seeds set`.
     SetSeeds {
@@ -342,10 +348,5 @@ pub enum Fault {
         host: Host,
         /// Whether they do.
         on: bool,
-    },
-    /// A known fault fails this run, whenever it happens.
-    Forbid {
-        /// The exemption that pardons it in other runs.
-        exemption: Exemption,
     },
 }

@@ -74,7 +74,10 @@ impl World {
         for step in world.scenario.faults.clone().iter().filter(|step| step.at.is_zero()) {
             if matches!(
                 step.fault,
-                Fault::StateDir { .. } | Fault::LimitWire { .. } | Fault::MemberTimeout { .. }
+                Fault::StateDir { .. }
+                    | Fault::DurableSchedules { .. }
+                    | Fault::LimitWire { .. }
+                    | Fault::MemberTimeout { .. }
             ) {
                 world.install(&step.fault);
             }

@@ -30,9 +30,7 @@ pub(super) struct Installation {
     /// The list on its way to the disk, and the one that is there.
     writing: Option<SeedList>,
     stored: Option<SeedList>,
-    /// The same for the memo, and the process that writes it.
-    writing_memo: Option<(usize, Memo)>,
-    stored_memo: Option<Memo>,
+    wants_durable: bool,
     /// `--join`, which only healing updates on a host with a state directory.
     join: Option<SeedList>,
 }
@@ -44,9 +42,13 @@ impl World {
             Fault::StateDir { host, sync } => self.installation(host).sync = Some(sync),
             Fault::FullDisk { host, on } => self.installation(host).is_full = on,
             Fault::LoseStateDir { host } => {
-                let installation = self.installation(host);
-                (installation.stored, installation.stored_memo) = (None, None);
+                self.installation(host).stored = None;
+                if self.resident(host).is_none() {
+                    self.truth.disks.drop_writes(host);
+                }
+                self.truth.disks.empty(host);
             }
+            Fault::DurableSchedules { host, on } => self.installation(host).wants_durable = on,
             Fault::LimitWire { host, version } => {
                 self.installation(host).wire_limit = Some(WireVersion(version));
                 if let Some(index) = self.process_on(host) {
@@ -79,32 +81,39 @@ impl World {
         self.queue.push(self.now + sync, Item::Synced { process });
     }
 
-    /// A process begins to write its memo. A newer one takes the place of one that is on its way.
+    /// A process has its memo written. A newer one takes the place of one that waits.
     pub(super) fn store_memo(&mut self, process: usize, memo: Memo) {
+        if self.truth.disks.begin(self.processes[process].host, memo) {
+            self.plan_sync(process, Duration::ZERO);
+        }
+    }
+
+    fn plan_sync(&mut self, process: usize, pause: Duration) {
         let installation = self.installation(self.processes[process].host);
         let sync = installation.sync.expect("only a process with a state directory stores");
-        if installation.writing_memo.replace((process, memo)).is_none_or(|(writer, _)| writer != process) {
-            self.queue.push(self.now + sync, Item::MemoSynced { process });
-        }
+        self.truth.disks.slowest = self.truth.disks.slowest.max(sync + pause);
+        self.queue.push(self.now + pause + sync, Item::MemoSynced { process });
     }
 
     /// That write ends, unless its process has died.
     pub(super) fn finish_memo(&mut self, process: usize) {
         let Some(index) = self.owner_of(process) else { return };
-        let installation = self.installation(self.processes[index].host);
-        let Some((_, memo)) = installation.writing_memo.clone().filter(|(writer, _)| *writer == process)
-        else {
-            return;
-        };
-        let outcome = if installation.is_full && installation.stored_memo.is_none() {
-            // The first write reserves the space for all others.
-            self.queue.push(self.now + WRITE_AGAIN, Item::MemoSynced { process });
-            Err(String::from("the disk is full"))
-        } else {
-            installation.writing_memo = None;
-            Ok(installation.stored_memo.insert(memo).token())
-        };
-        self.report_write(index, Update::MemoStored(outcome));
+        let host = self.processes[index].host;
+        let is_full = self.installation(host).is_full;
+        let synced = self.truth.disks.finish(host, is_full).map(Memo::token);
+        if self.truth.disks.is_writing(host) {
+            self.plan_sync(process, if synced.is_some() { Duration::ZERO } else { WRITE_AGAIN });
+        }
+        self.report_write(index, Update::MemoStored(synced.ok_or_else(|| String::from("the disk is full"))));
+    }
+
+    /// The host's last process is gone. The memo that it had not synced may have reached the disk.
+    fn end_writes(&mut self, host: Host) {
+        if self.truth.disks.is_writing(host) && self.rng.bool() {
+            let is_full = self.installation(host).is_full;
+            self.truth.disks.finish(host, is_full);
+        }
+        self.truth.disks.drop_writes(host);
     }
 
     /// The write of a list ends, unless its process has died.
@@ -160,10 +169,12 @@ impl World {
         (self.enter)(host);
         let clock = Clock::new(self.now, self.wall_shift_of(host));
         let mut setup = setup(&self.scenario, (host, slot), join);
+        self.end_writes(host);
         if let Some(installation) = self.installations.get(&host) {
             (setup.stores_seeds, setup.wire_limit) = (installation.sync.is_some(), installation.wire_limit);
             setup.stored_seeds.clone_from(&installation.stored);
-            setup.stored_memo.clone_from(&installation.stored_memo);
+            setup.stored_memo = self.truth.disks.stored(host).cloned();
+            setup.durable_schedules = installation.wants_durable && setup.stores_seeds;
             setup.config.timing = installation.timing.clone().unwrap_or(setup.config.timing);
         }
         change(&mut setup);

@@ -35,8 +35,10 @@ fn every_invariant_counts_its_cases() {
         at(35, Fault::Cut { from: 2, to: 1 }),
         at(45, Fault::Heal),
         at(45, Fault::Client { host: 0, takes: Takes::Job, hold: None }),
+        at(100, Fault::Restart { host: 1, elsewhere: false }),
+        at(100, Fault::Restart { host: 2, elsewhere: false }),
     ];
-    let outcome = run(Scenario { shards: 2, ..scenario(7, 100, faults) });
+    let outcome = run(Scenario { shards: 2, ..scenario(7, 130, faults) });
     assert_checked(&outcome, &invariants::all().iter().map(|invariant| invariant.name()).collect::<Vec<_>>());
 }
 

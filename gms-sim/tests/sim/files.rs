@@ -67,6 +67,7 @@ fn a_broken_assumption_never_excuses_two_owners() {
         ("transparent-proxy", "a proxy keeps source addresses"),
         ("wrong-recovery", "recover named a seed that still runs"),
         ("distant-lists", "seed lists differ"),
+        ("forgotten-timing", "no seed of the new cluster knew the member timeout"),
     ] {
         let outcome = run::run(load(format!("assumptions/{name}.toml")).0).unwrap();
         let report = Report::new(&outcome).to_string();

@@ -59,11 +59,17 @@ fn no_bad_day_breaks_an_invariant_and_all_of_them_heal() {
 }
 
 #[test]
-fn days_of_maintenance_show_only_known_faults() {
+fn days_of_maintenance_break_no_invariant() {
     let seeds = chosen().unwrap_or_else(|| 0..short_or_full(2 * FEW_SEEDS, MAINTENANCE_SEEDS));
-    // The other known faults are exemptions, so the run goes on. Two owners always end it.
+    // Some of these days break the assumption that a seed knows the timeout, and two owners always end a run.
     let is_known = |violation: &Violation| violation.text.contains(&Exemption::ForgottenTiming.to_string());
     all_hold(&seeds.map(mixed::maintenance).collect::<Vec<_>>(), is_known);
+}
+
+#[test]
+fn schedules_survive_days_of_restarts() {
+    let seeds = chosen().unwrap_or_else(|| 0..short_or_full(2 * FEW_SEEDS, MAINTENANCE_SEEDS));
+    all_hold(&seeds.map(mixed::restarts).collect::<Vec<_>>(), |_| false);
 }
 
 /// The same day with heartbeats to everybody, where it has them go to the seeds and few others: most of what seeds found, they

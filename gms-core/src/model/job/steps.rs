@@ -164,7 +164,9 @@ impl Progress {
     //= docs/protocol.md#sc-8
     pub(crate) fn begin_after_gap(&mut self, from_ms: u64) {
         let until_ms = from_ms.max(self.through_ms()).max(self.from_ms);
-        if let Some(first) = self.next_ms.filter(|next_ms| *next_ms <= until_ms && self.paused_ms.is_none()) {
+        // If no owner has told the next slot, any time may have been one.
+        let first = self.next_ms.unwrap_or_else(|| self.through_ms().max(self.from_ms).saturating_add(1));
+        if first <= until_ms && self.paused_ms.is_none() {
             self.gap = Some(Gap { from_ms: self.gap.map_or(first, |older| older.from_ms), until_ms });
         }
         self.give_up_run();

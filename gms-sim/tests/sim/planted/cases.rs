@@ -170,6 +170,24 @@ pub(crate) static CASES: &[Case] = &[
     case(&[OwnersClockDecides], &JOB, 16, "a slot starts before it is due"),
     case(&[OwnClockIsClusterTime], &FAST_CLOCK, 4, "a slot starts before it is due on a majority"),
     case(&[MissedSlotsUncounted], &JOB, 16, "the counts don't add up"),
+    case(
+        &[OneMemoIsEnough],
+        &plain("a stale seed is the only one left", clients::a_stale_memo_is_left),
+        8,
+        "began after",
+    ),
+    case(
+        &[RunsDontWaitForDisks],
+        &plain("the power fails before a sync", clients::power_fails_before_sync),
+        16,
+        "began after",
+    ),
+    case(
+        &[VotesAreNotKept],
+        &plain("a run is known only by a vote", clients::only_a_vote_is_left),
+        24,
+        "began after",
+    ),
     case(&[RetryKeepsAttempt], &JOB, 16, "began after"),
     case(&[TurnsForgetProgress], &JOB, 8, "the counts don't add up"),
 ];

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gms_sim::network::Link;
 use gms_sim::{Fault, Scenario, Step, Takes};
 
 const T: Duration = Duration::from_secs(1);
@@ -56,4 +57,49 @@ pub(crate) fn clock_is_ahead(seed: u64) -> Scenario {
         Step { at: T * 3, fault: Fault::JumpWallClock { host: 0, seconds: 9.0 * 3_600.0 } },
     ];
     Scenario { seed, member_timeout: T, run_for: T * 10, faults, ..Scenario::default() }
+}
+
+fn job_with(seed: u64, faults: impl IntoIterator<Item = (Duration, Fault)>) -> Scenario {
+    let client = (Duration::ZERO, Fault::Client { host: 0, takes: Takes::Job, hold: None });
+    let faults = [client].into_iter().chain(faults).map(|(at, fault)| Step { at, fault }).collect();
+    Scenario { seed, members: 3, member_timeout: T, run_for: T * 26, faults, ..Scenario::default() }
+}
+
+/// m2 is cut off before a slot, and returns as the seeds that ran it restart.
+pub(crate) fn a_stale_memo_is_left(seed: u64) -> Scenario {
+    let restarts = [0, 1].map(|host| (T * 12, Fault::Restart { host, elsewhere: false }));
+    let cut = [
+        (Duration::ZERO, Fault::Reschedule { host: 0, every: T * 10 }),
+        (T * 5, Fault::Down { host: 2 }),
+        (T * 12, Fault::Up { host: 2 }),
+    ];
+    job_with(seed, cut.into_iter().chain(restarts))
+}
+
+/// Durable schedules on slow disks. All hosts restart soon after a slot.
+pub(crate) fn power_fails_before_sync(seed: u64) -> Scenario {
+    let disk = |host| [Fault::StateDir { host, sync: T * 3 / 2 }, Fault::DurableSchedules { host, on: true }];
+    let setup = (0..3).flat_map(disk).chain([Fault::Reschedule { host: 0, every: T * 10 }]);
+    let at = T * 8 + T * (seed % 8) as u32 / 4;
+    let restarts = (0..3).map(|host| (at, Fault::Restart { host, elsewhere: false }));
+    job_with(seed, setup.map(|fault| (Duration::ZERO, fault)).chain(restarts))
+}
+
+/// m2 is out. m0 starts a run with the vote of m1, which never gets that view, and dies.
+pub(crate) fn only_a_vote_is_left(seed: u64) -> Scenario {
+    let (every, at) = (T * 10, T * 15 / 2 + T * (seed % 12) as u32 / 6);
+    let slow = Link { delay_min: T / 4, delay_mean: T / 4, ..Link::default() };
+    job_with(
+        seed,
+        [
+            (Duration::ZERO, Fault::Reschedule { host: 0, every }),
+            (T * 3, Fault::Down { host: 2 }),
+            (T * 6, Fault::Link { from: 1, to: 0, link: slow }),
+            (at, Fault::Cut { from: 0, to: 1 }),
+            (at + T / 2, Fault::Crash { host: 0 }),
+            (at + T / 2, Fault::Up { host: 2 }),
+            (at + T, Fault::Client { host: 1, takes: Takes::Job, hold: None }),
+            (at + T, Fault::Reschedule { host: 1, every }),
+        ],
+    )
 }

@@ -1,0 +1,75 @@
+//! The memos in the hosts' state directories, and those on their way there.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gms_core::engine::Memo;
+
+use crate::network::Host;
+
+#[derive(Debug, Default)]
+struct Disk {
+    stored: Option<Memo>,
+    /// The memo that is being written, and the newest of those that wait for it.
+    writing: Option<Memo>,
+    waiting: Option<Memo>,
+    /// Whether the last write failed.
+    fails: bool,
+}
+
+/// All of them.
+#[derive(Debug, Default)]
+pub(crate) struct Disks {
+    by_host: BTreeMap<Host, Disk>,
+    /// The longest time that a write has taken.
+    pub(crate) slowest: Duration,
+}
+
+impl Disks {
+    pub(crate) fn stored(&self, host: Host) -> Option<&Memo> {
+        self.by_host.get(&host)?.stored.as_ref()
+    }
+
+    pub(crate) fn has_schedules(&self, host: Host) -> bool {
+        self.stored(host).is_some_and(Memo::has_durable_schedules)
+    }
+
+    /// Whether the last write on this host failed.
+    pub(crate) fn fails(&self, host: Host) -> bool {
+        self.by_host.get(&host).is_some_and(|disk| disk.fails)
+    }
+
+    /// Takes a memo to write. Returns whether that begins now.
+    pub(crate) fn begin(&mut self, host: Host, memo: Memo) -> bool {
+        let disk = self.by_host.entry(host).or_default();
+        let is_idle = disk.writing.is_none();
+        *(if is_idle { &mut disk.writing } else { &mut disk.waiting }) = Some(memo);
+        is_idle
+    }
+
+    /// Ends a write, and begins the next. Returns the memo that is synced, unless the write has failed.
+    pub(crate) fn finish(&mut self, host: Host, is_full: bool) -> Option<&Memo> {
+        let disk = self.by_host.entry(host).or_default();
+        // The first write reserves the space for all others.
+        disk.fails = is_full && disk.stored.is_none();
+        if disk.fails {
+            disk.writing = disk.waiting.take().or_else(|| disk.writing.take());
+            return None;
+        }
+        let written = std::mem::replace(&mut disk.writing, disk.waiting.take())?;
+        Some(disk.stored.insert(written))
+    }
+
+    pub(crate) fn is_writing(&self, host: Host) -> bool {
+        self.by_host.get(&host).is_some_and(|disk| disk.writing.is_some())
+    }
+
+    /// The writer is gone, and what it has not synced is lost.
+    pub(crate) fn drop_writes(&mut self, host: Host) {
+        self.by_host.entry(host).and_modify(|disk| (disk.writing, disk.waiting) = (None, None));
+    }
+
+    pub(crate) fn empty(&mut self, host: Host) {
+        self.by_host.entry(host).and_modify(|disk| disk.stored = None);
+    }
+}

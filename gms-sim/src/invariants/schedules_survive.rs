@@ -1,0 +1,134 @@
+//! A new cluster goes on with the schedule if a majority of the seeds remembers it, and otherwise shows the gap (sc-8, sc-9).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gms_core::member::{ClusterId, Member};
+use gms_core::roles::Progress;
+use gms_core::seeds::SeedList;
+use gms_core::{Timestamp, View};
+
+use crate::client::job::{JOB, MEMOS_SINCE, period_ms, through_ms};
+use crate::coverage::{Exemption, Tally};
+use crate::network::Host;
+use crate::observe::{Look, Observer};
+use crate::process::seed_host;
+use crate::scenario::Fault;
+
+use super::progress::quiet_since;
+
+/// How long schedules wait for missing memos, in T: without and with durability.
+pub(super) const WAITS: [u32; 2] = [12, 60];
+
+/// The newest progress that any member has installed.
+#[derive(Debug)]
+struct Newest {
+    cluster: ClusterId,
+    schedule: String,
+    progress: Progress,
+    is_durable: bool,
+    seeds: SeedList,
+}
+
+/// Judges the first progress of each cluster.
+#[derive(Debug, Default)]
+pub(crate) struct SchedulesSurvive {
+    newest: Option<Newest>,
+    /// The seeds that have held the schedule under the newest list, each with the start of that process.
+    witnesses: BTreeMap<Host, Timestamp>,
+    clusters: BTreeSet<ClusterId>,
+    /// When each cluster began that has come since the newest progress.
+    foundings: Vec<Timestamp>,
+    tally: Tally,
+}
+
+impl Observer for SchedulesSurvive {
+    fn name(&self) -> &'static str {
+        "a schedule survives a founding, or shows its gap"
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
+    fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
+        let process = &look.processes[by];
+        let has_job = || look.truth.clients.iter().any(|client| client.job.is_some());
+        let Some(view) = process.view().filter(|_| has_job()) else { return Ok(()) };
+        if self.clusters.insert(view.cluster()) {
+            self.foundings.push(look.now);
+        }
+        let mark = view.role_mark(JOB).unwrap_or_default();
+        let Some((schedule, progress)) = mark.schedule.zip(mark.progress) else { return Ok(()) };
+        if self.newest.as_ref().is_none_or(|old| old.progress.version <= progress.version) {
+            let (cluster, seeds) = (view.cluster(), view.seeds().clone());
+            let new = Newest { cluster, schedule, progress, is_durable: view.has_durable_schedules(), seeds };
+            let old = self.newest.take();
+            if let Some(old) = old.as_ref().filter(|old| old.cluster != cluster) {
+                self.judge(look, view, old, &new).map_err(|text| look.truth.conditions.explain(text))?;
+            }
+            if old.as_ref().is_none_or(|old| old.cluster != cluster) {
+                self.foundings.clear();
+            }
+            if old.is_some_and(|old| !old.seeds.has_names_of(&new.seeds)) {
+                self.witnesses.clear();
+            }
+            self.newest = Some(new);
+            if view.is_holder(&process.member.id) {
+                self.witnesses.insert(process.host, process.born_at);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl SchedulesSurvive {
+    fn judge(&mut self, look: Look<'_>, view: &View, old: &Newest, new: &Newest) -> Result<(), String> {
+        let period = period_ms(&new.schedule, look.scenario.member_timeout);
+        let lost = (new.progress.from_ms / period).saturating_sub(through_ms(&old.progress) / period);
+        let is_limited =
+            |fault: &Fault| matches!(fault, Fault::LimitWire { version, .. } if *version < MEMOS_SINCE.0);
+        let case = Exemption::OldWire
+            .when(look.scenario.faults.iter().any(|step| is_limited(&step.fault)))
+            .and(Exemption::Churn.when(old.schedule != new.schedule || !old.seeds.has_names_of(&new.seeds)));
+        if self.tally.admit(case).is_none() || lost == 0 {
+            return Ok(());
+        }
+        let runs_on = |host: &Host| {
+            let born_at = self.witnesses.get(host).copied();
+            look.processes.iter().any(|it| it.host == *host && it.exists() && Some(it.born_at) == born_at)
+        };
+        let seeds: BTreeSet<Host> = new.seeds.names().iter().map(seed_host).collect();
+        let is_turned_off = |fault: &Fault| matches!(fault, Fault::DurableSchedules { on: false, .. });
+        let is_durable =
+            old.is_durable && !look.scenario.faults.iter().any(|step| is_turned_off(&step.fault));
+        let is_intact = |host: &Host| runs_on(host) || is_durable && look.truth.disks.has_schedules(*host);
+        let host_of = |member: &Member| look.process_of(&member.id).map(|index| look.processes[index].host);
+        let intact = seeds.iter().filter(|host| is_intact(host)).count();
+        // A joiner's memo comes too late for the view that lets it in.
+        let earlier =
+            view.members().iter().filter(|m| m.joined_in < view.id() && view.is_holder(&m.member.id));
+        let present = earlier.filter_map(|m| host_of(&m.member)).filter(is_intact).count();
+        let t = look.scenario.member_timeout;
+        // Less a margin for clocks that drift.
+        let wait = t * WAITS[usize::from(is_durable)] * 7 / 8;
+        let has_waited = self.foundings.first().is_some_and(|first| look.now >= *first + wait);
+        let could_fetch =
+            2 * present > seeds.len() && quiet_since(look).is_ok_and(|since| look.now > since + t * 6);
+        if 2 * intact > seeds.len() && (!has_waited || could_fetch) {
+            return Err(format!(
+                "{lost} slots are lost, though {intact} of {} seeds remember them",
+                seeds.len()
+            ));
+        }
+        // A cluster in between may have known nothing, and its memos say so.
+        let is_known = present > 0 && self.foundings.len() == 1;
+        if new.progress.gap.is_some_and(|gap| gap.until_ms >= new.progress.from_ms) {
+            Ok(())
+        } else if is_known {
+            Err(format!("{lost} slots are lost, and no gap shows it: {:?}", new.progress))
+        } else {
+            self.tally.exempt(Exemption::NoMemo);
+            Ok(())
+        }
+    }
+}

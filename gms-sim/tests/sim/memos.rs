@@ -1,0 +1,59 @@
+//! A rare job, and hosts that are down at its time.
+
+use std::time::Duration;
+
+use gms_core::roles::Progress;
+use gms_sim::run::Outcome;
+use gms_sim::{Fault, Scenario, Step, Takes};
+
+use crate::clients::keeps;
+use crate::{at, run, scenario, seconds};
+
+/// The world begins at a full hour and forms within 2 s. So slots come about 18 s and 38 s after the first fault.
+const EVERY: Duration = Duration::from_secs(20);
+
+/// The job runs once, and `down` lose their power from 28 s to 44 s.
+fn outage(down: &[usize], mut faults: Vec<Step>) -> Outcome {
+    faults.extend([keeps(0, 0, Takes::Job), at(0, Fault::Reschedule { host: 0, every: EVERY })]);
+    for &host in down {
+        faults.extend([Fault::Down { host }, Fault::Crash { host }].map(|fault| at(28, fault)));
+        faults.extend([Fault::Up { host }, Fault::Start { host }].map(|fault| at(44, fault)));
+    }
+    faults.sort_by_key(|step| step.at);
+    run(Scenario { member_timeout: seconds(1), ..scenario(3, 56, faults) })
+}
+
+fn disks(is_durable: bool) -> Vec<Step> {
+    let sync = Duration::from_millis(5);
+    let of = |host| [Fault::StateDir { host, sync }, Fault::DurableSchedules { host, on: is_durable }];
+    (0..3).flat_map(of).map(|fault| at(0, fault)).collect()
+}
+
+/// How many slots have run, how many are missed, and whether there is a gap.
+fn account(outcome: &Outcome) -> (u64, u64, bool) {
+    let view = outcome.world.up().find_map(|process| process.view()).unwrap();
+    let Progress { finished, interrupted, running, missed, gap, .. } =
+        view.role_mark("client-job").unwrap().progress.unwrap();
+    (finished + interrupted + u64::from(running.is_some()), missed, gap.is_some())
+}
+
+#[test]
+//= docs/protocol.md#sc-9
+fn a_durable_job_runs_late_after_a_power_cut() {
+    let lost = at(30, Fault::LoseStateDir { host: 1 });
+    let full = (0..3).map(|host| at(10, Fault::FullDisk { host, on: true })).collect();
+    for trouble in [vec![], vec![lost], full] {
+        assert_eq!(account(&outage(&[0, 1, 2], [disks(true), trouble].concat())), (2, 0, false));
+    }
+}
+
+#[test]
+//= docs/protocol.md#sc-8
+fn a_minority_of_memos_shows_the_gap() {
+    let lost = [0, 1].map(|host| at(30, Fault::LoseStateDir { host })).into();
+    for (down, faults) in
+        [(&[0, 1][..], vec![]), (&[0, 1, 2], disks(false)), (&[0, 1, 2], [disks(true), lost].concat())]
+    {
+        assert_eq!(account(&outage(down, faults)), (1, 0, true), "{down:?}");
+    }
+}
