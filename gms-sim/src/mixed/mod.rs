@@ -205,7 +205,9 @@ mod tests {
             let text = format!("{fault:?}");
             text.split([' ', '{']).next().unwrap_or_default().to_owned()
         };
-        let steps = (0..100).flat_map(|seed| [scenario, maintenance, restarts].map(|draw| draw(seed).faults)).flatten();
+        let steps = (0..100)
+            .flat_map(|seed| [scenario, maintenance, restarts].map(|draw| draw(seed).faults))
+            .flatten();
         let kinds: BTreeSet<String> = steps.map(|step| kind(&step.fault)).collect();
         // All but `HangOutgoing`: the list grows with the enum.
         assert_eq!(kinds.len(), 46, "{kinds:?}");

@@ -87,15 +87,16 @@ pub(crate) fn power_fails_before_sync(seed: u64) -> Scenario {
 
 /// m2 is out. m0 starts a run with the vote of m1, which never gets that view, and dies.
 pub(crate) fn only_a_vote_is_left(seed: u64) -> Scenario {
-    let (every, at) = (T * 10, T * 15 / 2 + T * (seed % 12) as u32 / 6);
-    let slow = Link { delay_min: T / 4, delay_mean: T / 4, ..Link::default() };
+    let (every, at) = (T * 10, T * (77 + seed as u32 % 7) / 10);
+    let slow = |delay| Link { delay_min: delay, delay_mean: delay, ..Link::default() };
     job_with(
         seed,
         [
             (Duration::ZERO, Fault::Reschedule { host: 0, every }),
             (T * 3, Fault::Down { host: 2 }),
-            (T * 6, Fault::Link { from: 1, to: 0, link: slow }),
-            (at, Fault::Cut { from: 0, to: 1 }),
+            (T * 6, Fault::Link { from: 1, to: 0, link: slow(T / 4) }),
+            // A cut would stop the vote too.
+            (at, Fault::Link { from: 0, to: 1, link: slow(T * 30) }),
             (at + T / 2, Fault::Crash { host: 0 }),
             (at + T / 2, Fault::Up { host: 2 }),
             (at + T, Fault::Client { host: 1, takes: Takes::Job, hold: None }),
