@@ -26,6 +26,8 @@ pub(super) use disk::obstacle;
 
 /// Jobs catch up within so many T: a founding and a takeover take 8, and a round may set the timeout to 1.5 T.
 const CATCHING_UP: u32 = 12;
+/// And this much more: a member without `--member-timeout` founds and rests by the default of 5 s.
+const WITHOUT_A_FLAG: Duration = Duration::from_secs(15);
 /// Each job adds so much to that limit, because all may have to start at once.
 const START_OF_A_JOB: Duration = Duration::from_millis(200);
 const TICK: Duration = Duration::from_millis(200);
@@ -45,6 +47,7 @@ pub(super) struct Outages {
 impl Outages {
     /// Starts the site with so many jobs, and waits until each has an owner.
     pub(super) fn start(options: &Options, jobs: u16, interrupt: Interrupt) -> Result<Self, Failure> {
+        let _ = rustix::process::setpriority_process(None, super::play::NICENESS);
         let t = options.member_timeout;
         let mut report = Report::default();
         report.has_calendar = true;
@@ -54,7 +57,7 @@ impl Outages {
         site.note(&format!("{}, in {}", report.title, site.cluster.folder.path().display()));
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let calendar = Calendar::new(jobs.into(), nanos(wall).saturating_sub(now()), nanos(t * 3));
-        let limit = t * CATCHING_UP + START_OF_A_JOB * jobs.into() + calendar::LONGEST_RUN;
+        let limit = t * CATCHING_UP + WITHOUT_A_FLAG + START_OF_A_JOB * jobs.into() + calendar::LONGEST_RUN;
         let mut this = Self { site, calendar, report, stalls: Stalls::watch()?, t, limit, noted_findings: 0 };
         this.until_whole()?;
         // A new schedule begins 1.25 T after it got its owner.

@@ -27,7 +27,7 @@ const STUCK: f64 = 30.0;
 /// How often ended members are started again.
 const TICK: Duration = Duration::from_millis(100);
 /// Keeps other work on the machine from delaying the members, which need little of it.
-const NICENESS: i32 = -10;
+pub(super) const NICENESS: i32 = -10;
 
 /// A running cluster and its judge. Dropping it ends all processes and removes the network.
 #[derive(Debug)]

@@ -191,7 +191,7 @@ impl Site {
     #[track_caller]
     fn expect_a_gap(&self, members: &[Member]) {
         members[0].wait_answer(JOB, |job| {
-            job["owner"].is_string() && job["job"]["progress"]["finished"] == 0 && self.is_next(job, 1)
+            job["owner"].is_string() && job["job"]["progress"]["gap"].is_object() && self.is_next(job, 1)
         });
         assert_eq!(self.runs(), 0);
     }
