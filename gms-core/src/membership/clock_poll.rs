@@ -72,7 +72,10 @@ impl ClockPoll {
             *self = Self::default();
             return;
         }
-        self.round_at.get_or_insert(facts.now);
+        let round_at = self.round_at.get_or_insert(facts.now);
+        if record.clock_error_ms().is_some() {
+            *round_at = (*round_at).min(facts.now + facts.timing().member_timeout * ROUND_EVERY_IF_WRONG);
+        }
         self.awaited.retain(|id, _| view.is_holder(id));
         for holder in other_holders(facts) {
             let reading = holder.seat.as_ref().and_then(|seat| facts.seat_clocks.get(seat));
@@ -132,8 +135,7 @@ impl ClockPoll {
         let step_us = facts.clock.unix_us(now).abs_diff(self.told.unix_us(now));
         let has_stepped = u128::from(step_us) > timing.ask_interval().as_micros();
         if has_stepped || *round_at <= now {
-            let every = if facts.me.clock_error_ms().is_some() { ROUND_EVERY_IF_WRONG } else { ROUND_EVERY };
-            *round_at = now + timing.member_timeout * every;
+            *round_at = now + timing.member_timeout * ROUND_EVERY;
             for holder in other_holders(facts) {
                 let awaited = self.awaited.entry(holder.id).or_default();
                 (awaited.since, awaited.next_at) = (time_of(asked(now, PLAIN)), now);

@@ -20,8 +20,8 @@ impl SeedTable {
     pub(super) fn outsiders_among(&self, known: &[Seed]) -> Vec<Seed> {
         let distant = self.configured.iter().filter(|configured| !configured.is_near(&self.list));
         let names = distant.flat_map(SeedList::names).filter(|name| self.list.seat(name).is_none());
-        // Questions have numbers for at least seven of them, and every majority of nine has one of any seven.
-        names.take(SEATS_ASKED_MAX - self.list.len()).map(|name| Seed::among(known, name)).collect()
+        // Two numbers are for clocks. That leaves at least five, and every majority of nine has one of any five.
+        names.take(SEATS_ASKED_MAX - 2 - self.list.len()).map(|name| Seed::among(known, name)).collect()
     }
 
     /// The names of those seeds.
