@@ -182,7 +182,8 @@ impl Reader<'_> {
         // With this sign, cronie keeps a job out of the system's log.
         let (when, rest) = times::split(text.strip_prefix('-').unwrap_or(text))?;
         let parts = command::split(rest, self.format.has_users);
-        let salt = comment.name.as_deref().unwrap_or(rest);
+        let words = rest.split_whitespace().collect::<Vec<_>>().join(" ");
+        let salt = comment.name.as_deref().unwrap_or(&words);
         let Some(expression) = times::parse(&when, salt)? else {
             self.found.doubts.push(Remark::new(line, "this day never comes, so the line is left out"));
             return Ok(());

@@ -125,7 +125,7 @@ fn the_command_lines_in_examples_parse() {
     let blocks: String = found(r"(?s)```(?:sh|text)\n(.*?)```", &pages()).into_iter().collect();
     let lines = found(r"(?m)^(?:\$ )?(gms [^#>|&\n]+)", &blocks);
     assert!(lines.len() > 25, "{lines:?}");
-    let word = Regex::new(r#""[^"]*"|\S+"#).unwrap();
+    let word = Regex::new(r#""[^"]*"|'[^']*'|\S+"#).unwrap();
     for line in &lines {
         let line = line.replace("$GMS_AT", "unix:/run/gms/gms.sock");
         let words = word.find_iter(&line).map(|it| it.as_str().trim_matches('"'));

@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{MEMBER_TIMEOUT_MAX, Timing, TimingOverrides};
 use crate::member::Member;
-use crate::message::{Ballot, FRAME_BYTES_MAX};
+use crate::message::Ballot;
 use crate::seeds::{SeedName, SeedsTag};
 use crate::token::Token;
 use crate::view::View;
-use crate::wire::decode::{decode, value_bytes};
+use crate::wire::decode::{read_large_value, value_bytes};
 use crate::wire::v3::{self, Extension};
 use crate::wire::{Feature, WireVersion};
 
@@ -132,8 +132,7 @@ impl Memo {
 
     /// The memo in `bytes`, if a cluster could have left it. Later builds may append fields.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let config = bincode::config::standard().with_limit::<{ FRAME_BYTES_MAX * 2 }>();
-        let (memo, _) = decode::<Self, _>(bytes, config, FRAME_BYTES_MAX).ok()?;
+        let memo: Self = read_large_value(bytes)?;
         let is_plausible = memo.token <= Token::MAX && memo.rest <= MEMBER_TIMEOUT_MAX * 2;
         (is_plausible && memo.timing.validate().is_ok()).then_some(memo)
     }

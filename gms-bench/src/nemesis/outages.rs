@@ -8,7 +8,7 @@ mod disk;
 mod plan;
 mod site;
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use self::calendar::{Calendar, Span};
 use self::plan::{Outage, Round};
@@ -55,7 +55,7 @@ impl Outages {
         report.title = format!("Seed {seed}, {transport}, T = {t:?}, {jobs} durable schedules");
         let site = Site::new(options, jobs.into(), interrupt)?;
         site.note(&format!("{}, in {}", report.title, site.cluster.folder.path().display()));
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let wall = Duration::from_micros(gms_core::clock::unix_us());
         let calendar = Calendar::new(jobs.into(), nanos(wall).saturating_sub(now()), nanos(t * 3));
         let limit = t * CATCHING_UP + WITHOUT_A_FLAG + START_OF_A_JOB * jobs.into() + calendar::LONGEST_RUN;
         let mut this = Self { site, calendar, report, stalls: Stalls::watch()?, t, limit, noted_findings: 0 };

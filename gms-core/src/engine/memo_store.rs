@@ -38,8 +38,8 @@ impl MemoStore {
         }
         let memo = node.current_memo()?.for_disk();
         let counts = stage.1 && memo.schedules.is_some();
-        let is_awaited = counts && self.counts_from.is_none()
-            || view.token_to_sync() > self.wanted.as_ref().map(Memo::token) && counts;
+        let is_awaited = counts
+            && (self.counts_from.is_none() || view.token_to_sync() > self.wanted.as_ref().map(Memo::token));
         if !is_awaited && self.wanted.as_ref().is_some_and(|wanted| !memo.outdates(wanted)) {
             return None;
         }

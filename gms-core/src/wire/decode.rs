@@ -77,6 +77,8 @@ pub(crate) fn decode<T: DeserializeOwned, C: Config>(
 
 /// Most memory for a value inside a record or a row: a candidate, an update or a job's state.
 const VALUE_BYTES_MAX: usize = 1_024;
+/// The same for a memo.
+const LARGE_BYTES_MAX: usize = 8 << 20;
 
 pub(crate) fn value_bytes<T: Serialize>(value: &T) -> Vec<u8> {
     bincode::serde::encode_to_vec(value, standard()).expect("these values have no field that bincode refuses")
@@ -86,6 +88,11 @@ pub(crate) fn value_bytes<T: Serialize>(value: &T) -> Vec<u8> {
 pub(super) fn read_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
     let (value, used) = decode(bytes, standard().with_limit::<VALUE_BYTES_MAX>(), VALUE_BYTES_MAX).ok()?;
     Some((value, &bytes[used..]))
+}
+
+/// Like [`read_value`], for a value that may fill a frame.
+pub(crate) fn read_large_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    Some(decode(bytes, standard().with_limit::<LARGE_BYTES_MAX>(), LARGE_BYTES_MAX).ok()?.0)
 }
 
 /// Any of serde's actors, with the budget that it passes on to those that it creates.

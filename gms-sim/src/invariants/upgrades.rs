@@ -55,7 +55,7 @@ impl Observer for NobodyIsLockedOut {
                         .truth
                         .conditions
                         .were_fair_since(founded)
-                        .and(Exemption::Returned.when(was_away))
+                        .and_then(|_| Exemption::Returned.when(was_away))
                     {
                         Err(exemption) => self.tally.exempt(exemption),
                         Ok(()) => {

@@ -23,15 +23,16 @@ fn day(run_for: u64, faults: Vec<Step>) -> Scenario {
 
 /// How far the newest slot that has started is behind the true time. The invariants see to it that none is early.
 fn lag(world: &World) -> Duration {
-    let view = world.processes().iter().find_map(|process| process.view()).unwrap();
-    let progress = view.role_mark(JOB).unwrap().progress.unwrap();
-    let run = progress.running.or_else(|| Some(progress.last?.0)).unwrap();
+    let view = world.processes().iter().find_map(|process| process.view()).expect("a member has a view");
+    let progress =
+        view.role_mark(JOB).expect("the job has a schedule").progress.expect("the job has a schedule");
+    let run = progress.running.or_else(|| Some(progress.last?.0)).expect("the job has run");
     Duration::from_nanos(world.now().as_nanos()).saturating_sub(Duration::from_millis(run.slot_ms))
 }
 
 /// The members whose clocks are wrong, as the member without a seat sees it, each with its error in minutes.
 fn named(world: &World) -> Vec<(String, i64)> {
-    let view = world.processes()[3].view().unwrap();
+    let view = world.processes()[3].view().expect("the fourth member has a view");
     view.records()
         .filter_map(|m| Some((m.name.clone(), (m.clock_error_ms()? as f64 / 6e4).round() as i64)))
         .collect()

@@ -253,8 +253,9 @@ fn the_majority_founds_with_its_timing() {
 //= docs/protocol.md#st-16
 fn a_stored_list_gives_no_second_cluster() {
     // The seed that was alone is in the new list or not, and starts with the others or after them.
-    let cases =
-        [[0, 1, 2], [1, 2, 3]].into_iter().flat_map(|join| [T * 4, T / 10, T * 0].map(|lag| (join, lag)));
+    let cases = [[0, 1, 2], [1, 2, 3]]
+        .into_iter()
+        .flat_map(|join| [T * 4, T / 10, Duration::ZERO].map(|lag| (join, lag)));
     for (seed, (join, lag)) in
         (0..short_or_full(1, 10)).flat_map(|seed| cases.clone().map(move |case| (seed, case)))
     {

@@ -31,9 +31,12 @@ fn disks(is_durable: bool) -> Vec<Step> {
 
 /// How many slots have run, how many are missed, and whether there is a gap.
 fn account(outcome: &Outcome) -> (u64, u64, bool) {
-    let view = outcome.world.up().find_map(|process| process.view()).unwrap();
-    let Progress { finished, interrupted, running, missed, gap, .. } =
-        view.role_mark("client-job").unwrap().progress.unwrap();
+    let view = outcome.world.up().find_map(|process| process.view()).expect("a member has a view");
+    let Progress { finished, interrupted, running, missed, gap, .. } = view
+        .role_mark("client-job")
+        .expect("the job has a schedule")
+        .progress
+        .expect("the job has a schedule");
     (finished + interrupted + u64::from(running.is_some()), missed, gap.is_some())
 }
 

@@ -104,11 +104,14 @@ impl Mail {
     }
 
     async fn send(&self) -> io::Result<()> {
-        let mut sendmail = Command::new(&self.task.sendmail);
+        let path = &self.task.sendmail;
+        // It starts in another folder.
+        let is_bare = path.components().count() == 1;
+        let mut sendmail = Command::new(if is_bare { path.clone() } else { std::path::absolute(path)? });
         // The recipients are in the head, and a line with a dot does not end the text.
         sendmail.args(["-i", "-t"]).args(self.from.iter().flat_map(|from| ["-f", from]));
         self.task.surround(&mut sendmail);
-        sendmail.env("GMS_EVENT", "mail").current_dir(".");
+        sendmail.env("GMS_EVENT", "mail");
         sendmail.stdin(in_memory(self.text.as_bytes())?).stdout(Stdio::null()).kill_on_drop(true);
         let status = sendmail.status().await?;
         if status.success() { Ok(()) } else { Err(io::Error::other(status.to_string())) }

@@ -77,13 +77,14 @@ impl Notices {
         self.tries += 1;
         match result.unwrap_or_else(|error| Err(error.to_string())) {
             Ok(()) => tracing::info!(role, "--on-failure has sent a notice"),
-            Err(why) if self.tries < TRIES_MAX => {
+            // Below wire version 3, only this turn knows of the notice, and it is about to end.
+            Err(why) if self.tries < TRIES_MAX && self.current.is_some_and(|it| it.number.is_some()) => {
                 tracing::warn!(role, "--on-failure {why}: it is tried again");
                 self.again_at = Some(clock::now() + FIRST_PAUSE * (1 << (self.tries - 1)));
                 return None;
             }
             Err(why) => {
-                tracing::error!(role, "--on-failure {why}: the notice is dropped after {TRIES_MAX} tries")
+                tracing::error!(role, "--on-failure {why}: the notice is dropped after {} tries", self.tries)
             }
         }
         (self.tries, self.again_at) = (0, None);
@@ -114,6 +115,7 @@ async fn deliver(
         ("GMS_COUNT", failure.count.to_string()),
         ("GMS_RAN_ON", run.member),
     ];
+    let text = if task.is_some() { format!("cd 2>/dev/null; {text}") } else { text };
     let mut command = Command::new("/bin/sh");
     command.args(["-c", &text]).envs(crate::daemon::inherited::lost_variables());
     if let Some(task) = task {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -64,16 +64,16 @@ impl Task {
         all
     }
 
-    /// Gives a hook the job's user, variables and folder.
+    /// Gives a hook the job's user and variables.
     pub(super) fn surround(&self, hook: &mut tokio::process::Command) {
         let variables = self.variables();
         // Without `GMS_ROLE`, the supervisor does not take it for a part of a run.
         hook.env_clear().envs(&variables).env_remove("GMS_ROLE");
-        hook.current_dir(
-            variables.get("HOME").filter(|home| Path::new(home).is_dir()).map_or("/", String::as_str),
-        );
+        // The home may hang, or be closed to the user. This thread renews all turns, so it does not look.
+        hook.current_dir("/");
         if let Some(identity) = &self.account.identity {
-            hook.uid(identity.uid).gid(identity.gid);
+            // They may be root's terminal.
+            hook.uid(identity.uid).gid(identity.gid).stdout(Stdio::null()).stderr(Stdio::null());
         }
     }
 
@@ -97,6 +97,10 @@ impl Launch {
     /// Takes the user and the folder, and returns what to `exec`. Call it only in a process with one thread.
     pub(super) fn enter(self) -> io::Result<Command> {
         if let Some(Identity { uid, gid, groups }) = self.identity {
+            if File::open("/dev/tty").is_ok() {
+                // Another user must not type on root's terminal.
+                rustix::process::setsid()?;
+            }
             let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
             set_thread_groups(&groups.into_iter().map(Gid::from_raw).collect::<Vec<_>>())?;
             set_thread_res_gid(gid, gid, gid)?;

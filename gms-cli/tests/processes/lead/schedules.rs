@@ -1,7 +1,6 @@
 //! `gms lead --schedule`
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
 use gms_lab::send_signal;
@@ -10,7 +9,7 @@ use rustix::process::{Pid, Signal};
 use serde_json::Value;
 
 use super::host::{Host, T, both_ways, signal};
-use super::scene::{Files as _, expect_end, say};
+use super::scene::{Files as _, expect_end};
 use super::{only_child, wait_until};
 use crate::support::free_addr;
 
@@ -155,11 +154,10 @@ fn the_readmes_backup_runs_each_time_once() {
     let setup = setup.replace('\n', " && ").replace("printf '%s\\n'", "printf '%s\\n' HOME=$PWD");
     host.expect(&format!("{setup} && echo '{script}' > backup.sh && chmod +x backup.sh"), 0, "");
     let settings = "GMS_HTTP=off GMS_MEMBER_TIMEOUT=1s GMS_LOG_FORMAT=json";
-    let hosts =
-        [0, 1, 2].map(|n| {
-            let cron = cron.replace("NAME", &n.to_string());
-            host.spawn(&format!("env {settings} HOST={n} GMS_NAME={n} GMS_BIND={} {cron}", seeds[n]))
-        });
+    let hosts = [0, 1, 2].map(|n| {
+        let cron = cron.replace("NAME", &n.to_string());
+        host.spawn(&format!("env {settings} HOST={n} GMS_NAME={n} GMS_BIND={} {cron}", seeds[n]))
+    });
     let finished = second(journal(&host, "finished")["scheduled_at"].as_str().unwrap());
     signal(&hosts[host.read("owner").lines().last().unwrap().parse::<usize>().unwrap()], Signal::KILL);
     let before = runs(&host, 1).len();

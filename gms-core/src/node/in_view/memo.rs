@@ -47,7 +47,7 @@ impl InView {
         let known = self.past.token.max(facts.view.token());
         if let Some(summary) = Summary::newest(facts.view.records()).filter(|summary| summary.token > known) {
             self.past.token = Token(summary.token.0 + TOKEN_HEADROOM).min(Token::MAX);
-            self.end.get_or_insert(End::Excluded(facts.view.id(), ExclusionCause::OtherCluster));
+            self.end.get_or_insert_with(|| End::Excluded(facts.view.id(), ExclusionCause::OtherCluster));
         }
     }
 

@@ -9,7 +9,7 @@ use gms_sim::{Fault, Takes, World};
 use super::case::{Case, Cluster, Cut, T, turn};
 
 fn warnings(world: &World, host: Host) -> Vec<String> {
-    let process = world.up().find(|process| process.host() == host).unwrap();
+    let process = world.up().find(|process| process.host() == host).expect("the host is up");
     process.node().channel_warnings().iter().map(ToString::to_string).collect()
 }
 
