@@ -7,6 +7,9 @@ use jiff::tz::TimeZone;
 use super::BLANKS;
 use crate::schedule;
 
+/// It sets the zone of the command, and not that of its times.
+const COMMAND_ZONE: &str = "TZ";
+
 /// The name and the value, if the line is `NAME = VALUE`. Both may be in quotes.
 pub(super) fn assignment(line: &str) -> Result<Option<(&str, &str)>, String> {
     let Some((name, value)) = line.split_once('=') else { return Ok(None) };
@@ -55,7 +58,7 @@ pub(super) fn doubt(name: &str, value: &str) -> Option<String> {
 }
 
 pub(super) fn zone_doubt(variables: &BTreeMap<String, String>, zone: &TimeZone) -> Option<String> {
-    let other = variables.get("TZ").filter(|_| !variables.contains_key("CRON_TZ"))?;
+    let other = variables.get(COMMAND_ZONE).filter(|_| !variables.contains_key("CRON_TZ"))?;
     let name = zone.iana_name().unwrap_or("UTC");
     (schedule::time_zone(other).ok().as_ref() != Some(zone)).then(|| {
         format!("TZ only reaches the command, and the times are in {name}: set CRON_TZ to change them")

@@ -19,6 +19,10 @@ use crate::daemon::lead::{Account, Task};
 use crate::exit::Failure;
 use crate::schedule;
 
+/// The variables that name something which this host must have.
+const MAILTO: &str = "MAILTO";
+const SHELL: &str = "SHELL";
+
 /// A wrong file may be no crontab at all.
 const MISTAKES_SHOWN: usize = 10;
 
@@ -50,7 +54,7 @@ pub(super) fn load(args: &CronArgs) -> Result<Loaded, Refusal> {
     let zone = args.time_zone.clone().map_or_else(host_zone, Ok);
     let crontab = Crontab::parse(&text, &Format { has_users: args.system, zone, options: args.jobs.clone() });
     let (version, Crontab { entries, mut mistakes, mut doubts }) = (crontab.version(), crontab);
-    let mails = entries.iter().find(|entry| entry.variables.get("MAILTO").is_some_and(|to| !to.is_empty()));
+    let mails = entries.iter().find(|entry| entry.variables.get(MAILTO).is_some_and(|to| !to.is_empty()));
     let lacks_sendmail = executable::check(&args.sendmail).err();
     doubts.extend(mails.zip(lacks_sendmail).map(|(entry, why)| {
         Remark::new(
@@ -109,7 +113,7 @@ fn account(user: Option<&str>, args: &CronArgs) -> Result<Arc<Account>, String> 
 }
 
 fn check_shell(entry: &Entry) -> Result<(), String> {
-    let shell = entry.variables.get("SHELL").map(Path::new);
+    let shell = entry.variables.get(SHELL).map(Path::new);
     shell.map_or(Ok(()), executable::check).map_err(|why| format!("its SHELL {why}"))
 }
 
