@@ -32,8 +32,8 @@ Examples:
 
 The program finds GMS_ROLE, GMS_TOKEN and GMS_MEMBER_TIMEOUT_MS in its
 environment, and with a schedule GMS_SCHEDULED_AT, GMS_ATTEMPT and GMS_MANUAL.
-It gets SIGTERM when it should hand over, and SIGKILL when its time is over, even
-if gms is frozen. gms passes SIGQUIT, SIGUSR1 and SIGUSR2 on to it.";
+It gets SIGTERM when it should hand over, and SIGKILL when its time is over,
+even if gms is frozen. gms passes SIGQUIT, SIGUSR1 and SIGUSR2 on to it.";
 
 /// Arguments of `gms lead`.
 #[derive(Args, Clone, Debug)]

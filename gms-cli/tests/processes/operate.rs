@@ -138,7 +138,7 @@ fn a_gap_shows_until_it_is_acknowledged() {
     let ends: Vec<_> = history.split("ended its run of ").skip(1).map(|rest| &rest[..20]).collect();
     assert_eq!(ends.len(), BTreeSet::from_iter(&ends).len(), "{history}");
     assert!(history.contains("backup keeps the schedule"), "{history}");
-    expect(&at, "roles ack backup", 0, "counts as well");
+    expect(&at, "roles ack backup", 0, "acknowledged");
     wait_gap(&host, 0.0);
 }
 

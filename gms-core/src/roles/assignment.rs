@@ -37,6 +37,8 @@ struct Preference {
     shards: usize,
     /// A program that fails on the last owner may do better elsewhere.
     was_owner: bool,
+    /// The role is late, and only the proposer is sure to keep a lease.
+    may_fail: bool,
     roles: usize,
     /// The member that gave the role up longest ago comes first, so that each gets a try.
     given_up: Option<Token>,
@@ -300,6 +302,12 @@ impl<'a> Next<'a> {
             // By load, a member with many roles would never get a busy lock.
             return queue.min_by_key(|m| (last == Some(m.id), given_up(m))).map(|m| m.id);
         }
+        // After a long wait, no time is left to try a member whose links may be cut. This one is sure to get the view.
+        let waited = self.tracker.waiting_since().map(|since| self.facts.now.since(since));
+        // Nor to try one whose lease may depend on a holder that this change removes.
+        let is_shaky = role.is_some_and(|role| role.owner == Owner::Blocked)
+            && self.facts.view.office().any(|holder| self.change.evicts(&holder.id));
+        let is_late = last.is_some() && (is_shaky || waited > Some(self.facts.timing().reaction_time()));
         let preference = |m: &Member| {
             let (shards, roles) = loads.of(name, m.id);
             Preference {
@@ -307,6 +315,7 @@ impl<'a> Next<'a> {
                 priority: Reverse(self.priority(m, name)),
                 shards,
                 was_owner: last == Some(m.id),
+                may_fail: is_late && !self.facts.is_me(&m.id),
                 roles,
                 given_up: given_up(m),
             }

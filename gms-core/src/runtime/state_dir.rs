@@ -49,7 +49,7 @@ pub(super) struct StateDir {
     memo_files: MemoFiles,
     /// Whether another release used it last. That stays visible until a memo of this one is on disk.
     is_foreign: bool,
-    _locks: (File, Option<File>),
+    locks: (Option<File>, Option<File>),
 }
 
 impl StateDir {
@@ -64,7 +64,17 @@ impl StateDir {
         fs::create_dir_all(&dir)?;
         missing.into_iter().try_for_each(durable::sync_folder_of)?;
         let old_lock = dir.join(OLD_LOCK_FILE);
-        let locks = (lock(&dir.join(LOCK_FILE))?, old_lock.exists().then(|| lock(&old_lock)).transpose()?);
+        let old = old_lock.exists().then(|| lock(&old_lock)).transpose()?;
+        let locks = match lock(&dir.join(LOCK_FILE)) {
+            // An upgrade on a full disk can't make the file. The old one does as well.
+            Err(error)
+                if old.is_some()
+                    && matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
+            {
+                (None, old)
+            }
+            own => (Some(own?), old),
+        };
         let stored = read(&dir, cluster)?;
         let (memo_files, mut memo) = MemoFiles::open(&dir, cluster);
         let format = read_format(&dir.join(FORMAT_FILE));
@@ -78,7 +88,7 @@ impl StateDir {
             memo,
             memo_files,
             is_foreign,
-            _locks: locks,
+            locks,
         })
     }
 
@@ -127,7 +137,7 @@ impl StateDir {
     fn write_memo(&mut self, memo: &Memo, driver: &Requests) -> bool {
         let tell = |outcome| driver.tell(Request::Update(Update::MemoStored(outcome)));
         let written = self.memo_files.write(memo, || tell(Ok(memo.token())));
-        if written.is_ok() && self.is_foreign {
+        if written.is_ok() && self.is_foreign && self.locks.0.is_some() {
             // If this fails, the next start distrusts a good memo, which is safe.
             let _ = fs::remove_file(self.file.with_file_name(OLD_LOCK_FILE));
             self.is_foreign =

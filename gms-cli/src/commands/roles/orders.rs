@@ -33,7 +33,7 @@ pub(super) fn resume(args: &OrderArgs) -> Result<(), Failure> {
 
 pub(super) fn acknowledge(args: &OrderArgs) -> Result<(), Failure> {
     order(args, Client::acknowledge_role)?;
-    output::one_line(&format!("{} counts as well until it fails again", label(&args.role)))
+    output::one_line(&format!("acknowledged: {} is no problem until it fails again", label(&args.role)))
 }
 
 pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {

@@ -186,7 +186,7 @@ fn doubtful_values_of_gms_lead_get_a_warning() {
 fn output_goes_to_mailto() {
     let host = Host::start();
     host.expect(
-        r#"printf '#!/bin/sh\n(echo "$*"; cat) > $$; mv $$ "$BOX"' > sendmail; chmod +x sendmail"#,
+        r#"printf '#!/bin/sh\ncd "${0%%/*}"; (echo "$*"; cat) > $$; mv $$ "$BOX"' > sendmail; chmod +x sendmail"#,
         0,
         "",
     );

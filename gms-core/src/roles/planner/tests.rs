@@ -139,9 +139,9 @@ fn resuming_mends_a_progress_that_lies_in_the_future() {
     let (mut planner, mut progress) = (Planner::new(Token(1), 3), fresh());
     order(&mut progress, Order::Resume, 5);
     assert_eq!(progress, fresh());
-    ran(&mut planner, &mut progress, 9_000, Outcome::Exited(0));
+    ran(&mut planner, &mut progress, 9_000_000, Outcome::Exited(0));
     [Order::Pause, Order::Resume].into_iter().for_each(|each| order(&mut progress, each, 25));
-    assert_eq!(progress.through_ms(), 9_000, "the end of a pause repeats nothing");
+    assert_eq!(progress.through_ms(), 9_000_000, "the end of a pause repeats nothing");
     order(&mut progress, Order::Resume, 25);
     assert_eq!(ran(&mut planner, &mut progress, 30, Outcome::Exited(0)), (30, 1));
 }
