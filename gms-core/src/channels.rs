@@ -62,6 +62,11 @@ impl Channels {
         self.0.get(member).is_some_and(|trouble| trouble.streams.is_some()) && facts.view.has(Feature::Notes)
     }
 
+    /// Whether either channel to `member` is in doubt.
+    pub(crate) fn doubts(&self, member: &MemberId) -> bool {
+        self.0.get(member).is_some_and(|it| it.streams.or(it.unheard).is_some() || it.unreached.is_some())
+    }
+
     /// Whether datagrams for the member at `place` also go on a stream.
     //= docs/protocol.md#wr-14
     pub(crate) fn doubts_datagrams(&self, facts: &Facts, place: usize) -> bool {

@@ -34,6 +34,8 @@ pub(crate) struct Facts {
     /// How many members before this one in office may be passed over although they are in contact: one for each 2 T for which
     /// work has been left undone.
     pub(crate) passed_over: usize,
+    /// Whether a channel to the coordinator was in doubt at the last heartbeat.
+    pub(crate) doubts_coordinator: bool,
 }
 
 impl Facts {
@@ -54,6 +56,7 @@ impl Facts {
             leaving: false,
             rest_ends: now,
             passed_over: 0,
+            doubts_coordinator: false,
         }
     }
 

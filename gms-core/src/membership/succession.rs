@@ -40,8 +40,9 @@ pub(super) fn may_propose(
     let is_cut_off = |id: &MemberId| facts.contacts.get(id).is_some_and(|record| record.flags().isolated);
     let able = facts.view.office().take(place).filter(|m| !has_verdict(&m.id) && !is_cut_off(&m.id)).count();
     let turn = facts.timing().member_timeout / 20 * u32::try_from(able).expect("seats are few");
-    let steps_in =
-        waiting_since.is_some_and(|since| facts.now >= since + facts.timing().reaction_time() + turn);
+    // Such a coordinator keeps its lease and its office, but may need a retry for each view.
+    let patience = facts.timing().reaction_time() / if facts.doubts_coordinator { 2 } else { 1 };
+    let steps_in = waiting_since.is_some_and(|since| facts.now >= since + patience + turn);
     if able <= facts.passed_over || steps_in { MayPropose::AsSuccessor } else { MayPropose::No }
 }
 

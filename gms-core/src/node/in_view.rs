@@ -332,6 +332,7 @@ impl InView {
         self.own_requests.set_unfinished(&self.facts, unfinished);
         self.report_stuck_roles(out);
         self.channels.tick(&self.facts, out);
+        self.facts.doubts_coordinator = self.channels.doubts(&self.facts.view.coordinator().id);
         let undone = [
             self.requests.oldest(),
             self.health.unanswered_since(),
