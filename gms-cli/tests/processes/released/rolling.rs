@@ -71,8 +71,11 @@ fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
         schedulers[n] = cluster.offer_schedule(n, program);
         cluster.wait_for_work();
     };
-    let stored_seeds =
-        |cluster: &Cluster| std::fs::read_to_string(cluster.dir.path().join("m0.state/seeds")).ok();
+    // A founding gives the list another stamp, and a leave that times out on a busy machine can cause one.
+    let stored_seeds = |cluster: &Cluster| {
+        let text = std::fs::read_to_string(cluster.dir.path().join("m0.state/seeds")).ok()?;
+        text.lines().find(|line| line.starts_with("seeds ")).map(str::to_owned)
+    };
     let stored = until("stored seeds", || stored_seeds(&cluster), Option::is_some);
     order.into_iter().for_each(|n| restart(&mut cluster, n, CURRENT));
     cluster.wait_wire_version(3);
@@ -80,8 +83,7 @@ fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
     cluster.wait_wire_version(2);
     order.into_iter().rev().for_each(|n| restart(&mut cluster, n, old));
 
-    // Only a sole seed founds anew, which gives its list another stamp.
-    assert!(seeds == 1 || stored_seeds(&cluster) == stored, "a build has changed the stored seeds");
+    assert_eq!(stored_seeds(&cluster), stored, "a build has changed the stored seeds");
     let (turns, runs) = (cluster.turns(), cluster.runs());
     assert!(turns.is_sorted_by(|a, b| a.0 < b.0), "two programs worked at once: {turns:?}");
     assert!(runs.is_sorted_by(|a, b| a < b), "a time ran twice as the same attempt: {runs:?}");
@@ -125,6 +127,13 @@ fn there_and_back(variable: &str, version: u64, transport: &'static str) {
     assert_eq!(cluster.view(0)["cluster_id"], id, "the cluster was founded again");
     let turns = cluster.turns();
     assert!(turns.is_sorted_by(|a, b| a.0 < b.0), "two programs worked at once: {turns:?}");
+}
+
+/// Whether two builds say the same. The newer one may have further fields.
+fn agree(one: &Value, other: &Value) -> bool {
+    let Some((one, other)) = one.as_object().zip(other.as_object()) else { return one == other };
+    let (older, newer) = if one.len() <= other.len() { (one, other) } else { (other, one) };
+    older.iter().all(|(name, value)| newer.get(name).is_some_and(|its| agree(value, its)))
 }
 
 struct Cluster {
@@ -230,7 +239,7 @@ impl Cluster {
     }
 
     fn continue_schedule(&self, program: &str, before: &Value) -> Value {
-        until("the same progress", || self.progress(), |progress| progress == before);
+        until("the same progress", || self.progress(), |progress| agree(progress, before));
         self.run_schedule(program, before["finished"].as_u64().unwrap())
     }
 
