@@ -164,12 +164,18 @@ impl RunKeeper {
 }
 
 fn unreachable(name: &str, error: AskError) -> Problem {
+    // The name may never have been a member's.
+    let status = if matches!(error, AskError::NoSuchMember) {
+        StatusCode::NOT_FOUND
+    } else {
+        StatusCode::GATEWAY_TIMEOUT
+    };
     let why = match error {
         AskError::NoSuchMember => "it is down: try again when it is back".into(),
         error => format!("{error}: ask that member itself with --at"),
     };
     let detail = format!("the output is on {name}, but {why}");
-    Problem::new(StatusCode::GATEWAY_TIMEOUT, detail).with_code("host_unreachable")
+    Problem::new(status, detail).with_code("host_unreachable")
 }
 
 impl fmt::Debug for RunKeeper {
