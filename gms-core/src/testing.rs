@@ -175,6 +175,7 @@ impl Facts {
             leaving: false,
             rest_ends: now,
             passed_over: 0,
+            doubts_coordinator: false,
         }
     }
 

@@ -152,7 +152,8 @@ impl SlotsAreCounted {
                 Some(counted(&new).saturating_sub(through_ms(&new) / period - new.from_ms / period)),
             ),
         };
-        let earlier = *self.earlier.entry((schedule.clone(), from_ms)).or_insert(earlier.unwrap_or(0));
+        let earlier =
+            *self.earlier.entry((schedule.clone(), from_ms)).or_insert_with(|| earlier.unwrap_or(0));
         self.newest.insert(cluster, Seen { schedule, progress: new });
         let inherited =
             self.cluster.filter(|_| !self.closed_ms.contains_key(&cluster) && !view.has_durable_schedules());

@@ -89,7 +89,9 @@ impl SchedulesSurvive {
             |fault: &Fault| matches!(fault, Fault::LimitWire { version, .. } if *version < MEMOS_SINCE.0);
         let case = Exemption::OldWire
             .when(look.scenario.faults.iter().any(|step| is_limited(&step.fault)))
-            .and(Exemption::Churn.when(old.schedule != new.schedule || !old.seeds.has_names_of(&new.seeds)));
+            .and_then(|_| {
+                Exemption::Churn.when(old.schedule != new.schedule || !old.seeds.has_names_of(&new.seeds))
+            });
         if self.tally.admit(case).is_none() || lost == 0 {
             return Ok(());
         }
