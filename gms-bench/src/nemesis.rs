@@ -6,7 +6,7 @@
 //! follows from the programs' lines alone, and what was promised follows from the faults alone. T is the member timeout.
 //!
 //! With `--clients`, the hosts run `gms run`, and the clients of each round's [`Workload`] do the work. With `--durable-schedules`,
-//! [`outages`] plays other rounds on three hosts.
+//! `outages` plays other rounds on three hosts.
 
 mod clients;
 mod conditions;
