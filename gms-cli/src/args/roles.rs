@@ -145,8 +145,8 @@ Examples:
   gms roles logs backup --list --last 50
 
 Output stays on the host that ran the job, and any member fetches it from there.
-It may hold secrets, so reading it needs the same rights as changing the cluster.
-The exit code is 1 if a host's runs are missing.";
+It may hold secrets, so reading it needs the same rights as changing the
+cluster. The exit code is 1 if a host's runs are missing.";
 
 /// Arguments of `gms roles logs`.
 #[derive(Args, Clone, Debug)]
