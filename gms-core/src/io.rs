@@ -492,7 +492,7 @@ pub enum OrderError {
     /// An earlier order of this member for the job is still on its way.
     #[error("an earlier request for this job is still on its way: try again in a moment")]
     Busy,
-    /// No view has taken the order in time. One may still do so.
+    /// The cluster has not taken or stored the order in time. It may still do so.
     #[error(
         "the cluster has not confirmed the request, and may still carry it out: see `gms status` and `gms roles`"
     )]

@@ -112,6 +112,22 @@ fn a_pause_is_no_problem_and_blocks_downgrades() {
 }
 
 #[test]
+fn a_durable_order_is_confirmed_only_once_it_is_stored() {
+    let site = Site::start("@yearly", &["--durable-schedules", "--state-dir", "state"]);
+    expect(&site.member.http, "roles pause backup", 0, "is paused");
+    let copies = ["memo.a", "memo.b"].map(|name| site.dir.path().join("state").join(name));
+    for copy in &copies {
+        // The member may make the file again in between.
+        while fs::create_dir(copy).is_err() {
+            fs::remove_file(copy).unwrap();
+        }
+    }
+    site.order("roles resume backup", 1, "has not confirmed");
+    copies.iter().for_each(|copy| fs::remove_dir(copy).unwrap());
+    expect(&site.member.http, "roles pause backup", 0, "is paused");
+}
+
+#[test]
 fn a_gap_shows_until_it_is_acknowledged() {
     let addrs = [free_addr(), free_addr(), free_addr()];
     let join = addrs.join(",");

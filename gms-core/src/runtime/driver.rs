@@ -4,6 +4,7 @@
 //! clock; publish; carry out. The clock is believed, not the alarm: the engine gets a fresh reading, never the deadline.
 
 mod addresses;
+mod orders;
 mod requests;
 
 use std::collections::BTreeMap;
@@ -16,13 +17,13 @@ use tokio::time::{sleep, timeout};
 use crate::clients::{ClaimError, ClaimId};
 use crate::clock;
 use crate::codec::{self, DecodeError};
-use crate::engine::{CommandError, Engine, OrderError, Setup};
+use crate::engine::{CommandError, Engine, Setup};
 use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
 use crate::io::{Command, CommandToken, Destination, Input, Output, Update};
 use crate::member::{Member, MemberId};
 use crate::message::{DatagramBody, Message, Note};
-use crate::roles::{Progress, names_max};
+use crate::roles::names_max;
 use crate::runtime::effects::{Effects, Report};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{EventSink, EventStream};
@@ -87,7 +88,7 @@ pub(super) struct Driver {
     token_file: Option<TokenFile>,
     /// Who waits for which result.
     awaiting: BTreeMap<CommandToken, Reply<Result<Verdict, CommandError>>>,
-    orders: Vec<(String, Reply<Result<Progress, OrderError>>)>,
+    orders: orders::Orders,
     commands: u64,
     last_now: Timestamp,
     incoming: Vec<Incoming>,
@@ -154,7 +155,7 @@ impl Driver {
             resolved: Vec::new(),
             token_file,
             awaiting: BTreeMap::new(),
-            orders: Vec::new(),
+            orders: orders::Orders::default(),
             commands: 0,
             last_now: now,
             incoming: Vec::new(),
@@ -204,7 +205,7 @@ impl Driver {
         self.engine.advance(now);
         self.free_names();
         self.publish();
-        self.answer_orders();
+        self.orders.answer(&self.engine);
         self.carry_out(now).await
     }
 

@@ -161,6 +161,7 @@ impl Gms {
     }
 
     /// Runs, pauses, resumes or acknowledges a scheduled job, and returns its progress once a view has the order.
+    /// With durable schedules, a majority of the seeds has then synced it.
     ///
     /// # Errors
     ///

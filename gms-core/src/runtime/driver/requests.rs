@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use crate::clients::{ClaimError, ClaimId, ClaimRequest};
-use crate::engine::{ClaimCall, ClaimRelease, CommandError, OrderError};
+use crate::engine::{ClaimCall, ClaimRelease, CommandError};
 use crate::event::{Event, StopReason};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
 use crate::member::MemberId;
@@ -52,14 +52,7 @@ impl Driver {
             Request::MoveRole { role, to, reply } => reply.send(self.engine.move_role(now, role, to)),
             Request::Update(update) => self.update(now, update),
             Request::ForgetRole { role, reply } => reply.send(self.engine.forget_role(role)),
-            Request::Order { role, order, reply } => {
-                // The last order may have been taken in this iteration, and must not wait for this one.
-                self.answer_orders();
-                match self.engine.order(&role, order) {
-                    Ok(()) => self.orders.push((role, reply)),
-                    Err(refusal) => reply.send(Err(refusal)),
-                }
-            }
+            Request::Order { role, order, reply } => self.orders.give(&mut self.engine, (role, order), reply),
             Request::Client(call, _permit) => self.handle_client_call(now, call),
             Request::Ask { member, question, answer } => {
                 let body = self.questions.ask(member, question, answer);
@@ -92,14 +85,6 @@ impl Driver {
         let known = self.engine.store_warnings();
         self.engine.handle(now, Input::Update(update));
         self.engine.store_warnings().iter().filter(|new| !known.contains(new)).for_each(warnings::log);
-    }
-
-    /// Answers the orders that a view has taken, or that ended with the incarnation.
-    pub(super) fn answer_orders(&mut self) {
-        for (role, reply) in self.orders.extract_if(.., |(role, _)| !self.engine.has_order(role)) {
-            let progress = self.engine.node().view().and_then(|view| view.job_state(&role)?.progress);
-            reply.send(progress.ok_or(OrderError::Unconfirmed));
-        }
     }
 
     pub(super) fn answer_command(&mut self, token: CommandToken, result: CommandResult) {
