@@ -20,6 +20,7 @@ mod plan;
 mod play;
 pub(crate) mod relay;
 mod report;
+mod run_log;
 mod secrets;
 mod stalls;
 mod usage;
@@ -118,8 +119,8 @@ pub(crate) struct NemesisArgs {
     /// Run the job every 2 s, and account for each scheduled time. All clients are then gms lead --at
     #[arg(long)]
     schedule: bool,
-    /// Run this many durable schedules on three hosts, under restarts, power cuts, full and lost disks, wrong clocks and
-    /// different timing flags. Also needs e2fsprogs and loop devices
+    /// Run this many durable schedules on three hosts, under restarts, power cuts, full and lost disks, wrong clocks,
+    /// different timing flags, manual runs, pauses and edits of the crontab. Also needs e2fsprogs and loop devices
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["clients", "schedule"])]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     durable_schedules: Option<u16>,

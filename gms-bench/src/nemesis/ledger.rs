@@ -5,9 +5,8 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
-use serde::Deserialize;
-
 use super::report::{Check, Report, Verdict};
+use super::run_log::{self, Logged};
 use crate::job::RUNS;
 
 /// The time between two runs.
@@ -43,20 +42,6 @@ enum End {
     Missed,
 }
 
-#[derive(Deserialize)]
-struct LogLine {
-    fields: Logged,
-}
-
-#[derive(Deserialize)]
-#[serde(tag = "run", rename_all = "lowercase")]
-enum Logged {
-    Finished { scheduled_at: String, attempt: u32, code: Option<i32> },
-    Interrupted { scheduled_at: String, attempt: u32 },
-    Missed { before: String, count: u64 },
-    Unknown { until: String },
-}
-
 impl Ledger {
     /// Reads the logs and the runs in a cluster's folder.
     pub(super) fn read(folder: &Path) -> io::Result<Self> {
@@ -83,7 +68,7 @@ impl Ledger {
 
     fn add_logged(&mut self, line: &str) -> Option<()> {
         let mut close = |slot, end| _ = self.slots.entry(slot).or_default().ends.insert(end);
-        match serde_json::from_str::<LogLine>(line).ok()?.fields {
+        match run_log::read(line)?.logged {
             Logged::Finished { scheduled_at, attempt, code } => {
                 close(number(&scheduled_at)?, End::Finished { attempt, has_succeeded: code == Some(0) });
             }
@@ -158,7 +143,7 @@ impl Ledger {
 }
 
 fn number(time: &str) -> Option<u64> {
-    Some(humantime::parse_rfc3339(time).ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs() / PERIOD.as_secs())
+    Some(run_log::since_1970(time)?.as_secs() / PERIOD.as_secs())
 }
 
 #[cfg(test)]

@@ -1,10 +1,12 @@
 //! `gms-bench nemesis --durable-schedules`: outages of a whole site, against schedules that must survive them.
 //!
 //! Three seeds run `gms cron` with the same jobs, and have a disk and a wall clock each. A round sets its hardships,
-//! goes through one outage, and waits until every job has caught up. The [`Calendar`] says what should have run.
+//! gives an operator's orders, goes through one outage, and waits until every job has caught up. The [`Calendar`] says
+//! what should have run.
 
 mod calendar;
 mod disk;
+mod operator;
 mod plan;
 mod site;
 
@@ -73,6 +75,7 @@ impl Outages {
         self.site.note(&format!("round {number}: {round:?}"));
         round.kinds().iter().for_each(|kind| self.report.count(kind));
         self.set_hardships(&round)?;
+        self.operate(&round.orders, round.pause)?;
 
         let start = now();
         self.inflict(&round)?;
@@ -80,6 +83,7 @@ impl Outages {
         self.site.heal()?;
         self.until_whole()?;
         self.calendar.add_outage(Span { round: number, time: start..now() });
+        self.resume_all()?;
         // A host that has lost its directory is to have a new one before the next outage.
         self.wait(2.0)
     }
@@ -102,12 +106,9 @@ impl Outages {
     }
 
     /// Hardships alone are no outage, so the calendar excuses nothing for them.
-    fn set_hardships(&mut self, round: &Round) -> Result<(), Failure> {
+    fn set_hardships(&self, round: &Round) -> Result<(), Failure> {
         round.full_disks.iter().try_for_each(|place| self.site.fill_disk(*place))?;
-        if let Some((place, hours)) = round.wrong_clock {
-            self.site.set_clock(place, hours)?;
-        }
-        self.wait(round.pause)
+        round.wrong_clock.map_or(Ok(()), |(place, hours)| self.site.set_clock(place, hours))
     }
 
     fn inflict(&mut self, round: &Round) -> Result<(), Failure> {
@@ -137,7 +138,7 @@ impl Outages {
         self.wait(0.0)
     }
 
-    /// Waits until every job has run the newest time that is due now.
+    /// Waits until every job has run the newest time that is due now, and what the operator asked for.
     fn catch_up(&mut self, after: &str) -> Result<(), Failure> {
         let since = now();
         while self.calendar.behind(since).next().is_some() && now() < since + nanos(self.limit) {

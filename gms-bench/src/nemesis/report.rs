@@ -39,6 +39,8 @@ pub enum Check {
     Schedule,
     /// After an outage, each job runs its newest due time.
     CatchUp,
+    /// The cluster confirms each request for a run, a pause or the end of a pause.
+    Orders,
     /// A member's memory levels off.
     Memory,
     /// A member's number of descriptors levels off.
@@ -110,7 +112,7 @@ impl Report {
 
     const fn applies(&self, check: Check) -> bool {
         match check {
-            Check::CatchUp => self.has_calendar,
+            Check::CatchUp | Check::Orders => self.has_calendar,
             _ if self.has_calendar => matches!(check, Check::Whole | Check::Schedule),
             Check::Clients => self.has_clients,
             Check::Schedule => self.has_schedule,
@@ -162,6 +164,7 @@ impl Check {
             Self::CatchUp => {
                 ("The newest due time runs after each outage".into(), format!("; longest wait {worst:.2} T"))
             }
+            Self::Orders => ("Every order is confirmed".into(), format!("; longest wait {worst:.2} T")),
             Self::Memory => ("Memory levels off".into(), format!("; largest growth {worst:.0} KiB")),
             Self::Descriptors => ("Descriptors level off".into(), format!("; largest growth {worst:.0}")),
         }

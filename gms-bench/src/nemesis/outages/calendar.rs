@@ -3,20 +3,22 @@
 //! The logs of the hosts excuse nothing. They only have to name each time that did not run. All times are in nanoseconds: slots
 //! since 1970, and everything else on the boot clock.
 
+mod orders;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
-use serde::Deserialize;
-
+use self::orders::Orders;
 use crate::cluster::nanos;
 use crate::job::Writes;
 use crate::nemesis::report::{Check, Report, Verdict};
+use crate::nemesis::run_log::{self, Fields, Logged};
 
 /// The program of every job. Its argument is how many seconds it works. No wrong clock changes `/proc/uptime`.
 pub(super) const PROGRAM: &str = r#"note() {
     read -r up _ </proc/uptime
-    echo "$up $1 $GMS_ROLE $GMS_SCHEDULED_AT $GMS_TOKEN $GMS_ATTEMPT" >>lines
+    echo "$up $1 $GMS_ROLE $GMS_SCHEDULED_AT $GMS_TOKEN $GMS_ATTEMPT $GMS_MANUAL $EDITION" >>lines
 }
 note begin
 left=$1
@@ -64,19 +66,24 @@ pub(super) struct Calendar {
     /// Earlier times need not run.
     begins: u64,
     outages: Vec<Span>,
+    /// Each edition of the crontab, and from when on no run may begin with an older one.
+    editions: Vec<(u64, u64)>,
     pub(super) writes: Writes,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Job {
     period: u64,
     slots: BTreeMap<u64, Slot>,
     /// The token, slot and attempt of the run that began last.
     newest: (u64, u64, u32),
+    began_at: u64,
+    orders: Orders,
 }
 
 #[derive(Debug, Default)]
 struct Slot {
+    is_manual: bool,
     /// The highest attempt that began, or 0.
     attempt: u32,
     /// The first attempt that came to its end, and when.
@@ -87,24 +94,12 @@ struct Slot {
     is_logged_missed: bool,
 }
 
-#[derive(Deserialize)]
-struct LogLine {
-    fields: Logged,
-}
-
-#[derive(Deserialize)]
-#[serde(tag = "run", rename_all = "lowercase")]
-enum Logged {
-    Finished { role: String, scheduled_at: String, attempt: u32 },
-    Interrupted { role: String, scheduled_at: String },
-    Missed { role: String, before: String, count: u64 },
-}
-
 impl Calendar {
     pub(super) fn new(jobs: usize, booted: u64, slack: u64) -> Self {
-        let job = |job| Job { period: period(job, jobs) * SECOND, slots: BTreeMap::new(), newest: (0, 0, 0) };
+        let job = |job| Job { period: period(job, jobs) * SECOND, ..Job::default() };
         let jobs = (0..jobs).map(|number| (role(number), job(number))).collect();
-        Self { jobs, booted, slack, begins: u64::MAX, outages: Vec::new(), writes: Writes::default() }
+        let (outages, editions) = (Vec::new(), Vec::new());
+        Self { jobs, booted, slack, begins: u64::MAX, outages, editions, writes: Writes::default() }
     }
 
     /// Every time from this moment on has to be accounted for.
@@ -114,6 +109,20 @@ impl Calendar {
 
     pub(super) fn add_outage(&mut self, outage: Span) {
         self.outages.push(outage);
+    }
+
+    /// All hosts have this edition of the crontab since `at`.
+    pub(super) fn add_edition(&mut self, edition: u64, at: u64) {
+        self.editions.push((edition, at + self.patience()));
+    }
+
+    pub(super) fn orders(&mut self, job: usize) -> &mut Orders {
+        &mut self.jobs.get_mut(&role(job)).expect("each number has a job").orders
+    }
+
+    /// How long a run may wait for its start while nothing is down.
+    fn patience(&self) -> u64 {
+        self.slack + nanos(LONGEST_RUN)
     }
 
     /// Takes a program's line. The kernel has put the lines in the order in which they were written.
@@ -128,7 +137,9 @@ impl Calendar {
     }
 
     fn follow(&mut self, line: &str) -> Option<Result<(), &'static str>> {
-        let [up, what, role, time, token, attempt] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+        let [up, what, role, time, token, attempt, manual, edition] =
+            line.split_whitespace().collect::<Vec<_>>()[..]
+        else {
             return None;
         };
         let at = nanos(Duration::try_from_secs_f64(up.parse().ok()?).ok()?);
@@ -141,12 +152,22 @@ impl Calendar {
             }
             return Some(if run == before { Ok(()) } else { Err("overlaps with a later run") });
         }
-        (job.newest, slot.attempt) = (run, slot.attempt.max(attempt));
+        let (is_manual, edition): (bool, u64) = (manual.parse().ok()?, edition.parse().ok()?);
+        (job.newest, job.began_at) = (run, at);
+        (slot.attempt, slot.is_manual) = (slot.attempt.max(attempt), is_manual);
+        let manual_runs = job.slots.values().filter(|slot| slot.is_manual).count();
+        let is_outdated = self.editions.iter().any(|(newer, since)| *newer > edition && *since < at);
         let faults = [
             (run.0 < before.0, "has a smaller token than the run before"),
             (time < before.1, "goes back to an earlier time"),
             (time == before.1 && attempt <= before.2, "repeats a time without a higher attempt"),
-            (!time.is_multiple_of(job.period), "has a time that is not in the schedule"),
+            (is_manual && manual_runs > job.orders.requests, "is a manual run that nobody asked for"),
+            (
+                !is_manual && job.orders.forbid(time.saturating_sub(self.booted)),
+                "ran although its job was paused",
+            ),
+            (is_outdated, "comes from an old crontab"),
+            (!is_manual && !time.is_multiple_of(job.period), "has a time that is not in the schedule"),
             (self.booted + at + PRECISION < time, "began before its time"),
         ];
         Some(faults.iter().find(|(is_there, _)| *is_there).map_or(Ok(()), |(_, fault)| Err(*fault)))
@@ -154,21 +175,23 @@ impl Calendar {
 
     /// Takes a line of the log of the hosts. Most are about other things.
     pub(super) fn add_logged(&mut self, line: &str) -> Option<()> {
-        match serde_json::from_str::<LogLine>(line).ok()?.fields {
-            Logged::Finished { role, scheduled_at, attempt } => {
+        let Fields { role, logged } = run_log::read(line)?;
+        match logged {
+            Logged::Finished { scheduled_at, attempt, .. } => {
                 let logged = &mut self.slot(&role, &scheduled_at)?.logged_finished;
                 *logged = Some(logged.map_or(attempt, |lowest| lowest.min(attempt)));
             }
-            Logged::Interrupted { role, scheduled_at } => {
+            Logged::Interrupted { scheduled_at, .. } => {
                 self.slot(&role, &scheduled_at)?.is_logged_interrupted = true;
             }
-            Logged::Missed { role, before, count } => {
+            Logged::Missed { before, count } => {
                 let (job, next) = (self.jobs.get_mut(&role)?, slot_of(&before)?);
                 for back in 1..=count {
                     job.slots.entry(next.checked_sub(back * job.period)?).or_default().is_logged_missed =
                         true;
                 }
             }
+            Logged::Unknown { .. } => {}
         }
         Some(())
     }
@@ -177,24 +200,33 @@ impl Calendar {
         Some(self.jobs.get_mut(role)?.slots.entry(slot_of(time)?).or_default())
     }
 
-    /// The jobs that have run neither the newest time that was due `at`, nor a later one.
+    /// The runs that were owed `at`, and are not over. A later time stands in for an earlier one.
     pub(super) fn behind(&self, at: u64) -> impl Iterator<Item = String> {
         self.jobs.iter().filter_map(move |(role, job)| {
-            let due = (self.booted + at) / job.period * job.period;
-            let has_run =
-                job.slots.range(due..).any(|(_, slot)| slot.ended.is_some() || slot.attempt >= ATTEMPTS);
-            (due >= self.begins && !has_run).then(|| describe(role, due))
+            let (due, newest) = ((self.booted + at) / job.period * job.period, job.newest.1);
+            let has_run = job.slots.range(due..).any(|(_, slot)| !slot.is_manual && slot.is_over());
+            if due >= self.begins && !has_run && !job.orders.excuse(due - self.booted, self.patience()) {
+                return Some(describe(role, due));
+            }
+            if job.orders.requested_at.is_some_and(|requested| job.began_at + PRECISION < requested) {
+                return Some(format!("the manual run of {role}"));
+            }
+            // A pause holds up the next attempt at a scheduled time.
+            let open = job.slots.get(&newest).filter(|slot| !slot.is_over() && newest <= self.booted + at)?;
+            (open.is_manual || !job.orders.is_paused()).then(|| describe(role, newest))
         })
     }
 
-    /// Accounts for each time that was due by `end`.
+    /// Accounts for each time that was due by `end`, and for each manual run.
     pub(super) fn judge(&self, end: u64, report: &mut Report) {
         for (role, job) in &self.jobs {
-            for number in self.begins.div_ceil(job.period)..=(self.booted + end) / job.period {
-                let time = number * job.period;
+            let numbers = self.begins.div_ceil(job.period)..=(self.booted + end) / job.period;
+            let manual =
+                job.slots.iter().filter(|(_, slot)| slot.is_manual).map(|(time, _)| (*time, "manual run"));
+            for (time, what) in numbers.map(|number| (number * job.period, "time")).chain(manual) {
                 match self.account_for(job, time) {
                     Ok(kind) => {
-                        report.count(&format!("time {kind}"));
+                        report.count(&format!("{what} {kind}"));
                         report.add(Check::Schedule, Verdict::Held(0.0));
                     }
                     Err(fault) => {
@@ -223,7 +255,8 @@ impl Calendar {
         if slot.is_logged_missed && slot.attempt > 0 {
             return Err("was reported as missed, but began");
         }
-        let due = time - self.booted;
+        let (due, next) = (time - self.booted, (time / job.period + 1) * job.period - self.booted);
+        let met_a_pause = !slot.is_manual && job.orders.excuse(due, self.patience());
         match slot.ended {
             Some((attempt, _)) if attempt == slot.attempt => {
                 Ok(if attempt == 1 { "finished" } else { "retried" })
@@ -232,21 +265,26 @@ impl Calendar {
             Some((_, at)) if is_in_outage(at, at) => Ok("retried after an end that was lost"),
             Some(_) => Err("ran again after it had finished"),
             None if slot.logged_finished.is_some() => Err("was reported as finished, but did not finish"),
+            None if met_a_pause && slot.attempt == 0 => Ok("paused"),
             None if !slot.is_logged_missed && !slot.is_logged_interrupted => {
                 Err("is unknown: it never finished")
             }
-            None if slot.attempt >= ATTEMPTS => Ok("interrupted"),
+            None if slot.attempt >= ATTEMPTS || met_a_pause => Ok("interrupted"),
             // Only the next time may take the place of one.
-            None if !is_in_outage(due + nanos(LONGEST_RUN), due + job.period) => {
-                Err("was left out needlessly")
-            }
+            None if !is_in_outage(due + nanos(LONGEST_RUN), next) => Err("was left out needlessly"),
             None => Ok(if slot.is_logged_missed { "missed" } else { "interrupted" }),
         }
     }
 }
 
+impl Slot {
+    const fn is_over(&self) -> bool {
+        self.ended.is_some() || self.attempt >= ATTEMPTS
+    }
+}
+
 fn slot_of(time: &str) -> Option<u64> {
-    Some(nanos(humantime::parse_rfc3339(time).ok()?.duration_since(UNIX_EPOCH).ok()?))
+    run_log::since_1970(time).map(nanos)
 }
 
 fn describe(role: &str, slot: u64) -> String {

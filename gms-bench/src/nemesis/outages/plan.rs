@@ -15,6 +15,24 @@ pub(super) enum Outage {
     Cuts(usize, usize),
 }
 
+/// What the operator does on a host.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Order {
+    Run {
+        job: usize,
+        host: usize,
+    },
+    /// The pause lasts until the site is whole again.
+    Pause {
+        job: usize,
+        host: usize,
+    },
+    /// Puts a wrong line into the crontab. An edit follows.
+    Spoil(usize),
+    /// Brings the crontab to this round's edition. All hosts get it.
+    Edit(usize),
+}
+
 /// One outage, and the hardships around it. Times are in T.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Round {
@@ -23,6 +41,8 @@ pub(super) struct Round {
     pub(super) wrong_clock: Option<(usize, i32)>,
     /// How long those two last before the outage. They end with the round.
     pub(super) pause: f64,
+    /// At least one. They are spread over that time.
+    pub(super) orders: Vec<Order>,
     pub(super) outage: Outage,
     pub(super) length: f64,
     /// This host comes back with an empty disk.
@@ -50,12 +70,14 @@ impl Round {
             ("different timing flags", self.timing.iter().any(Option::is_some)),
             ("host that stays down", self.stays_down.is_some()),
         ];
-        others
-            .iter()
-            .filter(|(_, is_drawn)| *is_drawn)
-            .map(|(kind, _)| (*kind).into())
-            .chain([outage])
-            .collect()
+        let orders = self.orders.iter().map(|order| match order {
+            Order::Run { .. } => "manual run",
+            Order::Pause { .. } => "pause",
+            Order::Spoil(_) => "spoiled crontab",
+            Order::Edit(_) => "reload",
+        });
+        let others = others.iter().filter(|(_, is_drawn)| *is_drawn).map(|(kind, _)| *kind);
+        others.chain(orders).map(Into::into).chain([outage]).collect()
     }
 }
 
@@ -93,7 +115,25 @@ pub(super) fn draw(seed: u64, number: u64) -> Round {
     let full_disks = if rng.u8(..3) == 0 { (0..3).filter(|_| rng.u8(..4) > 0).collect() } else { Vec::new() };
     let (pause, length) = (rng.f64() * 4.0, rng.f64() * 4.0);
     let [pause, length] = [pause, length].map(|time| (time * 10.0).round() / 10.0);
-    Round { full_disks, wrong_clock, pause, outage, length, lost_directory, timing, stays_down }
+    let orders = draw_orders(&mut rng);
+    Round { full_disks, wrong_clock, pause, orders, outage, length, lost_directory, timing, stays_down }
+}
+
+fn draw_orders(rng: &mut Rng) -> Vec<Order> {
+    // The first jobs are due most often, and few jobs make orders meet.
+    let jobs = [(); 3].map(|()| rng.usize(..16));
+    let mut orders = Vec::new();
+    for _ in 0..rng.usize(1..=6) {
+        let (job, host) = (jobs[rng.usize(..jobs.len())], rng.usize(..3));
+        orders.push(if rng.bool() { Order::Run { job, host } } else { Order::Pause { job, host } });
+    }
+    let has_edit = rng.bool();
+    orders.extend((0..3).map(Order::Edit).filter(|_| has_edit));
+    rng.shuffle(&mut orders);
+    if has_edit && rng.bool() {
+        orders.insert(0, Order::Spoil(rng.usize(..3)));
+    }
+    orders
 }
 
 #[cfg(test)]
@@ -105,9 +145,9 @@ mod tests {
     #[test]
     fn sixty_rounds_have_every_kind_of_fault() {
         let kinds: BTreeSet<String> = (1..=60).flat_map(|number| draw(1, number).kinds()).collect();
-        for kind in
-            ["restart", "power cut of 3", "kill", "two cuts", "full", "wrong", "lost", "different", "host"]
-        {
+        let faults =
+            ["restart", "power cut of 3", "kill", "two cuts", "full", "wrong", "lost", "different", "host"];
+        for kind in faults.into_iter().chain(["manual run", "pause", "spoiled", "reload"]) {
             assert!(kinds.iter().any(|drawn| drawn.starts_with(kind)), "{kind} in {kinds:?}");
         }
     }

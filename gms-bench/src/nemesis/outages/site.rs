@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::{self, Write as _};
-use std::path::Path;
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -32,7 +31,7 @@ pub(super) struct Site {
     hosts: Vec<Host>,
     pub(super) cluster: Cluster,
     secrets: Secrets,
-    jobs: usize,
+    pub(super) jobs: usize,
     options: Options,
     journal: File,
 }
@@ -63,7 +62,6 @@ impl Site {
             Setup { bench, gms, out, hosts: ALL.len(), in_lab: true, has_clients: false, transport, timeout };
         let cluster = Cluster::new(setup, interrupt)?;
         cluster.write("job.sh", calendar::PROGRAM)?;
-        cluster.write("crontab", &crontab(jobs, cluster.folder.path()))?;
         let host = |place| {
             let disk = Disk::format(&cluster.folder.path().join(format!("disk-{}", name(place))))?;
             Ok(Host { member: None, disk, start_at: Some(0), timeout: Some(timeout) })
@@ -78,7 +76,10 @@ impl Site {
             options: options.clone(),
             journal: journal.map_err(failed)?,
         };
-        ALL.into_iter().try_for_each(|place| site.set_clock(place, 0))?;
+        for place in ALL {
+            site.set_clock(place, 0)?;
+            site.write_crontab(place, 0, "")?;
+        }
         Ok(site)
     }
 
@@ -112,10 +113,29 @@ impl Site {
 
     /// Sets a host's clock wrong by so many hours. Its processes notice within a second.
     pub(super) fn set_clock(&self, place: usize, hours: i32) -> Result<(), Failure> {
-        // Nobody may read half a file.
-        self.cluster.write("clock.new", &format!("{:+}\n", hours * 3600))?;
+        self.replace(&clock(place), &format!("{:+}\n", hours * 3600))
+    }
+
+    /// Each edition has another variable and another order, and other options for a quarter of the jobs.
+    pub(super) fn write_crontab(&self, place: usize, edition: u64, last_line: &str) -> Result<(), Failure> {
+        let line = |job| {
+            let (role, period) = (calendar::role(job), calendar::period(job, self.jobs));
+            let (hours, seconds) = (1 + (job as u64 + edition) / 4, calendar::seconds_of_a_run(job));
+            format!("# gms: name={role} run-timeout={hours}h\n@every {period}s exec sh job.sh {seconds}\n")
+        };
+        let lines: String = (0..self.jobs).map(|n| line((n + edition as usize) % self.jobs)).collect();
+        let home = self.cluster.folder.path().display();
+        self.replace(
+            &crontab(place),
+            &format!("HOME={home}\nMAILTO=\"\"\nEDITION={edition}\n{lines}{last_line}"),
+        )
+    }
+
+    /// Nobody may read half a file.
+    fn replace(&self, file: &str, text: &str) -> Result<(), Failure> {
+        self.cluster.write("new", text)?;
         let folder = self.cluster.folder.path();
-        std::fs::rename(folder.join("clock.new"), folder.join(clock(place))).map_err(failed)
+        std::fs::rename(folder.join("new"), folder.join(file)).map_err(failed)
     }
 
     /// Sets the `--member-timeout` of each member's next start, in T.
@@ -220,7 +240,8 @@ impl Site {
         words.push("env".into());
         words.extend(wall_clock::set_by(&folder.join(clock(place))));
         words.push(format!("./{}", crate::GMS));
-        words.extend(["cron", "crontab", "--durable-schedules", "--log-format=json"].map(Into::into));
+        words.extend(["cron".into(), crontab(place)]);
+        words.extend(["--crontab-name=jobs", "--durable-schedules", "--log-format=json"].map(Into::into));
         words.extend([
             format!("--transport={}", self.options.transport.name()),
             format!("--http={}", self.cluster.http(place)),
@@ -245,13 +266,8 @@ impl Drop for Member {
     }
 }
 
-/// Its jobs run in `folder`.
-fn crontab(jobs: usize, folder: &Path) -> String {
-    let line = |job| {
-        let (role, period) = (calendar::role(job), calendar::period(job, jobs));
-        format!("# gms: name={role}\n@every {period}s exec sh job.sh {}\n", calendar::seconds_of_a_run(job))
-    };
-    format!("HOME={}\nMAILTO=\"\"\n{}", folder.display(), (0..jobs).map(line).collect::<String>())
+fn crontab(place: usize) -> String {
+    format!("crontab-{}", name(place))
 }
 
 fn clock(place: usize) -> String {

@@ -12,15 +12,30 @@ const MISSED: &str = r#""missed","before":"1970-01-01T00:00:12Z","count":1"#;
 const FINISHED: &str = r#""finished","scheduled_at":"1970-01-01T00:00:06Z","attempt":1"#;
 
 fn calendar(lines: &[&[Line]], report: &mut Report) -> Calendar {
+    operated(|_| {}, lines, report)
+}
+
+/// A slot that is not in the schedule and is even stands for a manual run. All lines come from the edition 0.
+fn operated(operate: impl Fn(&mut Calendar), lines: &[&[Line]], report: &mut Report) -> Calendar {
     let mut calendar = Calendar::new(1, 0, SECOND / 2);
     calendar.begin(SECOND);
+    operate(&mut calendar);
     for (at, what, slot, token, attempt) in lines.concat() {
+        let manual = slot % 6 != 0 && slot % 2 == 0;
         calendar.add_line(
-            &format!("{at}.00 {what} job0 1970-01-01T00:00:{slot:02}Z {token} {attempt}\n"),
+            &format!("{at}.00 {what} job0 1970-01-01T00:00:{slot:02}Z {token} {attempt} {manual} 0\n"),
             report,
         );
     }
     calendar
+}
+
+/// The findings up to the second 14, and what is behind then.
+fn after_orders(operate: impl Fn(&mut Calendar), lines: &[&[Line]]) -> String {
+    let mut report = Report::default();
+    let calendar = operated(operate, lines, &mut report);
+    calendar.judge(14 * SECOND, &mut report);
+    report.findings().iter().cloned().chain(calendar.behind(14 * SECOND)).collect()
 }
 
 /// The findings about the seconds 6 and 12.
@@ -88,4 +103,36 @@ fn only_the_newest_due_time_catches_up() {
     assert!(!is_behind(&[&FIRST], 11));
     assert!(is_behind(&[&FIRST], 12));
     assert!(!is_behind(&[&SECOND_RUN], 8), "a newer time has taken its place");
+}
+
+#[test]
+fn a_pause_excuses_its_own_times_and_forbids_them() {
+    let pause = |calendar: &mut Calendar| {
+        calendar.orders(0).pause(4 * SECOND..5 * SECOND);
+        calendar.orders(0).resume(8 * SECOND..9 * SECOND);
+    };
+    assert_eq!(after_orders(pause, &[&SECOND_RUN]), "");
+    assert_found(&after_orders(pause, &[&FIRST, &SECOND_RUN]), "although its job was paused");
+    assert_found(&after_orders(pause, &[]), "00:00:12Z is unknown");
+}
+
+#[test]
+fn a_request_gives_one_run() {
+    let request = |second: u64| {
+        move |calendar: &mut Calendar| {
+            (calendar.orders(0).requests, calendar.orders(0).requested_at) = (1, Some(second * SECOND));
+        }
+    };
+    let manual = |slot| [(slot, "begin", slot, 8, 1), (slot, "end", slot, 8, 1)];
+    assert_eq!(after_orders(request(8), &[&FIRST, &manual(8), &SECOND_RUN]), "");
+    assert_found(&after_orders(request(8), &[&FIRST, &manual(8), &manual(10), &SECOND_RUN]), "nobody asked");
+    assert_found(&after_orders(request(8), &[&FIRST, &manual(8)[..1], &SECOND_RUN]), "08Z is unknown");
+    assert_found(&after_orders(request(13), &[&FIRST, &SECOND_RUN]), "the manual run of job0");
+}
+
+#[test]
+fn a_run_from_an_old_crontab_is_found() {
+    let edit = |second: u64| move |calendar: &mut Calendar| calendar.add_edition(1, second * SECOND);
+    assert_eq!(after_orders(edit(10), &[&FIRST, &SECOND_RUN]), "");
+    assert_found(&after_orders(edit(8), &[&FIRST, &SECOND_RUN]), "comes from an old crontab");
 }

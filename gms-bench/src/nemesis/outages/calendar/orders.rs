@@ -1,0 +1,53 @@
+//! What the operator has ordered for one job. Times are nanoseconds of the boot clock.
+
+use std::ops::Range;
+
+use super::PRECISION;
+
+#[derive(Debug, Default)]
+pub(in crate::nemesis::outages) struct Orders {
+    pauses: Vec<Pause>,
+    /// How often a run was asked for, whether or not the cluster confirmed it.
+    pub(in crate::nemesis::outages) requests: usize,
+    /// When the last request was made that the cluster confirmed.
+    pub(in crate::nemesis::outages) requested_at: Option<u64>,
+}
+
+/// An order takes effect somewhere between its start and its confirmation.
+#[derive(Debug)]
+struct Pause {
+    paused: Range<u64>,
+    resumed: Option<Range<u64>>,
+}
+
+impl Orders {
+    pub(in crate::nemesis::outages) fn pause(&mut self, paused: Range<u64>) {
+        if !self.is_paused() {
+            self.pauses.push(Pause { paused, resumed: None });
+        }
+    }
+
+    pub(in crate::nemesis::outages) fn resume(&mut self, resumed: Range<u64>) {
+        if let Some(pause) = self.pauses.last_mut() {
+            pause.resumed.get_or_insert(resumed);
+        }
+    }
+
+    pub(in crate::nemesis::outages) fn is_paused(&self) -> bool {
+        self.pauses.last().is_some_and(|pause| pause.resumed.is_none())
+    }
+
+    /// Whether the job was surely paused at this time.
+    pub(super) fn forbid(&self, due: u64) -> bool {
+        self.pauses.iter().any(|Pause { paused, resumed }| {
+            paused.end + PRECISION < due && resumed.as_ref().is_none_or(|it| due + PRECISION < it.start)
+        })
+    }
+
+    /// Whether a pause may have caught this time, if that could wait so long for its start.
+    pub(super) fn excuse(&self, due: u64, wait: u64) -> bool {
+        self.pauses.iter().any(|Pause { paused, resumed }| {
+            paused.start <= due + wait && resumed.as_ref().is_none_or(|it| due <= it.end + PRECISION)
+        })
+    }
+}

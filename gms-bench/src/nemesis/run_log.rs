@@ -1,0 +1,36 @@
+//! What `gms lead` and `gms cron` log about scheduled times.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use serde::Deserialize;
+
+#[derive(Deserialize)]
+struct Line {
+    fields: Fields,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Fields {
+    #[serde(default)]
+    pub(super) role: String,
+    #[serde(flatten)]
+    pub(super) logged: Logged,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "run", rename_all = "lowercase")]
+pub(super) enum Logged {
+    Finished { scheduled_at: String, attempt: u32, code: Option<i32> },
+    Interrupted { scheduled_at: String, attempt: u32 },
+    Missed { before: String, count: u64 },
+    Unknown { until: String },
+}
+
+/// `None` for the many lines that are about other things.
+pub(super) fn read(line: &str) -> Option<Fields> {
+    serde_json::from_str::<Line>(line).ok().map(|line| line.fields)
+}
+
+pub(super) fn since_1970(time: &str) -> Option<Duration> {
+    humantime::parse_rfc3339(time).ok()?.duration_since(UNIX_EPOCH).ok()
+}
