@@ -8,7 +8,7 @@ use clap::{Args, Command, FromArgMatches as _, value_parser};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use super::job::notice_command;
+use super::job::{AttemptArgs, notice_command};
 use super::run::{MEMBER_END, RunArgs};
 use super::{settings, values};
 use crate::schedule;
@@ -94,15 +94,8 @@ pub(crate) struct JobOptions {
     /// Stop a run that takes longer than this [default: never]
     #[arg(long, env = "GMS_RUN_TIMEOUT", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
     pub(crate) run_timeout: Option<Duration>,
-    /// Repeat a run that fails or times out so many times, on another host if there is one [default: 0]
-    #[arg(long, env = "GMS_RETRIES", value_name = "N", value_parser = value_parser!(u32).range(..=1000), hide_short_help = true)]
-    pub(crate) retries: Option<u32>,
-    /// Pause before the first retry; it doubles each time, up to an hour [default: 10s]
-    #[arg(long, env = "GMS_RETRY_DELAY", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
-    pub(crate) retry_delay: Option<Duration>,
-    /// Count a time as missed instead of starting it later than this [default: never]
-    #[arg(long, env = "GMS_START_WITHIN", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
-    pub(crate) start_within: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) attempts: AttemptArgs,
     /// Shell command that one host runs for each failed, timed-out, interrupted or missed run
     ///
     /// It runs as the job's user, and gets what the --on-failure of `gms lead` gets.

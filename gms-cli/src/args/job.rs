@@ -24,15 +24,8 @@ pub(crate) struct ScheduleArgs {
     /// Stop a run that takes longer than this [default: never]
     #[arg(long, env = "GMS_RUN_TIMEOUT", value_name = "TIME", value_parser = some_time, hide_short_help = true)]
     pub(crate) run_timeout: Option<Duration>,
-    /// Repeat a run that fails or times out so many times, on another host if there is one
-    #[arg(long, env = "GMS_RETRIES", value_name = "N", default_value = "0", value_parser = value_parser!(u32).range(..=1000), hide_short_help = true)]
-    pub(crate) retries: u32,
-    /// Pause before the first retry; it doubles each time, up to an hour [default: 10s]
-    #[arg(long, env = "GMS_RETRY_DELAY", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
-    pub(crate) retry_delay: Option<Duration>,
-    /// Count a time as missed instead of starting it later than this [default: never]
-    #[arg(long, env = "GMS_START_WITHIN", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
-    pub(crate) start_within: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) attempts: AttemptArgs,
     /// Shell command that one host runs for each failed, timed-out, interrupted or missed run
     ///
     /// It gets the end of the output on stdin, and GMS_JOB, GMS_SCHEDULED_AT, GMS_OUTCOME and GMS_EXIT_CODE.
@@ -54,6 +47,20 @@ pub(crate) struct ScheduleArgs {
     /// By default it is repeated, because a program that gives up may also exit with 0.
     #[arg(long, env = "GMS_TRUST_EXIT_CODE", value_parser = BoolishValueParser::new(), hide_short_help = true)]
     pub(crate) trust_exit_code: bool,
+}
+
+// When a scheduled time gets an attempt. `gms cron` has these flags too.
+#[derive(Args, Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct AttemptArgs {
+    /// Repeat a run that fails or times out so many times, on another host if there is one [default: 0]
+    #[arg(long, env = "GMS_RETRIES", value_name = "N", value_parser = value_parser!(u32).range(..=1000), hide_short_help = true)]
+    pub(crate) retries: Option<u32>,
+    /// Pause before the first retry; it doubles each time, up to an hour [default: 10s]
+    #[arg(long, env = "GMS_RETRY_DELAY", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
+    pub(crate) retry_delay: Option<Duration>,
+    /// Count a time as missed instead of starting it later than this [default: never]
+    #[arg(long, env = "GMS_START_WITHIN", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
+    pub(crate) start_within: Option<Duration>,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -8,17 +8,13 @@ use gms_api::RunOutput;
 use gms_core::Token;
 use gms_core::roles::Planner;
 
-use crate::args::{JobOptions, ScheduleArgs};
+use crate::args::{AttemptArgs, JobOptions, ScheduleArgs};
 
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Handling {
-    /// How often a failed run is repeated.
-    pub(crate) retries: u32,
-    /// The pause before the first of those, if it is not [`RETRY_DELAY`].
-    pub(crate) retry_delay: Option<Duration>,
-    pub(crate) start_within: Option<Duration>,
+    pub(crate) attempts: AttemptArgs,
     /// The shell command that sends a notice.
     pub(crate) on_failure: Option<String>,
     /// How long a run may go on unsignalled when `gms` is told to stop.
@@ -30,15 +26,16 @@ pub(crate) struct Handling {
 
 impl Handling {
     pub(super) fn planner(&self, turn: Token, attempts: u32) -> Planner {
+        let AttemptArgs { retries, retry_delay, start_within } = self.attempts;
         let planner =
-            Planner::new(turn, attempts).retries(self.retries, self.retry_delay.unwrap_or(RETRY_DELAY));
-        let planner = self.start_within.into_iter().fold(planner, Planner::start_within);
+            Planner::new(turn, attempts).retries(retries.unwrap_or(0), retry_delay.unwrap_or(RETRY_DELAY));
+        let planner = start_within.into_iter().fold(planner, Planner::start_within);
         if self.on_failure.is_some() { planner.with_notices() } else { planner }
     }
 
     /// Whether it asks for something that a cluster with members of 0.1.2 lacks.
-    pub(super) const fn needs_orders(&self) -> bool {
-        self.retries > 0 || self.start_within.is_some() || self.on_failure.is_some()
+    pub(super) fn needs_orders(&self) -> bool {
+        self.attempts.retries > Some(0) || self.attempts.start_within.is_some() || self.on_failure.is_some()
     }
 }
 
@@ -55,9 +52,7 @@ impl fmt::Debug for OutputHook {
 impl From<&ScheduleArgs> for Handling {
     fn from(args: &ScheduleArgs) -> Self {
         Self {
-            retries: args.retries,
-            retry_delay: args.retry_delay,
-            start_within: args.start_within,
+            attempts: args.attempts,
             on_failure: args.on_failure.clone(),
             finish_timeout: args.finish_timeout,
             trusts_exit_code: args.trust_exit_code,
@@ -69,9 +64,7 @@ impl From<&ScheduleArgs> for Handling {
 impl From<&JobOptions> for Handling {
     fn from(options: &JobOptions) -> Self {
         Self {
-            retries: options.retries.unwrap_or(0),
-            retry_delay: options.retry_delay,
-            start_within: options.start_within,
+            attempts: options.attempts,
             on_failure: options.on_failure.clone(),
             finish_timeout: options.finish_timeout.unwrap_or_default(),
             trusts_exit_code: options.trust_exit_code == Some(true),
