@@ -11,6 +11,7 @@ use super::children::{Member, Message, free_ports};
 use super::plan::Plan;
 use super::story::Story;
 use super::transcript::Transcript;
+use crate::args::Fault;
 use crate::exit::Failure;
 
 /// How often traces are read while waiting.
@@ -113,8 +114,10 @@ impl Cluster {
                 self.seen.insert(self.members[n].name.clone(), Seen::default());
             }
             self.dir = Some(dir);
+            // On a busy machine, a member may take so long for its first view that its sentinel ends it.
+            let is_up = |s: &Seen| s.started && (plan.fault != Fault::Hang || s.view.is_some());
             self.wait("all members to start", START_TAKES_MAX, |seen| {
-                seen.values().all(|s| s.started) || seen.values().any(|s| s.ended)
+                seen.values().all(is_up) || seen.values().any(|s| s.ended)
             })?;
             let failed = self.members.iter().find(|m| self.seen[&m.name].ended);
             let Some(failed) = failed else { break };
@@ -236,6 +239,10 @@ impl Cluster {
         let mut text = String::new();
         for (name, seen) in &self.seen {
             match &seen.view {
+                _ if seen.ended => {
+                    let words = self.member(name).map(Member::last_words).unwrap_or_default();
+                    text.push_str(&format!("; {name} has ended ({words})"));
+                }
                 Some(view) => text.push_str(&format!(
                     "; {name} has view {} of {}",
                     view.number,
