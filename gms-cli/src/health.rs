@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use gms_api::{AnswerKind, History, MemberStatus, Quorum, RoleState, Roles, Seeds, State, View, Warning};
+use gms_api::{
+    AnswerKind, CRONTAB_PREFIX, History, MemberStatus, Quorum, RoleState, Roles, Seeds, State, View, Warning,
+};
 use gms_core::roles::label;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -60,7 +62,7 @@ pub(crate) struct Health {
     pub(crate) notes: Vec<Problem>,
     pub(crate) cluster: String,
     pub(crate) view: u64,
-    /// How many jobs are in each state. A group of shards counts once.
+    /// How many jobs are in each state. A group of shards counts once, and the role of a crontab is no job.
     pub(crate) jobs: BTreeMap<String, usize>,
     /// Where the cluster keeps its schedules.
     pub(crate) schedules: Option<String>,
@@ -111,7 +113,7 @@ impl Health {
             jobs: tally(
                 groups::fold(&roles.roles)
                     .iter()
-                    .filter(|it| it.worst.lock != Some(true))
+                    .filter(|it| it.worst.lock != Some(true) && !it.worst.role.starts_with(CRONTAB_PREFIX))
                     .map(|it| it.worst.condition()),
             ),
             schedules: view.schedules.clone(),

@@ -158,6 +158,12 @@ fn old_members_show_jobs_without_an_owner() {
 }
 
 #[test]
+fn the_role_of_a_crontab_is_no_job() {
+    let roles = json!([{ "role": "backup", "state": "owned" }, { "role": "crontab:jobs", "state": "owned" }]);
+    assert_eq!(with_roles(view("member"), seeds(), roles).jobs.values().sum::<usize>(), 1);
+}
+
+#[test]
 fn nobody_is_told_to_start_a_seed_that_runs() {
     let (_, problems) = judged(&view("isolated"), &seeds(), &json!({}));
     assert!(

@@ -157,7 +157,7 @@ fn read_format(file: &Path) -> Option<u32> {
     match format {
         None => tracing::warn!(target: "gms::stored_seeds", "{file} is damaged: the member replaces it"),
         Some(newer) if newer > FORMAT => {
-            tracing::warn!(target: "gms::stored_seeds", "{file} says {newer}, and this release writes format {FORMAT}: the stored schedules don't count as intact");
+            tracing::warn!(target: "gms::stored_seeds", "{file} says {newer}, and this release writes format {FORMAT}: the stored schedules don't count as intact, so see gms status for a gap");
         }
         Some(_) => {}
     }
