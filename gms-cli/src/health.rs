@@ -147,7 +147,7 @@ fn standing(view: &View, problems: &mut Vec<Problem>) -> bool {
         ),
         State::Joining => problem(
             format!("{me} is in no cluster yet: it waits for a majority of the seeds."),
-            "gms seeds shows what each seed answers",
+            "gms seeds shows what each seed answers, and this member's log what else keeps it out",
         ),
         State::Excluded => problem(
             format!(

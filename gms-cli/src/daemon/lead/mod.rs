@@ -55,7 +55,7 @@ mod watches;
 use std::io;
 use std::sync::{Arc, mpsc};
 
-use gms_core::Gms;
+use gms_core::{Gms, RoleError};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
@@ -84,14 +84,17 @@ pub(crate) struct Lead {
 }
 
 impl Lead {
-    /// Makes the member a candidate for the role.
+    /// Makes the member a candidate for the role. Returns `None` if the member has stopped already.
     ///
     /// # Errors
     ///
     /// The role's name is none, or no thread can start.
-    pub(crate) fn start(gms: &Gms, job: Job) -> Result<Self, Failure> {
-        let role = gms.role_with(job.role.clone(), job.role_options());
-        let role = role.map_err(|error| Failure::usage(error.to_string()))?;
+    pub(crate) fn start(gms: &Gms, job: Job) -> Result<Option<Self>, Failure> {
+        let role = match gms.role_with(job.role.clone(), job.role_options()) {
+            // A cluster can refuse a member that soon. Its reason must decide the exit code.
+            Err(RoleError::Stopped) => return Ok(None),
+            role => role.map_err(|error| Failure::usage(error.to_string()))?,
+        };
         job.condition.report_to(role.reporter());
         tree::adopt_orphans();
         let checker = Checker::start(&job).map_err(no_thread)?;
@@ -109,7 +112,7 @@ impl Lead {
             }
             code
         });
-        Ok(Self { caller, task: Some(task.map_err(no_thread)?), code: None })
+        Ok(Some(Self { caller, task: Some(task.map_err(no_thread)?), code: None }))
     }
 
     /// Ends the program, and waits until it has ended. Returns its exit code if the member is to end with it.
@@ -145,4 +148,21 @@ fn on_own_thread<T: Send + 'static>(
     // The thread comes first: dropping a runtime here, inside another one, would panic.
     let _ = hand_over.send(Builder::new_current_thread().enable_all().build()?);
     Ok(result)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_member_that_stopped_early_is_no_mistake_of_the_user() {
+        let transport = gms_udp::UdpTransport::bind("127.0.0.1:0").await.unwrap();
+        let (gms, _events) = Gms::builder("test").start(transport).await.unwrap();
+        gms.abort();
+        gms.stopped().await;
+        let job = Job::new("job", &["true".into()], Duration::ZERO, Arc::default()).unwrap();
+        assert!(Lead::start(&gms, job).unwrap().is_none());
+    }
 }

@@ -215,7 +215,8 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     }
     service::keep_awake(gms.clone());
     let job = job.map(|job| job.holding(sockets));
-    let lead = job.map(|job| Lead::start(&gms, job)).transpose()?.map(|lead| Arc::new(Mutex::new(lead)));
+    let lead = job.map(|job| Lead::start(&gms, job)).transpose()?.flatten();
+    let lead = lead.map(|lead| Arc::new(Mutex::new(lead)));
     let ended = follow(&gms, events, pump, &mut signals, lead.as_ref()).await;
     drop(socket_file);
     // Joining a thread blocks; nothing else runs here any more.
