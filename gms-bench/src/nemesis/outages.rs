@@ -133,6 +133,11 @@ impl Outages {
             // A cluster refuses a member with another timeout, until that is started without one.
             self.wait(4.0)?;
             self.site.set_timing([None; 3]);
+            // Two seeds that insist on different timeouts found no cluster, so none refuses either.
+            if let Some(place) = round.insists_in_vain() {
+                self.site.kill(place);
+                self.site.boot(place);
+            }
         }
         // The limit counts from when the processes are started.
         self.wait(0.0)

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use rustix::process::Signal;
 use tempfile::NamedTempFile;
 
-use super::HOSTS;
+use super::{HOSTS, wall_clock};
 use crate::failure::Failure;
 use crate::job::{Cluster, Process, name};
 use crate::transport::Carrier;
@@ -57,7 +57,11 @@ impl Secrets {
     fn generate(&self, cluster: &Cluster, generation: usize) -> Result<(), Failure> {
         let dir = format!("secrets/{generation}");
         std::fs::create_dir_all(cluster.folder.path().join(&dir)).map_err(failed)?;
-        let gms = |words: &[&str]| cluster.gms(0, words).map(drop);
+        // A host whose clock is hours behind would refuse to start with certificates that are new.
+        let yesterday = wall_clock::shifted_by(-86_400.0).join("' '");
+        let gms = |words: &[&str]| {
+            cluster.run(0, &format!("env '{yesterday}' ./{} {}", crate::GMS, words.join(" "))).map(drop)
+        };
         match self.transport {
             Carrier::Udp => gms(&["keygen", "--out", &format!("{dir}/gms.key")]),
             Carrier::Quic | Carrier::QuicTcp => {

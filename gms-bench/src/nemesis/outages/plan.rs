@@ -54,6 +54,13 @@ pub(super) struct Round {
 }
 
 impl Round {
+    /// One of the two hosts that come back, if they have different timeouts.
+    pub(super) fn insists_in_vain(&self) -> Option<usize> {
+        let down = self.stays_down?;
+        let [one, other] = [1, 2].map(|step| (down + step) % 3);
+        (self.timing[one]? != self.timing[other]?).then_some(one)
+    }
+
     /// The names of its faults, for the report.
     pub(super) fn kinds(&self) -> Vec<String> {
         let outage = match &self.outage {
