@@ -111,6 +111,8 @@ impl Memo {
     /// Takes it that a cluster has gone on without writing here.
     #[cfg(feature = "runtime")]
     pub(crate) fn distrust(&mut self) {
+        // That cluster may have had older members, which must be let in again.
+        self.wire = WireVersion::COMMON;
         self.schedules.iter_mut().for_each(|schedules| {
             (schedules.seeds, schedules.is_durable) = (Some(SeedsTag::default()), false)
         });

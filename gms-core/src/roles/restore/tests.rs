@@ -90,6 +90,15 @@ fn a_majority_goes_on_from_the_newest_vote() {
 }
 
 #[test]
+#[cfg(feature = "runtime")]
+fn a_memo_from_before_a_downgrade_locks_no_older_member_out() {
+    let mut stored = memo(&running(true), 0, None).for_disk();
+    assert!(heir(&[(0, stored.clone())]).facts.view.wire_floor() > crate::wire::WireVersion::COMMON);
+    stored.distrust();
+    assert_eq!(heir(&[(0, stored)]).facts.view.wire_floor(), crate::wire::WireVersion::COMMON);
+}
+
+#[test]
 fn the_largest_token_takes_no_run_back() {
     let (mut ahead, mut further) = (running(false), running(false));
     further.install(start(&further, 20));
