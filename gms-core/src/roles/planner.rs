@@ -69,7 +69,7 @@ impl Planner {
         Self { retries: (count, millis(first_delay)), ..self }
     }
 
-    /// Counts a slot as missed instead of starting it later than this.
+    /// Counts a slot as missed instead of starting it later than this. No further attempt starts later either.
     #[must_use]
     pub fn start_within(self, time: Duration) -> Self {
         Self { start_within_ms: millis(time), ..self }
@@ -176,13 +176,13 @@ impl Planner {
     //= docs/protocol.md#sc-4
     fn plan(&self, now_ms: u64, slot_after: impl Fn(u64) -> Option<u64>) -> Option<Action> {
         let progress = &self.progress;
+        let is_late = |slot_ms| progress.has_orders && now_ms.saturating_sub(slot_ms) > self.start_within_ms;
         // After a change of the schedule, the last run is older than its beginning.
         let next_ms = slot_after(progress.through_ms().max(progress.from_ms));
         if let Some(first) = next_ms.filter(|slot| *slot <= now_ms && progress.paused_ms.is_none()) {
             let (slot_ms, missed) = newest_due(first, now_ms, &slot_after);
             let next_ms = slot_after(slot_ms);
-            let is_late = progress.has_orders && now_ms.saturating_sub(slot_ms) > self.start_within_ms;
-            return Some(if is_late {
+            return Some(if is_late(slot_ms) {
                 Action::Skip { slot_ms, missed, next_ms }
             } else {
                 Action::Start { slot_ms, missed, next_ms }
@@ -195,6 +195,7 @@ impl Planner {
             {
                 Some(Action::End(Outcome::Interrupted))
             }
+            Some(run) if !run.is_manual && is_late(run.slot_ms) => Some(Action::End(Outcome::Interrupted)),
             Some(Run { slot_ms, missed, .. }) => Some(Action::Start { slot_ms, missed, next_ms }),
             None => match self.manual_slot().filter(|slot| *slot <= now_ms) {
                 Some(slot_ms) => Some(Action::Manual { slot_ms }),

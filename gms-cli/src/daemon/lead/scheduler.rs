@@ -1,5 +1,6 @@
 //! Runs the program at its scheduled times. The core's [`Planner`] decides what may start.
 
+use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
@@ -36,6 +37,19 @@ struct Shift<'a> {
     next: Next,
     /// Whether a run was cut short, and needs another turn.
     is_over: bool,
+}
+
+impl Shift<'_> {
+    /// A run may take days, and the notices of earlier ones must not wait for its end.
+    async fn keep_notifying(&mut self, job: &Job) -> Infallible {
+        while let Some(notice) = self.planner.notice() {
+            self.notices.advance(job, self.turn, Some(notice.into()));
+            if let Ok(Some(number)) = timeout(SLEEP_MAX, self.notices.ended(&job.role)).await {
+                self.planner.noticed(number);
+            }
+        }
+        std::future::pending().await
+    }
 }
 
 impl<'a> Scheduler<'a> {
@@ -124,7 +138,11 @@ impl<'a> Scheduler<'a> {
     /// Makes the attempt, and tells the cluster how it ended, even if the turn has ended too.
     async fn attempt(&self, run: Run, shift: &mut Shift<'_>, standby: &mut Standby) -> io::Result<()> {
         let (job, turn) = (self.job, shift.turn);
-        let Attempt { end, code, ran } = attempt::make(job, run, turn, standby).await?;
+        let Attempt { end, code, ran } = tokio::select! {
+            biased;
+            attempt = attempt::make(job, run, turn, standby) => attempt?,
+            never = shift.keep_notifying(job) => match never {},
+        };
         let (outcome, entry) = match end {
             End::Finished(outcome) => (Some(outcome), shift.planner.finish(outcome)),
             End::Stopped => (None, shift.planner.stop()),

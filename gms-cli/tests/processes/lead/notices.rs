@@ -55,6 +55,16 @@ fn a_notice_outlasts_its_sender() {
 }
 
 #[test]
+fn a_notice_is_tried_again_during_the_next_run() {
+    let host = Host::start();
+    let program = "test -e failed && sleep 0.5 && touch hangs && exec sleep 1000; touch failed; exit 3";
+    let _job = host.spawn(&format!(
+        "gms lead x --at $GMS_AT --schedule '@every 1s' --on-failure 'test -e hangs && {NOTE}' -- sh -c '{program}'"
+    ));
+    host.wait_for("notices", "x 1 exited 3\n");
+}
+
+#[test]
 fn a_late_time_is_reported_as_missed() {
     both_ways(|host, lead| {
         let flags = format!("{} --start-within 1s --on-failure '{NOTE}' {PROGRAM}", once_soon());

@@ -195,3 +195,13 @@ fn a_lower_wire_version_ends_pauses_and_retries() {
     ));
     assert_eq!(ran(&mut planner, &mut lowered(progress), 30, Outcome::Exited(0)), (30, 1));
 }
+
+#[test]
+fn no_further_attempt_starts_later_than_the_first_may() {
+    let mut open = fresh();
+    assert_eq!(agreed(&mut Planner::new(Token(1), 3), &mut open, 20), run(20, 1, 1, 0));
+    let next_owner = || Planner::new(Token(2), 3).start_within(Duration::from_millis(5));
+    assert_eq!(agreed(&mut next_owner(), &mut open.clone(), 25), run(20, 2, 2, 0));
+    assert_eq!(agreed(&mut next_owner(), &mut open, 26), Step::Wait(Some(30)));
+    assert_eq!(open.notices[0], Some(Notice::new(1, 20, 1, Outcome::Interrupted, 1)));
+}
