@@ -85,6 +85,7 @@ impl Crontab {
             zone: format.zone.clone(),
             variables: Arc::default(),
             comment: None,
+            dropped: None,
             found: Self::default(),
         };
         for (line, text) in (1..).zip(text.lines()) {
@@ -114,6 +115,8 @@ struct Reader<'a> {
     variables: Arc<BTreeMap<String, String>>,
     /// The options for the next job.
     comment: Option<Comment>,
+    /// The line of options that went with a job that is switched off, until an empty line or another job.
+    dropped: Option<usize>,
     found: Crontab,
 }
 
@@ -121,6 +124,7 @@ impl Reader<'_> {
     fn read(&mut self, line: usize, text: &str) -> Result<(), String> {
         if text.trim().is_empty() {
             self.expect_no_comment();
+            self.dropped = None;
             return Ok(());
         }
         if let Some(text) = text.strip_prefix('#') {
@@ -143,7 +147,7 @@ impl Reader<'_> {
             return self.comment.get_or_insert_with(|| Comment::new(line, &self.format.options)).add(options);
         }
         // The options of a job that is switched off must not pass to the next one.
-        self.comment.take_if(|_| times::begins(text));
+        self.dropped = self.comment.take_if(|_| times::begins(text)).map(|it| it.line).or(self.dropped);
         Ok(())
     }
 
@@ -178,6 +182,13 @@ impl Reader<'_> {
     }
 
     fn read_job(&mut self, line: usize, text: &str) -> Result<(), String> {
+        if let Some(options) = self.dropped.take().filter(|_| self.comment.is_none()) {
+            let doubt = format!(
+                "the options in line {options} belong to the job that is commented out, not to this one: \
+                 move them directly above this line, or put an empty line between"
+            );
+            self.found.doubts.push(Remark::new(line, &doubt));
+        }
         let comment = self.comment.take().unwrap_or_else(|| Comment::new(line, &self.format.options));
         // With this sign, cronie keeps a job out of the system's log.
         let (when, rest) = times::split(text.strip_prefix('-').unwrap_or(text))?;
@@ -217,7 +228,7 @@ impl Reader<'_> {
     fn finish(mut self) -> Crontab {
         self.expect_no_comment();
         let mut found = self.found;
-        found.mistakes.extend(names::complete(&mut found.entries));
+        found.mistakes.extend(names::complete(&mut found.entries, &mut found.doubts));
         found.mistakes.sort_by_key(|mistake| mistake.line);
         // One variable may cause the same doubt about every job.
         found.doubts.dedup_by(|one, other| one.text == other.text);

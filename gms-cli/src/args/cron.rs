@@ -16,10 +16,10 @@ use crate::schedule;
 const CRON_EXAMPLES: &str = "\
 Examples:
   See the name and the next times of each job:
-    gms cron --check /etc/gms/crontab
+    gms cron --check crontab
 
   Run this on three hosts. Each line of the file runs on one of them:
-    gms cron /etc/gms/crontab --at unix:/run/gms/gms.sock
+    gms cron crontab --at unix:/run/gms/gms.sock
 
   Or without a `gms run` beside it:
     gms cron crontab --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
@@ -28,7 +28,8 @@ A comment above a line gives the job its name and options:
     # gms: name=backup run-timeout=2h retries=2
     0 3 * * * /usr/local/bin/backup
 
-gms reads the file again when it changes, and at SIGHUP.";
+gms reads the file again when it changes, and at SIGHUP. The package's
+/etc/gms/crontab names a user in each line, so it needs --system.";
 
 /// Arguments of `gms cron`.
 #[derive(Args, Clone, Debug)]

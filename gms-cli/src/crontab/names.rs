@@ -16,7 +16,7 @@ const STARTERS: &str = "sh bash dash env exec nice ionice nohup timeout time flo
 const STEM_BYTES_MAX: usize = 32;
 
 /// Names the entries that no comment has named. Returns the names that two entries have.
-pub(super) fn complete(entries: &mut [Entry]) -> Vec<Remark> {
+pub(super) fn complete(entries: &mut [Entry], doubts: &mut Vec<Remark>) -> Vec<Remark> {
     let mut unnamed: Vec<_> = entries.iter_mut().filter(|entry| !entry.is_named).collect();
     // The same command may have several lines. Their order in the file must not count.
     unnamed.sort_by_cached_key(|entry| (entry.schedule.text(), entry.variables.clone()));
@@ -25,6 +25,11 @@ pub(super) fn complete(entries: &mut [Entry]) -> Vec<Remark> {
         let whole = [entry.user.as_deref().unwrap_or(""), &entry.command, &entry.input].join("\n");
         let name = format!("{}-{:06x}", stem(&entry.command), key_hash(whole) >> 8);
         let count = *counts.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1);
+        if count == 2 {
+            let doubt = "another unnamed line has this command, so an edit can swap their results and pauses: \
+                         name each with # gms: name=NAME";
+            doubts.push(Remark::new(entry.line, doubt));
+        }
         entry.name = if count == 1 { name } else { format!("{name}-{count}") };
     }
     let mut lines = BTreeMap::new();

@@ -168,3 +168,17 @@ fn what_cron_reads_in_a_surprising_way_gets_a_warning() {
     }
     assert_eq!(read("TZ=UTC\nMAILTO=$USER@a\n*/60 */24 * * * mail \"it's\" a%b", false).doubts, []);
 }
+
+#[test]
+fn a_job_that_may_have_lost_its_name_is_doubted() {
+    let doubted = |text| read(text, false).doubts.iter().map(|doubt| doubt.line).collect::<Vec<_>>();
+    assert_eq!(doubted("# gms: name=a\n#0 3 * * * old\n0 3 * * * new\n@daily other"), [3]);
+    assert_eq!(doubted("@daily x\n@hourly x").len(), 1);
+    for text in [
+        "# gms: name=a\n#0 3 * * * old\n\n0 3 * * * new",
+        "# gms: name=a\n#0 3 * * * old\n# gms: name=b\n0 3 * * * new",
+        "@daily x\n# gms: name=a\n@hourly x",
+    ] {
+        assert!(doubted(text).is_empty(), "{text}");
+    }
+}

@@ -76,7 +76,12 @@ pub(super) fn load(args: &CronArgs) -> Result<Loaded, Refusal> {
     mistakes.sort_by_key(|mistake| mistake.line);
     let sentence = |remark: &Remark| format!("{name}, line {}: {}", remark.line, remark.text);
     let Some(first) = mistakes.first() else {
-        return Ok(Loaded { tasks, version, warnings: doubts.iter().map(sentence).collect() });
+        let mut warnings: Vec<_> = doubts.iter().map(sentence).collect();
+        // A draft or a pipe may be checked, so this is no mistake here.
+        let is_checked_file = args.check && args.file.is_file();
+        let distrust = is_checked_file.then(|| open_trusted(args).err()).flatten();
+        warnings.extend(distrust.map(|why| format!("without --check, {name} is refused: {why}")));
+        return Ok(Loaded { tasks, version, warnings });
     };
     let mut sentences: Vec<_> = mistakes.iter().take(MISTAKES_SHOWN).map(sentence).collect();
     sentences.extend(

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::load::{Loaded, Refusal, load};
 use crate::args::CronArgs;
-use crate::daemon::lead::{Roster, no_thread};
+use crate::daemon::lead::{Roster, Task, no_thread};
 use crate::exit::Failure;
 
 /// A change counts once two looks agree, so that a file which is being written is not taken for a shorter one.
@@ -74,7 +74,10 @@ fn next_roster(args: &CronArgs, old: &Roster) -> Roster {
             .collect()
     };
     let (gone, added) = (only_in(old, &new), only_in(&new, old));
-    if let Some((gone, added)) = gone.iter().find(|task| !task.entry.is_named).zip(added.first()) {
+    let unnamed = |tasks: &[Arc<Task>]| tasks.iter().find(|task| !task.entry.is_named).cloned();
+    let renamed =
+        unnamed(&gone).zip(added.first().cloned()).or_else(|| gone.first().cloned().zip(unnamed(&added)));
+    if let Some((gone, added)) = renamed {
         new.warnings.push(format!(
             "{} is gone and {} is new. If they are one job, both can run at once until every host has this file \
              and the old run has ended: to prevent that, keep the name with \"# gms: name={0}\" above the line",
