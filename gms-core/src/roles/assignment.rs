@@ -330,7 +330,7 @@ impl<'a> Next<'a> {
 
     fn suits(&self, member: &Member, role: &str) -> bool {
         //= docs/protocol.md#sc-8
-        let awaits_memos = self.tracker.restorer.is_restoring()
+        let awaits_memos = self.tracker.restorer.awaits_memos(self.facts)
             && member.job_place(role).is_some_and(|place| member.is_scheduled_at(place));
         !awaits_memos
             && self.would_take(member, role)

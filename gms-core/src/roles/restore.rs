@@ -15,6 +15,7 @@ use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::View;
 use crate::view::decoded::{JobChange, SCHEDULES_MAX};
+use crate::wire::Feature;
 
 /// Member timeouts for which schedules wait for a seed whose memo would make a majority.
 const WAIT: u32 = 12;
@@ -38,6 +39,13 @@ impl Restorer {
 
     pub(crate) const fn is_restoring(&self) -> bool {
         self.since.is_some()
+    }
+
+    /// Whether no schedule may get an owner yet. The first one would outdate the memo of a seed that is still to come.
+    pub(super) fn awaits_memos(&self, facts: &Facts) -> bool {
+        let view = &facts.view;
+        let is_new = facts.now < facts.rest_ends && view.has(Feature::Memos) && !view.has_own_schedules();
+        self.is_restoring() || is_new && view.holders().any(|holder| holder.is_none())
     }
 
     /// Asks for the memos that are missing. `own` is this member's.

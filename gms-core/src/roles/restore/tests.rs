@@ -99,6 +99,18 @@ fn a_memo_from_before_a_downgrade_locks_no_older_member_out() {
 }
 
 #[test]
+//= docs/protocol.md#sc-8
+fn founders_without_a_memo_wait_for_a_missing_seed_while_they_rest() {
+    let mut new = cluster();
+    new.facts.rest_ends = new.facts.now + new.facts.timing().removal_silence();
+    assert!(!new.tracker.restorer.awaits_memos(&new.facts), "all seeds are there");
+    new.install(Change { left: vec![id(2)], ..new.empty() });
+    assert!(new.tracker.restorer.awaits_memos(&new.facts));
+    new.facts.now = new.facts.rest_ends;
+    assert!(!new.tracker.restorer.awaits_memos(&new.facts));
+}
+
+#[test]
 fn the_largest_token_takes_no_run_back() {
     let (mut ahead, mut further) = (running(false), running(false));
     further.install(start(&further, 20));
