@@ -66,6 +66,21 @@ step 40m "packages" cargo package --workspace --exclude gms-bench --exclude gms-
 step 70m "simulations" env GMS_SWEEP=full CARGO_TARGET_DIR="$target/sweeps" \
     cargo test -p gms-sim --test sim --profile sweeps --locked
 
+# Fuzzing: a few seconds of each target. The corpora were replayed with the tests above.
+# Its build often keeps only one core busy, and so does the check of the API.
+(
+    log=$log.fuzz
+    if command -v c++ >/dev/null; then
+        step 40m "fuzz: fetch dependencies" cargo fetch --locked --manifest-path fuzz/Cargo.toml
+        step 40m "fuzz: format" cargo fmt --manifest-path fuzz/Cargo.toml --check
+        step 40m "fuzz: 8 s each of five targets" env CARGO_PROFILE_RELEASE_OPT_LEVEL=1 scripts/fuzz.sh 8
+    else
+        not_here "fuzz" "needs a C++ compiler"
+    fi
+    exit 0
+) &
+fuzzing=$!
+
 if [ "${GMS_HISTORY:-}" != skip ]; then
     wanted "releases: Rust API" && need semver-checks 0.51.0
     step 40m "releases: Rust API" scripts/released.sh api
@@ -77,13 +92,4 @@ if [ "${GMS_HISTORY:-}" != skip ]; then
     fi
 fi
 
-# Fuzzing: a few seconds of each target. The corpora were replayed with the tests above.
-if command -v c++ >/dev/null; then
-    step 40m "fuzz: fetch dependencies" cargo fetch --locked --manifest-path fuzz/Cargo.toml
-    step 40m "fuzz: format" cargo fmt --manifest-path fuzz/Cargo.toml --check
-    step 40m "fuzz: 8 s each of five targets" env CARGO_PROFILE_RELEASE_OPT_LEVEL=1 scripts/fuzz.sh 8
-else
-    not_here "fuzz" "needs a C++ compiler"
-fi
-
-exit 0
+wait "$fuzzing"
