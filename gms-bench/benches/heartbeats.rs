@@ -5,23 +5,13 @@
 
 #![allow(missing_docs, reason = "criterion's macros make public functions")]
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use gms_bench::limits::{Rate, Receiver, Sender};
 use gms_bench::stage::{FIRST_NUMBER, Stage};
-use gms_core::Timestamp;
 
 const SIZES: [usize; 3] = [10, 100, 1_000];
-
-fn stage(members: usize) -> Stage {
-    let address = |n: usize| {
-        let [.., high, low] = n.to_be_bytes();
-        SocketAddr::from(([10, 0, high, low], 7790))
-    };
-    Stage::new((0..members).map(address).collect(), Timestamp::from_millis(1000))
-}
 
 /// One round: the node sends to all, and hears all.
 fn round(stage: &mut Stage, others: &[usize], number: u64) -> usize {
@@ -39,7 +29,7 @@ fn core(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("core");
     for members in SIZES {
         group.throughput(Throughput::Elements(members as u64));
-        let mut stage = stage(members);
+        let mut stage = Stage::of(members);
         let others: Vec<usize> = stage.others().collect();
         let mut number = FIRST_NUMBER;
         let mut next = move || {

@@ -6,18 +6,13 @@ use std::hint::black_box;
 use std::net::SocketAddr;
 
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
-use gms_bench::stage::{member, view_of};
+use gms_bench::stage::{address, member, view_of};
 use gms_core::View;
 use gms_core::config::Timing;
 use gms_core::protocol::{reach, ring};
 use gms_core::view::Change;
 
 const SIZES: [usize; 4] = [10, 100, 1_000, 10_000];
-
-fn address(n: usize) -> SocketAddr {
-    let [.., high, low] = n.to_be_bytes();
-    SocketAddr::from(([10, 0, high, low], 7790))
-}
 
 fn view(members: usize) -> View {
     let addresses: Vec<SocketAddr> = (0..members).map(address).collect();

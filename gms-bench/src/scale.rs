@@ -1,6 +1,7 @@
 //! `gms-bench scale`: how clusters of up to a thousand processes form, idle and notice deaths.
 
 mod crowd;
+mod events;
 pub(crate) mod member;
 mod report;
 mod run;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use gms_lab::Lab;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::args::{check_timeout, duration};
+use crate::args::{check_timeout, duration, program};
 use crate::compare::machine::Machine;
 use crate::compare::{self, drivers};
 use crate::failure::Failure;
@@ -41,6 +42,9 @@ pub(crate) struct ScaleArgs {
     /// What carries the messages of GMS; UDP uses a key, and QUIC certificates
     #[arg(long, value_enum, default_value = "udp")]
     transport: Carrier,
+    /// The build whose gms run is measured. Default: the one inside this program
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    gms: Option<PathBuf>,
     /// The other system to measure
     #[arg(long, default_value = "foca", value_parser = ["foca", "none"])]
     peers: String,
@@ -74,10 +78,19 @@ enum Contender {
     /// The limit: one process writes to all others, which sleep in `read`.
     #[strum(to_string = "bare fan-out")]
     Bare,
+    /// A small program that embeds the library.
     #[strum(to_string = "GMS")]
     Gms,
+    #[strum(to_string = "gms run")]
+    Program,
     #[strum(to_string = "foca")]
     Foca,
+}
+
+impl Contender {
+    const fn is_ours(self) -> bool {
+        matches!(self, Self::Gms | Self::Program)
+    }
 }
 
 /// What all runs share.
@@ -107,7 +120,10 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
         Setup { args: args.clone(), tools, in_lab: obstacle.is_none(), interrupt: Interrupt::on_signals()? };
     let (machine, mut runs) = (Machine::here(), Vec::new());
     for members in args.members.iter().copied().map(usize::from).collect::<BTreeSet<_>>() {
-        for system in [Contender::Bare, Contender::Gms].into_iter().chain(foca.map(|_| Contender::Foca)) {
+        for system in [Contender::Bare, Contender::Gms, Contender::Program]
+            .into_iter()
+            .chain(foca.map(|_| Contender::Foca))
+        {
             tell(&format!("{members} members: {system}"));
             runs.push(Run::measure(&setup, system, members)?);
             // After each run, so that an interruption loses only one.
@@ -115,8 +131,10 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
         }
     }
     print(&report::markdown(&runs, args.patience))?;
-    match runs.iter().find(|run| run.system == Contender::Gms && !run.is_sound()) {
-        Some(run) => Err(Failure::fault(format!("GMS failed with {} members: see the table", run.members))),
+    match runs.iter().find(|run| run.system.is_ours() && !run.is_sound()) {
+        Some(run) => {
+            Err(Failure::fault(format!("{} failed with {} members: see the table", run.system, run.members)))
+        }
         None => Ok(()),
     }
 }

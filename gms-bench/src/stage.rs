@@ -8,11 +8,11 @@ use gms_core::config::{Config, HeartbeatRecipients, TimingOverrides};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
 use gms_core::protocol::input::{Input, ReplyHandle};
 use gms_core::protocol::message::{
-    Answers, Datagram, DatagramBody, Echo, Frame, FrameBody, Head, Installation,
+    Answers, Datagram, DatagramBody, Decided, Echo, Frame, FrameBody, Head, Installation,
 };
 use gms_core::protocol::{Node, Output, Past};
 use gms_core::seeds::{SeedList, SeedName};
-use gms_core::view::{Founding, View};
+use gms_core::view::{Change, Founding, View};
 
 /// The place of the node in its view; the first is the coordinator, and played.
 pub const ME: usize = 1;
@@ -82,6 +82,24 @@ impl Stage {
         stage
     }
 
+    /// The same among so many members whose addresses lead nowhere.
+    pub fn of(members: usize) -> Self {
+        Self::new((0..members).map(address).collect(), Timestamp::from_millis(1000))
+    }
+
+    /// Has the played members decide a change. Returns the coordinator's message `number`, which tells the node.
+    ///
+    /// # Panics
+    ///
+    /// If the change does not fit the view.
+    pub fn decide(&mut self, change: Change, number: u64) -> Input {
+        self.view = self.view.apply(&change).expect("the change fits");
+        let body =
+            FrameBody::Install(Installation::Changes(vec![Decided { change, digest: self.view.digest() }]));
+        let frame = Frame { head: self.heartbeat(0, number).head, body };
+        Input::Frame { from: self.addresses[0], reply: ReplyHandle(number), received_at: self.now, frame }
+    }
+
     /// Where members are.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
@@ -145,6 +163,12 @@ impl Stage {
     pub fn is_connected(&self) -> bool {
         self.node.lease().is_some()
     }
+}
+
+/// An address for the member at this place, to which nothing is sent.
+pub fn address(place: usize) -> SocketAddr {
+    let [.., high, low] = place.to_be_bytes();
+    SocketAddr::from(([10, 0, high, low], 7790))
 }
 
 /// A member that is told from others by its place.

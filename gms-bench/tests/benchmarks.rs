@@ -92,10 +92,12 @@ fn a_crowd_is_measured_beside_a_fan_out() {
     assert!(run.status.success() && said.contains("times the bare fan-out"), "{said}\n{complained}");
     let report: Value =
         serde_json::from_slice(&std::fs::read(dir.path().join("scale.json")).unwrap()).unwrap();
-    let gms = &report["runs"][1];
-    let faults: Vec<&Value> = gms["noticed_s"].as_array().unwrap().iter().map(|pair| &pair[0]).collect();
-    assert_eq!(faults, ["kill", "kill_coordinator", "kill_tenth"]);
-    assert!(gms["member"]["private_mib"].as_f64().unwrap() > 0.0, "{gms}");
+    for (gms, system) in [(&report["runs"][1], "gms"), (&report["runs"][2], "program")] {
+        let faults: Vec<&Value> = gms["noticed_s"].as_array().unwrap().iter().map(|pair| &pair[0]).collect();
+        assert_eq!(gms["system"], system);
+        assert_eq!(faults, ["kill", "kill_coordinator", "kill_tenth"]);
+        assert!(gms["member"]["private_mib"].as_f64().unwrap() > 0.0, "{gms}");
+    }
 }
 
 #[test]

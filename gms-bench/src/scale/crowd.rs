@@ -1,6 +1,6 @@
 //! A large cluster of processes on a few hosts.
 //!
-//! Unlike a [`Cluster`](crate::cluster::Cluster), it has no reader thread for each member. Members append to one file,
+//! Unlike a [`Cluster`](crate::cluster::Cluster), it has no reader thread for each member. Members append to files,
 //! so reporting a death wakes nobody.
 
 use std::collections::BTreeMap;
@@ -10,12 +10,14 @@ use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use tempfile::TempDir;
 
-use super::member::credentials;
+use super::events::Follower;
+use super::member::{credential_flags, credentials};
 use super::tally::{TALLIES, Tally};
 use super::{Contender, Setup};
 use crate::cluster::nanos;
@@ -25,6 +27,7 @@ use crate::line::now;
 use crate::net::Net;
 use crate::system::{Burden, Peer, System};
 use crate::tethered::Running;
+use crate::transport::CLUSTER;
 
 /// The first members are the seeds. Each has a host to itself, whose interface counts its traffic.
 pub(super) const SEEDS: usize = 3;
@@ -59,19 +62,54 @@ pub(super) struct Crowd<'a> {
     members: Vec<Running>,
     net: Net,
     dir: TempDir,
-    tallies: BufReader<File>,
-    /// The start of a line that is still being written.
-    partial: String,
+    outputs: Vec<Output>,
+    /// The wall clock when the boot clock was 0.
+    booted: u64,
     pub(super) seen: Vec<Seen>,
     /// When each victim was killed or cut off, by place.
     pub(super) lost_at: BTreeMap<usize, u64>,
+}
+
+/// The file that all members print their tallies to, or the events of one `gms run`.
+#[derive(Debug)]
+struct Output {
+    lines: BufReader<File>,
+    /// The start of a line that is still being written.
+    partial: String,
+    follower: Option<Follower>,
+}
+
+impl Output {
+    fn open(path: &Path, follower: Option<Follower>) -> Result<Self, Failure> {
+        Ok(Self {
+            lines: BufReader::new(File::open(path).map_err(failed)?),
+            partial: String::new(),
+            follower,
+        })
+    }
+
+    /// Adds the tallies that are new.
+    fn read(&mut self, booted: u64, tallies: &mut Vec<Tally>) -> Result<(), Box<dyn std::error::Error>> {
+        while self.lines.read_line(&mut self.partial)? > 0 && self.partial.ends_with('\n') {
+            match &mut self.follower {
+                Some(follower) => tallies.extend(follower.read(&self.partial, booted)?.cloned()),
+                None => tallies.push(serde_json::from_str(&self.partial)?),
+            }
+            self.partial.clear();
+        }
+        Ok(())
+    }
 }
 
 impl<'a> Crowd<'a> {
     /// Starts all members as fast as it can, and waits for none.
     pub(super) fn start(setup: &'a Setup, contender: Contender, size: usize) -> Result<Self, Failure> {
         let dir = tempfile::Builder::new().prefix("gms-bench-").tempdir().map_err(failed)?;
-        let create = |name| File::options().append(true).create(true).mode(0o600).open(dir.path().join(name));
+        let folder = dir.path().to_owned();
+        let create =
+            |name: &str| File::options().append(true).create(true).mode(0o600).open(folder.join(name));
+        let gms = setup.args.gms.as_ref().unwrap_or(&setup.tools.bench).canonicalize().map_err(failed)?;
+        std::os::unix::fs::symlink(gms, folder.join(crate::GMS)).map_err(failed)?;
         for (name, text) in credentials().map_err(|error| Failure::fault(error.to_string()))? {
             create(name).and_then(|mut file| file.write_all(text.as_bytes())).map_err(failed)?;
         }
@@ -80,21 +118,30 @@ impl<'a> Crowd<'a> {
             setup,
             members: Vec::new(),
             net: Net::new(LONER + 1 + usize::from(setup.args.hosts), setup.in_lab)?,
-            tallies: BufReader::new(File::open(dir.path().join("tallies")).map_err(failed)?),
+            outputs: vec![Output::open(&folder.join("tallies"), None)?],
             dir,
-            partial: String::new(),
+            booted: (gms_core::clock::unix_us() * 1000).saturating_sub(now()),
             seen: vec![Seen::default(); size],
             lost_at: BTreeMap::new(),
         };
         for place in 0..size {
             setup.interrupt.check()?;
+            let out = if contender == Contender::Program {
+                // Its lines are long, and it may write one in parts.
+                let name = format!("{place}.events");
+                let own = create(&name);
+                crowd.outputs.push(Output::open(&folder.join(name), Some(Follower::default()))?);
+                own
+            } else {
+                out.try_clone()
+            };
             let child = Command::new(&setup.tools.bench)
                 .arg("tethered")
                 .args(crowd.net.words_at(crowd.host(place), crowd.words(contender, place)?))
                 .env(TALLIES, "1")
                 .current_dir(crowd.dir.path())
                 .stdin(Stdio::null())
-                .stdout(out.try_clone().map_err(failed)?)
+                .stdout(out.map_err(failed)?)
                 .stderr(log.try_clone().map_err(failed)?)
                 .process_group(0)
                 .spawn();
@@ -110,8 +157,19 @@ impl<'a> Crowd<'a> {
         if contender == Contender::Foca {
             return tools.member(&System::Peer(Peer::Foca), Burden::default(), me, "", size, &seeds);
         }
-        let mut words = vec![tools.bench.clone().into(), "crowd-member".into(), me.to_string().into()];
-        words.extend(seeds.iter().map(|seed| seed.to_string().into()));
+        let seeds: Vec<String> = seeds.iter().map(ToString::to_string).collect();
+        let mut words: Vec<OsString> = Vec::new();
+        if contender == Contender::Program {
+            let (gms, name, join) = (crate::GMS, me.port(), seeds.join(","));
+            let line = format!(
+                "./{gms} run --json --log=error --http=127.0.0.1:0 --cluster={CLUSTER} --name={name} --bind={me} --join={join}"
+            );
+            words.extend(line.split(' ').map(Into::into));
+            words.extend(credential_flags(args.transport).into_iter().map(Into::into));
+        } else {
+            words.extend([tools.bench.clone().into(), "crowd-member".into(), me.to_string().into()]);
+            words.extend(seeds.into_iter().map(Into::into));
+        }
         words.push(format!("--transport={}", args.transport.name()).into());
         words.push(format!("--member-timeout={}ms", args.member_timeout.as_millis()).into());
         words.extend((contender == Contender::Bare).then(|| format!("--bare={size}").into()));
@@ -170,11 +228,12 @@ impl<'a> Crowd<'a> {
             self.setup.interrupt.check()?;
             std::thread::sleep(TICK.min(Duration::from_nanos(left)));
         }
-        while self.tallies.read_line(&mut self.partial).map_err(failed)? > 0 && self.partial.ends_with('\n') {
-            let tally = serde_json::from_str(&self.partial).map_err(|error| failed(error.into()))?;
-            self.partial.clear();
-            self.note(&tally);
+        let mut tallies = Vec::new();
+        for output in &mut self.outputs {
+            let read = output.read(self.booted, &mut tallies);
+            read.map_err(|error| Failure::fault(format!("what a member printed can't be read: {error}")))?;
         }
+        tallies.iter().for_each(|tally| self.note(tally));
         let log = std::fs::read_to_string(self.dir.path().join("log")).map_err(failed)?;
         let complaint: Vec<&str> = log.lines().take(3).collect();
         if complaint.is_empty() { Ok(()) } else { Err(Failure::fault(complaint.join("; "))) }

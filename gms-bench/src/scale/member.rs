@@ -31,6 +31,17 @@ pub(super) fn credentials() -> Result<Vec<(&'static str, String)>, Box<dyn Error
     Ok(TLS_FILES.into_iter().zip([member.cert, member.key, ca.cert]).chain([key]).collect())
 }
 
+/// The flags that give `gms run` those files.
+pub(super) fn credential_flags(transport: Carrier) -> Vec<String> {
+    let [cert, key, ca] = TLS_FILES;
+    match transport {
+        Carrier::Udp => vec![format!("--key={KEY_FILE}")],
+        Carrier::Quic | Carrier::QuicTcp => {
+            vec![format!("--tls-cert={cert}"), format!("--tls-key={key}"), format!("--tls-ca={ca}")]
+        }
+    }
+}
+
 /// What a process of a crowd is told.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct CrowdMemberArgs {

@@ -27,13 +27,13 @@ pub(super) fn markdown(runs: &[Run], patience: Duration) -> String {
     text.extend(runs.iter().map(times_row));
     text.push_str(COSTS_HEAD);
     for run in runs {
-        let seed = run.seed.filter(|_| run.system == Contender::Gms);
+        let seed = run.seed.filter(|_| run.system.is_ours());
         text.extend(run.member.map(|cost| cost_row(run.members, &format!("{} member", run.system), cost)));
-        text.extend(seed.map(|cost| cost_row(run.members, "GMS seed", cost)));
+        text.extend(seed.map(|cost| cost_row(run.members, &format!("{} seed", run.system), cost)));
     }
     text.extend(estimate(runs).map(|cost| cost_row(ESTIMATED, "GMS seed, **estimated**", cost)));
     text.push('\n');
-    text.extend(runs.iter().filter(|run| run.system == Contender::Gms).filter_map(|run| summary(run, runs)));
+    text.extend(runs.iter().filter(|run| run.system.is_ours()).filter_map(|run| summary(run, runs)));
     text.push_str(&format!("- \"Not in time\" means not within {}.\n", time(patience.as_secs_f64())));
     text
 }
@@ -69,8 +69,10 @@ fn summary(gms: &Run, runs: &[Run]) -> Option<String> {
         let all = seed * SEEDS as f64 + member * (gms.members - SEEDS) as f64;
         format!(" All heartbeats together are {all:.0} packets a second.")
     });
-    let (members, heartbeats) = (gms.members, heartbeats.unwrap_or_default());
-    Some(format!("- Among {members}, a kill takes {ratio:.1} times the bare fan-out.{heartbeats}\n"))
+    let (members, system, heartbeats) = (gms.members, gms.system, heartbeats.unwrap_or_default());
+    Some(format!(
+        "- Among {members} of {system}, a kill takes {ratio:.1} times the bare fan-out.{heartbeats}\n"
+    ))
 }
 
 /// Extends the line through the two largest clusters: a seed exchanges one heartbeat with each member.
@@ -93,7 +95,7 @@ fn estimate(runs: &[Run]) -> Option<Cost> {
 pub(super) fn chart(runs: &[Run]) -> String {
     let bar = |run: &Run| {
         let seconds = run.spread(Fault::Kill)?.median;
-        Some(Bar { name: run.system.to_string(), seconds, is_ours: run.system == Contender::Gms })
+        Some(Bar { name: run.system.to_string(), seconds, is_ours: run.system.is_ours() })
     };
     let panel = |runs: &[Run]| Panel {
         title: format!("{} members", runs[0].members),

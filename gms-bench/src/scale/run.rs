@@ -147,7 +147,7 @@ impl Run {
             })?;
             self.noticed_s.push((fault, last.map(|at| seconds(begun, at))));
         }
-        if self.system == Contender::Gms {
+        if self.system.is_ours() {
             // Long enough for a wrong removal to follow.
             crowd.watch(setup.args.member_timeout * 3 / 2)?;
         }
