@@ -80,6 +80,7 @@ step 70m "simulations" env GMS_SWEEP=full CARGO_TARGET_DIR="$target/sweeps" \
     exit 0
 ) &
 fuzzing=$!
+trap wait EXIT
 
 if [ "${GMS_HISTORY:-}" != skip ]; then
     wanted "releases: Rust API" && need semver-checks 0.51.0
