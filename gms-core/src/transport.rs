@@ -223,6 +223,15 @@ pub trait Transport: Send + Sync + 'static {
         false
     }
 
+    /// Gives up the transport's own thread, and returns the work that it did.
+    ///
+    /// The member's thread calls this once, and runs the future beside the protocol, on a Tokio
+    /// runtime with I/O and timers. A packet then wakes one thread instead of two. The future must
+    /// never block, and dropping it closes the transport. The default keeps the thread.
+    fn hand_over_io(&self) -> Option<Pin<Box<dyn Future<Output = ()> + Send>>> {
+        None
+    }
+
     /// Counters.
     fn stats(&self) -> TransportStats;
 

@@ -1,4 +1,5 @@
-//! The loop: one thread that owns the listener and all connections and reads all that arrives.
+//! The loop: it owns the listener and all connections and reads all that arrives. It begins on a thread of its own, and
+//! moves to that of a member.
 //!
 //! Each turn waits for events, a command or a deadline, does a bounded amount of each kind of work, and hands what
 //! arrived to the reader in one go. It never waits for a peer, a caller or the reader.
@@ -23,16 +24,20 @@ use crate::socket::Sockets;
 use crate::streams::Streams;
 use crate::turn::Turn;
 
+#[cfg(unix)]
+mod task;
+
 const WAKER: Token = Token(0);
 const UDP: Token = Token(1);
 const LISTENER: Token = Token(2);
 /// Connections have the tokens from here on.
 const FIRST_CONNECTION: usize = 3;
 
-/// The state of the loop's thread.
+/// The state of the loop. Dropping it closes the transport.
 #[derive(Debug)]
 pub(crate) struct EventLoop {
     poll: Poll,
+    events: Events,
     listener: TcpListener,
     shared: Arc<Shared>,
     datagrams: DatagramReader,
@@ -45,6 +50,10 @@ pub(crate) struct EventLoop {
     accepts_left: bool,
     /// Accepting rests until then.
     accept_again_at: Option<Timestamp>,
+    /// Connections that were held back can go on.
+    resumes: bool,
+    /// Dropped last, also when the loop panics: only then is everything closed.
+    _ending: Ending,
 }
 
 impl EventLoop {
@@ -72,7 +81,9 @@ impl EventLoop {
         };
         Ok(Self {
             poll,
+            events: Events::with_capacity(EVENTS_PER_TURN),
             listener: sockets.tcp,
+            _ending: Ending(Arc::clone(&shared)),
             shared,
             datagrams,
             streams,
@@ -82,6 +93,7 @@ impl EventLoop {
             errors_left: false,
             accepts_left: true,
             accept_again_at: None,
+            resumes: false,
         })
     }
 
@@ -89,51 +101,61 @@ impl EventLoop {
         Arc::clone(&self.shared)
     }
 
-    /// Runs until the transport is closed.
-    pub(crate) fn run(self) {
-        // Dropped last, also when the loop panics: only then is everything closed.
-        let ending = Ending(self.shared());
-        let mut this = self;
-        if let Err(error) = this.turns() {
-            tracing::error!(%error, "the transport's event loop failed");
-            ending.0.inbox.end(TransportError::Failed(error.to_string()));
+    /// Runs until the transport is closed, or a member wants the loop. Returns it in that case.
+    pub(crate) fn run(mut self) -> Option<Self> {
+        while !self.shared.is_closing() {
+            if self.shared.is_wanted() {
+                return Some(self);
+            }
+            let deadline = if self.has_work() { Timestamp::ZERO } else { self.deadline() };
+            let timeout = (deadline < Timestamp::FAR_FUTURE).then(|| deadline.since(clock::now()));
+            if let Err(error) = self.wait_and_turn(timeout) {
+                self.fail(&error);
+                break;
+            }
         }
-        this.streams.close();
+        None
     }
 
-    fn turns(&mut self) -> io::Result<()> {
-        let mut events = Events::with_capacity(EVENTS_PER_TURN);
-        let mut resume = false;
-        while !self.shared.is_closing() {
-            let timeout = if resume { Some(Duration::ZERO) } else { self.timeout() };
-            match self.poll.poll(&mut events, timeout) {
-                Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
-                result => result?,
-            }
-            for event in &events {
-                match event.token() {
-                    WAKER => {}
-                    UDP => {
-                        self.datagrams_left = true;
-                        self.errors_left |= event.is_error();
-                    }
-                    LISTENER => self.accepts_left = true,
-                    Token(serial) => self.streams.mark_ready(serial),
-                }
-            }
-            resume = self.take_turn();
+    fn fail(&self, error: &io::Error) {
+        tracing::error!(%error, "the transport's event loop failed");
+        self.shared.inbox.end(TransportError::Failed(error.to_string()));
+    }
+
+    fn wait_and_turn(&mut self, timeout: Option<Duration>) -> io::Result<()> {
+        match self.poll.poll(&mut self.events, timeout) {
+            Err(e) if e.kind() == io::ErrorKind::Interrupted => return Ok(()),
+            result => result?,
         }
+        for event in &self.events {
+            match event.token() {
+                WAKER => {}
+                UDP => {
+                    self.datagrams_left = true;
+                    self.errors_left |= event.is_error();
+                }
+                LISTENER => self.accepts_left = true,
+                Token(serial) => self.streams.mark_ready(serial),
+            }
+        }
+        self.resumes = self.take_turn();
         Ok(())
     }
 
-    /// How long nothing needs to be done unless an event comes.
-    fn timeout(&self) -> Option<Duration> {
-        if self.datagrams_left || self.errors_left || self.accepts_left || self.streams.has_ready() {
-            return Some(Duration::ZERO);
-        }
+    /// Whether the last turn left something undone, here or among the kernel's events.
+    fn has_work(&self) -> bool {
+        self.resumes
+            || self.datagrams_left
+            || self.errors_left
+            || self.accepts_left
+            || self.streams.has_ready()
+            || self.events.iter().count() == EVENTS_PER_TURN
+    }
+
+    /// Until when nothing needs to be done unless an event comes.
+    fn deadline(&self) -> Timestamp {
         let accept_again_at = self.accept_again_at.unwrap_or(Timestamp::FAR_FUTURE);
-        let deadline = self.streams.deadline().min(accept_again_at).min(self.shared.misfits().due());
-        (deadline < Timestamp::FAR_FUTURE).then(|| deadline.since(clock::now()))
+        self.streams.deadline().min(accept_again_at).min(self.shared.misfits().due())
     }
 
     /// One round of bounded work; says whether connections that were held back can go on.
@@ -202,7 +224,16 @@ impl EventLoop {
     }
 }
 
+impl Drop for EventLoop {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            self.streams.close();
+        }
+    }
+}
+
 /// Tells everyone that the loop is over, when it is.
+#[derive(Debug)]
 struct Ending(Arc<Shared>);
 
 impl Drop for Ending {

@@ -6,8 +6,8 @@
 //! closed in order: a process that dies says none. The transport moves bytes and holds no rule of the protocol; a check is
 //! handed to the reader and answered by nobody else.
 //!
-//! A thread named `gms-udp` reads everything, stamps it, and hands it over in batches; datagrams are sent from the
-//! caller's thread. Nothing waits for a peer, and what a peer can take is bounded by [`Limits`].
+//! One loop reads everything, stamps it, and hands it over in batches; datagrams are sent from the caller's thread. A
+//! member runs that loop on its own thread. Until then, a thread named `gms-udp` does. Nothing waits for a peer, and what a peer can take is bounded by [`Limits`].
 //!
 //! Without a key nothing is encrypted or authenticated: whoever reaches the port is heard. With one ([`UdpBuilder::keys`]), only those
 //! who have it can read, write or change anything.

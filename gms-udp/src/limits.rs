@@ -11,6 +11,11 @@ use gms_net::inbox::Room;
 /// less than a view's worth of heartbeats.
 pub(crate) const DATAGRAMS_PER_TURN: usize = 256;
 
+/// Turns on a member's thread before the protocol gets its own. They read 2 s of the heartbeats that a seed gets from a
+/// thousand members, so a seed that was held up does not take those for silent. A flood delays the protocol by 2 ms.
+#[cfg(unix)]
+pub(crate) const TURNS_IN_A_ROW: usize = 8;
+
 /// Errors read in one turn: a whole view of 128 that is gone takes two.
 #[cfg(target_os = "linux")]
 pub(crate) const ERRORS_PER_TURN: usize = 64;

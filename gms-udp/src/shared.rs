@@ -87,6 +87,7 @@ pub(crate) struct Shared {
     commands: Mutex<Commands>,
     waker: Waker,
     closing: AtomicBool,
+    wanted: AtomicBool,
     pub(crate) ended: Ended,
     ids: AtomicU64,
     misfits: Mutex<Misfits>,
@@ -119,6 +120,7 @@ impl Shared {
             commands: Mutex::default(),
             waker,
             closing: AtomicBool::new(false),
+            wanted: AtomicBool::new(false),
             ended: Ended::default(),
             ids: AtomicU64::new(0),
             misfits: Mutex::default(),
@@ -209,6 +211,17 @@ impl Shared {
 
     pub(crate) fn is_closing(&self) -> bool {
         self.closing.load(Ordering::Acquire)
+    }
+
+    /// Asks the loop's thread to give the loop up.
+    #[cfg(unix)]
+    pub(crate) fn ask_for_loop(&self) {
+        self.wanted.store(true, Ordering::Release);
+        self.wake();
+    }
+
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.wanted.load(Ordering::Acquire)
     }
 
     /// Closes the datagram socket, once no caller is in the middle of a batch.

@@ -1,7 +1,8 @@
 //! What the application holds: the transport, and how it is opened.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -28,12 +29,14 @@ use crate::socket::{self, RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES};
 
 /// A [`Transport`] over one UDP port and the TCP port of the same number.
 ///
-/// It runs on its own thread, so a busy application doesn't delay it. Dropping it closes its
-/// sockets.
+/// It runs on its own thread, and then on that of its member, so a busy application doesn't delay
+/// it. Dropping it closes its sockets.
 #[derive(Debug)]
 pub struct UdpTransport {
     shared: Arc<Shared>,
     endpoint: Endpoint,
+    /// Returns the loop when a member takes it.
+    thread: Mutex<Option<JoinHandle<Option<EventLoop>>>>,
     #[cfg(unix)]
     spare_sockets: Vec<std::os::fd::OwnedFd>,
 }
@@ -110,7 +113,7 @@ impl UdpBuilder {
     /// other processes, give them copies to hold. They must not read from a copy, and can drop it
     /// when it polls `POLLHUP`.
     ///
-    /// `share` runs on the transport's thread and must not block. If it fails, the connection
+    /// `share` runs on the member's thread and must not block. If it fails, the connection
     /// proves nothing, and a takeover waits.
     #[cfg(unix)]
     #[must_use]
@@ -148,13 +151,14 @@ impl UdpBuilder {
         let event_loop = EventLoop::new(sockets, self.limits, self.keys, self.sharing)
             .map_err(|e| BindError::Loop(e.to_string()))?;
         let shared = event_loop.shared();
-        std::thread::Builder::new()
+        let thread = std::thread::Builder::new()
             .name("gms-udp".into())
             .spawn(move || event_loop.run())
             .map_err(|e| BindError::Loop(e.to_string()))?;
         Ok(UdpTransport {
             shared,
             endpoint,
+            thread: Mutex::new(Some(thread)),
             #[cfg(unix)]
             spare_sockets,
         })
@@ -326,6 +330,13 @@ impl Transport for UdpTransport {
         if self.shared.push(Command::AnswerCheck { handle, answer }).is_err() {
             self.shared.counters.frames_dropped.add(1);
         }
+    }
+
+    #[cfg(unix)]
+    fn hand_over_io(&self) -> Option<std::pin::Pin<Box<dyn Future<Output = ()> + Send>>> {
+        let thread = self.thread.lock().ok()?.take()?;
+        self.shared.ask_for_loop();
+        Some(Box::pin(thread.join().ok()??.run_as_task()))
     }
 
     fn stats(&self) -> TransportStats {

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use gms_conformance::proof_of_death::Share;
 use gms_conformance::victim::{self, Victim};
 use gms_conformance::{Babbler, Kind};
+use gms_core::transport::Transport as _;
 use gms_udp::{Key, KeyRing, UdpTransport};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
@@ -13,13 +14,27 @@ use tokio::net::TcpListener;
 /// With a cluster key, or without any.
 struct Udp {
     keyed: bool,
+    /// Whether its loop runs as a task, as on a member's thread.
+    is_handed_over: bool,
 }
 
-const PLAIN: Udp = Udp { keyed: false };
-const KEYED: Udp = Udp { keyed: true };
+const PLAIN: Udp = Udp { keyed: false, is_handed_over: false };
+const KEYED: Udp = Udp { keyed: true, ..PLAIN };
+const HANDED_OVER: Udp = Udp { is_handed_over: true, ..KEYED };
 const KEY: &str = "gms-key-1:AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
 
 impl Udp {
+    fn placed(&self, transport: UdpTransport) -> UdpTransport {
+        if self.is_handed_over {
+            let io = transport.hand_over_io().expect("it gives its thread up");
+            assert!(transport.hand_over_io().is_none(), "but only once");
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+            std::thread::spawn(move || runtime.block_on(io));
+        }
+        transport
+    }
+
     fn keys(&self) -> KeyRing {
         if self.keyed { KeyRing::from(KEY.parse::<Key>().expect("a key")) } else { KeyRing::default() }
     }
@@ -32,7 +47,7 @@ impl Kind for Udp {
     async fn open_at(&self, at: Option<SocketAddr>) -> UdpTransport {
         raise_descriptors();
         let at = at.map_or_else(|| "127.0.0.1:0".into(), |at| at.to_string());
-        UdpTransport::builder().keys(self.keys()).bind(&at).await.expect("a free port")
+        self.placed(UdpTransport::builder().keys(self.keys()).bind(&at).await.expect("a free port"))
     }
 
     fn proves_deaths(&self) -> bool {
@@ -41,12 +56,14 @@ impl Kind for Udp {
 
     async fn open_sharing(&self, share: Share) -> Option<UdpTransport> {
         Some(
-            UdpTransport::builder()
-                .keys(self.keys())
-                .share_watches(share)
-                .bind("127.0.0.1:0")
-                .await
-                .expect("a free port"),
+            self.placed(
+                UdpTransport::builder()
+                    .keys(self.keys())
+                    .share_watches(share)
+                    .bind("127.0.0.1:0")
+                    .await
+                    .expect("a free port"),
+            ),
         )
     }
 
@@ -64,7 +81,7 @@ impl Kind for Udp {
 #[tokio::test]
 async fn the_victim_of_the_suite() {
     if let Some(word) = victim::word() {
-        victim::serve(&Udp { keyed: word == "keyed" }.open().await).await;
+        victim::serve(&Udp { keyed: word == "keyed", ..HANDED_OVER }.open().await).await;
     }
 }
 
@@ -102,4 +119,9 @@ mod plain {
 mod keyed {
     use super::*;
     gms_conformance::suite!(KEYED);
+}
+
+mod handed_over {
+    use super::*;
+    gms_conformance::suite!(HANDED_OVER);
 }

@@ -3,16 +3,22 @@
 //! Only the threads that keep the lease or stop the program get the priority. The kernel passes neither the priority
 //! nor the lock on to a child process.
 
+use std::sync::Once;
 use std::time::Duration;
 use std::{fs, io};
 
+use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
+use gms_core::member::MemberId;
+use gms_core::view::View;
 use gms_sentinel::set_realtime_priority;
 use rustix::mm::{MlockAllFlags, mlockall};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{
+    Pid, Resource, Rlimit, getpriority_process, getrlimit, setpriority_process, setrlimit,
+};
 
 /// Above all normal processes, and below the kernel's interrupt threads (50), which deliver the packets.
 ///
-/// A thread waits up to 100 ms behind a busy one of equal priority. So the one that a flood can keep busy comes last.
+/// A thread waits up to 100 ms behind a busy one of equal priority. So those that a flood can keep busy come last.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Priority {
     Transport = 7,
@@ -21,13 +27,14 @@ pub(crate) enum Priority {
     Guardian = 10,
 }
 
-/// A member has the first two, and one of the others. The supervisor shares a lock with the first.
-const MEMBER_THREADS: [(&str, Priority); 4] = [
+/// A member over UDP lacks the last. The supervisor shares a lock with the first.
+const MEMBER_THREADS: [(&str, Priority); 3] = [
     ("gms-alarm", Priority::Supervisor),
     ("gms-driver", Priority::Protocol),
-    ("gms-udp", Priority::Transport),
     ("gms-quic", Priority::Transport),
 ];
+/// Gives a thread about nine times the share of a normal one.
+const SEED_NICE: i32 = -10;
 /// How many milliseconds a new thread may take to name itself.
 const NAMING_MS_MAX: u32 = 1000;
 
@@ -65,10 +72,10 @@ pub(crate) fn raise_this_thread(priority: Priority) -> Result<(), Denied> {
 }
 
 /// Raises the threads of a member that has started.
-pub(crate) async fn raise_member() -> Result<(), Denied> {
+pub(crate) async fn raise_member(has_quic: bool) -> Result<(), Denied> {
     for _ in 0..NAMING_MS_MAX {
         let threads = member_threads().map_err(Denied::Priority)?;
-        if threads.len() >= 3 {
+        if threads.len() >= MEMBER_THREADS.len() - usize::from(!has_quic) {
             return threads
                 .into_iter()
                 .try_for_each(|(id, priority)| {
@@ -81,6 +88,33 @@ pub(crate) async fn raise_member() -> Result<(), Denied> {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     Err(Denied::Priority(io::Error::other("/proc does not show the member's threads")))
+}
+
+/// Lowers the nice value of the member's threads, the first time that it holds a seat in a large view.
+///
+/// A seed works for every member. With an equal share of a busy host it stalls for seconds, and all lose their leases.
+pub(crate) fn favour_seed_of_many(view: &View, me: &MemberId) {
+    static ONCE: Once = Once::new();
+    if view.len() > AUTO_RECIPIENTS_VIEW_MAX && view.is_holder(me) {
+        ONCE.call_once(|| {
+            if let Err(error) = favour_member() {
+                tracing::warn!(
+                    "this seed of a large cluster keeps normal priority ({error}), so a busy host can cost all members their \
+                     leases: set LimitNICE={SEED_NICE} in the systemd unit, or grant CAP_SYS_NICE"
+                );
+            }
+        });
+    }
+}
+
+fn favour_member() -> io::Result<()> {
+    for (id, _) in member_threads()? {
+        // Any other value is the operator's choice.
+        if getpriority_process(Pid::from_raw(id))? == 0 {
+            setpriority_process(Pid::from_raw(id), SEED_NICE)?;
+        }
+    }
+    Ok(())
 }
 
 fn member_threads() -> io::Result<Vec<(i32, Priority)>> {

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -260,9 +260,13 @@ impl Builder {
         ready: oneshot::Sender<Result<(Gms, EventStream), StartError>>,
     ) {
         alarm::start();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
+        let io = transport.hand_over_io();
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        if io.is_some() {
+            runtime.enable_io();
+        }
         let kept = Arc::clone(&transport);
-        let prepared = runtime.map_err(Into::into).and_then(|runtime| {
+        let prepared = runtime.enable_time().build().map_err(Into::into).and_then(|runtime| {
             let (driver, gms, events) = runtime.block_on(async { self.prepare(transport) })?;
             Ok((runtime, driver, gms, events))
         });
@@ -270,14 +274,17 @@ impl Builder {
             Ok((runtime, driver, gms, events)) => {
                 // Where the caller is gone already, the handle is dropped here and the member leaves.
                 let _ = ready.send(Ok((gms, events)));
-                let ran = catch_unwind(AssertUnwindSafe(|| runtime.block_on(driver.run())));
-                if let Err(panic) = ran {
+                let has_sockets = io.map(|io| runtime.spawn(io)).is_some();
+                // As a task, the driver follows the reader of the sockets without a system call in between.
+                if let Err(error) = runtime.block_on(runtime.spawn(driver.run(has_sockets))) {
                     // Others must not find a listener without a loop behind it.
                     runtime.block_on(async { timeout(CLOSING, kept.close()).await.ok() });
-                    resume_unwind(panic);
+                    resume_unwind(error.into_panic());
                 }
             }
             Err(error) => {
+                // Dropping the transport waits for the end of this.
+                drop(io);
                 let _ = ready.send(Err(error));
             }
         }

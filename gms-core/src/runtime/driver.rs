@@ -4,15 +4,17 @@
 //! clock; publish; carry out. The clock is believed, not the alarm: the engine gets a fresh reading, never the deadline.
 
 mod addresses;
+mod nap;
 mod orders;
 mod requests;
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::clients::{ClaimError, ClaimId};
 use crate::clock;
@@ -44,13 +46,12 @@ use crate::transport::{Incoming, Transport, TransportError};
 use crate::view::View;
 
 use addresses::Addresses;
+use nap::Nap;
 
 /// Batches read in one iteration before timers are looked at, so that a flood does not keep them from it.
 const RECEIVES_PER_ITERATION: usize = 32;
 /// Requests of handles taken in one iteration.
 const REQUESTS_PER_ITERATION: usize = 256;
-/// Longest sleep: timers of the runtime stand still while the machine sleeps, the clock does not.
-const NAP_MAX: Duration = Duration::from_secs(10);
 /// A delay of the loop from which on the whole process counts as having stood still.
 const STOOD_STILL: Duration = Duration::from_millis(100);
 
@@ -169,10 +170,11 @@ impl Driver {
         Ok((driver, gms, stream))
     }
 
-    /// Runs until the member has stopped.
-    pub(super) async fn run(mut self) {
+    /// Runs until the member has stopped. `has_sockets` says that the same thread polls those of the transport.
+    pub(super) async fn run(mut self, has_sockets: bool) {
+        let mut nap = if has_sockets { Nap::beside_sockets() } else { Nap::default() };
         let reason = loop {
-            match self.iterate().await {
+            match self.iterate(&mut nap).await {
                 Ok(()) => {}
                 Err(error) => break StopReason::TransportFailed(error.to_string()),
             }
@@ -183,9 +185,12 @@ impl Driver {
         self.finish(reason).await;
     }
 
-    async fn iterate(&mut self) -> Result<(), TransportError> {
+    async fn iterate(&mut self, nap: &mut Nap) -> Result<(), TransportError> {
         let planned = self.deadline().max(clock::now());
-        self.wait(planned).await?;
+        if !self.wait(nap, planned).await? {
+            // Frames, probes and perhaps the sockets are tasks: they get their turn even if work never ends.
+            tokio::task::yield_now().await;
+        }
         self.read().await?;
         self.shared.counters.turns.add_one();
         let now = self.now();
@@ -217,30 +222,32 @@ impl Driver {
         engine.min(self.watch.deadline()).min(self.addresses.deadline())
     }
 
-    /// Waits until something arrives or `until` is there.
-    async fn wait(&mut self, until: Timestamp) -> Result<(), TransportError> {
-        let nap = until.since(clock::now()).min(NAP_MAX);
-        if nap.is_zero() {
-            return Ok(());
+    /// Waits until something arrives or `until` is there. Returns whether it slept until the transport brought something.
+    async fn wait(&mut self, nap: &mut Nap, until: Timestamp) -> Result<bool, TransportError> {
+        if until <= clock::now() {
+            return Ok(false);
         }
         let Self { transport, effects, resolver, requests, incoming, reports, asked, .. } = self;
+        let (mut receive, mut polls) = (transport.receive(incoming), 0);
+        let receive = poll_fn(|context| {
+            polls += 1;
+            receive.as_mut().poll(context).map_ok(|()| polls > 1)
+        });
         tokio::select! {
-            received = transport.receive(incoming) => received?,
+            has_slept = receive => return has_slept,
             report = effects.wait(), if effects.is_busy() => reports.extend(report),
             request = requests.recv(), if self.requests_open => match request {
                 Some(request) => asked.push(request),
                 None => self.requests_open = false,
             },
             () = resolver.wait() => self.seeds_changed = true,
-            () = sleep(nap) => {}
+            () = nap.until(until) => {}
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Reads all that is queued, before any timer is believed.
     async fn read(&mut self) -> Result<(), TransportError> {
-        // Frames and probes are tasks: they get their turn here even if arrivals never end.
-        tokio::task::yield_now().await;
         for _ in 0..RECEIVES_PER_ITERATION {
             let before = self.incoming.len();
             tokio::select! {

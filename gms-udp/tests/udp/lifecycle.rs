@@ -19,6 +19,14 @@ async fn one_port_number_serves_both_protocols() {
 }
 
 #[tokio::test]
+async fn dropping_the_work_that_was_handed_over_closes_the_transport() {
+    let transport = open().await;
+    drop(transport.hand_over_io().unwrap());
+    assert_eq!(transport.receive(&mut Vec::new()).await, Err(TransportError::Closed));
+    transport.close().await;
+}
+
+#[tokio::test]
 async fn the_advertised_endpoint_is_shown_instead_of_the_bound_one() {
     let advertised = Endpoint::single("192.0.2.1:7790".parse().unwrap());
     let transport = UdpTransport::builder().advertise(advertised).bind("127.0.0.1:0").await.unwrap();

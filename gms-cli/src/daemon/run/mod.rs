@@ -190,13 +190,14 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
         unless_told(prepare, signals.next()).await?;
     let sockets = transport.take_spare_sockets();
     let keys = transport.keys();
+    let has_quic = matches!(transport, Opened::Quic(_));
     let own_key = OwnKey { file: args.key.clone(), keys: keys.clone() };
     // A member alone joins at once, and must not seem to join before its start.
     let started_at = clock::wall();
     let (gms, events) =
         transport.start(builder).await.map_err(|error| Failure::usage(settings::start_sentence(&error)))?;
     if args.wants_realtime() {
-        realtime::raise_member().await.unwrap_or_else(Denied::warn);
+        realtime::raise_member(has_quic).await.unwrap_or_else(Denied::warn);
     }
     if let Some(hang_timeout) = args.sentinel.hang_timeout {
         service::report_to_sentinel(gms.clone(), hang_timeout);
@@ -289,6 +290,9 @@ async fn follow(
             event = events.next_stamped() => match event {
                 Some(event) => {
                     let is_last = matches!(event.event, Event::Stopped { .. });
+                    if let Event::ViewInstalled(change) = &event.event {
+                        realtime::favour_seed_of_many(&change.view, &gms.me().id);
+                    }
                     pump.tell(&event);
                     if is_last {
                         // A further signal has nothing to end.

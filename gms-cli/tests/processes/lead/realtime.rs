@@ -48,13 +48,11 @@ fn only_the_member_and_guardians_are_raised() {
     if !works(&["chrt", "--rr", "10", "true"], "the test of real-time priority") {
         return;
     }
-    for transport in ["udp", "quic"] {
+    for (transport, own_thread) in [("udp", None), ("quic", Some("gms-quic 7"))] {
         let scene = start(transport, &[], &[]);
         let ([member, outer, inner], (program, _)) = (scene.line(), scene.program(0));
-        assert_eq!(
-            raised(member),
-            ["gms-alarm 9", "gms-driver 8", "gms-lead 9", &format!("gms-{transport} 7")]
-        );
+        let threads = ["gms-alarm 9", "gms-driver 8", "gms-lead 9"].into_iter().chain(own_thread);
+        assert_eq!(raised(member), Vec::from_iter(threads));
         assert_eq!([outer, inner, program].map(|process| raised(process).concat()), ["exe 10", "exe 10", ""]);
         scene.wait_for("hooks", "SCHED_");
         assert!(!scene.read("hooks").contains("SCHED_RR"));
