@@ -12,7 +12,7 @@ mod status;
 
 pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
-pub use events::{event, event_kind, lagged, stamp, started};
+pub use events::{brief_view, event, event_kind, lagged, stamp, started};
 pub use jobs::{job_changes, owners, role, roles};
 pub use names::Names;
 pub use replies::{

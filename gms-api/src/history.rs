@@ -72,7 +72,7 @@ impl PastView {
             token: view.token,
             coordinator: view.coordinator.clone(),
             changes: changes.clone(),
-            size: view.members.len(),
+            size: view.size(),
             unknown: Unknown::default(),
         })
     }
@@ -80,8 +80,14 @@ impl PastView {
     /// Returns the event, with empty `members` and `digest`.
     pub fn into_event(self) -> Event {
         let Self { at, me, view, token, coordinator, changes, unknown, .. } = self;
-        let view =
-            crate::ViewSummary { view, token, coordinator, members: Vec::new(), digest: String::new() };
+        let view = crate::ViewSummary {
+            view,
+            token,
+            coordinator,
+            members: Vec::new(),
+            unlisted: 0,
+            digest: String::new(),
+        };
         Event { at, me, kind: EventKind::ViewInstalled { view, changes }, text: None, unknown }
     }
 }

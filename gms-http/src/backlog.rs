@@ -43,8 +43,14 @@ impl Backlog {
         }))
     }
 
+    #[cfg(any(test, feature = "fuzzing"))]
     pub(crate) fn push(&self, event: &Event) {
-        let entry = Entry::new(0, event.clone());
+        self.push_json(event, &json(event));
+    }
+
+    /// Keeps an event, which `json` has written out.
+    pub(crate) fn push_json(&self, event: &Event, json: &str) {
+        let entry = Entry::new(0, event, json);
         self.0.send_modify(|ring| {
             if ring.entries.len() == ring.capacity {
                 ring.entries.pop_front();
@@ -93,17 +99,22 @@ impl Ring {
         } else {
             return self.entries.get(usize::try_from(last - forgotten).ok()?).cloned();
         };
-        Some(Entry::new(forgotten, convert::event(gms_core::clock::wall(), &self.me, gap)))
+        let gap = convert::event(gms_core::clock::wall(), &self.me, gap);
+        Some(Entry::new(forgotten, &gap, &json(&gap)))
     }
 }
 
 impl Entry {
-    fn new(id: u64, mut event: Event) -> Self {
+    fn new(id: u64, event: &Event, fields: &str) -> Self {
         // Pages and chat bots show the sentence, and need not know every event.
-        event.text = Some(event.sentence());
-        let json = serde_json::to_string(&event).expect("all keys are text");
+        let fields = fields.strip_suffix('}').expect("an event is an object");
+        let json = [fields, r#","text":"#, &json(&event.sentence()), "}"].concat();
         Self { id, name: event.name().into(), json: json.into() }
     }
+}
+
+pub(crate) fn json(value: &impl serde::Serialize) -> String {
+    serde_json::to_string(value).expect("all keys are text")
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ mod files;
 #[doc(hidden)]
 pub mod fuzzing;
 mod lookups;
+mod member_list;
 mod options;
 mod peer;
 mod problem;

@@ -14,7 +14,8 @@ use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;
 
 use crate::archive::Archive;
-use crate::backlog::Backlog;
+use crate::backlog::{self, Backlog};
+use crate::member_list::MemberList;
 use crate::options::Options;
 use crate::runs::RunKeeper;
 
@@ -33,6 +34,8 @@ pub struct Recorder {
     names: Names,
     /// The view of the last event, which the next one is compared with.
     view: Option<Arc<View>>,
+    /// Its members, if it is large.
+    members: Option<MemberList>,
     load: Gauge,
     /// What `answers` gave when this member began to join.
     answers_before: [u64; 2],
@@ -55,6 +58,7 @@ impl Recorder {
             },
             names,
             view: None,
+            members: None,
             load: Gauge::default(),
             answers_before: [0; 2],
         }
@@ -74,9 +78,12 @@ impl Recorder {
     }
 
     /// Converts an event, and adds what this process knows about it.
+    ///
+    /// That of a large view lists no members. [`Recorder::record`] returns the JSON that does.
     pub fn describe(&mut self, stamped: &StampedEvent) -> Event {
         self.names.learn_event(&stamped.event);
-        let mut kind = convert::event_kind(&stamped.event, &self.names);
+        let brief = self.describe_large_view(&stamped.event);
+        let mut kind = brief.unwrap_or_else(|| convert::event_kind(&stamped.event, &self.names));
         if matches!(kind, EventKind::Excluded { .. }) {
             self.answers_before = answers(&self.gms);
         }
@@ -106,6 +113,14 @@ impl Recorder {
         convert::event(stamped.at, &stamped.me, kind)
     }
 
+    fn describe_large_view(&mut self, event: &Core) -> Option<EventKind> {
+        let Core::ViewInstalled(change) = event else { return None };
+        let before = self.view.as_deref().zip(self.members.take());
+        let kind = convert::brief_view(change, &self.names)?;
+        self.members = Some(MemberList::after(before, change));
+        Some(kind)
+    }
+
     /// Each question to a seed goes by datagram, and only some on a stream too. So this is no accident.
     fn hears_only_streams(&self) -> bool {
         let ([datagrams, frames], [datagrams_before, frames_before]) =
@@ -113,10 +128,15 @@ impl Recorder {
         datagrams == datagrams_before && frames > frames_before
     }
 
-    /// Keeps an event, and sends it to the readers.
-    pub fn record(&self, event: &Event) {
+    /// Keeps the event that was described last, and sends it to the readers. Returns its JSON.
+    pub fn record(&self, event: &Event) -> String {
+        let json = match (&event.kind, &self.members) {
+            (EventKind::ViewInstalled { .. }, Some(members)) => members.complete(event),
+            _ => backlog::json(event),
+        };
         self.archive.remember(event);
-        self.backlog.push(event);
+        self.backlog.push_json(event, &json);
+        json
     }
 
     /// Ends the readers' streams, and waits for the history file.

@@ -10,7 +10,9 @@ const END_CHARS: usize = 200;
 /// The escapes are those of JSON, so a line of compact JSON keeps its value. Backslashes stay as they
 /// are, so escaping twice does no harm.
 pub fn escape(text: &str) -> Cow<'_, str> {
-    if !text.contains(is_control) {
+    // Without an early exit, the compiler looks at many bytes at once.
+    let is_plain = text.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte));
+    if is_plain || !text.contains(is_control) {
         return text.into();
     }
     let mut escaped = String::with_capacity(text.len());

@@ -15,6 +15,7 @@ use gms_core::view::View;
 
 use super::names::Names;
 use super::{micros, variant_name};
+use crate::event::parts::NAMED_MAX;
 use crate::values::{Unknown, whole_millis};
 use crate::{
     Accusation, Changes, CheckResult, Contact, Event, EventKind as Kind, Evidence, Expulsion, Link,
@@ -129,11 +130,25 @@ fn about_a_suspect(event: &Core, names: &Names) -> Kind {
 }
 
 fn summary(view: &View) -> ViewSummary {
+    let members = view.records().map(|it| it.name.clone()).collect();
+    ViewSummary { members, unlisted: 0, ..brief_summary(view) }
+}
+
+/// Converts a new view, but only counts its members if no sentence would name them. The caller adds them to the JSON.
+#[doc(hidden)]
+pub fn brief_view(change: &ViewChange, names: &Names) -> Option<Kind> {
+    let view = &change.view;
+    (view.len() > NAMED_MAX)
+        .then(|| Kind::ViewInstalled { view: brief_summary(view), changes: changes(change, names) })
+}
+
+fn brief_summary(view: &View) -> ViewSummary {
     ViewSummary {
         view: view.number(),
         token: view.token().0,
         coordinator: view.coordinator().name.clone(),
-        members: view.members().iter().map(|it| it.member.name.clone()).collect(),
+        members: Vec::new(),
+        unlisted: view.len(),
         digest: view.digest().to_string(),
     }
 }

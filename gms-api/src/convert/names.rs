@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use gms_core::event::Event;
-use gms_core::member::{Member, MemberId, ShortId};
+use gms_core::member::{ClusterId, Member, MemberId, ShortId};
 use gms_core::view::View;
 
 /// Names kept beyond those of the newest view; older ones are forgotten together.
@@ -13,6 +13,8 @@ const FORMER_MAX: usize = 4096;
 #[derive(Clone, Debug, Default)]
 pub struct Names {
     known: BTreeMap<ShortId, String>,
+    /// The last view whose names are all known.
+    view: Option<(ClusterId, u64)>,
 }
 
 impl Names {
@@ -27,6 +29,10 @@ impl Names {
     pub fn learn_event(&mut self, event: &Event) {
         match event {
             Event::Joined { view } | Event::Rejoined { view } => self.learn_view(view),
+            Event::ViewInstalled(change) if self.knows_base_of(&change.view) => {
+                self.known.extend(change.joined.iter().map(|it| (it.id.short(), it.name.clone())));
+                self.view = Some((change.view.cluster(), change.view.number()));
+            }
             Event::ViewInstalled(change) => self.learn_view(&change.view),
             _ => {}
         }
@@ -34,12 +40,19 @@ impl Names {
 
     /// Learns the names of a view's members.
     pub fn learn_view(&mut self, view: &View) {
-        if self.known.len() > view.len() + FORMER_MAX {
+        if self.is_full(view) {
             self.known.clear();
         }
-        for row in view.members() {
-            self.learn(&row.member);
-        }
+        view.records().for_each(|member| self.learn(member));
+        self.view = Some((view.cluster(), view.number()));
+    }
+
+    fn is_full(&self, view: &View) -> bool {
+        self.known.len() > view.len() + FORMER_MAX
+    }
+
+    fn knows_base_of(&self, view: &View) -> bool {
+        self.view == Some((view.cluster(), view.number().wrapping_sub(1))) && !self.is_full(view)
     }
 
     /// The member's name, or the beginning of its id.

@@ -19,8 +19,20 @@ pub struct ViewSummary {
     pub coordinator: String,
     /// Its members.
     pub members: Vec<String>,
+    /// Members that are only counted, on the way from a member to its readers.
+    #[serde(skip)]
+    pub(crate) unlisted: usize,
     /// A hash of it.
     pub digest: String,
+}
+
+/// A sentence names the members of a view up to this size, and counts them beyond.
+pub(crate) const NAMED_MAX: usize = 128;
+
+impl ViewSummary {
+    pub(crate) const fn size(&self) -> usize {
+        self.members.len() + self.unlisted
+    }
 }
 
 /// Who came and went with a view, and what happened to jobs.

@@ -4,7 +4,8 @@ use gms_core::roles::label;
 
 use super::kind::EventKind;
 use super::parts::{
-    Changes, CheckResult, Contact, ExclusionCause, Link, QuorumChange, SeedReply, Turn, ViewSummary, Vitals,
+    Changes, CheckResult, Contact, ExclusionCause, Link, NAMED_MAX, QuorumChange, SeedReply, Turn,
+    ViewSummary, Vitals,
 };
 use crate::evidence::Reason;
 
@@ -87,7 +88,9 @@ fn waiting(seeds: &[SeedReply], why: &str) -> String {
 }
 
 fn summary(view: &ViewSummary) -> String {
-    format!("view {}: {} (coordinator {})", view.view, view.members.join(", "), view.coordinator)
+    let members =
+        if view.size() > NAMED_MAX { format!("{} members", view.size()) } else { view.members.join(", ") };
+    format!("view {}: {members} (coordinator {})", view.view, view.coordinator)
 }
 
 fn acquired(Turn { role, token }: &Turn) -> String {

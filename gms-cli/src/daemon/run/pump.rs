@@ -13,7 +13,7 @@ use super::on_event::OnEvent;
 use super::service;
 use crate::args::OutsideArgs;
 use crate::exit::Failure;
-use crate::render::{event_line, json, show};
+use crate::render::{Paint, event_line, json};
 
 /// Lines that wait for stdout.
 const QUEUE_LINES: usize = 1024;
@@ -56,7 +56,7 @@ impl Pump {
             on_event: args.on_event.clone().map(OnEvent::start),
             own_key,
         };
-        pump.print(started);
+        pump.print(started, &json(started));
         Ok(pump)
     }
 
@@ -65,20 +65,23 @@ impl Pump {
         let mut event = self.recorder.describe(stamped);
         self.own_key.advise(&stamped.event, &mut event.kind);
         // First, so that a script which reacts to the printed line finds the event over HTTP.
-        self.recorder.record(&event);
-        self.print(&event);
+        let json = self.recorder.record(&event);
+        self.print(&event, &json);
         service::tell(&event);
     }
 
-    fn print(&mut self, event: &Event) {
+    fn print(&mut self, event: &Event, json: &str) {
+        let json = || gms_text::escape(json).into_owned();
         if let Some(on_event) = &mut self.on_event {
-            on_event.push(json(event));
+            on_event.push(json());
         }
         // Each run takes two views, which would bury the program's own output.
         let is_routine = matches!(&event.kind, EventKind::ViewInstalled { changes, .. }
             if changes.has_same_members() && changes.jobs.iter().all(JobChange::is_routine));
-        if self.json || !(self.has_program && is_routine) {
-            self.stdout.push(show(event, self.json, event_line).into_bytes());
+        if self.json {
+            self.stdout.push(json().into_bytes());
+        } else if !(self.has_program && is_routine) {
+            self.stdout.push(event_line(event, Paint(crate::output::colour())).into_bytes());
         }
     }
 

@@ -1,0 +1,126 @@
+//! The members of a large view as finished JSON, which the next view only patches. Its event lists them all.
+
+use gms_api::{Event, EventKind};
+use gms_core::event::ViewChange;
+use gms_core::view::View;
+use serde::Serialize;
+
+/// The names of a view's members.
+#[derive(Debug, Default)]
+pub(crate) struct MemberList {
+    /// Each name in quotes, and a comma.
+    json: String,
+    /// How many bytes each takes there.
+    lengths: Vec<usize>,
+}
+
+impl MemberList {
+    /// The list of a new view. `before` is the last view that had a list, and that list.
+    pub(crate) fn after(before: Option<(&View, Self)>, change: &ViewChange) -> Self {
+        let view = &change.view;
+        let is_base = |old: &View| old.cluster() == view.cluster() && old.id().next() == view.id();
+        let Some((old, mut list)) = before.filter(|(old, _)| is_base(old)) else {
+            let mut list = Self::default();
+            view.records().for_each(|member| list.push(&member.name));
+            return list;
+        };
+        let evicted =
+            change.crashed.iter().map(|it| &it.member).chain(change.expelled.iter().map(|it| &it.member));
+        let out = evicted.chain(&change.left).chain(&change.gone);
+        let mut places: Vec<usize> = out.filter_map(|member| old.place(&member.id)).collect();
+        places.sort_unstable();
+        places.into_iter().rev().for_each(|place| list.remove(place));
+        change.joined.iter().for_each(|member| list.push(&member.name));
+        list
+    }
+
+    /// The JSON of the view's event, which lists no members itself.
+    pub(crate) fn complete(&self, event: &Event) -> String {
+        /// Written without the tree of values that keeps the fields of an [`Event`] in order.
+        #[derive(Serialize)]
+        struct Line<'a> {
+            at: &'a str,
+            #[serde(flatten)]
+            kind: &'a EventKind,
+            me: &'a str,
+        }
+        const OPENING: &str = r#""members":["#;
+        let line = Line { at: &event.at, kind: &event.kind, me: &event.me };
+        let mut json = serde_json::to_string(&line).expect("all keys are text");
+        // No text can contain this, because its quotes would be escaped.
+        let at = json.find(OPENING).expect("a view has members") + OPENING.len();
+        json.insert_str(at, self.json.trim_end_matches(','));
+        json
+    }
+
+    fn push(&mut self, name: &str) {
+        let name = serde_json::to_string(name).expect("it is text") + ",";
+        self.lengths.push(name.len());
+        self.json.push_str(&name);
+    }
+
+    fn remove(&mut self, place: usize) {
+        let start: usize = self.lengths[..place].iter().sum();
+        self.json.drain(start..start + self.lengths.remove(place));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use gms_api::convert::{self, Names};
+    use gms_core::event::{Event as Core, Subject};
+    use gms_core::member::{Endpoint, Member, MemberId};
+    use gms_core::view::Change;
+
+    use super::*;
+
+    fn member(n: u8) -> Arc<Member> {
+        let endpoint = Endpoint::single(([127, 0, 1, n], 1).into());
+        Arc::new(Member::new(MemberId::from_bytes([n; 16]), format!("n{n}"), endpoint))
+    }
+
+    fn next(view: &View, joined: std::ops::Range<u8>, left: &[u8]) -> Arc<ViewChange> {
+        let (joined, left): (Vec<_>, Vec<_>) =
+            (joined.map(member).collect(), left.iter().map(|n| member(*n)).collect());
+        let subjects = |all: &[Arc<Member>]| all.iter().map(|it| Subject::from(&**it)).collect();
+        let ids = left.iter().map(|it| it.id).collect();
+        let change =
+            Change { joined: joined.clone(), left: ids, ..Change::empty(view, view.coordinator().id) };
+        Arc::new(ViewChange {
+            view: Arc::new(view.apply(&change).unwrap()),
+            joined: subjects(&joined),
+            left: subjects(&left),
+            crashed: Vec::new(),
+            expelled: Vec::new(),
+            gone: Vec::new(),
+        })
+    }
+
+    #[test]
+    fn a_patched_list_gives_the_whole_event() {
+        let first = next(&gms_api::testing::alone().view.unwrap(), 1..140, &[]);
+        let second = next(&first.view, 140..143, &[139, 1, 70]);
+        let skipped = next(&second.view, 143..144, &[2]);
+        let last = next(&skipped.view, 0..0, &[100]);
+        let (mut names, mut before) = (Names::default(), None::<(Arc<View>, MemberList)>);
+        for change in [first, second, last] {
+            let event = Core::ViewInstalled(Arc::clone(&change));
+            names.learn_event(&event);
+            assert!(change.view.records().all(|it| names.of(&it.id) == it.name));
+            let (view, list) = before.take().unzip();
+            let list = MemberList::after(view.as_deref().zip(list), &change);
+            let [brief, whole] =
+                [convert::brief_view(&change, &names).unwrap(), convert::event_kind(&event, &names)]
+                    .map(|kind| convert::event(std::time::UNIX_EPOCH, r#""members":["#, kind));
+            assert_eq!(serde_json::from_str::<Event>(&list.complete(&brief)).unwrap(), whole);
+            assert_eq!(
+                (brief.sentence(), gms_api::PastView::of(&brief)),
+                (whole.sentence(), gms_api::PastView::of(&whole))
+            );
+            assert!(brief.sentence().contains(&format!(": {} members (", change.view.len())));
+            before = Some((Arc::clone(&change.view), list));
+        }
+    }
+}
