@@ -2,6 +2,7 @@
 
 mod crowd;
 mod events;
+mod forming;
 pub(crate) mod member;
 mod report;
 mod run;
@@ -22,15 +23,18 @@ use crate::interrupt::Interrupt;
 use crate::system::{Peer, Tools};
 use crate::transport::Carrier;
 use crate::{myself, print, tell};
+use forming::Try;
 use run::Run;
 
 const EXAMPLES: &str = "Examples:
   gms-bench scale
   gms-bench scale --members 10,300 --transport quic --peers none
   gms-bench scale --members 1000 --hosts 50
+  gms-bench scale --members 1000 --tries 10 --busy 16
 
-Writes scale.json, scale.md and scale.svg to --out. Ends with 1 if a cluster of GMS does not form,
-misses a fault, or removes or isolates a healthy member.";
+Writes scale.json, scale.md and scale.svg to --out, or with --tries forming.json and forming.md.
+Ends with 1 if a cluster of GMS does not form, misses a fault, or removes or isolates a healthy
+member. Beside busy loops, it only has to be whole again afterwards.";
 
 /// `gms-bench scale`
 #[derive(Clone, Debug, clap::Args)]
@@ -45,6 +49,18 @@ pub(crate) struct ScaleArgs {
     /// The build whose gms run is measured. Default: the one inside this program
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
+    /// Another build, whose gms run is measured too
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    baseline: Option<PathBuf>,
+    /// Only form clusters of gms run, this many times
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
+    tries: Option<u8>,
+    /// Number of busy loops that starve each of those clusters
+    #[arg(long, default_value_t = 0, requires = "tries")]
+    busy: u8,
+    /// How long the loops run
+    #[arg(long, default_value = "30s", value_parser = duration, requires = "busy")]
+    busy_for: Duration,
     /// The other system to measure
     #[arg(long, default_value = "foca", value_parser = ["foca", "none"])]
     peers: String,
@@ -83,6 +99,8 @@ enum Contender {
     Gms,
     #[strum(to_string = "gms run")]
     Program,
+    #[strum(to_string = "baseline")]
+    Baseline,
     #[strum(to_string = "foca")]
     Foca,
 }
@@ -90,6 +108,10 @@ enum Contender {
 impl Contender {
     const fn is_ours(self) -> bool {
         matches!(self, Self::Gms | Self::Program)
+    }
+
+    const fn is_program(self) -> bool {
+        matches!(self, Self::Program | Self::Baseline)
     }
 }
 
@@ -114,21 +136,47 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })
         .map_err(|error| Failure::fault(format!("the limit of descriptors can't be raised: {error}")))?;
-    let foca = (args.peers == "foca").then_some(Peer::Foca);
+    let foca = (args.peers == "foca" && args.tries.is_none()).then_some(Peer::Foca);
     let tools = Tools { bench: myself()?, drivers: drivers::build(foca.as_slice())? };
     let setup =
         Setup { args: args.clone(), tools, in_lab: obstacle.is_none(), interrupt: Interrupt::on_signals()? };
-    let (machine, mut runs) = (Machine::here(), Vec::new());
-    for members in args.members.iter().copied().map(usize::from).collect::<BTreeSet<_>>() {
-        for system in [Contender::Bare, Contender::Gms, Contender::Program]
-            .into_iter()
-            .chain(foca.map(|_| Contender::Foca))
-        {
-            tell(&format!("{members} members: {system}"));
-            runs.push(Run::measure(&setup, system, members)?);
-            // After each run, so that an interruption loses only one.
-            write_out(args, &machine, &runs)?;
+    let baseline = args.baseline.as_ref().map(|_| Contender::Baseline);
+    let systems = [Contender::Bare, Contender::Gms, Contender::Program].into_iter().chain(baseline);
+    let systems = systems.chain(foca.map(|_| Contender::Foca));
+    let sizes: BTreeSet<usize> = args.members.iter().copied().map(usize::from).collect();
+    let cases = sizes.into_iter().flat_map(|members| systems.clone().map(move |system| (system, members)));
+    match args.tries {
+        Some(tries) => {
+            let cases: Vec<_> = cases.filter(|(system, _)| system.is_program()).collect();
+            try_forming(&setup, &cases.repeat(tries.into()))
         }
+        None => measure(&setup, cases),
+    }
+}
+
+fn try_forming(setup: &Setup, cases: &[(Contender, usize)]) -> Result<(), Failure> {
+    let (machine, mut tries) = (Machine::here(), Vec::new());
+    for (system, members) in cases {
+        tell(&format!("try {} of {}: {members} members: {system}", tries.len() + 1, cases.len()));
+        tries.push(Try::measure(setup, *system, *members)?);
+        let files = [("json", json(&setup.args, &machine, &tries)), ("md", forming::markdown(&tries))];
+        write_out(&setup.args, "forming", files)?;
+    }
+    print(&forming::markdown(&tries))?;
+    match tries.iter().filter(|each| !each.is_sound()).count() {
+        0 => Ok(()),
+        failed => Err(Failure::fault(format!("gms run failed in {failed} of its tries: see the table"))),
+    }
+}
+
+fn measure(setup: &Setup, cases: impl Iterator<Item = (Contender, usize)>) -> Result<(), Failure> {
+    let (args, machine, mut runs) = (&setup.args, Machine::here(), Vec::new());
+    for (system, members) in cases {
+        tell(&format!("{members} members: {system}"));
+        runs.push(Run::measure(setup, system, members)?);
+        // After each run, so that an interruption loses only one.
+        let (table, chart) = (report::markdown(&runs, args.patience), report::chart(&runs));
+        write_out(args, "scale", [("json", json(args, &machine, &runs)), ("md", table), ("svg", chart)])?;
     }
     print(&report::markdown(&runs, args.patience))?;
     match runs.iter().find(|run| run.system.is_ours() && !run.is_sound()) {
@@ -139,23 +187,27 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
     }
 }
 
-fn write_out(args: &ScaleArgs, machine: &Machine, runs: &[Run]) -> Result<(), Failure> {
+fn json(args: &ScaleArgs, machine: &Machine, runs: &impl serde::Serialize) -> String {
     let json = serde_json::json!({
         "format": 1,
         "machine": machine,
         "transport": args.transport,
         "hosts": args.hosts,
         "member_timeout_s": args.member_timeout.as_secs_f64(),
+        "busy": args.busy,
         "patience_s": args.patience.as_secs_f64(),
         "runs": runs,
     });
-    let files = [
-        ("json", format!("{json}\n")),
-        ("md", report::markdown(runs, args.patience)),
-        ("svg", report::chart(runs)),
-    ];
+    format!("{json}\n")
+}
+
+fn write_out<const N: usize>(
+    args: &ScaleArgs,
+    name: &str,
+    files: [(&str, String); N],
+) -> Result<(), Failure> {
     files.into_iter().try_for_each(|(extension, text)| {
-        let path = args.out.join("scale").with_extension(extension);
+        let path = args.out.join(name).with_extension(extension);
         std::fs::write(&path, text)
             .map_err(|error| Failure::fault(format!("{} can't be written: {error}", path.display())))
     })

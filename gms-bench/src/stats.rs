@@ -30,6 +30,22 @@ impl Spread {
     }
 }
 
+/// A confidence interval of at least 95 % for the median, by the sign test. `None` for fewer than 6 values.
+pub(crate) fn median_interval(values: impl IntoIterator<Item = f64>) -> Option<(f64, f64)> {
+    let mut sorted: Vec<f64> = values.into_iter().collect();
+    sorted.sort_unstable_by(f64::total_cmp);
+    let count = sorted.len();
+    // The chance that exactly, and that at most, `rank` values lie below the true median.
+    let (mut ln_exactly, mut at_most) = (count as f64 * 0.5_f64.ln(), 0.0);
+    let is_rare = |rank: &usize| {
+        at_most += ln_exactly.exp();
+        ln_exactly += ((count - rank) as f64 / (rank + 1) as f64).ln();
+        at_most <= 0.025
+    };
+    let rank = (0..count).take_while(is_rare).last()?;
+    Some((sorted[rank], sorted[count - 1 - rank]))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -42,6 +58,15 @@ mod tests {
         assert_eq!((even.median, even.p99), (3.0, 10.0));
         let many = Spread::of((1..=200).map(f64::from)).unwrap();
         assert_eq!((many.median, many.p99, many.max), (100.5, 198.0, 200.0));
+    }
+
+    #[test]
+    fn the_interval_has_the_ranks_of_the_sign_test() {
+        let interval = |count| median_interval((1..=count).rev().map(f64::from));
+        assert_eq!(
+            [5, 6, 20, 100].map(interval),
+            [None, Some((1.0, 6.0)), Some((6.0, 15.0)), Some((40.0, 61.0))]
+        );
     }
 
     #[test]

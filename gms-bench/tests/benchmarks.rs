@@ -102,6 +102,18 @@ fn a_crowd_is_measured_beside_a_fan_out() {
 
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
+fn a_starved_crowd_is_whole_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = "scale --members=10 --tries=1 --busy=1 --busy-for=1s --member-timeout=2s --loopback --out";
+    let run = gms_bench(&flags.split(' ').chain(dir.path().to_str()).collect::<Vec<_>>());
+    assert!(run.status.success(), "{run:?}");
+    let report: Value =
+        serde_json::from_slice(&std::fs::read(dir.path().join("forming.json")).unwrap()).unwrap();
+    assert!(report["runs"][0]["starved"]["whole_again_s"].is_number(), "{report}");
+}
+
+#[test]
+#[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn kills_are_measured_in_pairs() {
     let run = gms_bench(&["kills", "--repeats=1", "--baseline", env!("CARGO_BIN_EXE_gms-bench")]);
     let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());

@@ -142,15 +142,17 @@ impl Receiver {
         })
     }
 
-    /// A whole member: the transport with its thread, the codec, the node that records.
+    /// A whole member: the transport, the codec and the node that records, on one thread.
     ///
     /// # Errors
     ///
     /// The transport fails, or the node did not record what it got.
     pub fn through_a_member(&mut self, time: Duration) -> Result<Rate, Failure> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().map_err(failed)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
+        let transport = runtime.block_on(cipher::transport(self.has_key)).map_err(failed)?;
+        let io = transport.hand_over_io().ok_or_else(|| failed("the transport keeps its thread"))?;
+        let io = runtime.spawn(io);
         runtime.block_on(async {
-            let transport = cipher::transport(self.has_key).await.map_err(failed)?;
             let me = transport.endpoint().addr;
             let cipher = self.has_key.then(|| Cipher::for_transport(self.senders.len() + 1, me));
             let (stage, load, heard) = self.under_load(me, cipher.transpose().map_err(failed)?)?;
@@ -163,6 +165,8 @@ impl Receiver {
             let (begun, cpu, load_cpu) = (now(), process_cpu(), member.load.cpu());
             let datagrams = member.run_until(begun + nanos(time)).await?;
             let (ended, cpu_ended, load_ended) = (now(), process_cpu(), member.load.cpu());
+            member.transport.close().await;
+            io.await.map_err(failed)?;
             if !member.stage.is_connected() {
                 return Err(Failure::fault("the node did not record the heartbeats that it got"));
             }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
-use crate::stats::Spread;
+use crate::stats::{Spread, median_interval};
 
 /// Peers over QUIC: more would measure how a machine switches between threads.
 pub(super) const QUIC_PEERS: usize = 8;
@@ -122,10 +122,14 @@ impl LimitsReport {
 
 fn row(what: &str, pairs: &[(Rate, Rate)], least: f64) -> String {
     let median = |of: fn(&(Rate, Rate)) -> f64| Spread::of(pairs.iter().map(of)).map_or(0.0, |s| s.median);
-    let shares = Spread::of(pairs.iter().map(|(bare, own)| own.per_second() / bare.per_second() * 100.0));
-    let Some(shares) = shares else { return String::new() };
+    let shares = pairs.iter().map(|(bare, own)| own.per_second() / bare.per_second() * 100.0);
+    let interval =
+        median_interval(shares.clone()).map(|(low, high)| format!("; 95 % interval {low:.0} to {high:.0}"));
+    let (Some(shares), interval) = (Spread::of(shares), interval.unwrap_or_default()) else {
+        return String::new();
+    };
     format!(
-        "| {what} | {:.0} | {:.0} | {:.0} % ({:.0} to {:.0}, {} pairs) | {:.0} / {:.0} ns | at least {least} % | {} |\n",
+        "| {what} | {:.0} | {:.0} | {:.0} % ({:.0} to {:.0}, {} pairs{interval}) | {:.0} / {:.0} ns | at least {least} % | {} |\n",
         median(|pair| pair.0.per_second()),
         median(|pair| pair.1.per_second()),
         shares.median,

@@ -45,6 +45,8 @@ pub(super) struct Seen {
     pub(super) size: usize,
     /// When it first saw all.
     pub(super) whole_at: Option<u64>,
+    /// Since when it has seen all and been in contact with the majority.
+    pub(super) sound_since: Option<u64>,
     /// When it last removed each member, by place.
     pub(super) removed_at: BTreeMap<usize, u64>,
     /// When it first did so. A later kill must not hide the removal of a healthy member.
@@ -108,7 +110,8 @@ impl<'a> Crowd<'a> {
         let folder = dir.path().to_owned();
         let create =
             |name: &str| File::options().append(true).create(true).mode(0o600).open(folder.join(name));
-        let gms = setup.args.gms.as_ref().unwrap_or(&setup.tools.bench).canonicalize().map_err(failed)?;
+        let gms = if contender == Contender::Baseline { &setup.args.baseline } else { &setup.args.gms };
+        let gms = gms.as_ref().unwrap_or(&setup.tools.bench).canonicalize().map_err(failed)?;
         std::os::unix::fs::symlink(gms, folder.join(crate::GMS)).map_err(failed)?;
         for (name, text) in credentials().map_err(|error| Failure::fault(error.to_string()))? {
             create(name).and_then(|mut file| file.write_all(text.as_bytes())).map_err(failed)?;
@@ -126,7 +129,7 @@ impl<'a> Crowd<'a> {
         };
         for place in 0..size {
             setup.interrupt.check()?;
-            let out = if contender == Contender::Program {
+            let out = if contender.is_program() {
                 // Its lines are long, and it may write one in parts.
                 let name = format!("{place}.events");
                 let own = create(&name);
@@ -159,7 +162,7 @@ impl<'a> Crowd<'a> {
         }
         let seeds: Vec<String> = seeds.iter().map(ToString::to_string).collect();
         let mut words: Vec<OsString> = Vec::new();
-        if contender == Contender::Program {
+        if contender.is_program() {
             let (gms, name, join) = (crate::GMS, me.port(), seeds.join(","));
             let line = format!(
                 "./{gms} run --json --log=error --http=127.0.0.1:0 --cluster={CLUSTER} --name={name} --bind={me} --join={join}"
@@ -246,6 +249,7 @@ impl<'a> Crowd<'a> {
         let seen = &mut self.seen[place(tally.me)];
         seen.size = tally.size;
         seen.whole_at = seen.whole_at.or(whole_at);
+        seen.sound_since = whole_at.filter(|_| !tally.isolated).map(|at| seen.sound_since.unwrap_or(at));
         seen.isolated_at = seen.isolated_at.or(isolated_at);
         for gone in tally.gone.iter().map(|port| place(*port)) {
             seen.removed_at.insert(gone, tally.at);

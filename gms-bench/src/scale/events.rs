@@ -37,7 +37,7 @@ impl Follower {
         let event: Event<'_> = serde_json::from_str(line)?;
         let at =
             nanos(humantime::parse_rfc3339(event.at)?.duration_since(UNIX_EPOCH)?).saturating_sub(booted);
-        let mut next = Tally { at, me: event.me.parse()?, gone: Vec::new(), isolated: false, ..self.last };
+        let mut next = Tally { at, me: event.me.parse()?, gone: Vec::new(), ..self.last };
         match event.event {
             "view_installed" => {
                 next.gone = event
@@ -50,7 +50,8 @@ impl Follower {
                 next.coordinator = event.coordinator.map(str::parse).transpose()?;
             }
             "isolated" => next.isolated = true,
-            "excluded" => (next.size, next.gone) = (0, vec![next.me]),
+            "connected" => next.isolated = false,
+            "excluded" => (next.size, next.gone, next.isolated) = (0, vec![next.me], false),
             _ => return Ok(None),
         }
         self.last = next;
@@ -82,5 +83,6 @@ mod tests {
         assert_eq!(view.as_ref(), Some(&expected));
         assert_eq!(read(r#""lease_started""#), None);
         assert_eq!(read(r#""isolated""#), Some(Tally { gone: Vec::new(), isolated: true, ..expected }));
+        assert_eq!(read(r#""connected""#), Some(Tally { gone: Vec::new(), ..expected }));
     }
 }

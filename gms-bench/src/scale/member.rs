@@ -91,7 +91,7 @@ async fn follow(args: &CrowdMemberArgs) -> Result<(), Box<dyn Error>> {
     };
     let mut last = Tally { me, ..Tally::default() };
     while let Some(event) = events.next().await {
-        last = Tally { at: now(), gone: Vec::new(), isolated: false, ..last };
+        last = Tally { at: now(), gone: Vec::new(), ..last };
         match event {
             Event::ViewInstalled(change) => {
                 let gone = change.crashed.iter().map(|removed| &removed.member).chain(&change.gone);
@@ -100,7 +100,8 @@ async fn follow(args: &CrowdMemberArgs) -> Result<(), Box<dyn Error>> {
                 last.coordinator = Some(change.view.coordinator().endpoint.addr.port());
             }
             Event::Isolated(_) => last.isolated = true,
-            Event::Excluded { .. } => (last.size, last.gone) = (0, vec![me]),
+            Event::Connected(_) => last.isolated = false,
+            Event::Excluded { .. } => (last.size, last.gone, last.isolated) = (0, vec![me], false),
             Event::Stopped { reason } => return Err(reason.to_string().into()),
             _ => continue,
         }

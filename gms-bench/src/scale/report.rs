@@ -27,7 +27,7 @@ pub(super) fn markdown(runs: &[Run], patience: Duration) -> String {
     text.extend(runs.iter().map(times_row));
     text.push_str(COSTS_HEAD);
     for run in runs {
-        let seed = run.seed.filter(|_| run.system.is_ours());
+        let seed = run.seed.filter(|_| run.system != Contender::Foca);
         text.extend(run.member.map(|cost| cost_row(run.members, &format!("{} member", run.system), cost)));
         text.extend(seed.map(|cost| cost_row(run.members, &format!("{} seed", run.system), cost)));
     }
@@ -47,13 +47,17 @@ fn times_row(run: &Run) -> String {
     };
     let faults =
         [Fault::Kill, Fault::LoseHost, Fault::KillCoordinator, Fault::KillTenth].map(noticed).join(" | ");
-    let formed = run.formed_s.map_or_else(|| format!("not in time: one sees {}", run.fewest_seen), time);
+    let formed = formed(run);
     let Run { members, system, healthy_removed, healthy_isolated, .. } = run;
     let started = time(run.started_s);
     let seeds =
         if *healthy_isolated > 0 { format!(" (seeds: {})", run.seeds_isolated) } else { String::new() };
     let harm = format!("{healthy_removed}, {healthy_isolated}{seeds}");
     format!("| {members} | {system} | {started} | {formed} | {faults} | {harm} |\n")
+}
+
+pub(super) fn formed(run: &Run) -> String {
+    run.formed_s.map_or_else(|| format!("not in time: one sees {}", run.fewest_seen), time)
 }
 
 fn cost_row(members: usize, who: &str, Cost { cpu_ms, packets, bytes, private_mib }: Cost) -> String {
@@ -105,7 +109,7 @@ pub(super) fn chart(runs: &[Run]) -> String {
     bars::draw("Time until all members know of a kill", &panels)
 }
 
-fn time(seconds: f64) -> String {
+pub(super) fn time(seconds: f64) -> String {
     match seconds {
         ..0.01 => format!("{:.1} ms", seconds * 1e3),
         ..1.0 => format!("{:.0} ms", seconds * 1e3),

@@ -56,12 +56,16 @@ pub(super) struct Run {
 }
 
 impl Run {
-    /// Starts a cluster and measures it.
-    pub(super) fn measure(setup: &Setup, system: Contender, members: usize) -> Result<Self, Failure> {
+    /// Starts a cluster and waits until it has formed.
+    pub(super) fn form(
+        setup: &Setup,
+        system: Contender,
+        members: usize,
+    ) -> Result<(Crowd<'_>, Self), Failure> {
         let begun = now();
         let mut crowd = Crowd::start(setup, system, members)?;
         let started = now();
-        let mut run = Self {
+        let run = Self {
             system,
             members,
             started_s: seconds(begun, started),
@@ -74,6 +78,12 @@ impl Run {
             healthy_isolated: 0,
             seeds_isolated: 0,
         };
+        Ok((crowd, run))
+    }
+
+    /// Starts a cluster and measures it.
+    pub(super) fn measure(setup: &Setup, system: Contender, members: usize) -> Result<Self, Failure> {
+        let (mut crowd, mut run) = Self::form(setup, system, members)?;
         if run.formed_s.is_some() {
             if system != Contender::Bare {
                 // Seeds remove no silent member in their first 1.25 T.
@@ -154,7 +164,7 @@ impl Run {
         Ok(())
     }
 
-    fn count_harm(&mut self, crowd: &Crowd<'_>) {
+    pub(super) fn count_harm(&mut self, crowd: &Crowd<'_>) {
         let was_healthy = |place: usize, at: u64| crowd.lost_at.get(&place).is_none_or(|lost| at < *lost);
         let removals = crowd.survivors().flat_map(|place| &crowd.seen[place].first_removed_at);
         let removed = removals.filter(|(place, at)| was_healthy(**place, **at)).map(|(place, _)| place);
@@ -166,6 +176,6 @@ impl Run {
     }
 }
 
-fn seconds(from: u64, to: u64) -> f64 {
+pub(super) fn seconds(from: u64, to: u64) -> f64 {
     to.saturating_sub(from) as f64 / 1e9
 }

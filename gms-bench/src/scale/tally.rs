@@ -22,7 +22,7 @@ pub struct Tally {
     pub gone: Vec<u16>,
     /// Its coordinator, in systems that have one.
     pub coordinator: Option<u16>,
-    /// Whether it has just lost contact with the majority.
+    /// Whether it has lost contact with the majority.
     pub isolated: bool,
 }
 
