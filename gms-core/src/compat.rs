@@ -57,7 +57,7 @@ impl View {
     /// If the view is empty. An installed view never is.
     #[deprecated(note = "use the first of `View::members`, or `View::coordinator`")]
     pub fn lead_member(&self) -> &Member {
-        &self.members()[0].member
+        &self.at(0).member
     }
 }
 

@@ -24,7 +24,7 @@ use std::time::Duration;
 use crate::member::{MemberId, ShortId};
 use crate::message::{Answers, Echo, Head};
 use crate::time::Timestamp;
-use crate::view::{Index, View, ViewId};
+use crate::view::{Change, Index, View, ViewId};
 
 /// The records of the installed view's members, in view order; the own record stands at its place, unused.
 #[derive(Clone, Debug, Default)]
@@ -50,7 +50,32 @@ impl Contacts {
         let others = self.records.extract_if(.., |record| ids.next_if_eq(&record.id()).is_none());
         let mut others: BTreeMap<MemberId, Record> = others.map(|record| (record.id(), record)).collect();
         let rest: Vec<_> = ids.map(|id| (id, others.remove(&id))).collect();
-        // What is left belongs to members that are out, and perhaps come in again.
+        self.expected = None;
+        self.append(view, rest, others, now);
+    }
+
+    /// The same for the view that `change` makes of the installed one, without a look at those that it leaves alone.
+    pub(crate) fn install_next(&mut self, view: &View, change: &Change, now: Timestamp) {
+        let mut gone: Vec<usize> = change.removed().filter_map(|id| self.place_of(id.short())).collect();
+        gone.sort_unstable();
+        let out = gone.iter().rev().map(|place| self.records.remove(*place));
+        let out = out.map(|record| (record.id(), record)).collect();
+        if let Some(places) = &mut self.expected {
+            let kept = places.iter().filter_map(|place| Some(place - gone.binary_search(place).err()?));
+            // A new record begins as expected.
+            *places = kept.chain(self.records.len()..view.len()).collect();
+        }
+        self.append(view, change.joined.iter().map(|joiner| (joiner.id, None)).collect(), out, now);
+    }
+
+    /// Adds the `rest` of the members. `others` are the records of those that are out, and perhaps come in again.
+    fn append(
+        &mut self,
+        view: &View,
+        rest: Vec<(MemberId, Option<Record>)>,
+        others: BTreeMap<MemberId, Record>,
+        now: Timestamp,
+    ) {
         self.numbered = others.values().map(Record::last_used_number).fold(self.numbered, u64::max);
         let begin = |id| match self.ahead.iter().find(|before| before.id() == id) {
             Some(before) => Record::again(before, now, self.numbered),
@@ -61,7 +86,6 @@ impl Contacts {
         let is_ahead = |r: &Record| r.newest_view() > view.id() && !view.contains(&r.id());
         self.ahead = others.into_values().chain(self.ahead.drain(..)).filter(is_ahead).collect();
         self.index = Arc::clone(view.index());
-        self.expected = None;
         self.installed = view.id();
     }
 
@@ -74,7 +98,13 @@ impl Contacts {
     //= docs/protocol.md#lv-4
     pub(crate) fn expect(&mut self, places: Option<Vec<usize>>, now: Timestamp) -> Vec<MemberId> {
         let mut begin = Vec::new();
-        for (place, record) in self.records.iter_mut().enumerate() {
+        let mut touched: Vec<usize> = match (&self.expected, &places) {
+            (Some(old), Some(new)) => old.iter().chain(new).copied().collect(),
+            _ => (0..self.records.len()).collect(),
+        };
+        touched.sort_unstable();
+        for place in touched {
+            let record = &mut self.records[place];
             let is_expected = places.as_ref().is_none_or(|places| places.binary_search(&place).is_ok());
             if record.expect(is_expected, now) {
                 begin.push(record.id());
@@ -138,6 +168,13 @@ impl Contacts {
     pub(crate) fn handle_pause(&mut self, now: Timestamp, pause: Duration) {
         for record in &mut self.records {
             record.move_by(now, pause);
+        }
+    }
+
+    /// Counts the silence of some members from `now`, for watching.
+    pub(crate) fn forgive_silence(&mut self, now: Timestamp, of: impl Fn(&MemberId) -> bool) {
+        for record in self.records.iter_mut().filter(|record| of(&record.id())) {
+            record.move_by(now, now.since(record.last_contact()));
         }
     }
 

@@ -14,7 +14,7 @@ use crate::member::Member;
 use crate::message::Ballot;
 use crate::seeds::{SeedName, SeedsTag};
 use crate::token::Token;
-use crate::view::View;
+use crate::view::{Having, View};
 use crate::wire::decode::{read_large_value, value_bytes};
 use crate::wire::v3::{self, Extension};
 use crate::wire::{Feature, WireVersion};
@@ -239,7 +239,7 @@ impl View {
     pub fn is_restoring_schedules(&self) -> bool {
         self.has(Feature::Memos)
             && !self.has_own_schedules()
-            && self.records().filter_map(Summary::of).any(|summary| summary.has_schedules)
+            && self.records_having(Having::Inheritance).next().is_some()
     }
 
     /// Whether this cluster has had a schedule, or has restored those of the last.

@@ -3,6 +3,7 @@
 mod change;
 pub(crate) mod decoded;
 mod index;
+mod members;
 pub(crate) mod table;
 
 use std::fmt;
@@ -17,10 +18,12 @@ use crate::seeds::{SeedList, SeedName};
 use crate::token::Token;
 use crate::wire::{Feature, WireVersion, WireVersions};
 
+use members::Members;
 use table::Role;
 
 pub use change::{Change, ChangeError, Crashed, Expelled};
 pub(crate) use index::Index;
+pub(crate) use members::Having;
 
 /// Number of a view. A founder's first view is 1; 0 means none yet.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
@@ -106,7 +109,7 @@ pub struct View {
     /// The seed that the last change of the list removed: it may still start with the old list.
     retired_seed: Option<SeedName>,
     coordinator: MemberId,
-    members: Vec<ViewMember>,
+    members: Members,
     #[serde(skip)]
     index: Arc<Index>,
 }
@@ -161,7 +164,7 @@ impl View {
             roles: Arc::default(),
             retired_seed: None,
             coordinator,
-            members: Vec::new(),
+            members: Members::default(),
             index: Arc::default(),
         };
         let mut first = Change::empty(&nobody, coordinator);
@@ -271,9 +274,28 @@ impl View {
         if self.has(feature) { None } else { self.records().find(|m| !m.supports(feature)) }
     }
 
-    /// The members, oldest first.
+    /// The members, oldest first. In a large view the first call copies the list, which [`View::records`] does not.
     pub fn members(&self) -> &[ViewMember] {
-        &self.members
+        self.members.as_slice()
+    }
+
+    /// The member at a place of the order.
+    pub(crate) fn at(&self, place: usize) -> &ViewMember {
+        &self.members[place]
+    }
+
+    /// The records that have `what`, oldest first, without a pass over the others.
+    pub(crate) fn records_having(&self, what: Having) -> impl Iterator<Item = &Member> + Clone {
+        self.members.having(what).map(|(_, record)| record)
+    }
+
+    /// The records, oldest first, without most of those that `other` has too.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn records_apart_from<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> impl Iterator<Item = &'a Member> + Clone {
+        self.members.apart_from(&other.members).map(|row| &*row.member)
     }
 
     /// The records of the members, oldest first.
@@ -288,7 +310,7 @@ impl View {
 
     /// Whether there is no member: never true of a view that was installed.
     pub const fn is_empty(&self) -> bool {
-        self.members.is_empty()
+        self.len() == 0
     }
 
     /// Place of `id` in the order, 0 for the oldest.
@@ -344,7 +366,7 @@ impl View {
 
     /// Whether a view from outside is one that could exist: no count of views gets into the upper half of the numbers.
     pub fn is_plausible(&self) -> bool {
-        !self.members.is_empty()
+        !self.is_empty()
             && (1..=u64::MAX / 2).contains(&self.id.0)
             && self.timing.validate().is_ok()
             && self.members.iter().all(|m| m.member.fault().is_none() && m.joined_in <= self.id)
@@ -354,15 +376,15 @@ impl View {
             && self.seeds.is_plausible()
             && self.epoch <= u64::MAX / 2
             && !self.wire_versions().is_empty()
-            && table::is_plausible(&self.roles, self.id, &self.members)
-            && self.holders().flatten().count()
-                == self.members.iter().filter(|m| self.claims_seat(&m.member)).count()
+            && table::is_plausible(&self.roles, self)
+            && !self.shares_a_seat()
             && self.index.office().next().is_some()
     }
 
-    /// Whether `member` names a seat of the seed list as its own.
-    fn claims_seat(&self, member: &Member) -> bool {
-        member.seat.as_ref().is_some_and(|seat| self.seeds.seat(seat).is_some())
+    /// Whether two members name the same seat of the seed list as their own.
+    fn shares_a_seat(&self) -> bool {
+        let claims = self.records_having(Having::Seat).filter_map(|m| self.seeds.seat(m.seat.as_ref()?));
+        claims.count() != self.holders().flatten().count()
     }
 
     /// The record of `id`, to be shared.
@@ -419,7 +441,7 @@ impl From<Unindexed> for View {
             roles: Arc::new(read.roles),
             retired_seed: read.retired_seed,
             coordinator: read.coordinator,
-            members: read.members.into_iter().map(share).collect(),
+            members: Members::default().with(read.members.into_iter().map(share)),
             index: Arc::default(),
         };
         view.indexed()

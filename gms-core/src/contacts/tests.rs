@@ -30,6 +30,25 @@ fn receive(contacts: &mut Contacts, head: &Head, millis: u64) -> Contact {
 }
 
 #[test]
+fn a_change_gives_the_same_records_as_the_whole_view() {
+    let mut view = crate::testing::large_view(40, 3, 3);
+    let mut by_change = Contacts::default();
+    by_change.install(&view, at(0));
+    let mut by_view = by_change.clone();
+    for (step, left) in (1..).zip([vec![], vec![11, 5], vec![12, 39, 41], vec![13]]) {
+        let (left, joined) =
+            (left.into_iter().map(id).collect(), vec![crate::testing::member(40 + step).into()]);
+        let change = Change { left, joined, ..Change::empty(&view, id(0)) };
+        view = view.apply(&change).unwrap();
+        let (now, senders) = (at(step.into()), crate::reach::senders(&view, view.place(&id(10)).unwrap()));
+        by_change.install_next(&view, &change, now);
+        by_view.install(&view, now);
+        assert_eq!(by_change.expect(senders.clone(), now), by_view.expect(senders, now));
+        assert_eq!(format!("{by_change:?}"), format!("{by_view:?}"));
+    }
+}
+
+#[test]
 //= docs/protocol.md#fd-1
 fn a_datagram_is_contact_when_it_was_read() {
     let mut contacts = contacts();

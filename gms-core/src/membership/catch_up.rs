@@ -167,7 +167,7 @@ impl CatchUp {
 
 /// The other members in turn, from the first in view order on; in large views from the next in the ring on.
 fn in_turn(facts: &Facts, turn: usize) -> Option<MemberId> {
-    let members = facts.view.members();
+    let members = &facts.view;
     let me = facts.view.place(&facts.me.id)?;
     let others = members.len() - 1;
     if others == 0 {
@@ -176,7 +176,7 @@ fn in_turn(facts: &Facts, turn: usize) -> Option<MemberId> {
     let first = if reach::spreads_views(&facts.view) { me } else { members.len() - 1 };
     let mut ring =
         (1..=members.len()).map(|step| (first + step) % members.len()).filter(|place| *place != me);
-    ring.nth(turn % others).map(|place| members[place].member.id)
+    ring.nth(turn % others).map(|place| members.at(place).member.id)
 }
 
 #[cfg(test)]

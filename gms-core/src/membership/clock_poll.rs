@@ -10,6 +10,7 @@ use crate::outbox::Outbox;
 use crate::seat_clocks::Reading;
 use crate::seeds::SEEDS_MAX;
 use crate::time::{Timestamp, WallClock};
+use crate::view::Having;
 
 use super::seed_table::{SeedTable, asked, seat_of, time_of};
 
@@ -65,7 +66,7 @@ impl ClockPoll {
         let view = &facts.view;
         let in_view = || {
             view.remembered_jobs().iter().any(|job| job.class == Class::Schedule)
-                || view.records().any(Member::has_schedule)
+                || view.records_having(Having::Roles).any(Member::has_schedule)
                 || view.is_restoring_schedules()
         };
         if !(record.has_schedule() || view.is_holder(&facts.me.id) && in_view()) {

@@ -10,7 +10,7 @@ use crate::member::{Member, MemberId};
 use crate::quorum;
 use crate::roles::{self, Move, Role, RoleTracker};
 use crate::time::Timestamp;
-use crate::view::{Change, Crashed, Expelled, ViewId};
+use crate::view::{Change, Crashed, Expelled, Having, ViewId};
 
 use super::admission::{self, Admissible, Roster};
 use super::fence_requests::{FenceRequests, FenceState};
@@ -198,10 +198,9 @@ fn can_decide_after(facts: &Facts, change: &Change) -> bool {
         facts.is_me(id) || facts.contacts.get(id).is_some_and(|record| record.newest_view() > ViewId::NONE)
     };
     let is_updated = |id: &MemberId| change.updated.iter().any(|m| m.id == *id);
-    let seated =
-        facts.view.members().iter().map(|m| &m.member).filter(|m| m.seat.is_some() && !is_updated(&m.id));
-    let holds = |m: &&Arc<Member>| m.seat.as_ref().is_some_and(|name| seeds.seat(name).is_some());
-    let held = seated.chain(&change.updated).filter(holds);
+    let seated = facts.view.records_having(Having::Seat).filter(|m| !is_updated(&m.id));
+    let holds = |m: &&Member| m.seat.as_ref().is_some_and(|name| seeds.seat(name).is_some());
+    let held = seated.chain(change.updated.iter().map(|m| &**m)).filter(holds);
     quorum::is_majority(held.filter(|m| !change.removes(&m.id) && has_installed(&m.id)).count(), seeds.len())
 }
 

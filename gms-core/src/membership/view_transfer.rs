@@ -107,16 +107,16 @@ impl ViewTransfer {
         joiner: &MemberId,
         is_apt: &dyn Fn(&MemberId) -> bool,
     ) -> FrameBody {
-        let members = facts.view.members();
+        let members = &facts.view;
         if reach::spreads_views(&facts.view) && facts.is_coordinator() {
             let is_other = |id: &MemberId| !facts.is_me(id) && id != joiner;
             let mut places = (0..members.len()).map(|step| (self.giver_turn + step) % members.len());
             let giver = places.find(|place| {
-                let id = &members[*place].member.id;
+                let id = &members.at(*place).member.id;
                 is_other(id) && is_apt(id)
             });
             if let Some(place) = giver {
-                let Member { id: giver, endpoint, .. } = *members[place].member;
+                let Member { id: giver, endpoint, .. } = *members.at(place).member;
                 self.giver_turn = place + 1;
                 return FrameBody::Admitted { view: facts.view.id(), giver, endpoint };
             }

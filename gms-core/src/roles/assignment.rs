@@ -52,8 +52,7 @@ pub(crate) fn assign(
     tracker: &RoleTracker,
     moves: &[Move],
 ) -> Vec<RoleChange> {
-    let records = facts.view.members().iter().map(|m| &m.member).chain(&change.updated);
-    if facts.view.roles().is_empty() && records.into_iter().all(|m| m.roles.is_empty()) {
+    if !facts.view.has_roles() && change.updated.iter().all(|m| m.roles.is_empty()) {
         return Vec::new();
     }
     let requests = facts.view.requests_after(change);
@@ -163,9 +162,8 @@ impl<'a> Next<'a> {
         requests: &'a RequestTable,
         tracker: &'a RoleTracker,
     ) -> Self {
-        let members = facts.view.members().iter();
         let records: Vec<&Member> =
-            members.filter_map(|m| facts.view.member_after(change, &m.member.id)).collect();
+            facts.view.records().filter_map(|m| facts.view.member_after(change, &m.id)).collect();
         let wishes = records.iter().flat_map(|m| &m.roles).filter(|wish| wish.shards.is_some());
         let groups: BTreeSet<&str> = wishes.map(|wish| wish.role.as_str()).collect();
         let count = |group| Some((group, shard_count(&facts.view, records.iter().copied(), group)?));

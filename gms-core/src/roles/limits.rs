@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::member::{MemberId, NAME_BYTES_MAX, is_name};
 use crate::model::request::{MEMBER_ROLES_MAX, WISHES_MAX, shard_names, shard_of};
-use crate::view::View;
+use crate::view::{Having, View};
 use crate::wire::Feature;
 
 /// Most wishes of all members together, though each may have [`WISHES_MAX`]. With the longest
@@ -47,7 +47,8 @@ fn with_share_of_room(view: &View, me: &MemberId, sharers: usize) -> usize {
     if !view.has(Feature::LargeRecords) {
         return WISHES_MAX;
     }
-    let room = CLUSTER_WISHES_MAX.saturating_sub(view.records().map(|m| m.roles.len()).sum());
+    let room =
+        CLUSTER_WISHES_MAX.saturating_sub(view.records_having(Having::Roles).map(|m| m.roles.len()).sum());
     let own = view.member(me).map_or(0, |m| m.roles.len());
     (own + room.div_ceil(sharers)).clamp(WISHES_MAX, MEMBER_ROLES_MAX)
 }

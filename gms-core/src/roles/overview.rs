@@ -7,8 +7,8 @@ use crate::model::candidacy::{Candidacy, Unfit};
 use crate::model::job::{Outcome, Progress, RoleMark, Run};
 use crate::model::request::{RoleRequest, shard_of};
 use crate::token::Token;
-use crate::view::View;
 use crate::view::table::Role;
+use crate::view::{Having, View};
 
 /// How a job is doing, in a word.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
@@ -85,8 +85,14 @@ impl Run {
 impl View {
     /// The names of all jobs, with those that never had an owner or have lost all candidates.
     pub fn job_names(&self) -> BTreeSet<String> {
-        let names = self.role_marks().map(|(name, _)| name).chain(self.records().flat_map(Member::jobs));
-        let wishes = self.records().flat_map(|record| &record.roles).filter(|wish| wish.shards.is_some());
+        let names = self
+            .role_marks()
+            .map(|(name, _)| name)
+            .chain(self.records_having(Having::Roles).flat_map(Member::jobs));
+        let wishes = self
+            .records_having(Having::Roles)
+            .flat_map(|record| &record.roles)
+            .filter(|wish| wish.shards.is_some());
         let groups: BTreeSet<&str> = wishes.map(|wish| wish.role.as_str()).collect();
         let shards = groups.into_iter().flat_map(|group| {
             (0..self.shard_count(group).unwrap_or(0)).map(move |shard| format!("{group}/{shard}"))
@@ -98,7 +104,7 @@ impl View {
     pub fn is_job(&self, role: &str) -> bool {
         let asks =
             |record: &Member| record.cover(role).is_some_and(|(place, _)| !record.kind_at(place).is_lock);
-        self.records().any(asks) || self.job_state(role).is_some()
+        self.records_having(Having::Roles).any(asks) || self.job_state(role).is_some()
     }
 
     /// The group of which this role is a shard.
@@ -123,7 +129,10 @@ impl View {
             JobState::Failing
         } else if willing().any(|report| report.unfit.is_some()) {
             JobState::Unhealthy
-        } else if self.records().any(|member| member.drains && member.cover(name).is_some()) {
+        } else if self
+            .records_having(Having::Roles)
+            .any(|member| member.drains && member.cover(name).is_some())
+        {
             JobState::Drained
         } else {
             JobState::Orphaned
@@ -158,7 +167,7 @@ impl View {
                 one.remembered_jobs().iter().filter(|job| other.remembered_job(&job.role) != Some(job));
             let changed = roles.map(|role| role.name.as_str()).chain(jobs.map(|job| job.role.as_str()));
             names.extend(changed.filter(|name| one.is_job(name)));
-            for record in one.records() {
+            for record in one.records_having(Having::Roles) {
                 let twin = other.member(&record.id);
                 if twin.is_none_or(|twin| twin.version != record.version) {
                     let kept: BTreeMap<_, _> =
@@ -205,10 +214,10 @@ pub(crate) fn only_locks_differ(view: &View, next: &View) -> bool {
         let is_kept = |role: &Role| other.role(&role.name) == Some(role);
         one.roles().iter().all(|role| is_kept(role) || one.is_lock(&role.name))
     };
-    let mut updated =
-        view.records().zip(next.records()).filter(|(old, new)| old.version != new.version).peekable();
+    let (old, new) = (view.records_apart_from(next), next.records_apart_from(view));
+    let mut updated = old.clone().zip(new.clone()).filter(|(old, new)| old.version != new.version).peekable();
     view.id().next() == next.id()
-        && view.records().map(|m| m.id).eq(next.records().map(|m| m.id))
+        && old.map(|m| m.id).eq(new.map(|m| m.id))
         && (view.seeds(), view.coordinator().id) == (next.seeds(), next.coordinator().id)
         && (updated.peek().is_some() || view.roles() != next.roles())
         && view.remembered_jobs() == next.remembered_jobs()

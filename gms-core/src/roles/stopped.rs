@@ -67,7 +67,7 @@ pub(crate) fn explain_waits(
             Ok(()) | Err(NoProof::Unreported) => seen_here(&crashed.member),
             Err(why) => why,
         };
-        let subject = |place: usize| Subject::from(&*base.members()[place].member);
+        let subject = |place: usize| Subject::from(&*base.at(place).member);
         if let Some(place) = base.place(&crashed.member)
             && let Some(watcher) = ring::before(base.len(), place).next()
         {

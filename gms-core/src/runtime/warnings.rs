@@ -13,7 +13,7 @@ use crate::roles::{Role, appearance};
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 use crate::token::Token;
-use crate::view::View;
+use crate::view::{Having, View};
 
 /// Most warnings of one kind.
 pub(super) const KIND_MAX: usize = 16;
@@ -94,7 +94,7 @@ impl Warnings {
             let since = known.get(&turn).copied().unwrap_or(now);
             self.handovers.insert(turn, since);
         }
-        let wrong = view.records().filter_map(|m| {
+        let wrong = view.records_having(Having::ClockError).filter_map(|m| {
             let ahead_ms = m.clock_error_ms()?;
             Some(Warning::WrongClock { member: m.name.clone(), ahead_ms })
         });

@@ -1,10 +1,12 @@
 //! Changes between views: what members agree on, and what it makes of a view.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::decoded::RequestTable;
+use super::members::Members;
 use super::table::{self, Owner, RoleChange};
 use super::{Digest, View, ViewId, ViewMember};
 use crate::evidence::Evidence;
@@ -93,7 +95,7 @@ impl Change {
         self.base.next()
     }
 
-    fn removed(&self) -> impl Iterator<Item = &MemberId> {
+    pub(crate) fn removed(&self) -> impl Iterator<Item = &MemberId> {
         let evicted = self.crashed.iter().map(|c| &c.member).chain(self.expelled.iter().map(|e| &e.member));
         evicted.chain(&self.left)
     }
@@ -174,55 +176,48 @@ impl View {
         if change.base != self.id || change.base_digest != self.digest {
             return Err(ChangeError::OtherBase { change: change.base, view: self.id });
         }
-        let (id, mut head) = (self.id.next(), self.clone_head());
+        let id = self.id.next();
         let gone = self.places_of_leavers(change).ok_or(ChangeError::Leavers)?;
-        let mut members = Vec::with_capacity(self.len() + change.joined.len() - gone.len());
-        let kept = self.members.iter().enumerate().filter(|(place, _)| gone.binary_search(place).is_err());
-        members.extend(kept.map(|(_, m)| m.clone()));
-        for record in &change.updated {
-            let old = members.iter_mut().find(|m| m.member.id == record.id).ok_or(ChangeError::Updated)?;
-            if old.member.name != record.name
-                || old.member.endpoint != record.endpoint
-                || !record.is_newer_than(old.member.version)
-                || record.fault().is_some()
-            {
-                return Err(ChangeError::Updated);
-            }
-            old.member = Arc::clone(record);
-        }
-        if let Some(joiner) = self.misfit(&members, &change.joined) {
+        let kept = self.members.edited(&self.edits(change, &gone).ok_or(ChangeError::Updated)?);
+        if let Some(joiner) = self.misfit(&kept, &gone, &change.joined) {
             return Err(ChangeError::Joiner(joiner.name.clone()));
         }
-        let joined = change.joined.iter();
-        members.extend(joined.map(|m| ViewMember { member: Arc::clone(m), joined_in: id }));
-        if members.is_empty() {
+        let members =
+            kept.with(change.joined.iter().map(|m| ViewMember { member: Arc::clone(m), joined_in: id }));
+        let mut next = Self {
+            id,
+            digest: change.digest(),
+            coordinator: change.coordinator,
+            members,
+            ..self.clone_head()
+        };
+        if next.is_empty() {
             return Err(ChangeError::Empty);
         }
-        if !change.roles.is_empty()
-            || self.roles.iter().any(|r| r.member().is_some_and(|id| change.removes(&id)))
-        {
-            let roles = table::changed(&self.roles, &change.roles, id, &members).ok_or(ChangeError::Roles)?;
-            head.roles = Arc::new(roles);
-        }
-        let mut next = Self { id, digest: change.digest(), coordinator: change.coordinator, members, ..head };
         if let Some(seeds) = &change.seeds {
             next.retired_seed = self.seeds.names().iter().find(|name| seeds.seat(name).is_none()).cloned();
             next.seeds = seeds.decided_by(Token(self.epoch.saturating_add(id.0)));
         }
-        let mut index = self.index.next(&gone, &next.members, &next.seeds, &next.coordinator);
-        if self.has(Feature::Jobs) && !index.wire().newest.has(Feature::Jobs) {
+        next.index = Arc::new(self.index.next(&gone, &next.members, &next.seeds, &next.coordinator));
+        if !change.roles.is_empty()
+            || !gone.is_empty() && self.roles.iter().any(|r| r.member().is_some_and(|id| change.removes(&id)))
+        {
+            next.roles =
+                Arc::new(table::changed(&self.roles, &change.roles, &next).ok_or(ChangeError::Roles)?);
+        }
+        if self.has(Feature::Jobs) && !next.has(Feature::Jobs) {
             // An old build would take the rows of jobs for roles.
             next.roles = Arc::new(next.roles().to_vec());
         }
-        let has_fields = index.wire().newest.has(Feature::Memos);
+        let has_fields = next.has(Feature::Memos);
         if self.has(Feature::Memos) && !has_fields {
             next.drop_job_fields();
         }
         let base = Some(self).filter(|base| base.has(Feature::Memos) == has_fields);
-        (index.requests, index.jobs) = (self.requests_after(change), next.decode_jobs(base, has_fields));
-        next.index = Arc::new(index);
-        let claims = next.members.iter().filter(|m| next.claims_seat(&m.member)).count();
-        if claims != next.holders().flatten().count() {
+        let jobs = next.decode_jobs(base, has_fields);
+        let index = Arc::make_mut(&mut next.index);
+        (index.requests, index.jobs) = (self.requests_after(change), jobs);
+        if next.shares_a_seat() {
             return Err(ChangeError::SeatTaken);
         }
         if next.wire_versions().is_empty() {
@@ -255,6 +250,20 @@ impl View {
         places.is_sorted_by(|a, b| a < b).then_some(places)
     }
 
+    /// What `change` puts at each place that it touches, in order; `None` if a new record does not fit the old one.
+    fn edits<'a>(&self, change: &'a Change, gone: &[usize]) -> Option<Vec<(usize, Option<&'a Arc<Member>>)>> {
+        let mut edits: BTreeMap<_, _> = gone.iter().map(|place| (*place, None)).collect();
+        for record in &change.updated {
+            let place = self.place(&record.id)?;
+            let old = edits.insert(place, Some(record)).unwrap_or(Some(&self.at(place).member))?;
+            let fits = old.name == record.name && old.endpoint == record.endpoint;
+            if !fits || !record.is_newer_than(old.version) || record.fault().is_some() {
+                return None;
+            }
+        }
+        Some(edits.into_iter().collect())
+    }
+
     /// Everything but the members.
     fn clone_head(&self) -> Self {
         Self {
@@ -268,29 +277,32 @@ impl View {
             roles: Arc::clone(&self.roles),
             retired_seed: self.retired_seed.clone(),
             coordinator: self.coordinator,
-            members: Vec::new(),
-            index: Arc::default(),
+            members: Members::default(),
+            index: Arc::clone(&self.index),
         }
     }
 
     /// The first of `joiners` that is malformed, or clashes with one of this view, of those `kept` or of the joiners
     /// before it.
-    fn misfit<'a>(&self, kept: &[ViewMember], joiners: &'a [Arc<Member>]) -> Option<&'a Member> {
+    fn misfit<'a>(&self, kept: &Members, gone: &[usize], joiners: &'a [Arc<Member>]) -> Option<&'a Member> {
         if joiners.is_empty() {
             return None;
         }
-        let mut first = joiners.iter().position(|m| m.fault().is_some() || self.contains(&m.id));
+        let stays = |place: usize| gone.binary_search(&place).is_err();
+        let is_taken = |id: &MemberId| self.contains(id) || self.index.place(id.short()).is_some_and(stays);
+        let mut first = joiners.iter().position(|m| m.fault().is_some() || is_taken(&m.id));
+        let kept = kept.resembling(joiners.iter().map(|m| &**m));
         let mut note = |place: Option<usize>| first = first.into_iter().chain(place).min();
-        note(first_clash(kept, joiners, |m| m.id.short()));
-        note(first_clash(kept, joiners, |m| m.name.as_str()));
-        note(first_clash(kept, joiners, |m| m.endpoint.addr));
+        note(first_clash(&[], joiners, |m| m.id.short()));
+        note(first_clash(&kept, joiners, |m| m.name.as_str()));
+        note(first_clash(&kept, joiners, |m| m.endpoint.addr));
         first.map(|place| &*joiners[place])
     }
 }
 
 /// The first of `joiners` whose key is that of one of `kept` or of a joiner before it.
 fn first_clash<'a, K: Ord>(
-    kept: &'a [ViewMember],
+    kept: &[&'a Member],
     joiners: &'a [Arc<Member>],
     key: impl Fn(&'a Member) -> K,
 ) -> Option<usize> {
@@ -298,7 +310,7 @@ fn first_clash<'a, K: Ord>(
     keys.sort_unstable();
     let among_joiners = keys.windows(2).filter(|pair| pair[0].0 == pair[1].0).map(|pair| pair[1].1);
     let with_kept = kept.iter().filter_map(|m| {
-        let key = key(&m.member);
+        let key = key(m);
         let at = keys.partition_point(|(other, _)| *other < key);
         keys.get(at).filter(|(other, _)| *other == key).map(|(_, place)| *place)
     });

@@ -12,7 +12,7 @@ use crate::token::Token;
 use crate::wire::{Feature, v2, v3};
 
 use super::table::{Owner, Role, RoleChange};
-use super::{View, ViewId};
+use super::{Having, View, ViewId};
 
 /// Most scheduled roles of one view.
 pub(crate) const SCHEDULES_MAX: usize = 1_024;
@@ -115,7 +115,7 @@ impl View {
     /// The roles for which some candidate has a schedule.
     pub(crate) fn scheduled_roles(&self) -> BTreeSet<&str> {
         let wishes = self
-            .records()
+            .records_having(Having::Roles)
             .flat_map(|m| m.roles.iter().enumerate().filter(|(place, _)| m.is_scheduled_at(*place)));
         wishes.map(|(_, wish)| wish.role.as_str()).collect()
     }
@@ -167,7 +167,9 @@ impl View {
 
     /// Whether it remembers a job that nobody asks for.
     pub(crate) fn can_forget(&self, role: &str) -> bool {
-        is_name(role) && self.job_index(role).is_some() && self.records().all(|m| m.job_place(role).is_none())
+        is_name(role)
+            && self.job_index(role).is_some()
+            && self.records_having(Having::Roles).all(|m| m.job_place(role).is_none())
     }
 
     pub(crate) fn room_for_schedules(&self) -> usize {

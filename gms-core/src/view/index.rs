@@ -4,8 +4,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::ViewMember;
 use super::decoded::{Job, RequestTable};
+use super::members::{Having, Members};
 use crate::member::{MemberId, ShortId};
 use crate::seeds::SeedList;
 use crate::wire::WireVersions;
@@ -14,7 +14,7 @@ use crate::wire::WireVersions;
 #[derive(Clone, PartialEq, Eq, Default)]
 pub(crate) struct Index {
     /// Sorted; of members with one short id, which no plausible view has, the oldest comes first.
-    by_short: Box<[(ShortId, u32)]>,
+    by_short: Arc<[(ShortId, u32)]>,
     /// Place of each seat's holder.
     holders: Box<[Option<u32>]>,
     /// Places of the holders, the coordinator first.
@@ -28,7 +28,7 @@ pub(crate) struct Index {
 
 impl Index {
     /// The index of a view of `members`.
-    pub(super) fn new(members: &[ViewMember], seeds: &SeedList, coordinator: &MemberId) -> Self {
+    pub(super) fn new(members: &Members, seeds: &SeedList, coordinator: &MemberId) -> Self {
         Self::default().next(&[], members, seeds, coordinator)
     }
 
@@ -37,41 +37,48 @@ impl Index {
     pub(super) fn next(
         &self,
         gone: &[usize],
-        members: &[ViewMember],
+        members: &Members,
         seeds: &SeedList,
         coordinator: &MemberId,
     ) -> Self {
-        let places = || (0_u32..).zip(members);
+        let mut holders = vec![None; seeds.len()].into_boxed_slice();
+        let mut office = Vec::new();
+        for (place, record) in members.having(Having::Seat) {
+            let place = place as u32;
+            let seat = record.seat.as_ref().and_then(|name| seeds.seat(name));
+            if let Some(slot @ None) = seat.map(|seat| &mut holders[seat]) {
+                *slot = Some(place);
+                let at = if record.id == *coordinator { 0 } else { office.len() };
+                office.insert(at, place);
+            }
+        }
+        Self {
+            by_short: self.by_short_after(gone, members),
+            holders,
+            office: office.into(),
+            wire: members.wire(),
+            requests: self.requests.clone(),
+            jobs: Arc::clone(&self.jobs),
+        }
+    }
+
+    fn by_short_after(&self, gone: &[usize], members: &Members) -> Arc<[(ShortId, u32)]> {
+        let kept = self.by_short.len() - gone.len();
+        if gone.is_empty() && kept == members.len() {
+            return Arc::clone(&self.by_short);
+        }
         let mut by_short = Vec::with_capacity(members.len());
         by_short.extend(self.by_short.iter().filter_map(|(short, place)| {
             let gone_before = gone.binary_search(&(*place as usize)).err()?;
             Some((*short, place - gone_before as u32))
         }));
-        let kept = by_short.len();
         if kept < members.len() {
-            by_short.extend(places().skip(kept).map(|(place, m)| (m.member.id.short(), place)));
+            by_short
+                .extend((kept..members.len()).map(|place| (members[place].member.id.short(), place as u32)));
             // The stable sort makes use of the part that is sorted already.
             by_short.sort();
         }
-        let mut holders = vec![None; seeds.len()].into_boxed_slice();
-        let mut office = Vec::new();
-        for (place, m) in places() {
-            let seat = m.member.seat.as_ref().and_then(|name| seeds.seat(name));
-            if let Some(slot @ None) = seat.map(|seat| &mut holders[seat]) {
-                *slot = Some(place);
-                let at = if m.member.id == *coordinator { 0 } else { office.len() };
-                office.insert(at, place);
-            }
-        }
-        let wire = members.iter().map(|m| m.member.wire).reduce(WireVersions::and);
-        Self {
-            by_short: by_short.into(),
-            holders,
-            office: office.into(),
-            wire,
-            requests: self.requests.clone(),
-            jobs: Arc::clone(&self.jobs),
-        }
+        by_short.into()
     }
 
     /// Place of the member with this short id.

@@ -10,7 +10,7 @@ use crate::token::Token;
 use crate::wire::v2::{is_job_row, is_terms_row};
 use crate::wire::v3::JOB_ROW_BYTES_MAX;
 
-use super::{View, ViewId, ViewMember};
+use super::{Having, View, ViewId};
 
 /// Who owns a role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -104,7 +104,7 @@ impl View {
     /// How many shards a group has: what the owner of one says, and before there is any, the oldest member that wants them.
     //= docs/protocol.md#ro-9
     pub fn shard_count(&self, group: &str) -> Option<u16> {
-        shard_count(self, self.records(), group)
+        shard_count(self, self.records_having(Having::Roles), group)
     }
 
     /// The token of the turn in which a role's owner works: that of the view that made it the owner.
@@ -122,12 +122,12 @@ impl View {
     /// for it as a lock.
     pub fn is_lock(&self, role: &str) -> bool {
         let locks = |record: &Member| record.kind_of(role).is_lock;
-        self.owner_record(role).map_or_else(|| self.records().any(locks), locks)
+        self.owner_record(role).map_or_else(|| self.records_having(Having::Roles).any(locks), locks)
     }
 
     /// Whether it has a role, or a member that wants one.
     pub(crate) fn has_roles(&self) -> bool {
-        !self.roles().is_empty() || self.records().any(|m| !m.roles.is_empty())
+        !self.roles().is_empty() || self.records_having(Having::Roles).next().is_some()
     }
 
     /// The record of a role's owner.
@@ -155,13 +155,8 @@ pub(crate) fn shard_count<'a>(
     owner.or_else(|| records.clone().find_map(count))
 }
 
-/// The roles after `changes` in view `id`, or nothing where they don't fit the members.
-pub(super) fn changed(
-    roles: &[Role],
-    changes: &[RoleChange],
-    id: ViewId,
-    members: &[ViewMember],
-) -> Option<Vec<Role>> {
+/// The roles after `changes` in `view`, or nothing where they don't fit its members.
+pub(super) fn changed(roles: &[Role], changes: &[RoleChange], view: &View) -> Option<Vec<Role>> {
     let mut next = roles.to_vec();
     for RoleChange { role: name, owner, to } in changes {
         let known = roles.binary_search_by(|role| role.name.cmp(name));
@@ -169,7 +164,7 @@ pub(super) fn changed(
             (Ok(place), None) => next[place].to = *to,
             (Err(_), None) => return None,
             (known, Some(owner)) => {
-                let role = Role { name: name.clone(), owner: *owner, since: id, to: *to };
+                let role = Role { name: name.clone(), owner: *owner, since: view.id, to: *to };
                 match known {
                     Ok(place) => next[place] = role,
                     Err(_) => next.push(role),
@@ -177,32 +172,31 @@ pub(super) fn changed(
             }
         }
     }
-    forget_unwanted(&mut next, members);
+    forget_unwanted(&mut next, view);
     next.sort_by(|one, other| one.name.cmp(&other.name));
-    is_plausible(&next, id, members).then_some(next)
+    is_plausible(&next, view).then_some(next)
 }
 
 /// Drops free roles that nobody asks for. Their next turn gets a newer token anyway.
 //= docs/protocol.md#ro-1
-fn forget_unwanted(roles: &mut Vec<Role>, members: &[ViewMember]) {
+fn forget_unwanted(roles: &mut Vec<Role>, view: &View) {
     if roles.iter().all(|role| role.owner != Owner::Free) {
         return;
     }
-    let wishes = members.iter().flat_map(|m| &m.member.roles);
+    let wishes = view.records_having(Having::Roles).flat_map(|m| &m.roles);
     let wanted: BTreeSet<&str> = wishes.map(|wish| wish.role.as_str()).collect();
     let is_wanted =
         |name: &str| wanted.contains(name) || shard_of(name).is_some_and(|(group, _)| wanted.contains(group));
     roles.retain(|role| role.owner != Owner::Free || is_wanted(&role.name));
 }
 
-/// Whether these can be the roles of view `id` with those members.
-pub(super) fn is_plausible(roles: &[Role], id: ViewId, members: &[ViewMember]) -> bool {
+/// Whether these can be the roles of `view`.
+pub(super) fn is_plausible(roles: &[Role], view: &View) -> bool {
     if roles.is_empty() {
         return true;
     }
-    let ids: BTreeSet<&MemberId> = members.iter().map(|m| &m.member.id).collect();
     let is_owned = |role: &Role| match role.member() {
-        Some(owner) => ids.contains(&owner),
+        Some(owner) => view.contains(&owner),
         None => role.to.is_none(),
     };
     let is_named = |row: &Role| {
@@ -212,5 +206,5 @@ pub(super) fn is_plausible(roles: &[Role], id: ViewId, members: &[ViewMember]) -
     let marks = roles.iter().filter(|row| is_job_row(&row.name)).count();
     (marks - usize::from(is_terms_row(&roles[0].name))).max(roles.len() - marks) <= ROLES_MAX
         && roles.is_sorted_by(|one, next| one.name < next.name)
-        && roles.iter().all(|role| is_named(role) && role.since <= id && is_owned(role))
+        && roles.iter().all(|role| is_named(role) && role.since <= view.id && is_owned(role))
 }

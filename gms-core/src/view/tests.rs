@@ -179,7 +179,8 @@ fn a_seat_has_one_holder() {
     let successor = Change { crashed: vec![crashed(id(1))], ..joining(&view, rival.clone()) };
     assert!(view.apply(&successor).unwrap().is_holder(&id(7)));
     let mut forged = view.clone();
-    forged.members.push(ViewMember { member: rival.into(), joined_in: view.id() });
+    forged.members =
+        forged.members.with([ViewMember { member: rival.into(), joined_in: view.id() }].into_iter());
     assert!(!forged.indexed().is_plausible());
 }
 

@@ -102,7 +102,7 @@ fn listeners(
     is_able: &dyn Fn(&MemberId) -> bool,
 ) -> Option<Vec<MemberId>> {
     let places = reach::recipients(&facts.view, facts.view.place(suspect)?)?;
-    let ids = places.iter().map(|place| facts.view.members()[*place].member.id);
+    let ids = places.iter().map(|place| facts.view.at(*place).member.id);
     let able: Vec<MemberId> = ids.filter(|id| !facts.is_me(id) && is_able(id)).collect();
     (able.len() >= wanted).then_some(able)
 }

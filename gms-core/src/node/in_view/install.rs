@@ -99,7 +99,12 @@ impl InView {
         self.agreement.end_view(&self.facts, changes_nobody);
         let old = std::mem::replace(&mut self.facts.view, next);
         self.views.history.push(decided.clone());
-        self.facts.contacts.install(&self.facts.view, self.facts.now);
+        match &decided {
+            Some(decided) => {
+                self.facts.contacts.install_next(&self.facts.view, &decided.change, self.facts.now)
+            }
+            None => self.facts.contacts.install(&self.facts.view, self.facts.now),
+        }
         self.heartbeats.settle_recipients(&mut self.facts);
         self.take_over_seats(&old);
         self.catch_up.handle_view_installed(self.facts.view.id());
@@ -121,7 +126,7 @@ impl InView {
         self.admission.handle_view_installed(&self.facts, redirect.as_ref(), out);
         self.own_requests.handle_view_installed(&self.facts);
         self.withdraw_from_seat();
-        if self.facts.view.members().last().is_some_and(|youngest| youngest.joined_in > old.id()) {
+        if self.facts.view.at(self.facts.view.len() - 1).joined_in > old.id() {
             self.last_join = self.facts.now;
         }
         self.requests.handle_view_installed(&self.facts);
