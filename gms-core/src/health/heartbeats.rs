@@ -1,8 +1,10 @@
 //! When this member sends its heartbeats, and to whom.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::facts::Facts;
+use crate::member::MemberId;
 use crate::reach;
 use crate::roles::Owner;
 use crate::time::Timestamp;
@@ -17,17 +19,36 @@ pub(crate) struct Heartbeats {
     turns_begin: bool,
     /// Places of those who get them; `None` for everybody.
     recipients: Option<Vec<usize>>,
+    /// Who has had the next one already, as an answer.
+    answered: BTreeSet<MemberId>,
 }
 
 impl Heartbeats {
     /// Those of a member that has just come into a view.
     pub(crate) const fn new(now: Timestamp, takes_turns: bool) -> Self {
-        Self { at: now, takes_turns, turns_begin: takes_turns, recipients: None }
+        Self { at: now, takes_turns, turns_begin: takes_turns, recipients: None, answered: BTreeSet::new() }
     }
 
     /// The next ones go out at once.
-    pub(crate) const fn hurry(&mut self, now: Timestamp) {
+    pub(crate) fn hurry(&mut self, now: Timestamp) {
         self.at = now;
+        self.answered.clear();
+    }
+
+    /// A heartbeat of `from` has come. Returns whether it gets its next one now, as an answer. A round to a thousand members
+    /// would wake them all at once, whereas this one is awake, and gets a fresher echo.
+    //= docs/protocol.md#lv-10
+    pub(crate) fn answers(&mut self, facts: &Facts, from: MemberId) -> bool {
+        reach::is_large(&facts.view)
+            && !self.takes_turns
+            && facts.view.is_holder(&facts.me.id)
+            && !facts.view.is_holder(&from)
+            && self.answered.insert(from)
+    }
+
+    /// Those that this round leaves out.
+    pub(crate) fn take_answered(&mut self) -> BTreeSet<MemberId> {
+        std::mem::take(&mut self.answered)
     }
 
     /// Turns begin after the next heartbeats. Members get back in step with the next view.
@@ -89,6 +110,7 @@ impl Heartbeats {
         let only_losses = decided
             .is_some_and(|change| change.joined.is_empty() && change.left.is_empty() && !change.is_empty());
         self.turns_begin = self.takes_turns;
+        self.answered.clear();
         self.at = if only_losses {
             self.at.min(facts.now + facts.timing().heartbeat_interval / 10)
         } else {

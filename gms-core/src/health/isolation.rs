@@ -131,12 +131,12 @@ impl Isolation {
     }
 
     /// When to compute anew: every T/20 while contact runs out, and when it lapses.
-    pub(crate) fn poll_timeout(&self, timing: &Timing) -> Option<Timestamp> {
+    pub(crate) fn poll_timeout(&self, timing: &Timing, ask_every: Duration) -> Option<Timestamp> {
         if !self.ever_connected || self.is_reported || self.until == Timestamp::FAR_FUTURE {
             return None;
         }
         let runs_out = self.until - timing.member_timeout / 4;
-        Some(runs_out.max(self.updated_at + timing.ask_interval()).min(self.until))
+        Some(runs_out.max(self.updated_at + ask_every).min(self.until))
     }
 }
 
@@ -149,8 +149,9 @@ pub(crate) fn heard(
     span: Duration,
 ) -> (Vec<String>, Vec<String>) {
     let names = |holds: &dyn Fn(&Record) -> bool| {
-        let others = view.records().filter(|m| m.id != *me);
-        others.filter(|m| contacts.get(&m.id).is_some_and(holds)).map(|m| m.name.clone()).collect()
+        let places =
+            (0..view.len()).filter(|place| holds(contacts.at(*place)) && contacts.at(*place).id() != *me);
+        places.map(|place| view.at(place).member.name.clone()).collect()
     };
     let from = names(&|r| r.contact_unmoved().is_some_and(|at| now.since(at) <= span));
     let by = names(&|r| r.echoed(|_| true).is_some_and(|sent| now.since(sent) <= span));

@@ -11,6 +11,7 @@ use crate::health::lease::Leases;
 use crate::health::quorum_watch::{self, QuorumWatch};
 use crate::member::MemberId;
 use crate::outbox::Outbox;
+use crate::reach;
 use crate::time::Timestamp;
 
 /// Contact, the rest after a founding, and the lease that follows from both.
@@ -112,6 +113,11 @@ impl Standing {
         let may_act = facts.now >= facts.rest_ends && !facts.leaving && !facts.isolated;
         if let Some(change) = change {
             out.event(event_of(facts, change));
+            if change == IsolationChange::Connected && reach::is_large(&facts.view) {
+                // Most likely the others had no contact either, and need a moment to show that they are back.
+                //= docs/protocol.md#lv-11
+                facts.contacts.forgive_silence(facts.now, |id| !facts.view.is_holder(id));
+            }
             if change == IsolationChange::FirstContact {
                 out.event(Event::ViewInstalled(Arc::new(ViewChange::first(&facts.view))));
             }
@@ -164,7 +170,12 @@ impl Standing {
     /// When to call [`Standing::update`]: contact needs a look, or the rest is over.
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<Timestamp> {
         let rest = self.rests.then_some(facts.rest_ends);
-        [self.isolation.poll_timeout(facts.timing()), rest].into_iter().flatten().min()
+        // If the seeds are only slow, the questions of a thousand members would bury them.
+        //= docs/protocol.md#lv-8
+        let is_patient = facts.is_one_of_many() && self.renews_from.is_none();
+        let timing = facts.timing();
+        let ask_every = if is_patient { timing.member_timeout / 8 } else { timing.ask_interval() };
+        [self.isolation.poll_timeout(timing, ask_every), rest].into_iter().flatten().min()
     }
 }
 

@@ -32,7 +32,8 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
     let accused: Vec<MemberId> = failed.iter().copied().filter(is_accusable).collect();
     let subject = subject(facts, peers).map(|place| facts.contacts.at(place).id());
     for id in ended {
-        let is_watched = failed.contains(&id) && !accused.contains(&id) && subject == Some(id);
+        let is_watched =
+            failed.contains(&id) && !accused.contains(&id) && subject == Some(id) && !rests(facts);
         let check = &mut peers.of_mut(id).check;
         match check.as_mut().filter(|_| is_watched) {
             Some(check) => {
@@ -49,7 +50,9 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
 //= docs/protocol.md#fd-8
 pub(super) fn begin_checks(facts: &Facts, peers: &mut Peers, rng: &mut Rng, out: &mut Outbox) {
     let mut silent_at = Timestamp::FAR_FUTURE;
-    if let Some(place) = subject(facts, peers) {
+    if rests(facts) {
+        silent_at = facts.now + facts.timing().member_timeout;
+    } else if let Some(place) = subject(facts, peers) {
         let record = facts.contacts.at(place);
         let patience = peers.patience(&record.id(), facts.timing());
         let is_checked = peers.of(&record.id()).check.is_some();
@@ -71,6 +74,13 @@ pub(super) fn begin_at_once(facts: &Facts, peers: &mut Peers, id: MemberId, rng:
         begin(facts, peers, id, rng, out);
         peers.timers.watch = peers.timers.watch.min(next_check(peers));
     }
+}
+
+/// Whether this member asks nobody. When seeds stall, all members are isolated and seem silent to each other. Their questions would
+/// double the load, and none of them could accuse.
+//= docs/protocol.md#lv-11
+fn rests(facts: &Facts) -> bool {
+    facts.isolated && facts.is_one_of_many()
 }
 
 fn silence(facts: &Facts, peers: &Peers, place: usize) -> Duration {

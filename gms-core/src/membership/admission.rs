@@ -301,6 +301,8 @@ impl Admission {
     fn is_full_for(&self, facts: &Facts, join: &Join<'_>) -> bool {
         let claims = || self.queue.iter().filter(|candidate| !candidate.is_reached).count();
         let room = self.members_max.saturating_sub(facts.view.len()).min(QUEUE_MAX);
+        // Each joiner learns of each member, and each member of each joiner. That bounds what one view costs the cluster.
+        let room = room.min((QUEUE_MAX * QUEUE_MAX / facts.view.len()).max(QUEUE_MAX / 4));
         // The majority may need a seed, so neither a crowd nor a full cluster keeps one out.
         let room = if join.member.seat.is_some() { 2 * QUEUE_MAX } else { room };
         self.queue.len() >= room || !join.is_from_its_host() && claims() >= CLAIMS_MAX

@@ -107,11 +107,12 @@ impl Node {
         let Phase::InView(member) = &mut self.phase else { return };
         let view = std::sync::Arc::clone(&member.facts.view);
         let few = member.recipients().map(<[usize]>::to_vec);
+        let answered = member.heartbeats.take_answered();
         head.wire = view.wire_version();
         let all = if few.is_none() { 0..view.len() } else { 0..0 };
         for place in few.unwrap_or_default().into_iter().chain(all) {
-            let m = &view.members()[place];
-            if m.member.id == self.me.id {
+            let m = view.at(place);
+            if m.member.id == self.me.id || answered.contains(&m.member.id) {
                 continue;
             }
             head.recipient = m.member.id.short();
@@ -218,7 +219,7 @@ impl Node {
         let mut head = self.stranger_head(to.short());
         let Phase::InView(member) = &mut self.phase else { return None };
         let place = member.facts.contacts.place_of(to.short())?;
-        let endpoint = member.facts.view.members().get(place).filter(|m| m.member.id == *to)?.member.endpoint;
+        let endpoint = Some(member.facts.view.at(place)).filter(|m| m.member.id == *to)?.member.endpoint;
         head.wire = member.facts.view.wire_version();
         head.echo = member.take_echo(place);
         let record = member.facts.contacts.at_mut(place);

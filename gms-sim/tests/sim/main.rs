@@ -9,6 +9,7 @@ mod cuts;
 mod files;
 mod founding;
 mod joining;
+mod large;
 mod letting_go;
 mod losses;
 mod machines;

@@ -572,6 +572,18 @@ fn a_full_queue_says_busy() {
 
 //= docs/protocol.md#lv-6
 #[test]
+fn a_larger_cluster_queues_fewer_joiners() {
+    for (others, room) in [(253, 256), (509, 128), (2000, 64)] {
+        let mut world = World::new(view_of(3));
+        world.install(0, &(0..others).map(one_of_many).collect::<Vec<_>>(), &[]);
+        let queued =
+            (others..others + 300).filter(|n| refusal_in(&world.join(0, &one_of_many(*n))).is_none());
+        assert_eq!(queued.count(), room);
+    }
+}
+
+//= docs/protocol.md#lv-6
+#[test]
 fn a_full_cluster_takes_only_seeds() {
     let mut world = World::new(view_of(3));
     world.admission.members_max = 4;

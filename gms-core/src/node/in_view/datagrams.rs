@@ -103,6 +103,11 @@ impl InView {
             record.move_by(self.facts.now, std::time::Duration::MAX);
         });
         match body {
+            DatagramBody::Heartbeat { answers: Answers::Nothing }
+                if self.heartbeats.answers(&self.facts, from) =>
+            {
+                out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Nothing });
+            }
             DatagramBody::Heartbeat { .. }
             | DatagramBody::FindCoordinator { .. }
             | DatagramBody::Coordinator(_) => {}

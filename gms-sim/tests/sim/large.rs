@@ -1,0 +1,84 @@
+//! Views of more than 128 members, whose seeds must not be buried by the others.
+
+use std::ops::Range;
+
+use gms_sim::network::Host;
+use gms_sim::{Fault, Scenario, World};
+
+use crate::cluster::{Cluster as _, REMOVAL, T, begin, clear_log, formed, plain, told};
+use crate::sweep::short_or_full;
+
+const MEMBERS: usize = 135;
+const SEEDS: Range<Host> = 0..3;
+
+fn all_told(name: &str) -> usize {
+    (0..MEMBERS).map(|host| told(host, name)).sum()
+}
+
+/// How many datagrams all members send in T.
+fn datagrams(world: &mut World) -> u64 {
+    let before = world.metrics().datagrams;
+    world.pass(T);
+    world.metrics().datagrams - before
+}
+
+#[test]
+//= docs/protocol.md#lv-10
+fn seeds_answer_heartbeats_and_send_no_more_for_it() {
+    let mut world = formed(1, MEMBERS, 3);
+    world.pass(T);
+    let sent = datagrams(&mut world);
+    assert!(sent <= 5 * 9 * MEMBERS as u64, "{sent} datagrams in five intervals");
+    // An echo that waits for a seed's round would leave as little as 0.6 T.
+    world.each(SEEDS, |host| Fault::Stop { host });
+    world.pass(T * 78 / 100);
+    assert_eq!(all_told("Isolated"), 0);
+}
+
+#[test]
+//= docs/protocol.md#lv-10
+fn a_lossy_network_costs_nobody_the_lease() {
+    for seed in 0..short_or_full(1, 3) {
+        let mut world = formed(seed, MEMBERS, 3);
+        world.inflict(Fault::Loss { share: 0.1 });
+        world.pass(T * short_or_full(3, 20));
+        assert_eq!(all_told("Isolated") + all_told("ViewInstalled"), 0, "seed {seed}");
+    }
+}
+
+#[test]
+//= docs/protocol.md#lv-8
+//= docs/protocol.md#lv-11
+fn stalled_seeds_come_back_to_a_quiet_cluster() {
+    let mut world = formed(2, MEMBERS, 3);
+    let idle = datagrams(&mut world);
+    world.each(SEEDS, |host| Fault::Stop { host });
+    world.inflict(Fault::Down { host: 50 });
+    let most = (0..3).map(|_| datagrams(&mut world)).max().unwrap();
+    assert!(most < idle, "{most} datagrams in T without the seeds, and {idle} with them");
+    world.each(SEEDS, |host| Fault::Continue { host });
+    world.wait(T + REMOVAL, |world| world.see(SEEDS, MEMBERS - 1));
+    world.pass(T);
+    assert!((0..MEMBERS).all(|host| host == 50 || world.has_lease(host)));
+    let checks = all_told("FinalCheckStarted");
+    assert!(checks <= 3, "{checks} final checks for one lost host");
+}
+
+/// Seeds and others stall and die in turn. Each death must be found in time, and no invariant may break.
+#[test]
+fn stalls_hide_no_death() {
+    for seed in 0..short_or_full(1, 6) {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut world = begin(Scenario { rejoin: true, ..plain(seed, MEMBERS, 3) });
+        for (round, victim) in rng.choose_multiple(3..MEMBERS, short_or_full(1, 4)).into_iter().enumerate() {
+            let stalled = rng.choose_multiple(SEEDS, rng.clone().usize(1..=3));
+            world.each(stalled.clone(), |host| Fault::Stop { host });
+            world.pass(T * rng.u32(..15) / 10);
+            world.inflict(Fault::Crash { host: victim });
+            world.pass(T * rng.u32(..15) / 10);
+            world.each(stalled, |host| Fault::Continue { host });
+            world.wait(T * 5, |world| world.is_whole(MEMBERS - 1 - round));
+            clear_log();
+        }
+    }
+}
