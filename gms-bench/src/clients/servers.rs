@@ -74,6 +74,11 @@ impl Servers {
         }
     }
 
+    pub(super) fn kill(&mut self, place: usize) {
+        // Fails only for a process that has ended already.
+        drop(self.running[place].0.kill());
+    }
+
     /// Nanoseconds of processor time that all servers have used.
     pub(super) fn cpu(&self) -> Result<u64, Failure> {
         self.running.iter().map(|server| Ok(Used::of(server.0.id())?.cpu)).sum()

@@ -1,4 +1,4 @@
-//! How long a job has nobody after its client is killed, while all servers live.
+//! How long a job has nobody after its client is killed, or the member that lends it the turn.
 
 use std::time::Duration;
 
@@ -22,6 +22,8 @@ enum Client {
     Other(Language),
     #[strum(to_string = "`gms lead --at`")]
     Lead,
+    #[strum(to_string = "the member of `gms lead --at`")]
+    LeadsMember,
     #[strum(to_string = "`etcdctl lock`")]
     Etcdctl,
 }
@@ -45,6 +47,10 @@ pub(super) fn measure(bench: &Bench<'_>) -> Result<(), Failure> {
             etcdctl.push(Client::Etcdctl.round(etcd, place, &mut rng)?);
         }
     }
+    // Each of these rounds costs a cluster one of its seeds.
+    let mut lose_member =
+        |place| Client::LeadsMember.round(&mut Servers::gms(bench, HOSTS)?, place, &mut rng);
+    ours.push((Client::LeadsMember, bench.places().map(&mut lose_member).collect::<Result<_, _>>()?));
     for (client, ms) in ours.iter().map(|(client, ms)| (*client, ms)).chain([(Client::Etcdctl, &etcdctl)]) {
         print(&format!("| {client} | {} | {} | {} |\n", ms.len(), cell(ms, 1), ratio(&etcdctl, ms)))?;
     }
@@ -71,7 +77,11 @@ impl Client {
         })));
         let tree = holder.main().map_or_else(Vec::new, Process::tree);
         let killed = now();
-        tree.iter().take(1).for_each(|client| _ = client.signal(Signal::KILL));
+        if self == Self::LeadsMember {
+            servers.kill(place);
+        } else {
+            tree.iter().take(1).for_each(|client| _ = client.signal(Signal::KILL));
+        }
         let first = servers.until("nobody took over", |cluster| first_line(cluster, next, began));
         // etcdctl leaves its program running.
         tree.iter().for_each(|process| _ = process.signal(Signal::KILL));
@@ -86,7 +96,7 @@ impl Client {
         let line = match self {
             Self::Python => format!("GMS_AT={at} GMS_ROLE={job} {PYTHON} worker.py blocking role {place}"),
             Self::Other(language) => format!("GMS_AT={at} GMS_ROLE={job} {} role {place}", language.worker()),
-            Self::Lead => format!("./gms lead {job} --at {at} -- {program}"),
+            Self::Lead | Self::LeadsMember => format!("./gms lead {job} --at {at} -- {program}"),
             Self::Etcdctl => format!("etcdctl lock {job} -- {program}"),
         };
         servers.cluster.start(place, "client", &line).map(Service::new)
