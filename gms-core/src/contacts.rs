@@ -39,6 +39,8 @@ pub(crate) struct Contacts {
     ahead: Vec<Record>,
     /// Places of those who send their heartbeats here; `None` for everybody.
     expected: Option<Vec<usize>>,
+    /// When silence was last forgiven.
+    forgiven_at: Option<Timestamp>,
 }
 
 impl Contacts {
@@ -171,9 +173,12 @@ impl Contacts {
         }
     }
 
-    /// Counts the silence of some members from `now`, for watching.
+    /// Counts the silence of some members from `now`, for watching. Not twice without a word from the member in between, or a
+    /// dead one might stay for ever.
     pub(crate) fn forgive_silence(&mut self, now: Timestamp, of: impl Fn(&MemberId) -> bool) {
-        for record in self.records.iter_mut().filter(|record| of(&record.id())) {
+        let last = self.forgiven_at.replace(now);
+        let is_due = |record: &Record| last.is_none_or(|at| record.is_heard(now, now.since(at)));
+        for record in self.records.iter_mut().filter(|record| of(&record.id()) && is_due(record)) {
             record.move_by(now, now.since(record.last_contact()));
         }
     }

@@ -3,7 +3,8 @@
 use gms_api::{Event, EventKind};
 use gms_core::event::ViewChange;
 use gms_core::view::View;
-use serde::Serialize;
+
+use crate::backlog::json;
 
 /// The names of a view's members.
 #[derive(Debug, Default)]
@@ -34,27 +35,24 @@ impl MemberList {
         list
     }
 
-    /// The JSON of the view's event, which lists no members itself.
-    pub(crate) fn complete(&self, event: &Event) -> String {
-        /// Written without the tree of values that keeps the fields of an [`Event`] in order.
-        #[derive(Serialize)]
-        struct Line<'a> {
-            at: &'a str,
-            #[serde(flatten)]
-            kind: &'a EventKind,
-            me: &'a str,
-        }
-        const OPENING: &str = r#""members":["#;
-        let line = Line { at: &event.at, kind: &event.kind, me: &event.me };
-        let mut json = serde_json::to_string(&line).expect("all keys are text");
-        // No text can contain this, because its quotes would be escaped.
-        let at = json.find(OPENING).expect("a view has members") + OPENING.len();
-        json.insert_str(at, self.json.trim_end_matches(','));
-        json
+    /// The JSON of the view's event, which lists no members itself. `None` for other events.
+    ///
+    /// An [`Event`] keeps its fields in order through a tree of values. For the evidence of a hundred deaths, that takes milliseconds.
+    pub(crate) fn complete(&self, event: &Event) -> Option<String> {
+        let EventKind::ViewInstalled { view: summary, changes, .. } = &event.kind else { return None };
+        let [at, me, coordinator, digest] =
+            [&event.at, &event.me, &summary.coordinator, &summary.digest].map(json);
+        let (view, token, members) = (summary.view, summary.token, self.json.trim_end_matches(','));
+        let (expelled, changes) = (format!(r#""expelled":{}"#, json(&changes.expelled)), json(changes));
+        // No text can contain this key, because its quotes would be escaped.
+        let (before, after) = changes[1..].split_once(&expelled).expect("it is never left out");
+        Some(format!(
+            r#"{{"at":{at},"event":"view_installed","me":{me},"view":{view},"token":{token},"coordinator":{coordinator},"members":[{members}],{before}{expelled},"digest":{digest}{after}"#
+        ))
     }
 
     fn push(&mut self, name: &str) {
-        let name = serde_json::to_string(name).expect("it is text") + ",";
+        let name = json(&name) + ",";
         self.lengths.push(name.len());
         self.json.push_str(&name);
     }
@@ -114,7 +112,7 @@ mod tests {
             let [brief, whole] =
                 [convert::brief_view(&change, &names).unwrap(), convert::event_kind(&event, &names)]
                     .map(|kind| convert::event(std::time::UNIX_EPOCH, r#""members":["#, kind));
-            assert_eq!(serde_json::from_str::<Event>(&list.complete(&brief)).unwrap(), whole);
+            assert_eq!(list.complete(&brief), Some(json(&whole)));
             assert_eq!(
                 (brief.sentence(), gms_api::PastView::of(&brief)),
                 (whole.sentence(), gms_api::PastView::of(&whole))

@@ -130,10 +130,8 @@ impl Recorder {
 
     /// Keeps the event that was described last, and sends it to the readers. Returns its JSON.
     pub fn record(&self, event: &Event) -> String {
-        let json = match (&event.kind, &self.members) {
-            (EventKind::ViewInstalled { .. }, Some(members)) => members.complete(event),
-            _ => backlog::json(event),
-        };
+        let json = self.members.as_ref().and_then(|members| members.complete(event));
+        let json = json.unwrap_or_else(|| backlog::json(event));
         self.archive.remember(event);
         self.backlog.push_json(event, &json);
         json

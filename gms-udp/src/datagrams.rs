@@ -23,7 +23,7 @@ use crate::turn::Turn;
 
 /// One byte more than a datagram may have tells one that is too large from one that just fits.
 const BUFFER_BYTES: usize = WIRE_BYTES_MAX + 1;
-/// Messages share allocations of this size. One for each would be freed by another thread, which is slow.
+/// Messages share allocations of this size. One for each is slow, above all if another thread frees it.
 const CHUNK_BYTES: usize = 4096;
 
 /// The receiving half of the datagram socket.

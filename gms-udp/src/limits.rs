@@ -37,11 +37,11 @@ pub(crate) const EVENTS_PER_TURN: usize = 256;
 /// spin, short against any check.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Calls that wait for the loop's next turn, and the bytes that they carry. Turns take about a millisecond, so only
-/// a loop that stands still lets them fill; each belongs to a caller that waits for it.
+/// Calls that wait for the loop's next turn, and the bytes that they carry. A member queues all frames of a view
+/// before that turn; each belongs to a caller that waits for it.
 pub(crate) const COMMANDS_MAX: usize = 8192;
-/// See [`COMMANDS_MAX`]; a whole view of 4 MiB to each of 16 members.
-pub(crate) const COMMAND_BYTES_MAX: usize = 64 << 20;
+/// See [`COMMANDS_MAX`]; as much as a member has on its way at most.
+pub(crate) const COMMAND_BYTES_MAX: usize = 256 << 20;
 
 /// Connections made by this process that are open at once: frames to and checks of every member of the largest
 /// views, twice.

@@ -1,4 +1,4 @@
-//! What the loop's thread and the callers share: the queues between them, the datagram socket, the end.
+//! What the loop and the callers share: the queues between them, the datagram socket, the end.
 
 use std::mem;
 use std::net::SocketAddr;
@@ -80,7 +80,7 @@ pub(crate) struct Shared {
     pub(crate) inbox: Inbox,
     pub(crate) limits: Limits,
     pub(crate) responder: Responder,
-    /// Callers send on it themselves: a hop to the loop's thread costs 70 µs, a send 1 µs. Empty once closed.
+    /// Callers send on it themselves: a hop to another thread costs 70 µs, a send 1 µs. Empty once closed.
     pub(crate) udp: RwLock<Option<UdpSocket>>,
     /// IPv4 travels mapped over the datagram socket.
     pub(crate) mapped: bool,

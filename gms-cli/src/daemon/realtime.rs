@@ -38,6 +38,9 @@ const SEED_NICE: i32 = -10;
 /// How many milliseconds a new thread may take to name itself.
 const NAMING_MS_MAX: u32 = 1000;
 
+/// Whether the member has asked for a higher priority.
+static RAISED: Once = Once::new();
+
 /// What the system does not allow.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Denied {
@@ -83,6 +86,7 @@ pub(crate) async fn raise_member(has_quic: bool) -> Result<(), Denied> {
                     set_realtime_priority(id, Priority::Guardian as u8)?;
                     set_realtime_priority(id, priority as u8)
                 })
+                .map(|()| RAISED.call_once(|| {}))
                 .map_err(Denied::Priority);
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -94,9 +98,8 @@ pub(crate) async fn raise_member(has_quic: bool) -> Result<(), Denied> {
 ///
 /// A seed works for every member. With an equal share of a busy host it stalls for seconds, and all lose their leases.
 pub(crate) fn favour_seed_of_many(view: &View, me: &MemberId) {
-    static ONCE: Once = Once::new();
     if view.len() > AUTO_RECIPIENTS_VIEW_MAX && view.is_holder(me) {
-        ONCE.call_once(|| {
+        RAISED.call_once(|| {
             if let Err(error) = favour_member() {
                 tracing::warn!(
                     "this seed of a large cluster keeps normal priority ({error}), so a busy host can cost all members their \

@@ -43,6 +43,8 @@ impl Heartbeats {
             && !self.takes_turns
             && facts.view.is_holder(&facts.me.id)
             && !facts.view.is_holder(&from)
+            // A second one in the interval comes shortly before the round, which then answers it.
+            && !self.answered.remove(&from)
             && self.answered.insert(from)
     }
 

@@ -64,6 +64,20 @@ fn stalled_seeds_come_back_to_a_quiet_cluster() {
     assert!(checks <= 3, "{checks} final checks for one lost host");
 }
 
+#[test]
+//= docs/protocol.md#lv-11
+fn seeds_that_keep_stalling_still_remove_a_lost_host() {
+    let mut world = formed(3, MEMBERS, 3);
+    world.inflict(Fault::Down { host: 50 });
+    for _ in 0..5 {
+        world.each(SEEDS, |host| Fault::Stop { host });
+        world.pass(T * 11 / 10);
+        world.each(SEEDS, |host| Fault::Continue { host });
+        world.pass(T * 9 / 10);
+    }
+    assert!(world.see(SEEDS, MEMBERS - 1));
+}
+
 /// Seeds and others stall and die in turn. Each death must be found in time, and no invariant may break.
 #[test]
 fn stalls_hide_no_death() {

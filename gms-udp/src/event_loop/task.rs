@@ -28,16 +28,20 @@ impl EventLoop {
             reason = "the queue outlives this AsyncFd, and the successor of this call is unsafe"
         )]
         let queue = AsyncFd::with_interest(self.poll.as_raw_fd(), Interest::READABLE)?;
-        let (mut alarm, mut alarm_at) = (pin!(sleep(Duration::ZERO)), Timestamp::ZERO);
+        let (mut alarm, mut alarm_at) = (pin!(sleep(Duration::ZERO)), Timestamp::FAR_FUTURE);
         while !self.shared.is_closing() {
             if self.work_off()? {
                 tokio::task::yield_now().await;
                 continue;
             }
-            let deadline = self.deadline();
+            let (deadline, now) = (self.deadline(), clock::now());
+            if alarm_at <= now {
+                // Tokio's timers stand still while the machine sleeps, so this one may not have rung.
+                alarm_at = Timestamp::FAR_FUTURE;
+            }
             // Most turns put the deadline off. An alarm that comes too early costs less than setting it each time.
             if deadline < alarm_at {
-                alarm.as_mut().reset(Instant::now() + deadline.since(clock::now()));
+                alarm.as_mut().reset(Instant::now() + deadline.since(now));
                 alarm_at = deadline;
             }
             tokio::select! {
