@@ -170,7 +170,7 @@ fn records_outlive_a_view_change() {
     let mut contacts = contacts();
     receive(&mut contacts, &head(2, 7), 50);
     let base = view_of(3);
-    let mut change = crate::view::Change::empty(&base, id(0));
+    let mut change = Change::empty(&base, id(0));
     change.left.push(id(1));
     change.joined.push(crate::testing::member(9).into());
     contacts.install(&base.apply(&change).unwrap(), at(80));

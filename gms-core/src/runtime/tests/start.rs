@@ -129,7 +129,7 @@ async fn an_early_founding_knows_the_time() {
     let before = clock::unix_us();
     let (driver, gms, _events) = Driver::new(setup, transport, resolver, None, 8, Tracer::default()).unwrap();
     let token = tokio::select! {
-        () = driver.run() => panic!("the member stopped"),
+        () = driver.run(false) => panic!("the member stopped"),
         view = timeout(LONG, gms.joined()) => view.unwrap().unwrap().token(),
     };
     assert!(token.0 >= before, "{token} is below the clock's {before}");
