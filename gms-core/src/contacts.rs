@@ -39,8 +39,6 @@ pub(crate) struct Contacts {
     ahead: Vec<Record>,
     /// Places of those who send their heartbeats here; `None` for everybody.
     expected: Option<Vec<usize>>,
-    /// When silence was last forgiven.
-    forgiven_at: Option<Timestamp>,
 }
 
 impl Contacts {
@@ -170,16 +168,6 @@ impl Contacts {
     pub(crate) fn handle_pause(&mut self, now: Timestamp, pause: Duration) {
         for record in &mut self.records {
             record.move_by(now, pause);
-        }
-    }
-
-    /// Counts the silence of some members from `now`, for watching. Not twice without a word from the member in between, or a
-    /// dead one might stay for ever.
-    pub(crate) fn forgive_silence(&mut self, now: Timestamp, of: impl Fn(&MemberId) -> bool) {
-        let last = self.forgiven_at.replace(now);
-        let is_due = |record: &Record| last.is_none_or(|at| record.is_heard(now, now.since(at)));
-        for record in self.records.iter_mut().filter(|record| of(&record.id()) && is_due(record)) {
-            record.move_by(now, now.since(record.last_contact()));
         }
     }
 

@@ -23,6 +23,8 @@ pub(crate) struct Facts {
     pub(crate) contacts: Contacts,
     /// Whether this member has no two-way contact to a majority of the seats.
     pub(crate) isolated: bool,
+    /// When it last got that contact back.
+    pub(crate) regained_at: Option<Timestamp>,
     /// Whether it hears a majority all the same, as of the last heartbeat: messages flagged `isolated` are heard too.
     pub(crate) hears_majority: bool,
     /// Whether this member's application is sick.
@@ -51,6 +53,7 @@ impl Facts {
             view,
             contacts,
             isolated: true,
+            regained_at: None,
             hears_majority: false,
             sick: false,
             leaving: false,
@@ -100,6 +103,16 @@ impl Facts {
     //= docs/protocol.md#lv-8
     pub(crate) fn is_one_of_many(&self) -> bool {
         reach::is_large(&self.view) && !self.view.is_holder(&self.me.id)
+    }
+
+    /// Whether `id` is heard, and most likely lost contact together with this member, which has only just got it back.
+    //= docs/protocol.md#lv-11
+    pub(crate) fn is_on_its_way_back(&self, id: &MemberId) -> bool {
+        let timeout = self.timing().member_timeout;
+        self.regained_at.is_some_and(|at| self.now.since(at) < timeout)
+            && reach::is_large(&self.view)
+            && !self.view.is_holder(id)
+            && self.contacts.get(id).is_some_and(|record| record.is_heard(self.now, timeout))
     }
 
     /// Whether `id` is another member of the view.

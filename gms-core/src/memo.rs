@@ -16,8 +16,9 @@ use crate::seeds::{SeedName, SeedsTag};
 use crate::token::Token;
 use crate::view::{Having, View};
 use crate::wire::decode::{read_large_value, value_bytes};
-use crate::wire::v3::{self, Extension};
 use crate::wire::{Feature, WireVersion};
+
+pub(crate) use crate::view::inherited::Summary;
 
 /// How far a cluster's tokens may have passed those of a memo on disk. Locks make views faster than a disk writes.
 pub(crate) const TOKEN_HEADROOM: u64 = 100_000;
@@ -49,30 +50,6 @@ pub(crate) struct Schedules {
     /// Whether some disks may still say that they are durable.
     pub(crate) was_durable: bool,
     pub(crate) rows: Vec<String>,
-}
-
-/// What a record says of the memo with which its incarnation began.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Summary {
-    pub(crate) token: Token,
-    pub(crate) timing: TimingOverrides,
-    wire: WireVersion,
-    pub(crate) has_schedules: bool,
-}
-
-impl Extension for Summary {
-    const NUMBER: u8 = v3::MEMO_SUMMARY;
-}
-
-impl Summary {
-    pub(crate) fn of(member: &Member) -> Option<Self> {
-        member.extension::<Self>().filter(|summary| summary.token <= Token::MAX)
-    }
-
-    /// That of the newest memo that these members have brought.
-    pub(crate) fn newest<'a>(members: impl Iterator<Item = &'a Member>) -> Option<Self> {
-        members.filter_map(Self::of).max_by_key(|summary| summary.token)
-    }
 }
 
 impl Memo {

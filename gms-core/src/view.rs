@@ -3,6 +3,7 @@
 mod change;
 pub(crate) mod decoded;
 mod index;
+pub(crate) mod inherited;
 mod members;
 pub(crate) mod table;
 

@@ -90,12 +90,13 @@ fn the_pure_part_is_pure() {
         "println!",
         "eprintln!",
     ];
+    // A view decodes a record, and makes one slice of its members, on first use. No caller can tell that from doing it at once.
+    const LAZY: [&str; 2] = ["gms-core/src/view/decoded.rs", "gms-core/src/view/members.rs"];
     let impure = product_files()
         .filter(|file| file.name.starts_with("gms-core/src/"))
         .filter(|file| !is_outside_the_pure_part(&file.name))
         .flat_map(|file| hits(&file.name, &code_only(file.product()), BANNED))
-        // A view decodes a record on first use. No caller can tell that from decoding it at once.
-        .filter(|hit| !(hit.starts_with("gms-core/src/view/decoded.rs") && hit.ends_with("OnceLock")));
+        .filter(|hit| !(LAZY.iter().any(|file| hit.starts_with(file)) && hit.ends_with("OnceLock")));
     expect_none("in the pure part of gms-core (time and chance are arguments; use Vec or BTreeMap)", impure);
 }
 

@@ -11,7 +11,6 @@ use crate::health::lease::Leases;
 use crate::health::quorum_watch::{self, QuorumWatch};
 use crate::member::MemberId;
 use crate::outbox::Outbox;
-use crate::reach;
 use crate::time::Timestamp;
 
 /// Contact, the rest after a founding, and the lease that follows from both.
@@ -113,10 +112,8 @@ impl Standing {
         let may_act = facts.now >= facts.rest_ends && !facts.leaving && !facts.isolated;
         if let Some(change) = change {
             out.event(event_of(facts, change));
-            if change == IsolationChange::Connected && reach::is_large(&facts.view) {
-                // Most likely the others had no contact either, and need a moment to show that they are back.
-                //= docs/protocol.md#lv-11
-                facts.contacts.forgive_silence(facts.now, |id| !facts.view.is_holder(id));
+            if change == IsolationChange::Connected {
+                facts.regained_at = Some(facts.now);
             }
             if change == IsolationChange::FirstContact {
                 out.event(Event::ViewInstalled(Arc::new(ViewChange::first(&facts.view))));

@@ -56,7 +56,9 @@ pub(super) fn begin_checks(facts: &Facts, peers: &mut Peers, rng: &mut Rng, out:
         let record = facts.contacts.at(place);
         let patience = peers.patience(&record.id(), facts.timing());
         let is_checked = peers.of(&record.id()).check.is_some();
-        if !is_checked && silence(facts, peers, place) >= patience {
+        if facts.is_on_its_way_back(&record.id()) {
+            silent_at = facts.now + facts.timing().member_timeout / 2;
+        } else if !is_checked && silence(facts, peers, place) >= patience {
             begin(facts, peers, record.id(), rng, out);
             begin_beside(facts, peers, place, rng, out);
         } else if !is_checked {

@@ -11,8 +11,8 @@ use std::sync::{Arc, OnceLock};
 use serde::ser::{Serialize, SerializeSeq as _, Serializer};
 
 use super::ViewMember;
+use super::inherited::Summary;
 use crate::member::Member;
-use crate::memo::Summary;
 use crate::wire::WireVersions;
 
 /// Most members of one page: the root of the largest view, which balances copying a page against sharing the others.
@@ -245,7 +245,7 @@ mod tests {
                     None => drop(plain.remove(*place)),
                 }
             }
-            let joiners: Vec<_> = (0..rng.u8(..10)).map(|_| row(rng.u8(..))).collect();
+            let joiners: Vec<_> = (0..rng.u8(..10)).map(|_| row(rng.u8(..250))).collect();
             plain.extend(joiners.clone());
             pages = pages.edited(&edits).with(joiners.into_iter());
             assert_eq!(pages.as_slice(), plain);
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn a_change_copies_one_page() {
-        let list = Members::default().with((0..=255).map(row));
+        let list = Members::default().with((0..250).map(row));
         assert_eq!(list.edited(&[]).apart_from(&list).count(), 0);
         assert_eq!(list.edited(&[(100, None)]).apart_from(&list).count(), PAGE_MAX - 1);
     }

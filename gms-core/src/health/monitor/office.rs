@@ -138,6 +138,8 @@ impl Health {
         for id in facts.others().map(|m| m.id).filter(|id| self.is_open(id)) {
             if let Some(reason) = self.accused_reason(facts, &id) {
                 found.push((id, reason));
+            } else if facts.is_on_its_way_back(&id) {
+                continue;
             } else if (!facts.isolated || facts.hears_majority && before_me.contains(&id))
                 && self.is_check_due(facts, &id)
             {
