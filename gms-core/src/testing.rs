@@ -170,6 +170,7 @@ impl Facts {
             view: Arc::clone(view),
             contacts,
             isolated: false,
+            regained_at: None,
             hears_majority: false,
             sick: false,
             leaving: false,

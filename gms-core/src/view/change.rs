@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::decoded::RequestTable;
-use super::members::Members;
+use super::members::{Edit, Members};
 use super::table::{self, Owner, RoleChange};
 use super::{Digest, View, ViewId, ViewMember};
 use crate::evidence::Evidence;
@@ -251,11 +251,11 @@ impl View {
     }
 
     /// What `change` puts at each place that it touches, in order; `None` if a new record does not fit the old one.
-    fn edits<'a>(&self, change: &'a Change, gone: &[usize]) -> Option<Vec<(usize, Option<&'a Arc<Member>>)>> {
+    fn edits<'a>(&self, change: &'a Change, gone: &[usize]) -> Option<Vec<Edit<'a>>> {
         let mut edits: BTreeMap<_, _> = gone.iter().map(|place| (*place, None)).collect();
         for record in &change.updated {
             let place = self.place(&record.id)?;
-            let old = edits.insert(place, Some(record)).unwrap_or(Some(&self.at(place).member))?;
+            let old = edits.insert(place, Some(record)).unwrap_or_else(|| Some(&self.at(place).member))?;
             let fits = old.name == record.name && old.endpoint == record.endpoint;
             if !fits || !record.is_newer_than(old.version) || record.fault().is_some() {
                 return None;

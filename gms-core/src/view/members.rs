@@ -84,6 +84,9 @@ impl Page {
     }
 }
 
+/// A place, and its new record. Without one, its member is out.
+pub(super) type Edit<'a> = (usize, Option<&'a Arc<Member>>);
+
 /// The list, oldest first.
 #[derive(Default)]
 pub(super) struct Members {
@@ -136,8 +139,8 @@ impl Members {
         self.pages.iter().map(|(_, page)| page.wire).reduce(WireVersions::and)
     }
 
-    /// This list with other records at some places, and without the members for which there is none. `edits` are sorted.
-    pub(super) fn edited(&self, mut edits: &[(usize, Option<&Arc<Member>>)]) -> Self {
+    /// This list with `edits`, which are sorted.
+    pub(super) fn edited(&self, mut edits: &[Edit<'_>]) -> Self {
         let mut next = Self { pages: Vec::with_capacity(self.pages.len() + 1), ..Self::default() };
         for (first, page) in &self.pages {
             let here;
