@@ -54,10 +54,13 @@ impl Try {
     pub(super) fn row(&self) -> String {
         let Run { members, system, started_s, healthy_removed, healthy_isolated, .. } = &self.formed;
         let (started, formed) = (time(*started_s), super::report::formed(&self.formed));
-        let starved = self.starved.as_ref().map_or("– | –".into(), |starved| {
-            let whole = starved.whole_again_s.map_or("not in time".into(), time);
-            format!("{whole} | {}, {}", starved.removed, starved.isolated)
-        });
+        let starved = self.starved.as_ref().map_or_else(
+            || "– | –".into(),
+            |starved| {
+                let whole = starved.whole_again_s.map_or_else(|| "not in time".into(), time);
+                format!("{whole} | {}, {}", starved.removed, starved.isolated)
+            },
+        );
         let seeds = self.starved.as_ref().map_or(self.formed.seeds_isolated, |it| it.seeds_isolated);
         let harm = format!("{healthy_removed}, {healthy_isolated}");
         format!("| {members} | {system} | {started} | {formed} | {harm} | {starved} | {seeds} of {SEEDS} |\n")

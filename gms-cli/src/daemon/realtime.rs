@@ -150,3 +150,40 @@ fn lock(flags: MlockAllFlags) -> Result<(), Denied> {
     let locked = setrlimit(Resource::Memlock, all_or_nothing).and_then(|()| mlockall(flags));
     setrlimit(Resource::Memlock, limit).and(locked).map_err(|error| Denied::Memory(error.into()))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::thread;
+
+    use gms_core::member::{Endpoint, Member};
+    use gms_core::view::Change;
+
+    use super::*;
+
+    #[test]
+    fn only_a_seed_of_a_large_view_is_favoured() {
+        let small = gms_api::testing::alone().view.unwrap();
+        let (seed, worker) = (small.coordinator().id, MemberId::from_bytes([1; 16]));
+        let member = |n| {
+            Member::new(
+                MemberId::from_bytes([n; 16]),
+                format!("n{n}"),
+                Endpoint::single(([127, 0, 1, n], 1).into()),
+            )
+        };
+        let joined = (1..=128).map(member).map(Arc::new).collect();
+        let large = small.apply(&Change { joined, ..Change::empty(&small, seed) }).unwrap();
+        let own = getpriority_process(None).unwrap();
+        let may_favour =
+            own == 0 && thread::spawn(|| setpriority_process(None, SEED_NICE).is_ok()).join().unwrap();
+        let follow = move || {
+            [(&*small, seed), (&large, worker), (&large, seed)].map(|(view, me)| {
+                favour_seed_of_many(view, &me);
+                getpriority_process(None).unwrap()
+            })
+        };
+        let values = thread::Builder::new().name("gms-driver".into()).spawn(follow).unwrap().join().unwrap();
+        assert_eq!(values, [own, own, if may_favour { SEED_NICE } else { own }]);
+    }
+}
