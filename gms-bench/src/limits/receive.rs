@@ -150,11 +150,12 @@ impl Receiver {
     pub fn through_a_member(&mut self, time: Duration) -> Result<Rate, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
         let transport = runtime.block_on(cipher::transport(self.has_key)).map_err(failed)?;
+        let me = transport.endpoint().addr;
+        // This blocks until the transport answers, so that must still have its own thread.
+        let cipher = self.has_key.then(|| Cipher::for_transport(self.senders.len() + 1, me));
         let io = transport.hand_over_io().ok_or_else(|| failed("the transport keeps its thread"))?;
         let io = runtime.spawn(io);
         runtime.block_on(async {
-            let me = transport.endpoint().addr;
-            let cipher = self.has_key.then(|| Cipher::for_transport(self.senders.len() + 1, me));
             let (stage, load, heard) = self.under_load(me, cipher.transpose().map_err(failed)?)?;
             let mut member = Member { stage, transport, heard, load, arrived: Vec::new() };
             let (warm_at, late_at) = (now() + nanos(WARM_UP), now() + nanos(WARM_UP_MAX));
