@@ -130,7 +130,7 @@ impl Isolation {
         self.until <= now + timing.member_timeout / 4
     }
 
-    /// When to compute anew: every T/20 while contact runs out, and when it lapses.
+    /// When to compute anew: after each `ask_every` while contact runs out, and when it lapses.
     pub(crate) fn poll_timeout(&self, timing: &Timing, ask_every: Duration) -> Option<Timestamp> {
         if !self.ever_connected || self.is_reported || self.until == Timestamp::FAR_FUTURE {
             return None;
