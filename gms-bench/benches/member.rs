@@ -4,14 +4,15 @@
 
 use std::time::Duration;
 
-use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
+use criterion::{Bencher, BenchmarkId, Criterion, criterion_group, criterion_main};
 use gms_bench::line::now;
 use gms_bench::stage::{FIRST_NUMBER, ME, Stage, address, member};
 use gms_core::protocol::Output;
 use gms_core::protocol::codec::{decode_check_request, encode_check_request};
 use gms_core::protocol::input::{CheckHandle, Input};
 use gms_core::protocol::message::{CheckAnswer, CheckRequest};
-use gms_core::view::Change;
+use gms_core::roles::{Owner, RoleChange};
+use gms_core::view::{Change, View};
 
 const SIZES: [usize; 3] = [10, 100, 1_000];
 
@@ -33,31 +34,56 @@ fn checks(criterion: &mut Criterion) {
     group.finish();
 }
 
+/// Times the node while it installs one `next` change after another. That also gets the number of its message.
+fn install(bencher: &mut Bencher<'_>, stage: &mut Stage, next: impl Fn(&View, u64) -> Change) {
+    let mut install_one = || {
+        let number = FIRST_NUMBER + stage.view.number();
+        let install = stage.decide(next(&stage.view, number), number);
+        let begun = now();
+        stage.node.handle_input(stage.now, install);
+        stage.drain(|_, _| {});
+        let took = Duration::from_nanos(now() - begun);
+        assert_eq!(stage.node.view().map(|view| view.id()), Some(stage.view.id()));
+        took
+    };
+    bencher.iter_custom(|count| (0..count).map(|_| install_one()).sum());
+}
+
 fn views(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("a view installed, in which one member joins or leaves");
     for members in SIZES {
-        let (mut stage, mut number) = (Stage::of(members), FIRST_NUMBER);
-        let mut install_one = move || {
-            number += 1;
-            let mut change = Change::empty(&stage.view, stage.view.coordinator().id);
-            match stage.view.members().get(members) {
-                Some(extra) => change.left.push(extra.member.id),
+        let mut stage = Stage::of(members);
+        let next = |view: &View, number| {
+            let mut change = Change::empty(view, view.coordinator().id);
+            match view.records().nth(members) {
+                Some(extra) => change.left.push(extra.id),
                 None => change.joined.push(member(number as usize, address(members)).into()),
             }
-            let install = stage.decide(change, number);
-            let begun = now();
-            stage.node.handle_input(stage.now, install);
-            stage.drain(|_, _| {});
-            let took = Duration::from_nanos(now() - begun);
-            assert_eq!(stage.node.view().map(|view| view.id()), Some(stage.view.id()));
-            took
+            change
         };
-        group.bench_function(BenchmarkId::new("members", members), |bencher| {
-            bencher.iter_custom(|count| (0..count).map(|_| install_one()).sum());
-        });
+        group.bench_function(BenchmarkId::new("members", members), |it| install(it, &mut stage, next));
     }
     group.finish();
 }
 
-criterion_group!(benches, checks, views);
+fn roles(criterion: &mut Criterion) {
+    let mut group = criterion.benchmark_group("a view installed, in which one role gets a new turn");
+    for roles in [10, 100, 1_000, 4_000] {
+        let mut stage = Stage::of(10);
+        let turn = |view: &View, n: u64| {
+            RoleChange::owner(format!("job{}", n % roles), Owner::Member(view.coordinator().id))
+        };
+        let next = |view: &View, number| {
+            let numbers = if view.role("job0").is_some() { number..number + 1 } else { 0..roles };
+            Change {
+                roles: numbers.map(|n| turn(view, n)).collect(),
+                ..Change::empty(view, view.coordinator().id)
+            }
+        };
+        group.bench_function(BenchmarkId::new("roles", roles), |it| install(it, &mut stage, next));
+    }
+    group.finish();
+}
+
+criterion_group!(benches, checks, views, roles);
 criterion_main!(benches);

@@ -221,7 +221,7 @@ impl View {
 
     /// Whether this cluster has had a schedule, or has restored those of the last.
     pub(crate) fn has_own_schedules(&self) -> bool {
-        self.terms().is_some() || self.schedule_rows().next().is_some()
+        self.terms().is_some() || self.schedule_count() > 0
     }
 
     /// The version of the last cluster, to which a joiner may bring this one down while it rests.

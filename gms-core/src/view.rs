@@ -5,6 +5,8 @@ pub(crate) mod decoded;
 mod index;
 pub(crate) mod inherited;
 mod members;
+mod pages;
+mod rows;
 pub(crate) mod table;
 
 use std::fmt;
@@ -20,6 +22,7 @@ use crate::token::Token;
 use crate::wire::{Feature, WireVersion, WireVersions};
 
 use members::Members;
+use rows::Rows;
 use table::Role;
 
 pub use change::{Change, ChangeError, Crashed, Expelled};
@@ -106,7 +109,7 @@ pub struct View {
     /// Where this cluster's tokens begin.
     pub(crate) epoch: u64,
     seeds: SeedList,
-    roles: Arc<Vec<Role>>,
+    roles: Arc<Rows>,
     /// The seed that the last change of the list removed: it may still start with the old list.
     retired_seed: Option<SeedName>,
     coordinator: MemberId,
@@ -177,7 +180,6 @@ impl View {
     fn indexed(mut self) -> Self {
         let mut index = Index::new(&self.members, &self.seeds, &self.coordinator);
         index.requests = index.requests.with(std::iter::empty(), self.members.iter().map(|m| &m.member));
-        index.jobs = self.decode_jobs(None, index.wire().newest.has(Feature::Memos));
         self.index = Arc::new(index);
         self
     }
@@ -291,7 +293,6 @@ impl View {
     }
 
     /// The records, oldest first, without most of those that `other` has too.
-    #[cfg(feature = "runtime")]
     pub(crate) fn records_apart_from<'a>(
         &'a self,
         other: &'a Self,
@@ -377,7 +378,7 @@ impl View {
             && self.seeds.is_plausible()
             && self.epoch <= u64::MAX / 2
             && !self.wire_versions().is_empty()
-            && table::is_plausible(&self.roles, self)
+            && self.roles.is_plausible(self)
             && !self.shares_a_seat()
             && self.index.office().next().is_some()
     }
@@ -439,10 +440,10 @@ impl From<Unindexed> for View {
             timing: read.timing,
             epoch: read.epoch,
             seeds: read.seeds,
-            roles: Arc::new(read.roles),
+            roles: Arc::new(read.roles.into_iter().collect()),
             retired_seed: read.retired_seed,
             coordinator: read.coordinator,
-            members: Members::default().with(read.members.into_iter().map(share)),
+            members: read.members.into_iter().map(share).collect(),
             index: Arc::default(),
         };
         view.indexed()

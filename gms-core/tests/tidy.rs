@@ -90,8 +90,9 @@ fn the_pure_part_is_pure() {
         "println!",
         "eprintln!",
     ];
-    // A view decodes a record, and makes one slice of its members, on first use. No caller can tell that from doing it at once.
-    const LAZY: [&str; 2] = ["gms-core/src/view/decoded.rs", "gms-core/src/view/members.rs"];
+    // A view decodes records and jobs, and makes one slice of a list, on first use. No caller can tell that from doing it at once.
+    const LAZY: [&str; 3] =
+        ["gms-core/src/view/decoded.rs", "gms-core/src/view/pages.rs", "gms-core/src/view/rows.rs"];
     let impure = product_files()
         .filter(|file| file.name.starts_with("gms-core/src/"))
         .filter(|file| !is_outside_the_pure_part(&file.name))

@@ -63,7 +63,7 @@ fn table_full(view: &View, request: &ClaimRequest) -> Option<ClaimError> {
         Some(count) => usize::from(count).saturating_sub(view.shards(&request.name).count()),
         None => usize::from(view.role(&request.name).is_none()),
     };
-    (view.roles().len() + new > ROLES_MAX).then_some(ClaimError::TableFull)
+    (view.role_count() + new > ROLES_MAX).then_some(ClaimError::TableFull)
 }
 
 /// Why the member gets no new turns at this moment.

@@ -28,7 +28,7 @@ impl MemoStore {
         // Most views are about locks, and must not cost a copy of all schedules.
         let is_same = |old: &Arc<View>| {
             Arc::ptr_eq(old, view)
-                || old.mark_rows() == view.mark_rows()
+                || old.has_same_marks(view)
                     && (old.seeds(), old.wire_version()) == (view.seeds(), view.wire_version())
                     && old.is_holder(&node.me().id) == view.is_holder(&node.me().id)
                     && old.number() / (TOKEN_HEADROOM / 8) == view.number() / (TOKEN_HEADROOM / 8)

@@ -69,7 +69,7 @@ impl Standing {
 
     /// Notes whether this member owns a role now.
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
-        let owns = facts.view.roles().iter().any(|role| role.member() == Some(facts.me.id));
+        let owns = facts.view.roles_of(facts.me.id).next().is_some();
         self.renews_from = owns.then(|| self.renews_from.unwrap_or(facts.now));
     }
 

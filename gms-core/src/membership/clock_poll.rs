@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, ShortId};
 use crate::message::{Asked, ClusterInfo, FrameBody};
-use crate::model::job::Class;
 use crate::outbox::Outbox;
 use crate::seat_clocks::Reading;
 use crate::seeds::SEEDS_MAX;
@@ -65,7 +64,7 @@ impl ClockPoll {
     pub(crate) fn follow(&mut self, facts: &Facts, record: &Member) {
         let view = &facts.view;
         let in_view = || {
-            view.remembered_jobs().iter().any(|job| job.class == Class::Schedule)
+            view.schedule_count() > 0
                 || view.records_having(Having::Roles).any(Member::has_schedule)
                 || view.is_restoring_schedules()
         };

@@ -8,7 +8,7 @@ use crate::facts::Facts;
 use crate::health::VerdictInForce;
 use crate::member::{Member, MemberId};
 use crate::quorum;
-use crate::roles::{self, Move, Role, RoleTracker};
+use crate::roles::{self, Move, RoleTracker};
 use crate::time::Timestamp;
 use crate::view::{Change, Crashed, Expelled, Having, ViewId};
 
@@ -82,7 +82,7 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     // A member that has to stay asks again after each view. Empty views would follow each other for ever.
     let is_idle = change.is_empty() && !is_view_due;
     // A role waits for no other removal, unless its owner goes too: hosts that are lost together leave together.
-    let mut owners = facts.view.roles().iter().filter_map(Role::member);
+    let mut owners = facts.view.role_owners();
     let is_role_due = agenda.roles.waiting_since().is_some() && !owners.any(|id| change.removes_crashed(&id));
     match silences {
         Silences::Wait(until) if is_idle || !(prompt || is_role_due) => {
@@ -97,7 +97,7 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
 //= docs/protocol.md#vw-14
 fn holders_stay_until(facts: &Facts, agenda: Agenda<'_>) -> Option<Timestamp> {
     let until = agenda.last_seated + facts.timing().short_silence();
-    let mut owners = facts.view.roles().iter().filter_map(Role::member);
+    let mut owners = facts.view.role_owners();
     let is_needed = facts.now < until
         && agenda.requests.leavers().any(|id| facts.view.is_holder(&id))
         && owners.any(|owner| agenda.requests.leavers().all(|id| id != owner));

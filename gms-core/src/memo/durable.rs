@@ -59,8 +59,7 @@ impl View {
     /// The view that the holders have to sync, if runs depend on their disks.
     pub(crate) fn token_to_sync(&self) -> Option<Token> {
         let terms = self.terms().filter(|terms| terms.since != Token::NONE)?;
-        let progress = self.remembered_jobs().iter().filter_map(|job| job.mark.as_ref()?.progress.as_ref());
-        progress.filter(|_| terms.is_durable).map(|it| it.revision).chain([terms.since]).max()
+        self.newest_revision().filter(|_| terms.is_durable).max(Some(terms.since))
     }
 
     /// The terms after `change`, whose view has this token.

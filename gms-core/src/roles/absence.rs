@@ -33,7 +33,7 @@ impl Absences {
         self.missed.retain(|_, at| facts.now.since(*at) <= facts.timing().short_silence());
         self.outdated.retain(|id, version| facts.view.member(id).is_some_and(|m| m.version == *version));
         self.stuck.retain(|(id, _)| self.outdated.contains_key(id));
-        let owners = facts.view.roles().iter().filter_map(Role::member);
+        let owners = facts.view.role_owners();
         for owner in owners.filter(|owner| is_missed_here(facts, owner)).collect::<BTreeSet<_>>() {
             let reported = self.missed.get(&(owner, facts.me.id));
             if reported.is_none_or(|at| facts.now.since(*at) >= facts.timing().heartbeat_interval) {
@@ -49,7 +49,7 @@ impl Absences {
         let Facts { me, view, now, .. } = facts;
         let mut stuck = BTreeSet::new();
         if record.is_newer_than(me.version) {
-            let owned = view.roles().iter().filter(|role| role.member() == Some(me.id));
+            let owned = view.roles_of(me.id);
             let given_up = owned.filter(|role| record.has_given_up(&role.name, view.turn_token(role)));
             stuck.extend(given_up.map(|role| role.name.clone()));
             stuck.extend(record.decode_requests().updates.into_iter().filter_map(|(role, update)| {

@@ -58,7 +58,7 @@ pub(crate) fn assign(
     let requests = facts.view.requests_after(change);
     let next = Next::new(facts, change, &requests, tracker);
     let new = next.new_roles();
-    let known = facts.view.roles().iter().map(|role| role.name.as_str());
+    let known = facts.view.each_role().map(|role| role.name.as_str());
     let (mut loads, mut open) = (Loads::new(&next.records, &requests), Vec::new());
     let mut held: BTreeMap<&str, Vec<Held<'_>>> = BTreeMap::new();
     let (mut changes, mut waiting) = (BTreeMap::new(), BTreeMap::new());
@@ -121,7 +121,7 @@ pub(crate) fn waiting_roles(facts: &Facts, change: &Change, tracker: &RoleTracke
         Fate::Open => next.records.iter().any(|m| next.suits(m, name) && next.is_able(m)),
         Fate::Blocked => true,
     };
-    facts.view.roles().iter().map(|role| &role.name).chain(&new).filter(waits).cloned().collect()
+    facts.view.each_role().map(|role| &role.name).chain(&new).filter(waits).cloned().collect()
 }
 
 /// Whether nobody works on a role that some member wants. Unlike in [`waiting_roles`], that member may be isolated.
@@ -134,7 +134,7 @@ pub(crate) fn has_idle_role(
     let requests = facts.view.requests_after(change);
     let next = Next::new(facts, change, &requests, tracker);
     let new = next.new_roles();
-    let mut names = facts.view.roles().iter().map(|role| &role.name).chain(&new);
+    let mut names = facts.view.each_role().map(|role| &role.name).chain(&new);
     // Too few holders may be left to report an absent owner.
     let is_orphan =
         |name| facts.view.role(name).and_then(Role::member).is_some_and(|owner| condemned.contains(&owner));
@@ -199,7 +199,7 @@ impl<'a> Next<'a> {
                 new.extend(shards.filter(|role| view.role(role).is_none()));
             }
         }
-        let room = ROLES_MAX.saturating_sub(view.roles().len());
+        let room = ROLES_MAX.saturating_sub(view.role_count());
         new.into_iter().take(room).collect()
     }
 

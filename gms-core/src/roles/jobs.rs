@@ -261,8 +261,8 @@ fn within_limits(view: &View, mut changes: Vec<JobChange>) -> Vec<JobChange> {
     }
     let jobs = view.remembered_jobs();
     let mut schedules = 0..view.room_for_schedules();
-    let others = jobs.iter().filter(|job| matches!(job.class, Class::Job | Class::Orphan)).count();
-    let mut others = others.max(jobs.len().saturating_sub(SCHEDULES_MAX))..ROLES_MAX - SCHEDULES_MAX;
+    let others = jobs.clone().filter(|job| matches!(job.class, Class::Job | Class::Orphan)).count();
+    let mut others = others.max(view.job_count().saturating_sub(SCHEDULES_MAX))..ROLES_MAX - SCHEDULES_MAX;
     let mut orphans = 0..ORPHANS_MAX;
     for change in &mut changes {
         let Some((class, _)) = change.state else { continue };
@@ -277,8 +277,7 @@ fn within_limits(view: &View, mut changes: Vec<JobChange>) -> Vec<JobChange> {
         change.state.take_if(|_| !fits);
     }
     let is_changed = |role: &String| changes.binary_search_by(|change| change.role.cmp(role)).is_ok();
-    let mut kept: Vec<_> =
-        jobs.iter().filter(|job| job.class == Class::Orphan && !is_changed(&job.role)).collect();
+    let mut kept: Vec<_> = jobs.filter(|job| job.class == Class::Orphan && !is_changed(&job.role)).collect();
     kept.sort_by_key(|job| job.since);
     let oldest = kept.iter().rev().skip(orphans.len());
     changes.extend(oldest.map(|job| JobChange { role: job.role.clone(), state: None }));

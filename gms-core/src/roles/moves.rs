@@ -38,8 +38,8 @@ pub(crate) fn can_move(view: &View, role: &str, to: &MemberId) -> Result<Token, 
 }
 
 fn known_roles(view: &View) -> String {
-    let names: Vec<_> = view.roles().iter().take(NAMED_MAX).map(|role| label(&role.name)).collect();
-    match view.roles().len().checked_sub(NAMED_MAX) {
+    let names: Vec<_> = view.each_role().take(NAMED_MAX).map(|role| label(&role.name)).collect();
+    match view.role_count().checked_sub(NAMED_MAX) {
         _ if names.is_empty() => String::from("no member wants any"),
         None | Some(0) => format!("roles are: {}", names.join(", ")),
         Some(more) => format!("roles are: {} and {more} more", names.join(", ")),

@@ -162,12 +162,10 @@ impl View {
     pub fn jobs_changed<'a>(&'a self, other: &'a Self) -> BTreeSet<&'a str> {
         let mut names = BTreeSet::new();
         for (one, other) in [(self, other), (other, self)] {
-            let roles = one.roles().iter().filter(|role| other.role(&role.name) != Some(role));
-            let jobs =
-                one.remembered_jobs().iter().filter(|job| other.remembered_job(&job.role) != Some(job));
+            let (roles, jobs) = (one.roles_unlike(other), one.jobs_unlike(other));
             let changed = roles.map(|role| role.name.as_str()).chain(jobs.map(|job| job.role.as_str()));
             names.extend(changed.filter(|name| one.is_job(name)));
-            for record in one.records_having(Having::Roles) {
+            for record in one.records_apart_from(other).filter(|record| !record.roles.is_empty()) {
                 let twin = other.member(&record.id);
                 if twin.is_none_or(|twin| twin.version != record.version) {
                     let kept: BTreeMap<_, _> =
@@ -211,16 +209,15 @@ pub(crate) fn only_locks_differ(view: &View, next: &View) -> bool {
             && view.job_requests(old).eq(next.job_requests(new))
     };
     let keeps_jobs = |one: &View, other: &View| {
-        let is_kept = |role: &Role| other.role(&role.name) == Some(role);
-        one.roles().iter().all(|role| is_kept(role) || one.is_lock(&role.name))
+        one.jobs_unlike(other).next().is_none() && one.roles_unlike(other).all(|role| one.is_lock(&role.name))
     };
     let (old, new) = (view.records_apart_from(next), next.records_apart_from(view));
     let mut updated = old.clone().zip(new.clone()).filter(|(old, new)| old.version != new.version).peekable();
     view.id().next() == next.id()
         && old.map(|m| m.id).eq(new.map(|m| m.id))
         && (view.seeds(), view.coordinator().id) == (next.seeds(), next.coordinator().id)
-        && (updated.peek().is_some() || view.roles() != next.roles())
-        && view.remembered_jobs() == next.remembered_jobs()
+        && (updated.peek().is_some()
+            || view.roles_unlike(next).chain(next.roles_unlike(view)).next().is_some())
         && updated.all(is_about_locks)
         && keeps_jobs(view, next)
         && keeps_jobs(next, view)

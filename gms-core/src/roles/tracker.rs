@@ -49,8 +49,7 @@ impl RoleTracker {
         let known = std::mem::take(&mut self.deposed);
         // A view that this member skipped may have named another owner.
         if let Some(old) = old.filter(|old| old.id().next() == view.id()) {
-            let blocked = view.roles().iter().filter(|role| role.owner == Owner::Blocked);
-            for role in blocked.filter_map(|role| old.role(&role.name)) {
+            for role in view.blocked_roles().filter_map(|role| old.role(&role.name)) {
                 let last = role.member().map(|owner| (owner, old.turn_token(role)));
                 let last = last.or_else(|| known.get(&role.name).copied());
                 self.deposed.extend(last.map(|last| (role.name.clone(), last)));
@@ -86,7 +85,7 @@ impl RoleTracker {
         self.waiting_since = self.waiting.values().copied().chain(voted_at).min();
         let is_calm = self.waiting_since.is_none()
             && self.is_settled(facts, ViewId::NONE.next())
-            && facts.view.roles().iter().all(|role| is_calm(facts, role));
+            && facts.view.each_role().all(|role| is_calm(facts, role));
         // A look that was planned for a slot may be up to T away.
         let latest = facts.now + facts.timing().ask_interval();
         let planned = self.look_at.filter(|at| *at > facts.now);

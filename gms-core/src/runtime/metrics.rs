@@ -79,9 +79,8 @@ impl List {
         let is_suspect = |row: &&crate::event::MemberRow| row.status != MemberStatus::Alive;
         let coordinates =
             !status.is_stale() && view.is_some_and(|view| view.coordinator().id == status.me.id);
-        let owned = view
-            .filter(|_| status.lease.is_some())
-            .map_or(0, |view| view.roles().iter().filter(|role| role.member() == Some(status.me.id)).count());
+        let owned =
+            view.filter(|_| status.lease.is_some()).map_or(0, |view| view.roles_of(status.me.id).count());
         self.one("gms_ready", "1 if the member may act for the cluster.", flag(status.lease.is_some()));
         self.one(
             "gms_isolated",

@@ -9,7 +9,7 @@ use crate::event::{SharedSeedName, Status, Warning};
 use crate::member::Member;
 use crate::memo::durable::Storage;
 use crate::message::DatagramBody;
-use crate::roles::{Role, appearance};
+use crate::roles::appearance;
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -84,12 +84,11 @@ impl Warnings {
 
     /// Notes which owners a new view asks to hand over, and whose clocks it calls wrong.
     pub(super) fn handle_view(&mut self, now: Timestamp, view: &View) {
-        let drains = |role: &Role| role.member().and_then(|id| view.member(&id)).is_some_and(|m| m.drains);
         let needed = view.token_to_sync().map(|token| (token, now));
         self.unsynced =
             [self.unsynced, needed].into_iter().flatten().find(|(token, _)| *token > view.safe_revision());
         let known = std::mem::take(&mut self.handovers);
-        for role in view.roles().iter().filter(|role| role.to.is_some() || drains(role)) {
+        for role in view.handovers() {
             let turn = (role.name.clone(), view.turn_token(role));
             let since = known.get(&turn).copied().unwrap_or(now);
             self.handovers.insert(turn, since);
@@ -154,7 +153,7 @@ fn fits(one: &SeedList, other: &SeedList) -> bool {
 
 pub(super) fn similar_roles(view: &View) -> impl Iterator<Item = Warning> {
     let mut seen = BTreeMap::new();
-    let similar = view.roles().iter().filter(|role| role.member().is_some()).filter_map(move |role| {
+    let similar = view.each_role().filter(|role| role.member().is_some()).filter_map(move |role| {
         let twin = seen.insert(appearance(&role.name), &role.name)?;
         Some(Warning::SimilarRoles(twin.clone(), role.name.clone()))
     });

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::decoded::RequestTable;
 use super::members::{Edit, Members};
-use super::table::{self, Owner, RoleChange};
+use super::table::{Owner, RoleChange};
 use super::{Digest, View, ViewId, ViewMember};
 use crate::evidence::Evidence;
 use crate::member::{Member, MemberId};
@@ -198,25 +198,22 @@ impl View {
             next.retired_seed = self.seeds.names().iter().find(|name| seeds.seat(name).is_none()).cloned();
             next.seeds = seeds.decided_by(Token(self.epoch.saturating_add(id.0)));
         }
-        next.index = Arc::new(self.index.next(&gone, &next.members, &next.seeds, &next.coordinator));
-        if !change.roles.is_empty()
-            || !gone.is_empty() && self.roles.iter().any(|r| r.member().is_some_and(|id| change.removes(&id)))
-        {
-            next.roles =
-                Arc::new(table::changed(&self.roles, &change.roles, &next).ok_or(ChangeError::Roles)?);
+        let mut index = self.index.next(&gone, &next.members, &next.seeds, &next.coordinator);
+        index.requests = self.requests_after(change);
+        next.index = Arc::new(index);
+        if !change.roles.is_empty() {
+            next.roles = Arc::new(self.roles.changed(&change.roles, &next).ok_or(ChangeError::Roles)?);
+        }
+        if change.removed().any(|id| next.roles.has_owner(id)) {
+            return Err(ChangeError::Roles);
         }
         if self.has(Feature::Jobs) && !next.has(Feature::Jobs) {
             // An old build would take the rows of jobs for roles.
-            next.roles = Arc::new(next.roles().to_vec());
+            next.roles = Arc::new(next.each_role().cloned().collect());
         }
-        let has_fields = next.has(Feature::Memos);
-        if self.has(Feature::Memos) && !has_fields {
+        if self.has(Feature::Memos) && !next.has(Feature::Memos) {
             next.drop_job_fields();
         }
-        let base = Some(self).filter(|base| base.has(Feature::Memos) == has_fields);
-        let jobs = next.decode_jobs(base, has_fields);
-        let index = Arc::make_mut(&mut next.index);
-        (index.requests, index.jobs) = (self.requests_after(change), jobs);
         if next.shares_a_seat() {
             return Err(ChangeError::SeatTaken);
         }

@@ -11,6 +11,7 @@ use crate::model::request::{ROLES_MAX, Requests, RoleRequest};
 use crate::token::Token;
 use crate::wire::{Feature, v2, v3};
 
+use super::pages::Page;
 use super::table::{Owner, Role, RoleChange};
 use super::{Having, View, ViewId};
 
@@ -81,6 +82,29 @@ pub(crate) struct Job {
     pub(crate) since: ViewId,
 }
 
+/// The jobs of one page of the role table: one for each of its first rows.
+pub(super) struct Jobs {
+    list: Vec<Job>,
+    schedules: usize,
+    newest_revision: Option<Token>,
+}
+
+impl Jobs {
+    fn decode(rows: &[Role], has_fields: bool) -> Self {
+        let decode = |row: &Role| {
+            let (role, class, mark) = v2::read_job_row(&row.name, has_fields);
+            Job { role: role.to_owned(), class, mark, since: row.since }
+        };
+        let list: Vec<Job> = rows.iter().take_while(|row| v2::is_job_row(&row.name)).map(decode).collect();
+        let progress = list.iter().filter_map(|job| job.mark.as_ref()?.progress.as_ref());
+        Self {
+            schedules: list.iter().filter(|job| job.class == Class::Schedule).count(),
+            newest_revision: progress.map(|progress| progress.revision).max(),
+            list,
+        }
+    }
+}
+
 /// What a change makes of one job. Without a state, the view forgets the job.
 #[derive(Debug)]
 pub(crate) struct JobChange {
@@ -142,16 +166,47 @@ impl View {
     /// A schedule, and a job whose last candidate crashed, keep their marks until an operator
     /// forgets them. [`View::roles`] may not list those.
     pub fn role_marks(&self) -> impl Iterator<Item = (&str, RoleMark)> {
-        self.index.jobs.iter().filter_map(|job| Some((job.role.as_str(), job.mark.clone()?)))
+        self.remembered_jobs().filter_map(|job| Some((job.role.as_str(), job.mark.clone()?)))
     }
 
     /// The jobs that it remembers, by name.
-    pub(crate) fn remembered_jobs(&self) -> &[Arc<Job>] {
-        &self.index.jobs
+    pub(crate) fn remembered_jobs(&self) -> impl Iterator<Item = &Job> + Clone {
+        self.job_pages().flat_map(|jobs| &jobs.list)
     }
 
     pub(crate) fn remembered_job(&self, role: &str) -> Option<&Job> {
-        Some(&self.index.jobs[self.job_index(role)?])
+        Some(self.job_with_row(role)?.0)
+    }
+
+    /// How many jobs it remembers. The terms count as one.
+    pub(crate) fn job_count(&self) -> usize {
+        self.roles.marks()
+    }
+
+    pub(crate) fn schedule_count(&self) -> usize {
+        self.job_pages().map(|jobs| jobs.schedules).sum()
+    }
+
+    /// The newest revision of any schedule's progress.
+    pub(crate) fn newest_revision(&self) -> Option<Token> {
+        self.job_pages().filter_map(|jobs| jobs.newest_revision).max()
+    }
+
+    /// The jobs that `other` lacks, or has otherwise.
+    pub(crate) fn jobs_unlike<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Job> {
+        // In another wire version, the same rows can read otherwise.
+        let is_read_alike = self.has(Feature::Memos) == other.has(Feature::Memos);
+        let all = (!is_read_alike).then(|| self.job_pages()).into_iter().flatten();
+        let own = is_read_alike.then(|| self.roles.pages_apart_from(&other.roles)).into_iter().flatten();
+        let jobs = all.chain(own.map(|page| self.jobs_in(page))).flat_map(|jobs| &jobs.list);
+        jobs.filter(|job| other.remembered_job(&job.role) != Some(job))
+    }
+
+    /// Whether `other` has the same rows with the state of jobs.
+    pub(crate) fn has_same_marks(&self, other: &Self) -> bool {
+        let is_mark = |row: &&Role| v2::is_job_row(&row.name);
+        let (own, theirs) = (self.roles.apart_from(&other.roles), other.roles.apart_from(&self.roles));
+        own.take_while(is_mark).eq(theirs.take_while(is_mark))
     }
 
     /// As [`View::role_mark`], without a copy.
@@ -168,20 +223,19 @@ impl View {
     /// Whether it remembers a job that nobody asks for.
     pub(crate) fn can_forget(&self, role: &str) -> bool {
         is_name(role)
-            && self.job_index(role).is_some()
+            && self.remembered_job(role).is_some()
             && self.records_having(Having::Roles).all(|m| m.job_place(role).is_none())
     }
 
     pub(crate) fn room_for_schedules(&self) -> usize {
-        let schedules = self.index.jobs.iter().filter(|job| job.class == Class::Schedule).count();
-        SCHEDULES_MAX.saturating_sub(schedules).min(ROLES_MAX.saturating_sub(self.index.jobs.len()))
+        SCHEDULES_MAX.saturating_sub(self.schedule_count()).min(ROLES_MAX.saturating_sub(self.job_count()))
     }
 
     /// `changes` as a change carries them. A free row that nobody wants is dropped, and a blocked one stays.
     pub(crate) fn job_rows(&self, changes: &[JobChange]) -> Vec<RoleChange> {
         let mut rows = BTreeMap::new();
         for change in changes {
-            let old = self.job_index(&change.role).map(|index| self.roles[index].name.clone());
+            let old = self.job_with_row(&change.role).map(|(_, row)| row.name.clone());
             let new = change.row(self.has(Feature::Memos));
             if old != new {
                 rows.extend(old.map(|old| (old, Owner::Free)));
@@ -193,19 +247,19 @@ impl View {
 
     /// How it keeps its schedules. A view has terms from its first schedule on, or once it has restored the memos.
     pub(crate) fn terms(&self) -> Option<Terms> {
-        v2::read_terms_row(&self.roles.first()?.name)
+        v2::read_terms_row(&self.roles.iter().next()?.name)
     }
 
     /// New terms, as a change carries them.
     pub(crate) fn terms_rows(&self, terms: Terms) -> Vec<RoleChange> {
-        let old = self.roles.first().filter(|row| v2::is_terms_row(&row.name));
+        let old = self.roles.iter().next().filter(|row| v2::is_terms_row(&row.name));
         let old = old.map(|row| RoleChange::owner(&row.name, Owner::Free));
         old.into_iter().chain([RoleChange::owner(v2::terms_row(terms), Owner::Blocked)]).collect()
     }
 
     /// The rows of its schedules, for a memo.
     pub(crate) fn schedule_rows(&self) -> impl Iterator<Item = &str> {
-        let jobs = self.index.jobs.iter().zip(self.roles.iter());
+        let jobs = self.remembered_jobs().zip(self.roles.iter());
         jobs.filter(|(job, _)| job.class == Class::Schedule).map(|(_, row)| row.name.as_str())
     }
 
@@ -216,39 +270,32 @@ impl View {
             let (role, class, mark) = v2::read_job_row(&row.name, false);
             Some(Role { name: v2::job_row(role, class, &mark?, false), ..row.clone() })
         };
-        self.roles =
-            Arc::new(self.mark_rows().iter().filter_map(plain).chain(self.roles().iter().cloned()).collect());
+        let marks = self.roles.iter().take(self.job_count()).filter_map(plain);
+        self.roles = Arc::new(marks.chain(self.each_role().cloned()).collect());
     }
 
     /// The rows that hold the state of jobs. Only for the simulator, which recomputes digests.
     #[doc(hidden)]
     pub fn mark_rows(&self) -> &[Role] {
-        &self.roles[..self.roles.len() - self.roles().len()]
+        &self.roles.as_slice()[..self.job_count()]
     }
 
-    /// Decodes one job for each of its rows. `base` lends those that are unchanged.
-    pub(super) fn decode_jobs(&self, base: Option<&Self>, has_fields: bool) -> Arc<[Arc<Job>]> {
-        let rows = self.mark_rows();
-        if let Some(base) =
-            base.filter(|base| Arc::ptr_eq(&base.roles, &self.roles) || base.mark_rows() == rows)
-        {
-            return Arc::clone(&base.index.jobs);
-        }
-        let jobs = rows.iter().map(|row| {
-            let known = base.and_then(|base| {
-                let index = base.roles.binary_search_by(|old| old.name.cmp(&row.name)).ok()?;
-                base.index.jobs.get(index).filter(|job| job.since == row.since).cloned()
-            });
-            known.unwrap_or_else(|| {
-                let (role, class, mark) = v2::read_job_row(&row.name, has_fields);
-                Arc::new(Job { role: role.to_owned(), class, mark, since: row.since })
-            })
-        });
-        jobs.collect()
+    fn jobs_in<'a>(&self, page: &'a Page<Role>) -> &'a Jobs {
+        let has_fields = self.has(Feature::Memos);
+        page.summary.jobs[usize::from(has_fields)].get_or_init(|| Jobs::decode(&page.rows, has_fields))
     }
 
-    fn job_index(&self, role: &str) -> Option<usize> {
-        let index = self.index.jobs.partition_point(|job| job.role.as_str() < role);
-        self.index.jobs.get(index).filter(|job| job.role == role).map(|_| index)
+    fn job_pages(&self) -> impl Iterator<Item = &Jobs> + Clone {
+        let pages = self.roles.pages().iter().map(|(_, page)| self.jobs_in(page));
+        pages.take_while(|jobs| !jobs.list.is_empty())
+    }
+
+    fn job_with_row(&self, role: &str) -> Option<(&Job, &Role)> {
+        let (pages, is_before) = (self.roles.pages(), |job: &Job| job.role.as_str() < role);
+        let before = pages.partition_point(|(_, page)| self.jobs_in(page).list.last().is_some_and(is_before));
+        let page = &pages.get(before)?.1;
+        let jobs = &self.jobs_in(page).list;
+        let at = jobs.partition_point(is_before);
+        jobs.get(at).filter(|job| job.role == role).map(|job| (job, &page.rows[at]))
     }
 }

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::decoded::{Job, RequestTable};
+use super::decoded::RequestTable;
 use super::members::{Having, Members};
 use crate::member::{MemberId, ShortId};
 use crate::seeds::SeedList;
@@ -22,8 +22,6 @@ pub(crate) struct Index {
     /// The versions that all members speak; `None` without members.
     wire: Option<WireVersions>,
     pub(super) requests: RequestTable,
-    /// One for each of the first rows of the role table.
-    pub(super) jobs: Arc<[Arc<Job>]>,
 }
 
 impl Index {
@@ -33,7 +31,7 @@ impl Index {
     }
 
     /// The index of the next view: the members at the sorted places `gone` are out, and joiners stand at the end.
-    /// The caller updates the requests and jobs.
+    /// The caller updates the requests.
     pub(super) fn next(
         &self,
         gone: &[usize],
@@ -58,7 +56,6 @@ impl Index {
             office: office.into(),
             wire: members.wire(),
             requests: self.requests.clone(),
-            jobs: Arc::clone(&self.jobs),
         }
     }
 

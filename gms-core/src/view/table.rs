@@ -1,15 +1,13 @@
 //! The role table: who owns each role in a view.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
-use crate::member::{Member, MemberId, NAME_BYTES_MAX};
-use crate::model::request::{ROLES_MAX, shard_names, shard_of};
+use crate::member::{Member, MemberId};
+use crate::model::request::{shard_names, shard_of};
 use crate::token::Token;
-use crate::wire::v2::{is_job_row, is_terms_row};
-use crate::wire::v3::JOB_ROW_BYTES_MAX;
+use crate::wire::v2::is_job_row;
 
+use super::rows::Contents;
 use super::{Having, View, ViewId};
 
 /// Who owns a role.
@@ -81,21 +79,64 @@ impl Role {
 }
 
 impl View {
-    /// The roles, in the order of their names.
+    /// The roles, in the order of their names. In a large table the first call copies them, which [`View::role`] does not.
     pub fn roles(&self) -> &[Role] {
-        &self.roles[self.roles.partition_point(|row| is_job_row(&row.name))..]
+        &self.roles.as_slice()[self.roles.marks()..]
+    }
+
+    /// As [`View::roles`], without the copy.
+    pub(crate) fn each_role(&self) -> impl Iterator<Item = &Role> + Clone {
+        self.roles.iter_from(self.roles.marks())
+    }
+
+    pub(crate) fn role_count(&self) -> usize {
+        self.roles.len() - self.roles.marks()
     }
 
     /// The role with this name, if somebody wants it or may still work on it.
     pub fn role(&self, name: &str) -> Option<&Role> {
-        self.roles.binary_search_by(|role| role.name.as_str().cmp(name)).ok().map(|place| &self.roles[place])
+        self.roles.named(name)
+    }
+
+    /// The roles of the pages that `fit`.
+    fn roles_where(&self, fit: impl Fn(&Contents) -> bool + Clone) -> impl Iterator<Item = &Role> {
+        self.roles.iter_where(fit).map(|(_, row)| row).filter(|row| !is_job_row(&row.name))
+    }
+
+    /// The roles that `owner` has.
+    pub(crate) fn roles_of(&self, owner: MemberId) -> impl Iterator<Item = &Role> {
+        self.roles_where(move |page| page.has_owner(&owner)).filter(move |role| role.member() == Some(owner))
+    }
+
+    /// The owners of its roles. One can come several times.
+    pub(crate) fn role_owners(&self) -> impl Iterator<Item = MemberId> {
+        self.roles.pages().iter().flat_map(|(_, page)| &page.summary.owners).copied()
+    }
+
+    /// The roles whose last owner may still be at work.
+    pub(crate) fn blocked_roles(&self) -> impl Iterator<Item = &Role> {
+        self.roles_where(|page| page.has_blocked_role).filter(|role| role.owner == Owner::Blocked)
+    }
+
+    /// The roles whose owners are asked to hand them over, or drain.
+    #[cfg(any(test, feature = "runtime"))]
+    pub(crate) fn handovers(&self) -> impl Iterator<Item = &Role> {
+        let asked = self.roles_where(|page| page.has_handover).filter(|role| role.to.is_some());
+        let drained = self.records_having(Having::Drains).flat_map(|record| self.roles_of(record.id));
+        asked.chain(drained.filter(|role| role.to.is_none()))
+    }
+
+    /// The roles that `other` lacks, or has otherwise.
+    pub(crate) fn roles_unlike<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Role> {
+        let rows = self.roles.apart_from(&other.roles);
+        rows.filter(|row| !is_job_row(&row.name) && other.role(&row.name) != Some(row))
     }
 
     /// The shards of a group, with their numbers.
     pub(crate) fn shards<'a>(&'a self, group: &'a str) -> impl Iterator<Item = (u16, &'a Role)> {
         let names = shard_names(group);
         let from = self.roles.partition_point(|role| role.name < names.start);
-        let near = self.roles[from..].iter().take_while(move |role| role.name < names.end);
+        let near = self.roles.iter_from(from).take_while(move |role| role.name < names.end);
         near.filter_map(move |role| {
             shard_of(&role.name).filter(|(of, _)| *of == group).map(|(_, shard)| (shard, role))
         })
@@ -127,7 +168,7 @@ impl View {
 
     /// Whether it has a role, or a member that wants one.
     pub(crate) fn has_roles(&self) -> bool {
-        !self.roles().is_empty() || self.records_having(Having::Roles).next().is_some()
+        self.role_count() > 0 || self.records_having(Having::Roles).next().is_some()
     }
 
     /// The record of a role's owner.
@@ -153,58 +194,4 @@ pub(crate) fn shard_count<'a>(
         records.clone().find(|record| record.id == owner).and_then(count)
     });
     owner.or_else(|| records.clone().find_map(count))
-}
-
-/// The roles after `changes` in `view`, or nothing where they don't fit its members.
-pub(super) fn changed(roles: &[Role], changes: &[RoleChange], view: &View) -> Option<Vec<Role>> {
-    let mut next = roles.to_vec();
-    for RoleChange { role: name, owner, to } in changes {
-        let known = roles.binary_search_by(|role| role.name.cmp(name));
-        match (known, owner) {
-            (Ok(place), None) => next[place].to = *to,
-            (Err(_), None) => return None,
-            (known, Some(owner)) => {
-                let role = Role { name: name.clone(), owner: *owner, since: view.id, to: *to };
-                match known {
-                    Ok(place) => next[place] = role,
-                    Err(_) => next.push(role),
-                }
-            }
-        }
-    }
-    forget_unwanted(&mut next, view);
-    next.sort_by(|one, other| one.name.cmp(&other.name));
-    is_plausible(&next, view).then_some(next)
-}
-
-/// Drops free roles that nobody asks for. Their next turn gets a newer token anyway.
-//= docs/protocol.md#ro-1
-fn forget_unwanted(roles: &mut Vec<Role>, view: &View) {
-    if roles.iter().all(|role| role.owner != Owner::Free) {
-        return;
-    }
-    let wishes = view.records_having(Having::Roles).flat_map(|m| &m.roles);
-    let wanted: BTreeSet<&str> = wishes.map(|wish| wish.role.as_str()).collect();
-    let is_wanted =
-        |name: &str| wanted.contains(name) || shard_of(name).is_some_and(|(group, _)| wanted.contains(group));
-    roles.retain(|role| role.owner != Owner::Free || is_wanted(&role.name));
-}
-
-/// Whether these can be the roles of `view`.
-pub(super) fn is_plausible(roles: &[Role], view: &View) -> bool {
-    if roles.is_empty() {
-        return true;
-    }
-    let is_owned = |role: &Role| match role.member() {
-        Some(owner) => view.contains(&owner),
-        None => role.to.is_none(),
-    };
-    let is_named = |row: &Role| {
-        let longest = if is_job_row(&row.name) { JOB_ROW_BYTES_MAX } else { NAME_BYTES_MAX };
-        (1..=longest).contains(&row.name.len())
-    };
-    let marks = roles.iter().filter(|row| is_job_row(&row.name)).count();
-    (marks - usize::from(is_terms_row(&roles[0].name))).max(roles.len() - marks) <= ROLES_MAX
-        && roles.is_sorted_by(|one, next| one.name < next.name)
-        && roles.iter().all(|role| is_named(role) && role.since <= view.id && is_owned(role))
 }

@@ -54,7 +54,7 @@ pub(super) fn of_joiner(facts: &Facts, joiner: &Member, since: Timestamp) -> Opt
 //= docs/protocol.md#wr-7
 fn may_lower_version(facts: &Facts, joiner: &Member) -> bool {
     let common = facts.view.wire_versions().and(joiner.wire);
-    let drops_jobs = !common.newest.has(Feature::Jobs) && !facts.view.mark_rows().is_empty();
+    let drops_jobs = !common.newest.has(Feature::Jobs) && facts.view.job_count() > 0;
     facts.now < facts.rest_ends
         && !common.is_empty()
         && common.newest >= facts.view.wire_floor()

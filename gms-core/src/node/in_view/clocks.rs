@@ -64,7 +64,7 @@ impl InView {
         // Otherwise cluster time may be what is wrong, and a resume would repeat runs.
         let time_us = self.clocks(now).filter(Clocks::agree).and_then(|clocks| clocks.cluster_time_us());
         let limit = self.facts.timing().removal_silence() * AHEAD_MAX;
-        self.facts.view.remembered_jobs().iter().filter_map(move |job| {
+        self.facts.view.remembered_jobs().filter_map(move |job| {
             let progress = job.mark.as_ref()?.progress?;
             let ahead_ms = progress.through_ms().max(progress.from_ms).saturating_sub(time_us? / 1_000);
             let ahead = Duration::from_millis(ahead_ms);

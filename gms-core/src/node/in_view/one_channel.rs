@@ -25,7 +25,7 @@ impl InView {
             && held < self.roles.installed_ago(facts, facts.timing().ask_interval())
             && view.has(Feature::FramesInDatagrams)
             && view.is_holder(&facts.me.id)
-            && view.roles().iter().any(|role| role.member() == Some(from));
+            && view.roles_of(from).next().is_some();
         if needs_help {
             // One by one, so that each has a whole datagram.
             for change in self.views.history.since(held, view).unwrap_or_default() {

@@ -44,7 +44,7 @@ fn role_marks_last_until_the_version_falls() {
     assert_eq!(view.roles().iter().map(|role| &role.name).collect::<Vec<_>>(), ["job"]);
     assert_eq!(view.mark_rows()[0].name, mark);
     test.decide(test.amended(&id(1), |member| member.wire.newest = WireVersion(1)));
-    assert_eq!((test.facts.view.mark_rows().len(), test.facts.view.remembered_jobs().len()), (0, 0));
+    assert_eq!((test.facts.view.mark_rows().len(), test.facts.view.remembered_jobs().count()), (0, 0));
 }
 
 #[test]
@@ -117,7 +117,9 @@ fn a_view_decodes_only_what_changed_and_a_joiner_decodes_the_same() {
         let state = Some((Class::Job, RoleMark { since_ms, ..RoleMark::default() }));
         view.job_rows(&[JobChange { role: role.into(), state }])
     };
-    for role in ["a", "b"] {
+    // Enough for two pages.
+    let others: Vec<String> = (100..200).map(|n| format!("b{n}")).collect();
+    for role in others.iter().map(String::as_str).chain(["a"]) {
         test.install(Change { roles: remember(&test.facts.view, role, 1), ..test.empty() });
     }
     let before = test.facts.view.clone();
@@ -126,10 +128,10 @@ fn a_view_decodes_only_what_changed_and_a_joiner_decodes_the_same() {
     assert_eq!([1, 3].map(|n| after.requests().of(&id(n)).clone()), [requests, Requests::default()]);
     assert_eq!(
         after.role_marks().map(|(role, it)| (role, it.since_ms)).collect::<Vec<_>>(),
-        [("a", 2), ("b", 1)]
+        [("a", 2)].into_iter().chain(others.iter().map(|role| (role.as_str(), 1))).collect::<Vec<_>>()
     );
     assert!(std::ptr::eq(before.requests().of(&id(1)), after.requests().of(&id(1))));
-    assert!(std::ptr::eq(before.remembered_job("b").unwrap(), after.remembered_job("b").unwrap()));
+    assert!(std::ptr::eq(before.remembered_job("b199").unwrap(), after.remembered_job("b199").unwrap()));
     assert_eq!(sent(&after), after);
 }
 

@@ -1,0 +1,172 @@
+//! The rows of the role table, [in pages](super::pages), and what a change makes of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Included};
+use std::sync::OnceLock;
+
+use super::decoded::Jobs;
+use super::pages::{Pages, Row};
+use super::table::{Owner, Role, RoleChange};
+use super::{Having, View};
+use crate::member::{Member, MemberId, NAME_BYTES_MAX};
+use crate::model::request::{ROLES_MAX, shard_names, shard_of};
+use crate::wire::v2::{is_job_row, is_terms_row};
+use crate::wire::v3::JOB_ROW_BYTES_MAX;
+
+/// The table, by name. The rows with the state of jobs come first.
+pub(super) type Rows = Pages<Role>;
+
+/// What the rows of a page have.
+pub(super) struct Contents {
+    /// Sorted, and each once.
+    pub(super) owners: Vec<MemberId>,
+    pub(super) has_blocked_role: bool,
+    pub(super) has_handover: bool,
+    has_free: bool,
+    /// Its jobs without and with the fields of wire version 3, once somebody has asked for them.
+    pub(super) jobs: [OnceLock<Jobs>; 2],
+}
+
+impl Row for Role {
+    const PAGE_MAX: usize = 64;
+
+    type Summary = Contents;
+
+    fn summarize(rows: &[Self]) -> Contents {
+        let mut owners: Vec<_> = rows.iter().filter_map(Self::member).collect();
+        owners.sort_unstable();
+        owners.dedup();
+        Contents {
+            owners,
+            has_blocked_role: rows.iter().any(|row| row.owner == Owner::Blocked && !is_job_row(&row.name)),
+            has_handover: rows.iter().any(|row| row.to.is_some()),
+            has_free: rows.iter().any(|row| row.owner == Owner::Free),
+            jobs: Default::default(),
+        }
+    }
+}
+
+impl Contents {
+    pub(super) fn has_owner(&self, id: &MemberId) -> bool {
+        self.owners.binary_search(id).is_ok()
+    }
+}
+
+impl Rows {
+    pub(super) fn named(&self, name: &str) -> Option<&Role> {
+        let place = self.partition_point(|row| row.name.as_str() < name);
+        (place < self.len()).then(|| &self[place]).filter(|row| row.name == name)
+    }
+
+    /// How many rows hold the state of jobs.
+    pub(super) fn marks(&self) -> usize {
+        self.partition_point(|row| is_job_row(&row.name))
+    }
+
+    pub(super) fn has_owner(&self, id: &MemberId) -> bool {
+        self.pages().iter().any(|(_, page)| page.summary.has_owner(id))
+    }
+
+    /// The rows after `changes` in `view`, or nothing where they don't fit its members. The caller has to check that no row
+    /// is left to a member that went.
+    pub(super) fn changed(&self, changes: &[RoleChange], view: &View) -> Option<Self> {
+        let (mut known, mut new) = (BTreeMap::new(), Vec::new());
+        for RoleChange { role: name, owner, to } in changes {
+            let role = owner.map(|owner| Role { name: name.clone(), owner, since: view.id, to: *to });
+            match (self.named(name), role) {
+                (Some(old), None) => known.entry(name.as_str()).or_insert_with(|| old.clone()).to = *to,
+                (Some(_), Some(role)) => drop(known.insert(name.as_str(), role)),
+                (None, role) => new.push(role?),
+            }
+        }
+        // Free roles that nobody asks for go. Their next turn gets a newer token anyway.
+        //= docs/protocol.md#ro-1
+        let kept = self.iter_where(|page| page.has_free).map(|(_, row)| row);
+        let rows =
+            kept.filter(|row| !known.contains_key(row.name.as_str())).chain(known.values()).chain(&new);
+        let unwanted = unwanted(rows.filter(|row| row.owner == Owner::Free).map(|row| &*row.name), view);
+        let stays = |row: &&Role| row.owner != Owner::Free || !unwanted.contains(row.name.as_str());
+
+        let mut edits: BTreeMap<&str, Option<&Role>> = unwanted.iter().map(|name| (*name, None)).collect();
+        for row in known.values().chain(&new).filter(stays) {
+            let is_twice = edits.insert(&row.name, Some(row)).flatten().is_some();
+            if is_twice || !fits(row, view) {
+                return None;
+            }
+        }
+        Some(self.merged(edits)).filter(Self::is_within_limits)
+    }
+
+    /// These rows with `edits`: a row for each name, or none.
+    fn merged(&self, edits: BTreeMap<&str, Option<&Role>>) -> Self {
+        let mut edits = edits.into_iter().peekable();
+        let next = self.rewritten(|_, rows| {
+            let last = rows.last()?;
+            edits.peek().filter(|(name, _)| *name <= last.name.as_str())?;
+            let mut next = Vec::with_capacity(rows.len() + 1);
+            for row in rows {
+                let mut is_replaced = false;
+                while let Some((name, new)) = edits.next_if(|(name, _)| *name <= row.name.as_str()) {
+                    is_replaced = name == row.name;
+                    next.extend(new.cloned());
+                }
+                next.extend((!is_replaced).then(|| row.clone()));
+            }
+            Some(next)
+        });
+        next.with(edits.filter_map(|(_, new)| new.cloned()))
+    }
+
+    /// Whether these can be the rows of `view`.
+    pub(super) fn is_plausible(&self, view: &View) -> bool {
+        self.iter().is_sorted_by(|one, next| one.name < next.name)
+            && self.iter().all(|row| fits(row, view))
+            && self.is_within_limits()
+    }
+
+    fn is_within_limits(&self) -> bool {
+        let terms = usize::from(self.iter().next().is_some_and(|row| is_terms_row(&row.name)));
+        (self.marks() - terms).max(self.len() - self.marks()) <= ROLES_MAX
+    }
+}
+
+fn fits(row: &Role, view: &View) -> bool {
+    let longest = if is_job_row(&row.name) { JOB_ROW_BYTES_MAX } else { NAME_BYTES_MAX };
+    (1..=longest).contains(&row.name.len())
+        && row.since <= view.id
+        && row.member().map_or_else(|| row.to.is_none(), |owner| view.contains(&owner))
+}
+
+/// Those of `names` for which no member has a wish, nor for their group.
+fn unwanted<'a>(names: impl Iterator<Item = &'a str>, view: &View) -> BTreeSet<&'a str> {
+    // No wish can have the name of a job's row.
+    let (marks, mut names): (BTreeSet<_>, BTreeSet<_>) = names.partition(|name| is_job_row(name));
+    let is_named = |record: &Member, name: &str| {
+        [false, true].into_iter().any(|is_group| record.wish_place((is_group, name)).is_some())
+    };
+    let mut records = view.records_having(Having::Roles);
+    while !names.is_empty()
+        && let Some(record) = records.next()
+    {
+        // Either side can have thousands, so the smaller one looks into the larger.
+        if names.len() <= record.roles.len() {
+            let is_covered = |name: &str| shard_of(name).is_some_and(|(group, _)| is_named(record, group));
+            names.retain(|name| !is_named(record, name) && !is_covered(name));
+            continue;
+        }
+        for wish in record.roles.iter().map(|wish| wish.role.as_str()) {
+            let shards = shard_names(wish);
+            let near = names.range::<str, _>((Included(&*shards.start), Excluded(&*shards.end))).copied();
+            let covered: Vec<_> =
+                near.filter(|name| shard_of(name).is_some_and(|(group, _)| group == wish)).collect();
+            for name in covered.into_iter().chain([wish]) {
+                names.remove(name);
+            }
+        }
+    }
+    names.extend(marks);
+    names
+}
+
+#[cfg(test)]
+mod tests;
