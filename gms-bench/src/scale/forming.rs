@@ -57,7 +57,8 @@ impl Try {
         let starved = self.starved.as_ref().map_or_else(
             || "– | –".into(),
             |starved| {
-                let whole = starved.whole_again_s.map_or_else(|| "not in time".into(), time);
+                let after = |span: f64| if span > 0.0 { time(span) } else { "at once".into() };
+                let whole = starved.whole_again_s.map_or_else(|| "not in time".into(), after);
                 format!("{whole} | {}, {}", starved.removed, starved.isolated)
             },
         );
