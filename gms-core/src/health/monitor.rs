@@ -45,6 +45,8 @@ pub(crate) struct Health {
     pauses: PauseDetector,
     /// When the others were last sounded out.
     sounded_out_at: Option<Timestamp>,
+    /// From when a sweep may pass over all members again.
+    passes_from: Timestamp,
 }
 
 impl Health {
@@ -59,6 +61,7 @@ impl Health {
             signs: Signs::default(),
             pauses: PauseDetector::default(),
             sounded_out_at: None,
+            passes_from: Timestamp::ZERO,
         }
     }
 

@@ -10,6 +10,7 @@ use crate::health::watch;
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody, RequestId};
 use crate::outbox::Outbox;
+use crate::reach;
 use crate::time::Timestamp;
 
 use super::Health;
@@ -34,9 +35,19 @@ impl Health {
     /// Begins the final checks that are this member's to begin, and plans the next look.
     pub(super) fn sweep(&mut self, facts: &Facts, out: &mut Outbox) {
         let is_acting = self.is_acting_checker(facts);
+        // Each of a hundred deaths causes several sweeps, and a pass over all members for each would take a second.
+        //= docs/protocol.md#lv-12
+        let is_brief = facts.now < self.passes_from;
         if is_acting {
-            let found = self.candidates(facts);
+            let found = if is_brief { self.accused(facts) } else { self.candidates(facts) };
             self.begin_final_checks(facts, &found, true, out);
+        }
+        if is_brief {
+            self.peers.timers.sweep = self.passes_from;
+            return;
+        }
+        if reach::is_large(&facts.view) && facts.view.is_holder(&facts.me.id) {
+            self.passes_from = facts.now + facts.timing().check_timeout / 100;
         }
         self.peers.timers.sweep = self.next_sweep(facts, is_acting);
     }
@@ -155,6 +166,12 @@ impl Health {
             found.append(&mut beside);
         }
         found
+    }
+
+    /// Those of the [candidates](Self::candidates) that somebody accuses.
+    fn accused(&self, facts: &Facts) -> Vec<(MemberId, Reason)> {
+        let open = self.peers.iter().map(|(id, _)| *id).filter(|id| self.is_open(id) && facts.is_other(id));
+        open.filter_map(|id| Some((id, self.accused_reason(facts, &id)?))).collect()
     }
 
     fn accused_reason(&self, facts: &Facts, id: &MemberId) -> Option<Reason> {

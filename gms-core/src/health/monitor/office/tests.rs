@@ -65,15 +65,28 @@ fn what_is_over_is_forgotten() {
     assert_eq!(test.health.peers.iter().count(), 0);
 }
 
-/// Each accusation causes a sweep, and heartbeats wait for it.
+/// Heartbeats wait for a sweep.
 #[test]
 fn a_sweep_grows_linearly_with_the_view() {
     let look_ups = |size| {
         let mut test = Fixture::in_view(view_with(size, 3, timing()), 0);
+        test.now = test.health.passes_from.max(test.now);
         LOOK_UPS.set(0);
         test.with(|health, facts, out| health.sweep(facts, out));
         LOOK_UPS.get()
     };
     let (small, large) = (look_ups(20), look_ups(200));
     assert!(large < 20 * small, "{small} and {large}");
+}
+
+#[test]
+//= docs/protocol.md#lv-12
+fn an_accusation_right_after_a_sweep_passes_over_nobody() {
+    let mut test = Fixture::in_view(view_with(200, 3, timing()), 0);
+    let began = test.now;
+    LOOK_UPS.set(0);
+    test.hears_accusation(60, 1, &[50], Flags::default());
+    assert_eq!(test.lines_with("checked").len(), 1);
+    assert!(LOOK_UPS.get() < 200, "{} look-ups", LOOK_UPS.get());
+    assert_eq!(test.health.peers.timers.sweep, began + timing().check_timeout / 100);
 }
