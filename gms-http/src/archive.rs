@@ -91,7 +91,9 @@ impl Archive {
             }
             None => return,
         };
-        if let (Some(file), Ok(line)) = (&self.file, serde_json::to_vec(&record)) {
+        if let Some(file) = &self.file
+            && let Ok(line) = serde_json::to_vec(&record)
+        {
             file.push(line);
         }
         memory.take(record);
