@@ -47,6 +47,8 @@ pub(crate) struct Health {
     sounded_out_at: Option<Timestamp>,
     /// From when a sweep may pass over all members again.
     passes_from: Timestamp,
+    /// Whether a check has begun since the last such pass. It may be over before the next.
+    has_checked_in_brief: bool,
 }
 
 impl Health {
@@ -62,6 +64,7 @@ impl Health {
             pauses: PauseDetector::default(),
             sounded_out_at: None,
             passes_from: Timestamp::ZERO,
+            has_checked_in_brief: false,
         }
     }
 

@@ -129,7 +129,7 @@ fn begin_beside(facts: &Facts, peers: &mut Peers, first: usize, rng: &mut Rng, o
         unheard.filter(|place| !is_expected(*place)).collect()
     };
     for id in run.into_iter().map(|place| facts.contacts.at(place).id()) {
-        if !peers.is_suspect(&id) && peers.of(&id).check.is_none() {
+        if !peers.is_suspect(&id) && peers.of(&id).check.is_none() && !facts.is_on_its_way_back(&id) {
             begin(facts, peers, id, rng, out);
         }
     }

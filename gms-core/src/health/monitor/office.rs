@@ -40,12 +40,14 @@ impl Health {
         let is_brief = facts.now < self.passes_from;
         if is_acting {
             let found = if is_brief { self.accused(facts) } else { self.candidates(facts) };
+            self.has_checked_in_brief |= !found.is_empty();
             self.begin_final_checks(facts, &found, true, out);
         }
         if is_brief {
             self.peers.timers.sweep = self.passes_from;
             return;
         }
+        self.has_checked_in_brief = false;
         if reach::is_large(&facts.view) && facts.view.is_holder(&facts.me.id) {
             self.passes_from = facts.now + facts.timing().check_timeout / 100;
         }
@@ -162,7 +164,7 @@ impl Health {
             }
         }
         //= docs/protocol.md#fd-23
-        if !found.is_empty() || final_checks::is_any_official(&self.peers) {
+        if !found.is_empty() || self.has_checked_in_brief || final_checks::is_any_official(&self.peers) {
             found.append(&mut beside);
         }
         found

@@ -1,3 +1,4 @@
+use crate::evidence::ProbeOutcome;
 use crate::health::testing::Fixture;
 use crate::message::{Answers, Flags};
 use crate::testing::{LOOK_UPS, id, timing, view_with};
@@ -89,4 +90,18 @@ fn an_accusation_right_after_a_sweep_passes_over_nobody() {
     assert_eq!(test.lines_with("checked").len(), 1);
     assert!(LOOK_UPS.get() < 200, "{} look-ups", LOOK_UPS.get());
     assert_eq!(test.health.peers.timers.sweep, began + timing().check_timeout / 100);
+}
+
+#[test]
+//= docs/protocol.md#lv-12
+fn quiet_members_are_checked_although_the_accused_is_gone_before_the_next_look() {
+    let mut test = Fixture::in_view(view_with(200, 3, timing()), 0);
+    test.pass(500, &[1, 2]);
+    test.now = test.health.passes_from.max(test.now);
+    test.with(|health, facts, out| health.sweep(facts, out));
+    test.hears_accusation(60, 1, &[50], Flags::default());
+    test.probe_brings(ProbeOutcome::Elsewhere);
+    assert_eq!(test.lines_with("checked").len(), 1);
+    test.pass(20, &[1, 2]);
+    assert_eq!(test.lines_with("m100 checked").len(), 1);
 }
