@@ -149,12 +149,11 @@ impl Control for Gms {
 /// Scheduled runs get `runs_max` to finish.
 pub async fn hand_over(gms: &Gms, runs_max: Duration) {
     let me = gms.me().id;
-    let owns_any = |view: &Option<Arc<View>>| {
-        view.as_ref().is_some_and(|view| view.roles().iter().any(|role| role.member() == Some(me)))
-    };
+    let owns_any =
+        |view: &Option<Arc<View>>| view.as_ref().is_some_and(|view| view.roles_of(me).next().is_some());
     let runs_any = |view: &Option<Arc<View>>| {
         let Some(view) = view else { return false };
-        let mut own = view.roles().iter().filter(|role| role.member() == Some(me));
+        let mut own = view.roles_of(me);
         own.any(|role| view.role_mark(&role.name).and_then(|mark| mark.progress?.running).is_some())
     };
     let mut views = gms.watch_view();

@@ -67,8 +67,8 @@ impl Rows {
         self.pages().iter().any(|(_, page)| page.summary.has_owner(id))
     }
 
-    /// The rows after `changes` in `view`, or nothing where they don't fit its members. The caller has to check that no row
-    /// is left to a member that went.
+    /// The rows after `changes` in `view`, or nothing where they don't fit its members. It checks only the rows that change,
+    /// so the caller has to check that no other is left to a member that went.
     pub(super) fn changed(&self, changes: &[RoleChange], view: &View) -> Option<Self> {
         let (mut known, mut new) = (BTreeMap::new(), Vec::new());
         for RoleChange { role: name, owner, to } in changes {

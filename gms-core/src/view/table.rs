@@ -103,8 +103,8 @@ impl View {
         self.roles.iter_where(fit).map(|(_, row)| row).filter(|row| !is_job_row(&row.name))
     }
 
-    /// The roles that `owner` has.
-    pub(crate) fn roles_of(&self, owner: MemberId) -> impl Iterator<Item = &Role> {
+    /// The roles that this member owns, in the order of their names.
+    pub fn roles_of(&self, owner: MemberId) -> impl Iterator<Item = &Role> {
         self.roles_where(move |page| page.has_owner(&owner)).filter(move |role| role.member() == Some(owner))
     }
 

@@ -327,10 +327,8 @@ async fn follow(
 
 /// Asks clients to hand over first. Otherwise their roles would wait until their time has run out.
 async fn leave(gms: &Gms) {
-    let me = Some(gms.me().id);
-    let lends = gms.view().is_some_and(|view| {
-        view.roles().iter().any(|role| role.member() == me && view.is_client_turn(&role.name))
-    });
+    let me = gms.me().id;
+    let lends = gms.view().is_some_and(|view| view.roles_of(me).any(|role| view.is_client_turn(&role.name)));
     if lends {
         gms_http::daemon::hand_over(gms, RUNS_MAX).await;
     }
