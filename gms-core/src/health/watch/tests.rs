@@ -256,12 +256,11 @@ fn only_those_who_send_heartbeats_here_are_silent() {
 //= docs/protocol.md#lv-11
 fn a_dead_subject_takes_nobody_along_who_is_on_the_way_back() {
     for is_back in [false, true] {
-        let mut test = Fixture::in_view(crate::testing::large_view(130, 3, 3), 50);
+        let mut test = Fixture::in_view(large_view(130, 3, 3), 50);
         test.pass(400, &[0, 1, 2, 52]);
         test.regained_at = is_back.then_some(test.now);
         test.pass(650, &[0, 1, 2]);
-        let is_checked =
-            |n| test.health.status_of(&crate::testing::id(n)) == crate::event::MemberStatus::Checking;
+        let is_checked = |n| test.health.status_of(&id(n)) == crate::event::MemberStatus::Checking;
         assert_eq!([51, 52].map(is_checked), [true, !is_back]);
     }
 }
