@@ -1,4 +1,4 @@
-//! The rows of the role table, [in pages](super::pages), and what a change makes of them.
+//! The rows of the role table, [in pages](super::pages), what a change makes of them, and the questions that skip pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
@@ -19,9 +19,9 @@ pub(super) type Rows = Pages<Role>;
 /// What the rows of a page have.
 pub(super) struct Contents {
     /// Sorted, and each once.
-    pub(super) owners: Vec<MemberId>,
-    pub(super) has_blocked_role: bool,
-    pub(super) has_handover: bool,
+    owners: Vec<MemberId>,
+    has_blocked_role: bool,
+    has_handover: bool,
     has_free: bool,
     /// Its jobs without and with the fields of wire version 3, once somebody has asked for them.
     pub(super) jobs: [OnceLock<Jobs>; 2],
@@ -47,7 +47,7 @@ impl Row for Role {
 }
 
 impl Contents {
-    pub(super) fn has_owner(&self, id: &MemberId) -> bool {
+    fn has_owner(&self, id: &MemberId) -> bool {
         self.owners.binary_search(id).is_ok()
     }
 }
@@ -127,6 +127,36 @@ impl Rows {
     fn is_within_limits(&self) -> bool {
         let terms = usize::from(self.iter().next().is_some_and(|row| is_terms_row(&row.name)));
         (self.marks() - terms).max(self.len() - self.marks()) <= ROLES_MAX
+    }
+}
+
+impl View {
+    /// The roles of the pages that `fit`.
+    fn roles_where(&self, fit: impl Fn(&Contents) -> bool + Clone) -> impl Iterator<Item = &Role> {
+        self.roles.iter_where(fit).map(|(_, row)| row).filter(|row| !is_job_row(&row.name))
+    }
+
+    /// The roles that this member owns, in the order of their names.
+    pub fn roles_of(&self, owner: MemberId) -> impl Iterator<Item = &Role> {
+        self.roles_where(move |page| page.has_owner(&owner)).filter(move |role| role.member() == Some(owner))
+    }
+
+    /// The owners of its roles. One can come several times.
+    pub(crate) fn role_owners(&self) -> impl Iterator<Item = MemberId> {
+        self.roles.pages().iter().flat_map(|(_, page)| &page.summary.owners).copied()
+    }
+
+    /// The roles whose last owner may still be at work.
+    pub(crate) fn blocked_roles(&self) -> impl Iterator<Item = &Role> {
+        self.roles_where(|page| page.has_blocked_role).filter(|role| role.owner == Owner::Blocked)
+    }
+
+    /// The roles whose owners are asked to hand them over, or drain.
+    #[cfg(any(test, feature = "runtime"))]
+    pub(crate) fn handovers(&self) -> impl Iterator<Item = &Role> {
+        let asked = self.roles_where(|page| page.has_handover).filter(|role| role.to.is_some());
+        let drained = self.records_having(Having::Drains).flat_map(|record| self.roles_of(record.id));
+        asked.chain(drained.filter(|role| role.to.is_none()))
     }
 }
 

@@ -7,7 +7,6 @@ use crate::model::request::{shard_names, shard_of};
 use crate::token::Token;
 use crate::wire::v2::is_job_row;
 
-use super::rows::Contents;
 use super::{Having, View, ViewId};
 
 /// Who owns a role.
@@ -96,34 +95,6 @@ impl View {
     /// The role with this name, if somebody wants it or may still work on it.
     pub fn role(&self, name: &str) -> Option<&Role> {
         self.roles.named(name)
-    }
-
-    /// The roles of the pages that `fit`.
-    fn roles_where(&self, fit: impl Fn(&Contents) -> bool + Clone) -> impl Iterator<Item = &Role> {
-        self.roles.iter_where(fit).map(|(_, row)| row).filter(|row| !is_job_row(&row.name))
-    }
-
-    /// The roles that this member owns, in the order of their names.
-    pub fn roles_of(&self, owner: MemberId) -> impl Iterator<Item = &Role> {
-        self.roles_where(move |page| page.has_owner(&owner)).filter(move |role| role.member() == Some(owner))
-    }
-
-    /// The owners of its roles. One can come several times.
-    pub(crate) fn role_owners(&self) -> impl Iterator<Item = MemberId> {
-        self.roles.pages().iter().flat_map(|(_, page)| &page.summary.owners).copied()
-    }
-
-    /// The roles whose last owner may still be at work.
-    pub(crate) fn blocked_roles(&self) -> impl Iterator<Item = &Role> {
-        self.roles_where(|page| page.has_blocked_role).filter(|role| role.owner == Owner::Blocked)
-    }
-
-    /// The roles whose owners are asked to hand them over, or drain.
-    #[cfg(any(test, feature = "runtime"))]
-    pub(crate) fn handovers(&self) -> impl Iterator<Item = &Role> {
-        let asked = self.roles_where(|page| page.has_handover).filter(|role| role.to.is_some());
-        let drained = self.records_having(Having::Drains).flat_map(|record| self.roles_of(record.id));
-        asked.chain(drained.filter(|role| role.to.is_none()))
     }
 
     /// The roles that `other` lacks, or has otherwise.
