@@ -40,11 +40,11 @@ member. Beside busy loops, it only has to be whole again afterwards.";
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ScaleArgs {
-    /// Cluster sizes, separated by commas
+    /// Cluster sizes from 10 to 1024, separated by commas
     #[arg(long, value_delimiter = ',', default_values = ["10", "100", "300", "1000"], value_parser = clap::value_parser!(u16).range(10..=1024))]
     members: Vec<u16>,
-    /// What carries the messages of GMS; UDP uses a key, and QUIC certificates
-    #[arg(long, value_enum, default_value = "udp")]
+    /// What carries the messages of GMS: udp with a key, or quic with certificates
+    #[arg(long, value_enum, default_value = "udp", hide_possible_values = true)]
     transport: Carrier,
     /// The build whose gms run is measured. Default: the one inside this program
     #[arg(long, value_name = "PATH", value_parser = program)]
@@ -127,6 +127,11 @@ struct Setup {
 /// `gms-bench scale`
 pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
     check_timeout(args.member_timeout)?;
+    if args.patience.is_zero() {
+        return Err(Failure::Usage(
+            "--patience 0s leaves a cluster no time to form: name a longer span".into(),
+        ));
+    }
     compare::create(&args.out)?;
     let obstacle = if args.loopback { Some("--loopback says so".into()) } else { Lab::obstacle() };
     if let Some(obstacle) = &obstacle {

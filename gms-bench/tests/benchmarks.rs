@@ -101,6 +101,19 @@ fn a_crowd_is_measured_beside_a_fan_out() {
 }
 
 #[test]
+fn a_crowd_that_cannot_form_names_the_cause() {
+    let dir = tempfile::tempdir().unwrap();
+    for (flag, code, cause) in
+        [("--gms=/bin/true", 1, "all members have ended"), ("--patience=0s", 2, "no time")]
+    {
+        let out = dir.path().to_str().unwrap();
+        let run = gms_bench(&["scale", "--members=10", "--tries=1", "--loopback", "--out", out, flag]);
+        assert_eq!(run.status.code(), Some(code), "{run:?}");
+        assert!(String::from_utf8_lossy(&run.stderr).contains(cause), "{run:?}");
+    }
+}
+
+#[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn a_starved_crowd_is_whole_again() {
     let dir = tempfile::tempdir().unwrap();

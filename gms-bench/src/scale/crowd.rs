@@ -239,7 +239,13 @@ impl<'a> Crowd<'a> {
         tallies.iter().for_each(|tally| self.note(tally));
         let log = std::fs::read_to_string(self.dir.path().join("log")).map_err(failed)?;
         let complaint: Vec<&str> = log.lines().take(3).collect();
-        if complaint.is_empty() { Ok(()) } else { Err(Failure::fault(complaint.join("; "))) }
+        if !complaint.is_empty() {
+            return Err(Failure::fault(complaint.join("; ")));
+        }
+        if self.members.iter_mut().all(|member| matches!(member.0.try_wait(), Ok(Some(_)))) {
+            return Err(Failure::fault("all members have ended: check that the program is a build of gms"));
+        }
+        Ok(())
     }
 
     fn note(&mut self, tally: &Tally) {

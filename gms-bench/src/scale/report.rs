@@ -20,6 +20,10 @@ const COSTS_HEAD: &str = "
 | members | idle | CPU ms/s | packets sent/s | bytes sent/s | private MiB |
 | --- | --- | --- | --- | --- | --- |
 ";
+const LEGEND: &str = "\
+- \"GMS\" is a small program that embeds the library. In the bare fan-out, one process writes to all others.
+- A dash means that it does not apply, or needs network namespaces.
+";
 
 /// The tables, and what follows from them.
 pub(super) fn markdown(runs: &[Run], patience: Duration) -> String {
@@ -34,7 +38,10 @@ pub(super) fn markdown(runs: &[Run], patience: Duration) -> String {
     text.extend(estimate(runs).map(|cost| cost_row(ESTIMATED, "GMS seed, **estimated**", cost)));
     text.push('\n');
     text.extend(runs.iter().filter(|run| run.system.is_ours()).filter_map(|run| summary(run, runs)));
-    text.push_str(&format!("- \"Not in time\" means not within {}.\n", time(patience.as_secs_f64())));
+    if text.contains("not in time") {
+        text.push_str(&format!("- \"Not in time\" means not within {}.\n", time(patience.as_secs_f64())));
+    }
+    text.push_str(LEGEND);
     text
 }
 
@@ -57,7 +64,8 @@ fn times_row(run: &Run) -> String {
 }
 
 pub(super) fn formed(run: &Run) -> String {
-    run.formed_s.map_or_else(|| format!("not in time: one sees {}", run.fewest_seen), time)
+    run.formed_s
+        .map_or_else(|| format!("not in time: the shortest list had {} members", run.fewest_seen), time)
 }
 
 fn cost_row(members: usize, who: &str, Cost { cpu_ms, packets, bytes, private_mib }: Cost) -> String {
