@@ -179,8 +179,7 @@ fn a_seat_has_one_holder() {
     let successor = Change { crashed: vec![crashed(id(1))], ..joining(&view, rival.clone()) };
     assert!(view.apply(&successor).unwrap().is_holder(&id(7)));
     let mut forged = view.clone();
-    forged.members =
-        forged.members.with([ViewMember { member: rival.into(), joined_in: view.id() }].into_iter());
+    forged.members = forged.members.with([ViewMember { member: rival.into(), joined_in: view.id() }]);
     assert!(!forged.indexed().is_plausible());
 }
 

@@ -26,7 +26,7 @@ fn plainly_changed(rows: &[Role], changes: &[RoleChange], view: &View) -> Option
     let mut next: Vec<_> =
         next.iter().filter(|row| row.owner != Owner::Free || is_wanted(&row.name)).cloned().collect();
     next.sort_by(|one, other| one.name.cmp(&other.name));
-    let is_owned = |row: &Role| row.member().map_or(row.to.is_none(), |owner| view.contains(&owner));
+    let is_owned = |row: &Role| row.member().map_or_else(|| row.to.is_none(), |owner| view.contains(&owner));
     (next.is_sorted_by(|one, other| one.name < other.name) && next.iter().all(is_owned)).then_some(next)
 }
 
