@@ -21,6 +21,7 @@ pub(super) struct Contents {
     /// Sorted, and each once.
     owners: Vec<MemberId>,
     has_blocked_role: bool,
+    #[cfg(any(test, feature = "runtime"))]
     has_handover: bool,
     has_free: bool,
     /// Its jobs without and with the fields of wire version 3, once somebody has asked for them.
@@ -39,6 +40,7 @@ impl Row for Role {
         Contents {
             owners,
             has_blocked_role: rows.iter().any(|row| row.owner == Owner::Blocked && !is_job_row(&row.name)),
+            #[cfg(any(test, feature = "runtime"))]
             has_handover: rows.iter().any(|row| row.to.is_some()),
             has_free: rows.iter().any(|row| row.owner == Owner::Free),
             jobs: Default::default(),
