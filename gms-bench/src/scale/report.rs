@@ -133,7 +133,7 @@ mod tests {
     fn the_estimate_extends_two_large_clusters() {
         let runs = [run(100, 50.0), run(500, 6.0), run(1000, 11.0)];
         let text = markdown(&runs, Duration::from_secs(30));
-        assert!(text.ends_with("not within 30.0 s.\n"), "{text}");
+        assert!(text.ends_with(LEGEND) && !text.contains("Not in time"), "{text}");
         assert!(text.contains("| 10000 | GMS seed, **estimated** | 101.00 | – | – | 4.0 |"));
         assert!(estimate(&runs[..2]).is_none());
     }
@@ -143,6 +143,7 @@ mod tests {
         let run = Run { noticed_s: vec![(Fault::Kill, Some(0.1)), (Fault::Kill, None)], ..run(10, 1.0) };
         assert_eq!(times_row(&run), "| 10 | GMS | 1.0 s | 2.0 s | not in time | – | – | – | 0, 0 |\n");
         assert!(!run.is_sound());
+        assert!(markdown(&[run], Duration::from_secs(30)).contains("not within 30.0 s.\n"));
     }
 
     #[test]
