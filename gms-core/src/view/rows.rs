@@ -169,7 +169,7 @@ fn fits(row: &Role, view: &View) -> bool {
         && row.member().map_or_else(|| row.to.is_none(), |owner| view.contains(&owner))
 }
 
-/// Those of `names` for which no member has a wish, nor for their group.
+/// The `names` that no member asks for, either alone or as part of a group.
 fn unwanted<'a>(names: impl Iterator<Item = &'a str>, view: &View) -> BTreeSet<&'a str> {
     // No wish can have the name of a job's row.
     let (marks, mut names): (BTreeSet<_>, BTreeSet<_>) = names.partition(|name| is_job_row(name));
