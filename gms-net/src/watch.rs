@@ -44,6 +44,8 @@ pub fn connect(to: SocketAddr) -> io::Result<TcpStream> {
     // same one and pass for direct. It never picks a port that `bind` has taken.
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     socket.bind(&SocketAddr::new(any, 0).into())?;
+    // A FIN would keep that port for a minute in TIME_WAIT, and each `bind` on the host searches past all of those.
+    socket.set_linger(Some(Duration::ZERO))?;
     match rustix::net::connect(&socket, &to) {
         Ok(()) | Err(Errno::INPROGRESS) => Ok(socket.into()),
         Err(error) => Err(error.into()),
@@ -193,6 +195,17 @@ mod tests {
         drop(watched);
         assert_eq!(watcher.read(&mut [0]).unwrap(), 0);
         assert_eq!(end_of_file(&watcher), WatchReport::proved());
+    }
+
+    #[test]
+    //= docs/protocol.md#fd-34
+    fn a_watcher_lets_go_with_a_reset() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let watcher = connect(listener.local_addr().unwrap()).unwrap();
+        let (mut watched, _) = listener.accept().unwrap();
+        watched.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+        drop(watcher);
+        assert_eq!(watched.read(&mut [0]).map_err(|error| error.kind()), Err(io::ErrorKind::ConnectionReset));
     }
 
     #[test]
