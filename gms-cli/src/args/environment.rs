@@ -44,10 +44,13 @@ pub(super) fn misspelt(command: &Command) -> Vec<String> {
 /// Says which setting a variable that is none looks like.
 pub(crate) fn near_miss(command: &Command, name: &str) -> Option<String> {
     let known = variables(command);
+    if known.contains(&name) {
+        return None;
+    }
     let upper = if name == "SCHEDULE" { "GMS_SCHEDULE".into() } else { name.to_ascii_uppercase() };
     // Other programs, and Kubernetes, set variables with this prefix too. So only near misses count.
     let is_near = |known: &&&str| strsim::damerau_levenshtein(&upper, known) <= known.len() / 12 + 1;
-    let meant = known.iter().find(is_near).filter(|_| !known.contains(&name))?;
+    let meant = known.iter().find(is_near)?;
     Some(format!("{name} is no setting, and has no effect: did you mean {meant}?"))
 }
 
