@@ -76,7 +76,7 @@ class Units(Systemd):
         self.check_a_job_that_would_lose_its_schedule_fails()
         self.check_a_job_can_write_to_its_home()
         self.check_a_crontab_runs_as_its_users()
-        self.assertEqual(self.host.show("gms", "LimitNICE"), "30")  # 20 minus the nice value
+        self.assertEqual(self.host.show("gms", "LimitNICE"), "40")  # 20 minus the nice value
         # The port is open for Prometheus, so it refuses writes.
         self.host.sh("gms lock x true; gms drain")
 

@@ -33,8 +33,8 @@ const MEMBER_THREADS: [(&str, Priority); 3] = [
     ("gms-driver", Priority::Protocol),
     ("gms-quic", Priority::Transport),
 ];
-/// Gives a thread about nine times the share of a normal one.
-const SEED_NICE: i32 = -10;
+/// Gives a thread 87 times the share of a normal one. A seed needs a tenth of a core while hundreds of members start beside it.
+const SEED_NICE: i32 = -20;
 /// How many milliseconds a new thread may take to name itself.
 const NAMING_MS_MAX: u32 = 1000;
 
@@ -102,8 +102,8 @@ pub(crate) fn favour_seed_of_many(view: &View, me: &MemberId) {
         RAISED.call_once(|| {
             if let Err(error) = favour_member() {
                 tracing::warn!(
-                    "this seed of a large cluster keeps normal priority ({error}), so a busy host can cost all members their \
-                     leases: set LimitNICE={SEED_NICE} in the systemd unit, or grant CAP_SYS_NICE"
+                    "this seed of a large cluster lacks the highest priority ({error}), so a busy host can cost all members \
+                     their leases: set LimitNICE={SEED_NICE} in the systemd unit, or grant CAP_SYS_NICE"
                 );
             }
         });
@@ -111,13 +111,20 @@ pub(crate) fn favour_seed_of_many(view: &View, me: &MemberId) {
 }
 
 fn favour_member() -> io::Result<()> {
+    let mut outcome = Ok(());
     for (id, _) in member_threads()? {
+        let thread = Pid::from_raw(id);
         // Any other value is the operator's choice.
-        if getpriority_process(Pid::from_raw(id))? == 0 {
-            setpriority_process(Pid::from_raw(id), SEED_NICE)?;
+        if getpriority_process(thread)? == 0 {
+            outcome = outcome.and(lowest_allowed(|nice| Ok(setpriority_process(thread, nice)?)));
         }
     }
-    Ok(())
+    outcome
+}
+
+/// Sets the lowest nice value that the system allows. Fails unless that is [`SEED_NICE`].
+fn lowest_allowed(mut set: impl FnMut(i32) -> io::Result<()>) -> io::Result<()> {
+    set(SEED_NICE).inspect_err(|_| _ = (SEED_NICE + 1..0).any(|nice| set(nice).is_ok()))
 }
 
 fn member_threads() -> io::Result<Vec<(i32, Priority)>> {
@@ -175,8 +182,8 @@ mod tests {
         let joined = (1..=128).map(member).map(Arc::new).collect();
         let large = small.apply(&Change { joined, ..Change::empty(&small, seed) }).unwrap();
         let own = getpriority_process(None).unwrap();
-        let may_favour =
-            own == 0 && thread::spawn(|| setpriority_process(None, SEED_NICE).is_ok()).join().unwrap();
+        let lowest = thread::spawn(|| (-20..0).find(|nice| setpriority_process(None, *nice).is_ok()));
+        let favoured = lowest.join().unwrap().filter(|_| own == 0).unwrap_or(own);
         let follow = move || {
             [(&*small, seed), (&large, worker), (&large, seed)].map(|(view, me)| {
                 favour_seed_of_many(view, &me);
@@ -184,6 +191,18 @@ mod tests {
             })
         };
         let values = thread::Builder::new().name("gms-driver".into()).spawn(follow).unwrap().join().unwrap();
-        assert_eq!(values, [own, own, if may_favour { SEED_NICE } else { own }]);
+        assert_eq!(values, [own, own, favoured]);
+    }
+
+    #[test]
+    fn a_seed_takes_what_its_limit_allows_and_says_if_that_is_less() {
+        for (limit, is_enough) in [(-20, true), (-10, false), (0, false)] {
+            let mut value = 0;
+            let outcome = lowest_allowed(|nice| {
+                value = Some(nice).filter(|nice| *nice >= limit).ok_or(io::ErrorKind::PermissionDenied)?;
+                Ok(())
+            });
+            assert_eq!((value, outcome.is_ok()), (limit, is_enough));
+        }
     }
 }
