@@ -116,7 +116,9 @@ fn favour_member() -> io::Result<()> {
         let thread = Pid::from_raw(id);
         // Any other value is the operator's choice.
         if getpriority_process(thread)? == 0 {
-            outcome = outcome.and(lowest_allowed(|nice| Ok(setpriority_process(thread, nice)?)));
+            // Under a tighter limit, each thread fails, and each must still take what it may.
+            let set = lowest_allowed(|nice| Ok(setpriority_process(thread, nice)?));
+            outcome = outcome.and(set);
         }
     }
     outcome
