@@ -78,6 +78,15 @@ fn seeds_that_keep_stalling_still_remove_a_lost_host() {
     assert!(world.see(SEEDS, MEMBERS - 1));
 }
 
+#[test]
+//= docs/protocol.md#lv-12
+fn many_deaths_at_once_wait_for_no_silence() {
+    let mut world = formed(4, MEMBERS, 3);
+    let victims = (5..MEMBERS).step_by(10);
+    world.each(victims.clone(), |host| Fault::Crash { host });
+    world.wait(T / 10, |world| world.is_whole(MEMBERS - victims.len()));
+}
+
 /// Seeds and others stall and die in turn. Each death must be found in time, and no invariant may break.
 #[test]
 fn stalls_hide_no_death() {
