@@ -3,7 +3,7 @@
 //! Only the threads that keep the lease or stop the program get the priority. The kernel passes neither the priority
 //! nor the lock on to a child process.
 
-use std::sync::Once;
+use std::sync::{Once, OnceLock};
 use std::time::Duration;
 use std::{fs, io};
 
@@ -38,8 +38,12 @@ const SEED_NICE: i32 = -20;
 /// How many milliseconds a new thread may take to name itself.
 const NAMING_MS_MAX: u32 = 1000;
 
-/// Whether the member has asked for a higher priority.
-static RAISED: Once = Once::new();
+/// What came of it, once the member has asked for a higher priority.
+static RAISED: OnceLock<io::Result<()>> = OnceLock::new();
+
+/// The largest view whose seeds keep a normal priority. A seed that waited until its view was large could starve before
+/// that, and then it would admit no more members.
+const UNFAVOURED_VIEW_MAX: usize = 16;
 
 /// What the system does not allow.
 #[derive(Debug, thiserror::Error)]
@@ -86,7 +90,7 @@ pub(crate) async fn raise_member(has_quic: bool) -> Result<(), Denied> {
                     set_realtime_priority(id, Priority::Guardian as u8)?;
                     set_realtime_priority(id, priority as u8)
                 })
-                .map(|()| RAISED.call_once(|| {}))
+                .map(|()| _ = RAISED.set(Ok(())))
                 .map_err(Denied::Priority);
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -94,18 +98,23 @@ pub(crate) async fn raise_member(has_quic: bool) -> Result<(), Denied> {
     Err(Denied::Priority(io::Error::other("/proc does not show the member's threads")))
 }
 
-/// Lowers the nice value of the member's threads, the first time that it holds a seat in a large view.
+/// Lowers the nice value of the member's threads, the first time that it holds a seat among many members.
 ///
 /// A seed works for every member. With an equal share of a busy host it stalls for seconds, and all lose their leases.
 pub(crate) fn favour_seed_of_many(view: &View, me: &MemberId) {
-    if view.len() > AUTO_RECIPIENTS_VIEW_MAX && view.is_holder(me) {
-        RAISED.call_once(|| {
-            if let Err(error) = favour_member() {
-                tracing::warn!(
-                    "this seed of a large cluster lacks the highest priority ({error}), so a busy host can cost all members \
-                     their leases: set LimitNICE={SEED_NICE} in the systemd unit, or grant CAP_SYS_NICE"
-                );
-            }
+    static WARNED: Once = Once::new();
+    if view.len() <= UNFAVOURED_VIEW_MAX || !view.is_holder(me) {
+        return;
+    }
+    // A cluster that stays small does well enough without it.
+    if let Err(error) = RAISED.get_or_init(favour_member)
+        && view.len() > AUTO_RECIPIENTS_VIEW_MAX
+    {
+        WARNED.call_once(|| {
+            tracing::warn!(
+                "this seed of a large cluster lacks the highest priority ({error}), so a busy host can cost all members \
+                 their leases: set LimitNICE={SEED_NICE} in the systemd unit, or grant CAP_SYS_NICE"
+            );
         });
     }
 }
@@ -171,9 +180,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_seed_of_a_large_view_is_favoured() {
-        let small = gms_api::testing::alone().view.unwrap();
-        let (seed, worker) = (small.coordinator().id, MemberId::from_bytes([1; 16]));
+    fn only_a_seed_of_more_than_sixteen_is_favoured() {
+        let alone = gms_api::testing::alone().view.unwrap();
+        let (seed, worker) = (alone.coordinator().id, MemberId::from_bytes([1; 16]));
         let member = |n| {
             Member::new(
                 MemberId::from_bytes([n; 16]),
@@ -181,13 +190,15 @@ mod tests {
                 Endpoint::single(([127, 0, 1, n], 1).into()),
             )
         };
-        let joined = (1..=128).map(member).map(Arc::new).collect();
-        let large = small.apply(&Change { joined, ..Change::empty(&small, seed) }).unwrap();
+        let [small, large] = [16, 17].map(|size| {
+            let joined = (1..size).map(member).map(Arc::new).collect();
+            alone.apply(&Change { joined, ..Change::empty(&alone, seed) }).unwrap()
+        });
         let own = getpriority_process(None).unwrap();
         let lowest = thread::spawn(|| (-20..0).find(|nice| setpriority_process(None, *nice).is_ok()));
         let favoured = lowest.join().unwrap().filter(|_| own == 0).unwrap_or(own);
         let follow = move || {
-            [(&*small, seed), (&large, worker), (&large, seed)].map(|(view, me)| {
+            [(&small, seed), (&large, worker), (&large, seed)].map(|(view, me)| {
                 favour_seed_of_many(view, &me);
                 getpriority_process(None).unwrap()
             })
