@@ -104,7 +104,7 @@ go_module() {
     mkdir example && cd example
     example go >main.go
     go mod init example
-    go mod edit -require gms.invalid/gms@v0.1.3 -replace gms.invalid/gms=../module
+    go mod edit -require gms.invalid/gms@v0.1.4 -replace gms.invalid/gms=../module
     go build
     python3 "$suite/example.py" ./example
 }

@@ -22,7 +22,7 @@ import (
 )
 
 // Version is the release of this package.
-const Version = "0.1.3"
+const Version = "0.1.4"
 
 const (
 	pauseMin = 10 * time.Millisecond

@@ -51,7 +51,7 @@ spec:
             matchLabels: { app: gms }
       containers:
         - name: gms
-          image: gms:0.1.3
+          image: gms:0.1.4
           args: [run]
           env:
             - name: GMS_NAME
