@@ -5,5 +5,6 @@ pub(crate) mod executable;
 mod inherited;
 pub(crate) mod lead;
 mod logging;
+pub(crate) mod outside;
 mod realtime;
 pub(crate) mod run;

@@ -8,6 +8,7 @@ use std::path::Path;
 use gms_text::excerpt;
 
 use crate::args::{self, environment, settings};
+use crate::daemon::outside;
 use crate::exit::Failure;
 use crate::output;
 
@@ -34,6 +35,11 @@ pub(super) fn check(file: &Path, text: &str) -> Result<(), Failure> {
     if let Some(schedule) = value("GMS_SCHEDULE").filter(|_| value("GMS_TIME_ZONE").is_none()) {
         let doubt = args::doubts::of_zone(&schedule, value);
         doubt.iter().for_each(|doubt| output::warn(&format!("{}: {doubt}", file.display())));
+    }
+    if let Some((line, command)) = set.get("COMMAND")
+        && let Some(warning) = outside::warning(command)
+    {
+        output::warn(&format!("{}, line {line}: {warning}", file.display()));
     }
     if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
 }

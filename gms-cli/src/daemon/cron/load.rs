@@ -14,8 +14,8 @@ use rustix::process::geteuid;
 use super::accounts;
 use crate::args::CronArgs;
 use crate::crontab::{Crontab, Entry, Format, Remark};
-use crate::daemon::executable;
 use crate::daemon::lead::{Account, Task};
+use crate::daemon::{executable, outside};
 use crate::exit::Failure;
 use crate::schedule;
 
@@ -62,6 +62,8 @@ pub(super) fn load(args: &CronArgs) -> Result<Loaded, Refusal> {
             &format!("MAILTO has no effect until sendmail is installed, or --sendmail is set ({why})"),
         )
     }));
+    let outside_work = |entry: &Entry| Some(Remark::new(entry.line, outside::warning(&entry.command)?));
+    doubts.extend(entries.iter().filter_map(outside_work));
     let (mut tasks, mut known) = (Vec::new(), BTreeMap::new());
     for entry in entries {
         let account = known.entry(entry.user.clone()).or_insert_with(|| account(entry.user.as_deref(), args));

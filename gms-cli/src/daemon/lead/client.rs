@@ -70,7 +70,7 @@ pub(crate) fn lock(args: &LockArgs) -> Result<Code, Failure> {
     let informant = (args.verbose || std::io::stderr().is_terminal()).then_some(&member);
     let log = Targets::new().with_default(LevelFilter::WARN);
     execute(&job, claimant, (&log, LogFormat::Text), async |claimant, standby| {
-        job.warn_of_containers();
+        job.warn_of_outside_work();
         match run_locked(&job, claimant, standby, wait, informant).await? {
             Some(code) => Ok(code),
             None if claimant.wait_reason.kind == Kind::Held => {

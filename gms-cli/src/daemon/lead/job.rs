@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 use std::os::fd::OwnedFd;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use super::mail::Mailer;
 use super::task::{Roster, Task};
 use super::{Watches, no_thread};
 use crate::args::{CronArgs, HealthArgs, LeadArgs};
-use crate::daemon::{executable, inherited};
+use crate::daemon::{executable, inherited, outside};
 use crate::exit::Failure;
 use crate::schedule::Schedule;
 
@@ -258,15 +257,10 @@ impl Job {
         }
     }
 
-    pub(super) fn warn_of_containers(&self) {
-        let is_docker =
-            ["docker", "docker-compose"].iter().any(|name| Path::new(&self.program[0]).ends_with(name));
-        if is_docker
-            && self.program.iter().any(|word| ["run", "exec", "start", "up"].iter().any(|verb| word == verb))
-        {
-            tracing::warn!(
-                "gms can't kill a container, so it may run on two hosts: run gms inside the container"
-            );
+    pub(super) fn warn_of_outside_work(&self) {
+        let words: Vec<_> = self.program.iter().map(|word| word.to_string_lossy()).collect();
+        if let Some(warning) = outside::warning(&words.join(" ")) {
+            tracing::warn!("{warning}");
         }
     }
 }

@@ -9,7 +9,7 @@ use super::{Job, guardian};
 
 /// Returns the program's exit code if `gms` is to end with it.
 pub(super) async fn supervise(job: &Job, standby: &mut Standby, mut candidate: Candidate<'_>) -> Option<i32> {
-    job.warn_of_containers();
+    job.warn_of_outside_work();
     let mut backoff = Backoff::new(&job.condition);
     let mut scheduler = job.schedule.as_ref().map(|schedule| Scheduler::new(job, schedule));
     loop {
