@@ -19,7 +19,7 @@ pub use replies::{
     accepted, checked, claim, healthy, left, limit_accepted, member_accepted, move_accepted, problem, ready,
     seeds_step, tags_accepted,
 };
-pub use status::{member, seeds, timing, view};
+pub use status::{member, seeds, timing, view, warning};
 
 /// Returns a variant's name as JSON has it.
 pub fn variant_name(variant: impl Into<&'static str>) -> &'static str {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use gms_core::CommandError;
 use gms_core::clients::CLAIMS_MAX;
 use gms_core::event::{Status, Warning};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::archive::Archive;
 use crate::backlog::Backlog;
@@ -63,6 +63,17 @@ pub struct Extras {
     pub config: Option<gms_api::Config>,
     /// Its cluster keys, if its transport has any.
     pub keys: Option<Box<dyn KeySource>>,
+    /// What it adds to the view.
+    pub remarks: Option<watch::Receiver<Remarks>>,
+}
+
+/// What the program has to say beside its member.
+#[derive(Clone, Debug, Default)]
+pub struct Remarks {
+    /// What needs an operator.
+    pub warnings: Vec<gms_api::Warning>,
+    /// What is worth knowing.
+    pub notes: Vec<gms_api::Warning>,
 }
 
 /// Tells which cluster keys a transport uses, by their fingerprints.

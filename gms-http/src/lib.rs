@@ -56,7 +56,7 @@ pub use start::{router, serve};
 /// What the program `gms` needs beyond the public API. It may change in any release.
 #[doc(hidden)]
 pub mod daemon {
-    pub use crate::app::{Extras, KeySource};
+    pub use crate::app::{Extras, KeySource, Remarks};
     pub use crate::control::hand_over;
     pub use crate::files::sync;
     pub use crate::recorder::Recorder;

@@ -155,7 +155,7 @@ pub(crate) fn app(state: State) -> (App, Asked) {
         cluster: "test".into(),
         backlog: Backlog::new("m1", 4, 0),
         archive: Archive::default(),
-        extras: Extras { config: Some(gms_api::Config::default()), keys: None },
+        extras: Extras { config: Some(gms_api::Config::default()), ..Extras::default() },
         claims: Claims::default(),
         proofs: Proofs::default(),
         _recording: None,

@@ -16,11 +16,7 @@ const IN_MEMORY: &str = "in_memory";
 pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View {
     let (view, quorum) = (status.view.as_deref(), &status.quorum);
     let seat = |seed: &SeedRow| Seat { name: seed.name.to_string(), member: seed.member.clone() };
-    let warning = |it: &event::Warning| Warning {
-        kind: variant_name(it).into(),
-        what: format!("{it}."),
-        next: it.advice().into(),
-    };
+    let warning = |it: &event::Warning| warning(variant_name(it), &format!("{it}."), it.advice());
     View {
         cluster: cluster.into(),
         cluster_id: view.map(|v| v.cluster().to_string()),
@@ -56,22 +52,22 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
     }
 }
 
+/// A warning or a note of the view.
+pub fn warning(kind: &str, what: &str, next: &str) -> Warning {
+    Warning { kind: kind.into(), what: what.into(), next: next.into() }
+}
+
 fn notes(status: &Status) -> Vec<Warning> {
-    let note = |kind: &str, what: &str, next: &str| Warning {
-        kind: kind.into(),
-        what: what.into(),
-        next: next.into(),
-    };
     let mut notes = Vec::new();
     if status.quorum.seeds_total == 2 {
         let what = "With two seeds, the cluster stops when either fails.";
-        notes.push(note("two_seeds", what, "add a third seed on any small host, with gms seeds set"));
+        notes.push(warning("two_seeds", what, "add a third seed on any small host, with gms seeds set"));
     }
     let can_be_durable =
         |view: &&view::View| view.role_marks().any(|(_, it)| it.progress.is_some_and(|it| it.has_orders));
     if status.view.as_deref().filter(can_be_durable).and_then(schedules) == Some(IN_MEMORY) {
         let what = "Schedules live in memory, so a run can be lost when most seeds restart together.";
-        notes.push(note(
+        notes.push(warning(
             "schedules_in_memory",
             what,
             "start the seeds with --state-dir and --durable-schedules",

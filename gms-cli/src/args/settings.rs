@@ -4,7 +4,7 @@
 //! explained as they are on the command line.
 
 use std::any::TypeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -79,6 +79,13 @@ impl Settings {
             }
         }
         Ok(settings)
+    }
+
+    /// The keys that `other` sets differently.
+    pub(crate) fn differences(&self, other: &Self) -> Vec<String> {
+        let flags: BTreeSet<_> = self.values.keys().chain(other.values.keys()).collect();
+        let changed = flags.into_iter().filter(|flag| self.values.get(*flag) != other.values.get(*flag));
+        changed.map(|flag| flag.replace('-', "_")).collect()
     }
 
     /// Whether the file sets this flag.

@@ -47,6 +47,7 @@ fn certificates_are_demanded_looked_at_and_read_again_at_hangup() {
     assert!(code == 2 && said.contains("not for this cluster"), "{said}");
     members[1].signal(Signal::HUP);
     members[1].wait_log("the certificates in use stay");
+    members[1].wait_warning("the certificates in use stay");
 
     certify(dir.path(), dir.path(), "default");
     for member in &members {

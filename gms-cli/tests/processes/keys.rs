@@ -133,7 +133,10 @@ fn a_cluster_changes_its_key_while_it_runs() {
     keys.write("key", &["rubbish"]);
     members[0].signal(Signal::HUP);
     members[0].wait_log("line 1 is no key");
+    members[0].wait_warning("line 1 is no key");
     keys.write("key", &[&new]);
+    reload(&members[..1]);
+    members[0].wait_answer("GET /v1/view", |view| view["warnings"] == serde_json::json!([]));
     let fourth = Member::start_at("m4", "127.0.0.1:0", &[&seeds(&members)], &["--key", &file]);
     assert_calm(&mut members, "m4");
     drop(fourth);

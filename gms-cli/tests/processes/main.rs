@@ -19,10 +19,12 @@ mod keys;
 mod lead;
 mod operate;
 mod outages;
+mod outside;
 mod proof;
 #[cfg(target_os = "linux")]
 mod quic;
 mod released;
+mod reload;
 mod roles;
 mod seeds;
 #[cfg(target_os = "linux")]

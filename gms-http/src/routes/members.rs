@@ -14,7 +14,12 @@ const REASON_BYTES_MAX: usize = 512;
 
 pub(super) async fn view(Call { app, .. }: Call) -> Result<View, Problem> {
     let warnings = app.warnings().await?;
-    Ok(convert::view(&app.cluster, &app.status().await?, &warnings))
+    let mut view = convert::view(&app.cluster, &app.status().await?, &warnings);
+    if let Some(remarks) = app.extras.remarks.as_ref().map(|it| it.borrow().clone()) {
+        view.warnings.get_or_insert_default().extend(remarks.warnings);
+        view.notes.extend(remarks.notes);
+    }
+    Ok(view)
 }
 
 pub(super) async fn one(call: Call) -> Result<Member, Problem> {

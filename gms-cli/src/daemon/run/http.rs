@@ -9,9 +9,10 @@ use gms_api::Config;
 use gms_api::client::Client;
 use gms_api::convert::variant_name;
 use gms_core::member::Member;
-use gms_http::daemon::{Extras, KeySource, Recorder, Serving, serve_recorded};
+use gms_http::daemon::{Extras, KeySource, Recorder, Remarks, Serving, serve_recorded};
 use gms_http::{Error, Options};
 use gms_udp::Keys;
+use tokio::sync::watch;
 
 use crate::args::{HttpAddr, OutsideArgs, RunArgs};
 use crate::exit::Failure;
@@ -34,10 +35,15 @@ pub(super) fn options(args: &OutsideArgs) -> Result<Options, Failure> {
     if let Some(file) = &args.http_secret {
         options = options.secret(&read_secret(file)?)?;
     }
-    if let (Some(cert), Some(key)) = (&args.http_cert, &args.http_key) {
-        options = options.tls(cert, key)?;
+    with_certificate(options, args)
+}
+
+/// Checks the certificate, if there is one, and adds it.
+pub(super) fn with_certificate(options: Options, args: &OutsideArgs) -> Result<Options, Failure> {
+    match (&args.http_cert, &args.http_key) {
+        (Some(cert), Some(key)) => Ok(options.tls(cert, key)?),
+        _ => Ok(options),
     }
-    Ok(options)
 }
 
 /// Opens the port before the member starts, so that a busy one ends everything before it began.
@@ -87,8 +93,10 @@ pub(super) fn serve(
     options: Options,
     config: Config,
     keys: Option<Keys>,
+    remarks: watch::Receiver<Remarks>,
 ) -> Result<Vec<Serving>, Failure> {
-    let extras = Extras { config: Some(config), keys: keys.map(|keys| Box::new(UdpKeys(keys)) as _) };
+    let keys = keys.map(|keys| Box::new(UdpKeys(keys)) as _);
+    let extras = Extras { config: Some(config), keys, remarks: Some(remarks) };
     Ok(serve_recorded(recorder, port.map(|port| port.listener), socket, options, extras)?)
 }
 

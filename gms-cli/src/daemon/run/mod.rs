@@ -7,6 +7,7 @@ mod http;
 mod on_event;
 mod open_files;
 mod pump;
+mod reload;
 mod service;
 mod settings;
 mod socket;
@@ -111,10 +112,11 @@ struct Prepared {
     builder: Builder,
     trace: Option<LineSink>,
     options: gms_http::Options,
+    files: reload::Files,
 }
 
 /// Opens everything. That may take for ever: files that are named may be pipes, or on a file system that hangs.
-async fn prepare(args: &RunArgs, hangup: Signal, watches: Option<Arc<Watches>>) -> Result<Prepared, Failure> {
+async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepared, Failure> {
     let mut options = http::options(&args.outside)?;
     let http = match http::listen(&args.outside) {
         Err(busy) if is_busy(&busy) => {
@@ -131,7 +133,7 @@ async fn prepare(args: &RunArgs, hangup: Signal, watches: Option<Arc<Watches>>) 
     }
     let bind = binding::choose(&settings::with_stored_seeds(args)?).await;
     let has_job = watches.is_some();
-    let transport = Opened::open_sharing(args, bind, hangup, watches).await.map_err(|mut failure| {
+    let transport = Opened::open_sharing(args, bind, watches).await.map_err(|mut failure| {
         if has_job && is_busy(&failure) {
             failure.sentence.push_str(
                 "\n  If a member has it, start one `gms run` on this host, and give each job --at.",
@@ -149,7 +151,8 @@ async fn prepare(args: &RunArgs, hangup: Signal, watches: Option<Arc<Watches>>) 
         builder = builder.trace(Box::new(sink));
         trace = Some(lines);
     }
-    Ok(Prepared { http, socket, bind, transport, builder, trace, options })
+    let files = reload::Files::new(args, transport.secrets(args));
+    Ok(Prepared { http, socket, bind, transport, builder, trace, options, files })
 }
 
 fn is_busy(port: &Failure) -> bool {
@@ -185,8 +188,8 @@ async fn unless_told<T: Send + 'static>(
 async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Signal) -> Result<Code, Failure> {
     let opening = args.clone();
     let watches = job.as_ref().map(|job| Arc::clone(&job.watches));
-    let prepare = async move { prepare(&opening, hangup, watches).await };
-    let Prepared { http, socket, bind, mut transport, builder, trace, options } =
+    let prepare = async move { prepare(&opening, watches).await };
+    let Prepared { http, socket, bind, mut transport, builder, trace, options, files } =
         unless_told(prepare, signals.next()).await?;
     let sockets = transport.take_spare_sockets();
     let keys = transport.keys();
@@ -209,7 +212,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
         recorder.started(started_at, http.as_ref().map(|port| port.addr), args.outside.socket.as_deref());
     let config = http::config(&args, bind, &gms.me());
     let (socket, socket_file) = socket.unzip();
-    let servers = http::serve(http, socket, &recorder, options, config, keys)?;
+    let servers = http::serve(http, socket, &recorder, options, config, keys, files.reload_at(hangup))?;
     let pump = Pump::start(&args.outside, recorder, &started, own_key.clone(), job.is_some())?;
     if args.outside.notify_early {
         service::tell_ready(&started);

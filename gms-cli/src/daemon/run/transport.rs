@@ -1,4 +1,4 @@
-//! What carries the messages: opened as the flags say, handed to the member, given new keys and certificates at SIGHUP.
+//! What carries the messages: opened as the flags say, handed to the member, given new keys and certificates.
 
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
@@ -8,7 +8,6 @@ use std::sync::Arc;
 use gms_core::{Builder, EventStream, Gms, StartError, Transport};
 use gms_quic::{BindError, Certificates, Identity, QuicTransport, TlsError, TlsFiles, TlsPart};
 use gms_udp::{Keys, Protection, UdpTransport};
-use tokio::signal::unix::Signal;
 
 use super::access;
 use crate::args::{RunArgs, TransportName};
@@ -25,15 +24,14 @@ pub(super) enum Opened {
 
 impl Opened {
     /// Opens what the flags name.
-    pub(super) async fn open(args: &RunArgs, bind: SocketAddr, hangup: Signal) -> Result<Self, Failure> {
-        Self::open_sharing(args, bind, hangup, None).await
+    pub(super) async fn open(args: &RunArgs, bind: SocketAddr) -> Result<Self, Failure> {
+        Self::open_sharing(args, bind, None).await
     }
 
     /// The same, and gives `watches` every connection through which another member watches this one.
     pub(super) async fn open_sharing(
         args: &RunArgs,
         bind: SocketAddr,
-        hangup: Signal,
         watches: Option<Arc<Watches>>,
     ) -> Result<Self, Failure> {
         let bind = bind.to_string();
@@ -47,11 +45,9 @@ impl Opened {
                     builder = builder.share_watches(move |connection| watches.keep(connection));
                 }
                 let bound = builder.bind(&bind).await.map_err(|error| fault("--bind", &error))?;
-                let keys = bound.keys();
                 if let Some(file) = &args.key {
-                    tell(file, &keys);
+                    tell(file, &bound.keys());
                 }
-                reload_at(hangup, args.key.clone().map(|file| Secrets::Keys(file, keys)));
                 Ok(Self::Udp(bound))
             }
             TransportName::Quic => {
@@ -64,11 +60,7 @@ impl Opened {
                     builder = builder.share_watches(move |connection| watches.keep(connection));
                 }
                 match builder.bind(&bind).await {
-                    Ok(transport) => {
-                        let is_closed = !access::is_open(args);
-                        reload_at(hangup, is_closed.then(|| Secrets::Certificates(transport.certificates())));
-                        Ok(Self::Quic(transport))
-                    }
+                    Ok(transport) => Ok(Self::Quic(transport)),
                     Err(BindError::Tls(error)) => Err(Failure::usage(unfit(&error))),
                     Err(error) => Err(fault("--bind", &error)),
                 }
@@ -81,6 +73,15 @@ impl Opened {
         match self {
             Self::Udp(transport) => Some(transport.keys()),
             Self::Quic(_) => None,
+        }
+    }
+
+    /// What it can read again.
+    pub(super) fn secrets(&self, args: &RunArgs) -> Option<Secrets> {
+        match self {
+            Self::Udp(transport) => args.key.clone().map(|file| Secrets::Keys(file, transport.keys())),
+            Self::Quic(_) if access::is_open(args) => None,
+            Self::Quic(transport) => Some(Secrets::Certificates(transport.certificates())),
         }
     }
 
@@ -134,15 +135,14 @@ fn identity(args: &RunArgs) -> Identity {
 }
 
 /// What is read again at SIGHUP.
-#[derive(Clone)]
-enum Secrets {
+pub(super) enum Secrets {
     Certificates(Certificates),
     Keys(PathBuf, Keys),
 }
 
 impl Secrets {
     /// Reads them; says what became of it.
-    fn reload(&self) -> Result<(), String> {
+    pub(super) fn reload(&self) -> Result<(), String> {
         match self {
             Self::Certificates(certificates) => {
                 certificates
@@ -171,23 +171,6 @@ fn tell(file: &Path, keys: &Keys) {
             file.display()
         );
     }
-}
-
-/// Reads keys or certificates again at each SIGHUP, or says that there are none.
-fn reload_at(mut hangup: Signal, secrets: Option<Secrets>) {
-    tokio::spawn(async move {
-        while hangup.recv().await.is_some() {
-            let Some(secrets) = secrets.clone() else {
-                tracing::info!("SIGHUP: there is no key or certificate to read again; the member goes on");
-                continue;
-            };
-            match off_the_runtime(move || secrets.reload()).await {
-                None => tracing::error!("reading keys or certificates broke off; those in use stay"),
-                Some(Ok(())) => {}
-                Some(Err(error)) => tracing::error!("{error}"),
-            }
-        }
-    });
 }
 
 /// What `read` gives, while all else goes on: a file system that hangs must not keep the member from its signals.

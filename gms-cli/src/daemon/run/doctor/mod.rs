@@ -11,7 +11,6 @@ use std::net::SocketAddr;
 
 use gms_core::transport::Transport;
 use serde_json::{Value, json};
-use tokio::signal::unix::SignalKind;
 
 use super::transport::Opened;
 use super::{access, binding, http, settings};
@@ -166,8 +165,7 @@ async fn look_around(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
 }
 
 async fn open(args: &RunArgs, bind: SocketAddr) -> Result<Box<dyn Transport>, Failure> {
-    let hangup = super::catch(SignalKind::hangup())?;
-    Ok(Opened::open(args, bind, hangup).await?.into_transport())
+    Ok(Opened::open(args, bind).await?.into_transport())
 }
 
 #[cfg(test)]

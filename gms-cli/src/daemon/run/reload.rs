@@ -1,0 +1,83 @@
+//! What the member reads again at SIGHUP. The signal has no answer, so `gms status` shows what was refused.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use gms_api::convert::warning;
+use gms_http::daemon::Remarks;
+use tokio::signal::unix::Signal;
+use tokio::sync::watch;
+
+use super::http;
+use super::transport::{Secrets, off_the_runtime};
+use crate::args::settings::{self, Settings};
+use crate::args::{OutsideArgs, RunArgs};
+
+/// The files that a member has read.
+pub(super) struct Files {
+    secrets: Option<Secrets>,
+    outside: OutsideArgs,
+    /// `gms.toml`, and what it said at the start.
+    settings: Option<(PathBuf, Settings)>,
+}
+
+impl Files {
+    pub(super) fn new(args: &RunArgs, secrets: Option<Secrets>) -> Self {
+        // A pipe can't be read again.
+        let file = args.config.clone().or_else(settings::usual_file).filter(|file| file.is_file());
+        let settings = file.and_then(|file| Settings::read(&file).ok().map(|read| (file, read)));
+        Self { secrets, outside: args.outside.clone(), settings }
+    }
+
+    /// Reads them at each SIGHUP. The receiver has the remarks on the last time.
+    pub(super) fn reload_at(self, mut hangup: Signal) -> watch::Receiver<Remarks> {
+        let (files, (sender, remarks)) = (Arc::new(self), watch::channel(Remarks::default()));
+        tokio::spawn(async move {
+            while hangup.recv().await.is_some() {
+                let files = Arc::clone(&files);
+                match off_the_runtime(move || files.reload()).await {
+                    Some(remarks) => drop(sender.send_replace(remarks)),
+                    None => tracing::error!("reading keys or certificates broke off; those in use stay"),
+                }
+            }
+        });
+        remarks
+    }
+
+    fn reload(&self) -> Remarks {
+        let (mut refusals, mut remarks) = (Vec::new(), Remarks::default());
+        match &self.secrets {
+            Some(secrets) => refusals.extend(secrets.reload().err()),
+            None => {
+                tracing::info!("SIGHUP: there is no key or certificate to read again; the member goes on")
+            }
+        }
+        // The server reads its certificate for each connection, and so refuses them all.
+        refusals.extend(
+            http::with_certificate(gms_http::Options::new(), &self.outside).err().map(|it| it.sentence),
+        );
+        if let Some((file, started)) = &self.settings {
+            match Settings::read(file) {
+                Ok(now) => remarks.notes.extend(unapplied(file, &started.differences(&now))),
+                Err(failure) => refusals.push(failure.sentence),
+            }
+        }
+        for refusal in refusals {
+            tracing::error!("{refusal}");
+            let what = format!("The last reload was refused: {refusal}.");
+            let next = "mend the file, and send SIGHUP again (systemctl reload gms)";
+            remarks.warnings.push(warning("reload_refused", &what, next));
+        }
+        remarks
+    }
+}
+
+fn unapplied(file: &Path, changed: &[String]) -> Option<gms_api::Warning> {
+    if changed.is_empty() {
+        return None;
+    }
+    let what =
+        format!("A reload does not apply the changes to {} in {}.", changed.join(", "), file.display());
+    tracing::warn!("{what}");
+    Some(warning("restart_needed", &what, "restart the member"))
+}
