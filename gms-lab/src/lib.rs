@@ -7,9 +7,10 @@
 //!
 //! Needs Linux, root, `ip`, `nft` and `nsenter`: see [`Lab::obstacle`].
 //!
-//! The tests of several crates also share [`send_signal`] and [`may_run`].
+//! The tests of several crates also share [`free_addr`], [`send_signal`] and [`may_run`].
 
 mod filters;
+mod ports;
 mod signal;
 mod switch;
 
@@ -22,6 +23,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 pub use filters::{Filter, Firewall, Packets};
+pub use ports::free_addr;
 pub use signal::send_signal;
 pub use switch::Switch;
 

@@ -127,7 +127,7 @@ fn a_dead_seed_ends_with_three_and_is_listed_with_its_answer() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.local_addr().unwrap().to_string()
     };
-    let (code, said) = refused(&["--join", &dead, "--join-timeout", "1s", "--member-timeout", "500ms"]);
+    let (code, said) = refused(&["--join", &dead, "--join-timeout", "1s", "--member-timeout", "1s"]);
     assert_eq!(code, 3, "{said}");
     assert!(said.contains(&format!("seed {dead} refused the connection")), "{said}");
     assert!(said.contains("0 of 1 seeds are up, and 1 are needed"), "{said}");
@@ -150,7 +150,7 @@ fn too_few_seeds_to_found_with_are_counted_and_one_that_does_not_resolve_is_list
         "--join-timeout",
         "2s",
         "--member-timeout",
-        "500ms",
+        "1s",
     ]);
     assert_eq!(code, 3, "{said}");
     assert!(said.contains("1 of 3 seeds are up, and 2 are needed"), "{said}");
@@ -199,7 +199,7 @@ fn a_seed_given_several_times_is_one_seed() {
 #[test]
 fn a_second_member_of_the_same_name_ends_with_three() {
     let members = cluster(1);
-    let (code, said) = refused(&["--name", "m1", "--join", &members[0].addr, "--member-timeout", "500ms"]);
+    let (code, said) = refused(&["--name", "m1", "--join", &members[0].addr, "--member-timeout", "1s"]);
     assert_eq!(code, 3, "{said}");
     assert!(said.contains("the name \"m1\" is in use by a live member: choose another"), "{said}");
 }
@@ -210,7 +210,7 @@ fn a_joiner_of_another_cluster_or_timing_is_told_both_values() {
     let seed = &members[0].addr;
     let (code, said) = refused(&["--name", "x", "--join", seed, "--member-timeout", "2s"]);
     assert_eq!(code, 3, "{said}");
-    assert!(said.contains("member-timeout is 500ms in this cluster, not 2s"), "{said}");
+    assert!(said.contains("member-timeout is 1s in this cluster, not 2s"), "{said}");
     let (code, said) = refused(&[
         "--name",
         "x",
@@ -221,7 +221,7 @@ fn a_joiner_of_another_cluster_or_timing_is_told_both_values() {
         "--join-timeout",
         "1s",
         "--member-timeout",
-        "500ms",
+        "1s",
     ]);
     assert_eq!(code, 3, "{said}");
     let (first, _) = said.split_once('\n').unwrap();

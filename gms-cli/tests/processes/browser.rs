@@ -1,9 +1,8 @@
 //! The page at `/` in headless Chromium, driven through chromedriver (W3C WebDriver).
 //!
-//! Where chromedriver is missing, the test says on standard error that it did not run. `GMS_BROWSER=required` turns
-//! that into a failure.
+//! These tests run only with `GMS_BROWSER` set to `required` or `optional`.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _, stderr};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
@@ -24,16 +23,13 @@ struct Browser {
 
 impl Browser {
     fn start() -> Option<Self> {
+        let is_missing = || Command::new("chromedriver").arg("--version").output().is_err();
+        // A browser takes the processor from the members of other tests.
+        if !gms_lab::may_run("GMS_BROWSER", || is_missing().then(|| "needs chromedriver".into())) {
+            return None;
+        }
         let started = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn();
-        let mut driver = match started {
-            Ok(driver) => Guard(driver),
-            Err(error) => {
-                let required = std::env::var("GMS_BROWSER").is_ok_and(|wish| wish == "required");
-                assert!(!required, "chromedriver can't be started: {error}");
-                drop(writeln!(stderr(), "skipped the page in a browser: chromedriver: {error}"));
-                return None;
-            }
-        };
+        let mut driver = Guard(started.unwrap());
         let mut lines = BufReader::new(driver.0.stdout.take().unwrap()).lines().map_while(Result::ok);
         let port =
             lines.find_map(|line| Some(line.split_once("successfully on port ")?.1.to_owned())).unwrap();

@@ -148,22 +148,12 @@ fn the_program_of_on_event_gets_each_event_and_a_hung_one_holds_nothing() {
 #[test]
 fn a_reader_that_never_reads_holds_neither_the_member_nor_its_end() {
     let mut member = Guard(
-        gms(&[
-            "run",
-            "--bind",
-            "127.0.0.1:0",
-            "--http",
-            "off",
-            "--log",
-            "trace",
-            "--member-timeout",
-            "500ms",
-        ])
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap(),
+        gms(&["run", "--bind", "127.0.0.1:0", "--http", "off", "--log", "trace", "--member-timeout", "1s"])
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap(),
     );
     let mut line = String::new();
     BufReader::new(member.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();

@@ -58,10 +58,10 @@ fn what_the_cluster_would_refuse_is_found() {
         for (flags, expected) in [
             (["--name", name], format!("name: {name:?} is taken by the member at {addr}")),
             (["--seat", addr], format!("seat: {addr} is held by {name:?} at {addr}")),
-            (["--profile", "lan"], "timing: --member-timeout is 500ms in the cluster, and 5s here".into()),
+            (["--profile", "lan"], "timing: --member-timeout is 1s in the cluster, and 5s here".into()),
         ] {
             assert_eq!(problems(&free_addr(), &flags), expected);
         }
-        assert_eq!(problems(addr, &["--name", name, "--member-timeout", "500ms"]), "", "its own settings");
+        assert_eq!(problems(addr, &["--name", name, "--member-timeout", "1s"]), "", "its own settings");
     }
 }

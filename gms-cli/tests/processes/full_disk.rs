@@ -26,7 +26,7 @@ fn a_member_starts_on_a_full_disk() {
         ("--token-file token", "token_not_kept"),
         ("--trace trace", "--trace trace can't be written"),
     ] {
-        let run = r#"exec "$0" run --bind 127.0.0.1:0 --http 127.0.0.1:0 --member-timeout 500ms --json"#;
+        let run = r#"exec "$0" run --bind 127.0.0.1:0 --http 127.0.0.1:0 --member-timeout 1s --json"#;
         let mut member = Member::spawn("a", unshare(&format!("{fill} 2> /dev/null\n{run} {flags}")));
         member.wait_lease();
         member.wait_log(warning);

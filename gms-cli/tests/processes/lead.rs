@@ -109,7 +109,7 @@ fn the_program_runs_on_one_member_at_a_time() {
 
 #[test]
 fn the_pause_grows_from_turn_to_turn() {
-    let mut command = gms(&["lead", "job", "--alone", "--http", "off", "--member-timeout", "250ms"]);
+    let mut command = gms(&["lead", "job", "--alone", "--http", "off", "--member-timeout", "1s"]);
     command.args(["--bind", &free_addr(), "--", "false"]);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut member = Guard(command.spawn().unwrap());
@@ -139,7 +139,7 @@ fn any_two_watchers_may_fail() {
         // It starts a process that leaves its group.
         let program = r#"setsid sh -c 'echo $$ > "$OUT.new"; mv "$OUT.new" "$OUT"; exec sleep 1000' & wait"#;
         let mut command = gms(&["lead", "job", "--alone", "--exit", "--http", "127.0.0.1:0"]);
-        command.args(["--bind", &free_addr(), "--member-timeout", "250ms", "--", "sh", "-c", program]);
+        command.args(["--bind", &free_addr(), "--member-timeout", "1s", "--", "sh", "-c", program]);
         command.env("OUT", &file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let member = Guard(command.spawn().unwrap());
         wait_until("the program runs", || file.exists());
@@ -222,7 +222,7 @@ fn a_program_can_end_its_member() {
     let run = |program: &str, more: &[&str]| {
         let bind = free_addr();
         let args =
-            ["lead", "job", "--alone", "--member-timeout", "250ms", "--http", "127.0.0.1:0", "--bind", &bind];
+            ["lead", "job", "--alone", "--member-timeout", "1s", "--http", "127.0.0.1:0", "--bind", &bind];
         outcome(&[&args[..], more, &["--", "sh", "-c", program]].concat())
     };
     assert_eq!(run("exit 7", &["--exit"]).0, 7);
@@ -235,7 +235,7 @@ fn a_dead_sentinel_holds_nobody_up() {
     let dir = tempfile::tempdir().unwrap();
     let program = "touch runs; until test -e end; do sleep 0.01; done; exit 7";
     let mut command = gms(&["lead", "job", "--alone", "--exit", "--http", "127.0.0.1:0"]);
-    command.args(["--bind", &free_addr(), "--member-timeout", "250ms", "--", "sh", "-c", program]);
+    command.args(["--bind", &free_addr(), "--member-timeout", "1s", "--", "sh", "-c", program]);
     command.current_dir(&dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut member = Guard(command.spawn().unwrap());
     wait_until("the program runs", || dir.path().join("runs").exists());

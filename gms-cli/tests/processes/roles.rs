@@ -8,7 +8,7 @@ use crate::support::{Member, free_addr, gms, run};
 /// A candidate whose program ignores the request to stop.
 fn lead(role: &str, name: &str, bind: &str, join: &str) -> Member {
     let mut command = gms(&["lead", role, "--name", name, "--bind", bind, "--join", join, "--json"]);
-    command.args(["--http", "127.0.0.1:0", "--member-timeout", "500ms", "--stop-timeout", "5m"]);
+    command.args(["--http", "127.0.0.1:0", "--member-timeout", "1s", "--stop-timeout", "5m"]);
     command.args(["--", "sh", "-c", "trap '' TERM; echo 'at work' >&2; exec sleep 300"]);
     Member::spawn(name, command)
 }

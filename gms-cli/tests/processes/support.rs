@@ -2,20 +2,20 @@
 
 use std::borrow::BorrowMut;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::net::TcpStream;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
+pub(crate) use gms_lab::free_addr;
 use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 use serde_json::Value;
 
 /// How long anything may take on a loaded machine.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
-/// T of the tests' clusters.
-pub(crate) const MEMBER_TIMEOUT: &str = "500ms";
+/// T of the tests' clusters. Many tests run at once, so a member may have to wait long for the processor.
+pub(crate) const MEMBER_TIMEOUT: &str = "1s";
 
 /// The program, without the environment of whoever runs the tests.
 ///
@@ -36,7 +36,7 @@ pub(crate) fn build(path: &str, args: &[&str]) -> Command {
     command
 }
 
-/// The released program that `variable` names. `.ci/run` sets it for the tests that have `with_release` in their name.
+/// The released program that `variable` names. `scripts/long.sh` sets it for the tests that have `with_release` in their name.
 pub(crate) fn released(variable: &str) -> Option<String> {
     let program = std::env::var(variable).ok();
     if program.is_none() {
@@ -115,7 +115,7 @@ pub(crate) struct Member {
 impl Member {
     /// Starts a member that asks `join` first; without, it founds a cluster.
     pub(crate) fn start(name: &str, join: &[&str]) -> Self {
-        Self::start_at(name, "127.0.0.1:0", join, &[])
+        Self::start_at(name, &free_addr(), join, &[])
     }
 
     /// The same at an address and with further flags.
@@ -336,17 +336,4 @@ pub(crate) fn seeds(members: &[Member]) -> String {
 pub(crate) fn coordinator(members: &[Member]) -> usize {
     let (_, view) = members[0].http("GET /v1/view", "");
     members.iter().position(|member| view["coordinator"] == member.name.as_str()).unwrap()
-}
-
-/// An address of loopback at which nobody listens. The system gives such ports to nobody by itself, so it stays free.
-pub(crate) fn free_addr() -> String {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let first = 12_000 + u16::try_from(std::process::id() % 100).unwrap() * 200;
-    loop {
-        let port = first + NEXT.fetch_add(1, Ordering::Relaxed);
-        let addr = format!("127.0.0.1:{port}");
-        if UdpSocket::bind(&addr).is_ok() && TcpListener::bind(&addr).is_ok() {
-            return addr;
-        }
-    }
 }

@@ -3,12 +3,12 @@
 #![allow(clippy::disallowed_methods, reason = "the tests wait by the real clock")]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use gms_lab::send_signal;
+use gms_lab::{free_addr, send_signal};
 use rustix::process::{Pid, Signal};
 
 /// How long anything may take on a loaded machine.
@@ -86,7 +86,7 @@ fn a_scheduled_job_runs_once_each_time() {
 #[test]
 fn the_store_refuses_a_frozen_owner() {
     let members = addresses();
-    let (store, seeds) = (free_address(), members.join(","));
+    let (store, seeds) = (free_addr(), members.join(","));
     let mut jobs = Example::of("fenced_store");
     jobs.start(&["store", &store]);
     members.iter().for_each(|bind| jobs.start(&["worker", &store, bind, &seeds]));
@@ -108,7 +108,7 @@ async fn examples_hand_over_when_asked() {
     fenced.wait("works");
     scheduled.wait("run");
     for (cluster, name, seed) in [("fenced", "writer", worker), ("jobs", "report", scheduler)] {
-        let transport = gms_udp::UdpTransport::bind(free_address().as_str()).await.unwrap();
+        let transport = gms_udp::UdpTransport::bind(free_addr().as_str()).await.unwrap();
         let (gms, _events) = gms_core::Gms::builder(cluster).join([seed]).start(transport).await.unwrap();
         let mut role = gms.role(name).unwrap();
         let moved = async {
@@ -200,11 +200,5 @@ fn until_shared(map: &Example, shares: &mut [usize; 4], wanted: [usize; 4]) {
 }
 
 fn addresses() -> [String; 3] {
-    [free_address(), free_address(), free_address()]
-}
-
-/// An address of loopback that only this process uses: each has a network of its own, nearly.
-fn free_address() -> String {
-    let [high, low] = u16::try_from(std::process::id() % (1 << 15)).unwrap().to_be_bytes();
-    TcpListener::bind(format!("127.{}.{low}.1:0", 64 + high)).unwrap().local_addr().unwrap().to_string()
+    [free_addr(), free_addr(), free_addr()]
 }

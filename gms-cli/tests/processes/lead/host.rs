@@ -17,14 +17,20 @@ pub(super) const T: Duration = Duration::from_secs(2);
 pub(super) struct Host {
     pub(super) member: Member,
     pub(super) dir: tempfile::TempDir,
+    timeout: Duration,
 }
 
 impl Host {
     /// The member is the only seed, and listens on `a.sock`.
     pub(super) fn start() -> Self {
+        Self::with_timeout(T)
+    }
+
+    /// The same with another member timeout.
+    pub(super) fn with_timeout(timeout: Duration) -> Self {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("go"), "").unwrap();
-        let host = Self { member: member(dir.path(), "a", &[]), dir };
+        let host = Self { member: member(dir.path(), "a", timeout, &[]), dir, timeout };
         // This waits out the start of the cluster.
         host.expect("gms lock -n first true", 0, "");
         host
@@ -32,7 +38,7 @@ impl Host {
 
     /// Starts another member, on `NAME.sock`.
     pub(super) fn join(&self, name: &str, flags: &[&str]) -> Member {
-        member(self.dir.path(), name, &[&["--join", &self.member.addr], flags].concat())
+        member(self.dir.path(), name, self.timeout, &[&["--join", &self.member.addr], flags].concat())
     }
 
     /// The start of a command that joins this cluster and wants the role `x`.
@@ -97,14 +103,14 @@ pub(super) fn signal(process: &Guard, signal: Signal) {
     send_signal(Pid::from_child(&process.0), signal).unwrap();
 }
 
-fn member(dir: &Path, name: &str, flags: &[&str]) -> Member {
+fn member(dir: &Path, name: &str, timeout: Duration, flags: &[&str]) -> Member {
     let mut command =
         gms(&["run", "--name", name, "--bind", &free_addr(), "--http", "127.0.0.1:0", "--json"]);
     command.args([
         "--log",
         "warn",
         "--member-timeout",
-        &format!("{T:?}"),
+        &format!("{timeout:?}"),
         "--socket",
         &format!("{name}.sock"),
     ]);

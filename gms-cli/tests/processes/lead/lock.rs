@@ -212,7 +212,9 @@ fn a_lost_lock_ends_the_program() {
 
 #[test]
 fn a_killed_holder_waits_only_for_its_program() {
-    let host = Host::start();
+    // Only the clock tells a proof from a lapse, so the two must be far apart.
+    let timeout = 5 * T;
+    let host = Host::with_timeout(timeout);
     let holder = host.spawn(r#"gms lock x sh -c "trap 'sleep 0.3; exit' TERM; $WORK""#);
     let (first, _) = host.program(0);
     let _next = host.spawn(HOLD);
@@ -220,5 +222,5 @@ fn a_killed_holder_waits_only_for_its_program() {
     let killed = Instant::now();
     host.program(1);
     assert!(!is_running(first));
-    assert!(killed.elapsed() < T * 9 / 10, "the lock waited for its time to run out");
+    assert!(killed.elapsed() < timeout / 2, "the lock waited for its time to run out");
 }
