@@ -1,10 +1,75 @@
 #!/usr/bin/env bash
-# The checks that take too long for .ci/run. CI runs them once a week; run them before a release too.
+# The checks that take too long for .ci/run. CI runs them once a week; run them before a release too, as root. Those
+# against releases need the git history.
+#
+#   scripts/long.sh               every step
+#   scripts/long.sh PATTERN…      the steps whose names match, such as `scripts/long.sh '^releases'`
+#
+# Each name begins with one of the PARTS, which GitHub runs as parallel jobs.
 
-set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
+. .ci/steps.sh
+. .ci/packages.sh
+
+PARTS="releases artifacts sweeps models fuzz peers"
+
+# released VERSION: builds that release, and exports its path under the name that the tests know.
+released() {
+    step 40m "compile release $1" scripts/released.sh build "$1"
+    export "$2=$(tail -n 1 "$log")"
+}
+
+releases() {
+    if wanted "releases: upgrade and downgrade" || wanted "releases: clients" || wanted "releases: package"; then
+        compile
+        released 0.1.1 GMS_RELEASED_0_1_1
+        released 0.1.2 GMS_RELEASED
+        released 0.1.3 GMS_RELEASED_0_1_3
+    fi
+    test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- with_release
+    python_step 20m "releases: clients" env GMS_TEST_REQUIRE=released scripts/clients.sh "$(python_tools clients)" "$gms"
+    step 10m "releases: Go API" scripts/released.sh go
+    step 10m "releases: Java API" scripts/released.sh java
+    ! wanted "releases: Python API" || from_pypi griffe 2.4.1
+    python_step 10m "releases: Python API" scripts/released.sh python
+    ! wanted "releases: Rust API" || from_cargo semver-checks 0.51.0
+    step 60m "releases: Rust API" scripts/released.sh api
+}
+
+# Simulations have their own clock, so no load can change their result. Optimising them saves more than it costs.
+sweeps() {
+    local sweep=(env GMS_SWEEP=full "RUST_TEST_THREADS=$(nproc)" "CARGO_TARGET_DIR=$target/sweeps"
+        cargo test -p gms-sim --test sim --profile sweeps --locked)
+    step 70m "sweeps: simulations" "${sweep[@]}"
+    step 120m "sweeps: planted faults" "${sweep[@]}" planted -- --ignored --nocapture
+}
 
 # One model at a time, because each keeps all its states in memory.
-GMS_MODEL=full cargo test --locked -p gms-core --features planted --lib --config profile.dev.package.gms-core.opt-level=3 \
-    membership::models -- --nocapture --test-threads 1
-cargo test --locked --release -p gms-sim --test sim planted -- --ignored --nocapture
+models() {
+    step 180m "models: in full" env GMS_MODEL=full "CARGO_TARGET_DIR=$target/sweeps" \
+        cargo test --locked -p gms-core --features planted --lib --config profile.dev.package.gms-core.opt-level=3 \
+        membership::models -- --nocapture --test-threads 1
+}
+
+# A few seconds of each target. `cargo test` replays the corpora.
+fuzz() {
+    wanted "fuzz: format, each target" || return 0
+    step 5m "fetch the fuzzer's dependencies" cargo fetch --locked --manifest-path fuzz/Cargo.toml
+    step 5m "fuzz: format" cargo fmt --manifest-path fuzz/Cargo.toml --check
+    step 40m "fuzz: each target" env CARGO_PROFILE_RELEASE_OPT_LEVEL=1 scripts/fuzz.sh 8
+}
+
+# Members of other systems, which `gms-bench compare` builds when it needs them, and our own benchmarks.
+peers() {
+    local peers=gms-bench/peers/Cargo.toml
+    step 5m "peers: format" cargo fmt --manifest-path "$peers" --check
+    step 40m "peers: lints" env CARGO_TARGET_DIR="$target/peers" \
+        cargo clippy --all-targets --locked --manifest-path "$peers" -- -D warnings
+    # What is measured is built with optimisation, but what compiles does so without.
+    step 40m "peers: benchmarks compile" cargo bench --workspace --no-run --profile dev --locked
+}
+
+step 5m "fetch dependencies" cargo fetch --locked
+install_packages
+for part in $PARTS; do "$part"; done
+conclude

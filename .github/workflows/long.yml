@@ -6,11 +6,7 @@ on:
 
 jobs:
   long:
-    runs-on: ubuntu-latest
-    timeout-minutes: 360
-    steps:
-      - uses: actions/checkout@v4
-      - uses: dtolnay/rust-toolchain@master
-        with:
-          toolchain: "1.95"
-      - run: scripts/long.sh
+    uses: ./.github/workflows/parts.yml
+    with:
+      script: scripts/long.sh
+      minutes: 360

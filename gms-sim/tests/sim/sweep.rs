@@ -1,4 +1,4 @@
-//! How long the sweeps are: short by default, and in full with `GMS_SWEEP=full`, which `.ci/run` sets.
+//! How long the sweeps are: short by default, and in full with `GMS_SWEEP=full`, which `scripts/long.sh` sets.
 
 use std::io::Write as _;
 use std::sync::LazyLock;
