@@ -1,13 +1,21 @@
 //! The demo, as a stranger starts it.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::Stdio;
+use std::process::{Output, Stdio};
+use std::sync::{Mutex, PoisonError};
 
 use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 use serde_json::Value;
 
-use crate::support::{Guard, gms, outcome, run};
+use crate::support::{Guard, gms, outcome};
+
+/// One demo at a time: each starts a whole cluster at once, and the traces of its members keep the processor busy.
+fn run(args: &[&str]) -> Output {
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    crate::support::run(args)
+}
 
 fn report(args: &[&str]) -> Value {
     let output = run(&[&["demo", "--json"], args].concat());

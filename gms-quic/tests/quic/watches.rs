@@ -64,6 +64,11 @@ async fn a_watch_works_without_the_tcp_port() {
 /// Kills a process that is watched, and returns where it was.
 async fn breaks_with(victim: Victim, watcher: &QuicTransport) -> SocketAddr {
     let mut watch = Box::pin(watcher.watch(victim.addr));
+    // A busy machine may take long for the handshake. An answer shows that it is over.
+    tokio::select! {
+        end = &mut watch => panic!("{end:?} while the process lives"),
+        reply = watcher.probe(victim.addr, "?".into(), LONG) => assert_eq!(reply, ProbeReply::Answer(victim::ANSWER.into())),
+    }
     let early = tokio::time::timeout(SHORT, &mut watch).await;
     assert!(early.is_err(), "{early:?} while the process lives");
     let dead = victim.kill();

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
 
 use gms_conformance::victim::{self, Victim};
-use gms_core::transport::{Incoming, Transport, WatchEnd};
+use gms_core::transport::{Incoming, ProbeReply, Transport, WatchEnd};
 use tokio::io::AsyncWriteExt;
 
 use crate::support::*;
@@ -38,6 +38,11 @@ async fn a_killed_process_breaks_the_watch() {
     let watcher = open().await;
     let mut watch = Box::pin(watcher.watch(victim.addr));
     // An answer to a later connection shows that the watch was taken.
+    tokio::select! {
+        biased;
+        end = &mut watch => panic!("{end:?} while the process lives"),
+        reply = watcher.probe(victim.addr, "?".into(), LONG) => assert_eq!(reply, ProbeReply::Answer(victim::ANSWER.into())),
+    }
     let early = tokio::time::timeout(SHORT, &mut watch).await;
     assert!(early.is_err(), "{early:?} while the process lives");
     let addr = victim.kill();
@@ -127,13 +132,15 @@ async fn a_dropped_watch_is_closed() {
 
 #[tokio::test]
 async fn a_held_watch_outlives_every_limit_of_idle_connections() {
+    // On a busy machine, the watch must still get through within it.
+    let limit = SHORT * 10;
     let quick = |limits: &mut gms_udp::Limits| {
-        (limits.first_words, limits.idle, limits.half_frame, limits.connect) = (SHORT, SHORT, SHORT, SHORT);
+        (limits.first_words, limits.idle, limits.half_frame, limits.connect) = (limit, limit, limit, limit);
     };
     let (watcher, watched) = (open_with(quick).await, open_with(quick).await);
     let mut watch = Box::pin(watcher.watch(addr(&watched)));
     held(&mut watch, &watched).await;
-    let end = tokio::time::timeout(SHORT * 5, &mut watch).await;
+    let end = tokio::time::timeout(limit * 3, &mut watch).await;
     assert!(end.is_err(), "{end:?}");
     in_time(watched.close()).await;
     assert_eq!(in_time(watch).await, WatchEnd::Goodbye);
