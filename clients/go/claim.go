@@ -205,7 +205,7 @@ func (c *claim) apply(state claimState, sent time.Duration, renewed bool) (begun
 			t.update(deadline, listed.HandoverAsked)
 			// Nobody continues the work of a lock, so its holder finishes.
 			if listed.HandoverAsked && c.request.Lock == nil {
-				t.cancel()
+				t.askToStop()
 			}
 			if left := t.Remaining(); left > 0 {
 				pause = shorter(pause, (left-t.margin)/2)

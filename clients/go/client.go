@@ -1,8 +1,9 @@
 // Package gms gives leader election, locks and shards from a GMS cluster.
 //
 // You pass the work as a function, and it receives a [Turn]: a context that is cancelled before
-// anybody else may take over. The client renews the turn while the function runs, and releases it
-// when the function returns. So the function must wait for every goroutine that it starts.
+// anybody else may take over. With [Grace], a planned stop first lets the work finish its step.
+// The client renews the turn while the function runs, and releases it when the function returns.
+// So the function must wait for every goroutine that it starts.
 // After a panic or runtime.Goexit, the client cancels the turn and lets it expire.
 package gms
 
@@ -56,6 +57,7 @@ type Client struct {
 	endpoints []*endpoint
 	config    Config
 	warnedOf  sync.Map // The addresses that have refused this client.
+	holders   sync.Map // The *Turn of each holder.
 }
 
 // New checks the settings. The client connects when it is first used.

@@ -10,12 +10,12 @@ import (
 )
 
 // Shards calls work on a new goroutine for each shard of the group that this client gets.
-// Otherwise it is like Role. If one call fails or panics, Shards cancels the others, waits for them,
+// Otherwise it is like Role. If one call fails or panics, Shards stops the others, waits for them,
 // and then returns that error or panics. After a panic or runtime.Goexit, all shards expire unreleased.
 func (c *Client) Shards(ctx context.Context, group string, count int, work func(*Turn) error, options ...Option) error {
 	candidate, err := c.candidacy("shards", group, claimRequest{Shards: &group, Count: count}, work, options)
 	for err == nil {
-		s := &share{work: work, last: map[string]chan struct{}{}}
+		s := &share{candidate: candidate, last: map[string]chan struct{}{}}
 		s.ctx, s.stop = context.WithCancel(ctx)
 		var turns []*Turn
 		if s.claim, turns, err = candidate.await(s.ctx, s.ctx); err == nil {
@@ -30,11 +30,11 @@ func (c *Client) Shards(ctx context.Context, group string, count int, work func(
 
 // share runs the shards of one claim.
 type share struct {
-	claim *claim
-	work  func(*Turn) error
-	ctx   context.Context
-	stop  context.CancelFunc
-	last  map[string]chan struct{} // Closed when the last call for each shard has returned.
+	candidate *candidacy
+	claim     *claim
+	ctx       context.Context
+	stop      context.CancelFunc
+	last      map[string]chan struct{} // Closed when the last call for each shard has returned.
 
 	aborted atomic.Bool // Whether a call did not return. Its goroutines may be in the middle of a step.
 
@@ -107,9 +107,15 @@ func (s *share) start(t *Turn) {
 		if previous != nil {
 			<-previous
 		}
-		if t.Err() == nil {
-			if err := outcome(t, s.work(t)); err != nil {
+		if !t.ShouldStop() {
+			began := now()
+			if err := s.candidate.outcome(s.ctx, t, s.candidate.run(t)); err != nil {
 				s.fail(err, nil)
+			}
+			wasAsked := t.HandoverAsked()
+			// A released shard comes straight back, unless it is handed over.
+			if t.cancel(); !wasAsked {
+				sleep(s.ctx, began+pace-now())
 			}
 		}
 		returned = true

@@ -4,6 +4,7 @@ package gms
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 )
@@ -31,3 +32,9 @@ func now() time.Duration {
 
 // proof returns no id, because proof of death needs Linux.
 func (e *endpoint) proof(context.Context, string) (string, error) { return "", nil }
+
+type killTimer struct{}
+
+func newKillTimer() (*killTimer, error) { return nil, errors.New("KillIfLate needs Linux") }
+func (*killTimer) set(time.Duration)    {}
+func (*killTimer) delete()              {}

@@ -12,13 +12,15 @@ import (
 // Timers stand still while the machine is suspended, so a turn reads the clock at least this often.
 const recheckEvery = 100 * time.Millisecond
 
-// Turn is the sole right to do a job for a time. It is a context, which is cancelled when:
+// Turn is the sole right to do a job for a time. It is a context, and it ends in one of two ways:
 //
-//   - renewals fail, an eighth of the member timeout before the work must have stopped,
-//   - the cluster ends the turn, or asks to hand over a role or shard,
-//   - the caller's context ends, or the work returns.
+//   - A planned stop: the cluster asks to hand over a role or shard, or the caller's context ends.
+//     ShouldStop turns true, and the turn is cancelled after the [Grace] period.
+//   - A loss: the cluster ends the turn, or renewals fail until only an eighth of the member timeout is
+//     left. ShouldStop turns true, and the turn is cancelled at once.
 //
-// Deadline reports only the caller's deadline, because renewals move that of the turn.
+// It is also cancelled when the work returns. Renewals move the turn's own deadline, so Deadline reports
+// only that of the caller, and none if there is a grace period.
 type Turn struct {
 	id      turnID
 	shard   int
@@ -26,10 +28,15 @@ type Turn struct {
 	cancel  context.CancelFunc
 	margin  time.Duration // How long before its deadline the turn is cancelled.
 	renewAt atomic.Int64
+	lock    heldLock // Zero for a role or shard.
+
+	stopping  context.Context // Ends no later than ctx.
+	askToStop context.CancelFunc
 
 	mu                             sync.Mutex
 	deadline                       time.Duration
 	timer                          *time.Timer
+	killer                         *killTimer
 	ended, ranShort, handoverAsked bool
 }
 
@@ -40,9 +47,75 @@ type turnID struct {
 
 func newTurn(parent context.Context, id turnID, shard int, deadline, margin time.Duration) *Turn {
 	t := &Turn{id: id, shard: shard, deadline: deadline, margin: margin}
-	t.ctx, t.cancel = context.WithCancel(parent)
+	t.derive(parent)
 	t.watch()
 	return t
+}
+
+// graceful is a parent whose turns have a grace period.
+type graceful struct {
+	context.Context
+	period time.Duration
+}
+
+// valuesOf is context.WithoutCancel, which Go 1.19 lacks.
+type valuesOf struct{ context.Context }
+
+func (valuesOf) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (valuesOf) Done() <-chan struct{}       { return nil }
+func (valuesOf) Err() error                  { return nil }
+
+func (t *Turn) derive(parent context.Context) {
+	t.stopping, t.askToStop = context.WithCancel(parent)
+	t.ctx, t.cancel = t.stopping, t.askToStop
+	if gentle, _ := parent.(graceful); gentle.period > 0 {
+		ctx, cancel := context.WithCancel(valuesOf{parent})
+		// In this order, work that sees the cancellation also sees that it should stop.
+		t.ctx, t.cancel = ctx, func() { t.askToStop(); cancel() }
+		go func() {
+			<-t.stopping.Done()
+			sleep(ctx, gentle.period)
+			cancel()
+		}()
+	}
+}
+
+// ShouldStop reports whether the work should finish its step and return. Once true, it stays true.
+func (t *Turn) ShouldStop() bool { t.poll(); return t.stopping.Err() != nil }
+
+// Stopping returns a channel that is closed when ShouldStop turns true.
+func (t *Turn) Stopping() <-chan struct{} { t.poll(); return t.stopping.Done() }
+
+// Guard returns a copy of ctx that is also cancelled with the turn, and reads the clock as the turn does.
+//
+// A context that is only derived from the turn, such as errgroup's, hears of a loss from a timer. After
+// a freeze, the work may run before that timer does. The same holds for contexts derived from the result,
+// so call Guard last. Call cancel when the work that uses the result is done.
+func (t *Turn) Guard(ctx context.Context) (guarded context.Context, cancel context.CancelFunc) {
+	ctx, cancel = context.WithCancel(ctx)
+	go func() {
+		select {
+		case <-t.ctx.Done():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return &guard{ctx, t, cancel}, cancel
+}
+
+type guard struct {
+	context.Context
+	turn   *Turn
+	cancel context.CancelFunc
+}
+
+func (g *guard) Done() <-chan struct{} { g.poll(); return g.Context.Done() }
+func (g *guard) Err() error            { g.poll(); return g.Context.Err() }
+
+func (g *guard) poll() {
+	if g.turn.Err() != nil {
+		g.cancel()
+	}
 }
 
 // Token is the fencing token, which is larger in each later turn. Send it with every write.
@@ -72,14 +145,19 @@ func (t *Turn) HandoverAsked() bool {
 // Done implements context.Context. Like Err, it reads the clock, so it is right just after a freeze.
 func (t *Turn) Done() <-chan struct{} { t.poll(); return t.ctx.Done() }
 
-// Err implements context.Context. Start more work only while it is nil.
+// Err implements context.Context.
 func (t *Turn) Err() error { t.poll(); return t.ctx.Err() }
 
 // Deadline implements context.Context.
 func (t *Turn) Deadline() (time.Time, bool) { return t.ctx.Deadline() }
 
 // Value implements context.Context.
-func (t *Turn) Value(key any) any { return t.ctx.Value(key) }
+func (t *Turn) Value(key any) any {
+	if t.lock != (heldLock{}) && key == t.lock {
+		return t
+	}
+	return t.ctx.Value(key)
+}
 
 func (t *Turn) String() string { return fmt.Sprintf("%q with token %d", t.id.Role, t.id.Token) }
 
@@ -123,8 +201,24 @@ func (t *Turn) update(deadline time.Duration, handoverAsked bool) {
 	defer t.mu.Unlock()
 	if t.check() > 0 {
 		t.deadline = longer(t.deadline, deadline)
+		if t.killer != nil {
+			t.killer.set(t.deadline)
+		}
 	}
 	t.handoverAsked = t.handoverAsked || handoverAsked
+}
+
+// setKiller replaces the timer that follows the deadline. A turn that ends early leaves it running,
+// because the work may not have noticed, and no other owner starts within the time that was given (cl-3).
+func (t *Turn) setKiller(killer *killTimer) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.killer != nil {
+		t.killer.delete()
+	}
+	if t.killer = killer; killer != nil {
+		killer.set(t.deadline)
+	}
 }
 
 // end reports whether the turn was intact until now. Work that was cancelled for lack of time may be

@@ -11,6 +11,9 @@ import (
 // Most locks are released sooner than this, which saves them a poll and a second connection.
 const firstPollDelay = 50 * time.Millisecond
 
+// The least time between two starts of the work for one role or shard. Each turn costs the cluster views.
+const pace = 100 * time.Millisecond
+
 // An Option adjusts a call of Role, Lock or Shards.
 type Option func(*candidacy)
 
@@ -32,24 +35,48 @@ func Timeout(d time.Duration) Option {
 	return func(c *candidacy) { c.timeout, c.request.Try = &d, d <= 0 }
 }
 
+// Grace lets the work finish its step at a planned stop. [Turn.ShouldStop] turns true at once, but the
+// turn is cancelled only after d. A lost turn has no grace period. The default is 0.
+func Grace(d time.Duration) Option { return func(c *candidacy) { c.grace = d } }
+
+// KillIfLate has the kernel kill this process with SIGKILL if a turn runs out before its work has
+// returned. That also works while the process is frozen, and after a panic that the caller recovers.
+// Child processes are not killed. The call fails outside Linux, and in process 1 of a container.
+func KillIfLate() Option { return func(c *candidacy) { c.killIfLate = true } }
+
 // Role calls work in each turn that this client gets, and releases the turn when work returns.
 // It waits out any outage. It returns the error of ctx, of work, or of a refused request, but never nil.
-// Work may return the error of its cancelled turn, which counts as nil.
+// If the turn was handed over or lost, an error of work is only logged, and the client stays a candidate.
+// Work starts at most ten times a second.
 func (c *Client) Role(ctx context.Context, name string, work func(*Turn) error, options ...Option) error {
 	candidate, err := c.candidacy("role", name, claimRequest{Role: &name}, work, options)
 	for err == nil {
-		err = candidate.hold(ctx, ctx, func(t *Turn) error { return outcome(t, work(t)) })
+		var began time.Duration
+		err = candidate.hold(ctx, ctx, func(t *Turn) error {
+			began = now()
+			return candidate.outcome(ctx, t, candidate.run(t))
+		})
+		if err == nil {
+			sleep(ctx, began+pace-now())
+		}
 	}
 	return err
 }
 
-// Lock waits for a lock, calls work, and releases the lock when work returns. It is not reentrant.
+// Lock waits for a lock, calls work, and releases the lock when work returns.
 // It returns the error of work, or ErrTurnLost if the lock ran out first.
 // After a [Timeout] it returns ErrHeld, or ErrUnavailable if no member could give locks.
+//
+// Locks are not reentrant. Without a Timeout, Lock fails if this goroutine holds the lock, or if ctx
+// derives from the holder's turn.
 func (c *Client) Lock(ctx context.Context, name string, work func(*Turn) error, options ...Option) error {
 	candidate, err := c.candidacy("lock", name, claimRequest{Lock: &name}, work, options)
 	if err != nil {
 		return err
+	}
+	me := holder{heldLock{c, name}, goroutine()}
+	if candidate.timeout == nil && me.holds(ctx) {
+		return &Error{Detail: candidate.name + " is not reentrant, and the caller holds it"}
 	}
 	wait := ctx
 	if candidate.timeout != nil && !candidate.request.Try {
@@ -58,7 +85,8 @@ func (c *Client) Lock(ctx context.Context, name string, work func(*Turn) error, 
 		defer cancel()
 	}
 	return candidate.hold(ctx, wait, func(t *Turn) error {
-		err := work(t)
+		defer me.take(t)()
+		err := candidate.run(t)
 		if t.end() {
 			return err
 		}
@@ -71,12 +99,36 @@ func (c *Client) TryLock(ctx context.Context, name string, work func(*Turn) erro
 	return c.Lock(ctx, name, work, Timeout(0))
 }
 
-// outcome drops the error with which work says that it has obeyed its turn.
-func outcome(t *Turn, err error) error {
-	if errors.Is(err, context.Canceled) && t.Err() != nil {
-		return nil
+// run calls the work, under the kernel's timer if the caller asked for one.
+func (c *candidacy) run(t *Turn) error {
+	if !c.killIfLate {
+		return c.work(t)
 	}
+	killer, err := newKillTimer()
+	if err != nil {
+		return &Error{Detail: c.name + ": " + err.Error()}
+	}
+	t.setKiller(killer)
+	err = c.work(t)
+	// Not deferred, because after a panic the work's goroutines may still run.
+	t.setKiller(nil)
 	return err
+}
+
+// outcome drops the error of work that was told to stop. A killed command or a closed server
+// reports its stop with an error of its own, which nothing tells from a failure.
+func (c *candidacy) outcome(ctx context.Context, t *Turn, err error) error {
+	switch {
+	case err == nil || !t.ShouldStop():
+		return err
+	case errors.Is(err, context.Canceled):
+		return nil
+	case ctx.Err() != nil:
+		// The candidacy ends anyway, so the caller can have the error.
+		return err
+	}
+	c.client.config.Logf("gms: the work of %v stopped with an error: %s", t, escape(err.Error()))
+	return nil
 }
 
 // candidacy waits for turns at whichever member can give them.
@@ -87,10 +139,14 @@ type candidacy struct {
 	timeout *time.Duration
 	outage  error // Why no member gives turns at present.
 	warned  bool
+
+	work       func(*Turn) error
+	grace      time.Duration
+	killIfLate bool
 }
 
 func (c *Client) candidacy(kind, name string, r claimRequest, work func(*Turn) error, options []Option) (*candidacy, error) {
-	candidate := &candidacy{client: c, name: fmt.Sprintf("%s %q", kind, name), request: r}
+	candidate := &candidacy{client: c, name: fmt.Sprintf("%s %q", kind, name), request: r, work: work}
 	for _, option := range options {
 		option(candidate)
 	}
@@ -105,8 +161,18 @@ func (c *Client) candidacy(kind, name string, r claimRequest, work func(*Turn) e
 		problem = "only a lock takes a Timeout"
 	case r.PreemptAfterMs != nil && *r.PreemptAfterMs < 0:
 		problem = "PreemptAfter is negative"
+	case candidate.grace < 0:
+		problem = "Grace is negative"
 	case r.Shards != nil && r.Count < 1:
 		problem = fmt.Sprintf("the number of shards must be at least 1, not %d", r.Count)
+	case candidate.killIfLate:
+		// Fail now. The first turn may come months later, when the owner has died.
+		killer, err := newKillTimer()
+		if err == nil {
+			killer.delete()
+			return candidate, nil
+		}
+		problem = err.Error()
 	default:
 		return candidate, nil
 	}
@@ -147,7 +213,7 @@ func (c *candidacy) hold(ctx, wait context.Context, work func(*Turn) error) erro
 // await returns a claim with its first turns, which derive from ctx. It gives up when wait ends.
 func (c *candidacy) await(ctx, wait context.Context) (held *claim, turns []*Turn, err error) {
 	ask := func(e *endpoint) (err error) {
-		if held, err = open(wait, ctx, e, c.request); err != nil {
+		if held, err = open(wait, graceful{ctx, c.grace}, e, c.request); err != nil {
 			return err
 		}
 		if turns, err = c.firstTurns(wait, held); err != nil {
@@ -191,7 +257,7 @@ func (c *candidacy) firstTurns(wait context.Context, held *claim) ([]*Turn, erro
 			return nil, held.at.unavailable("", "the member took its offer back")
 		}
 		turns, err := held.step(wait)
-		if err == nil && len(turns) > 0 && c.request.Shards == nil && turns[0].Err() != nil {
+		if err == nil && len(turns) > 0 && c.request.Shards == nil && turns[0].ShouldStop() {
 			turns[0].end()
 			return nil, held.at.unavailable("", "the turn was over before it began")
 		} else if err != nil || len(turns) > 0 {
