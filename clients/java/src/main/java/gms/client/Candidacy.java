@@ -21,6 +21,8 @@ import java.util.function.BooleanSupplier;
 final class Candidacy {
     // Enough for a working member to open or close a claim, and all that a frozen one adds to a cancellation.
     private static final long GRACE = 500;
+    // The least time between two starts of the work for one role or shard. Each turn costs the cluster views.
+    private static final long PACE = 100;
     private static final AtomicBoolean IS_WARM = new AtomicBoolean();
 
     private final Client client;
@@ -45,6 +47,7 @@ final class Candidacy {
     private boolean isAbandoned;
     private boolean isUnlocked;
     private boolean isDone;
+    private long nextTurnAt;
 
     Candidacy(Client client, String name, JsonObject request, Client.Work<?> work) {
         this.client = client;
@@ -119,14 +122,26 @@ final class Candidacy {
     synchronized void stop(Throwable cause) {
         failure = failure == null ? cause : failure;
         isStopping = true;
-        inUse.forEach(Grant::stop);
+        inUse.forEach(grant -> grant.askToStop(client.grace));
         changed();
     }
 
     /** Waits for the release, unless that needs the calling thread, as a lock's may. */
     synchronized void awaitRelease(long timeout) {
-        awaitQuietly(timeout, () -> isDone || !inUse.isEmpty()
-                && (work == null || Thread.currentThread() instanceof Worker));
+        Thread current = Thread.currentThread();
+        boolean isNeeded = current instanceof Worker || current instanceof Grant.Action
+                || work == null && (client.grace == 0 || current == caller);
+        awaitQuietly(timeout, () -> isDone || !inUse.isEmpty() && isNeeded);
+    }
+
+    /** Returns whether the calling thread holds the lock of that title here. */
+    boolean isHeldByCaller(String title) {
+        if (caller != Thread.currentThread() || !name.equals(title)) {
+            return false;
+        }
+        synchronized (this) {
+            return inUse.stream().anyMatch(grant -> grant.remaining() > 0);
+        }
     }
 
     private void finish() {
@@ -155,6 +170,9 @@ final class Candidacy {
                 try {
                     client.askAny(this::use);
                     pause = Claim.PAUSE_MIN;
+                    synchronized (this) {
+                        await(nextTurnAt - Clock.now(), () -> isStopping);
+                    }
                 } catch (Unavailable e) {
                     if (request.has("try")) {
                         throw e;
@@ -182,7 +200,7 @@ final class Candidacy {
         }
         // Until the member answers, a timeout is its fault rather than a holder's.
         outage = outage == null ? new Unavailable(at.address + ": no answer in time", "") : outage;
-        Claim opened = Claim.open(at, request, client.wantsProof);
+        Claim opened = Claim.open(at, request, client.wantsProof, client.grace);
         outage = opened.obstacle();
         synchronized (this) {
             claim = opened;
@@ -254,6 +272,7 @@ final class Candidacy {
                 return;
             }
             inUse.addAll(grants);
+            nextTurnAt = Clock.now() + PACE;
             if (work == null) {
                 notifyAll();
                 return;
@@ -310,6 +329,7 @@ final class Candidacy {
         @Override
         public void run() {
             Throwable cause = null;
+            long began = Clock.now();
             try {
                 // Work that has overrun its turn must not meet its successor in this process.
                 if (previous != null) {
@@ -319,15 +339,38 @@ final class Candidacy {
                     work.run(new Turn(grant));
                 }
             } catch (Throwable e) {
-                cause = grant.activeFor() == 0 && isFromInterrupt(e) ? null : e;
+                cause = grant.activeFor() == 0 && isObedient(grant, e) ? null : e;
             }
             grant.release();
             done.countDown();
             Thread.interrupted();
             if (returned(grant, cause)) {
+                // A released shard comes straight back, unless it is handed over.
+                if (!grant.handoverAsked) {
+                    pauseUntil(began + PACE);
+                }
                 from.giveBack(grant);
             }
         }
+    }
+
+    private synchronized void pauseUntil(long time) {
+        awaitQuietly(time - Clock.now(), () -> isStopping);
+    }
+
+    /** A closed socket or a cancelled query reports its stop with an exception that nothing tells from a failure. */
+    private boolean isObedient(Grant stopped, Throwable error) {
+        if (isFromInterrupt(error)) {
+            return true;
+        }
+        synchronized (this) {
+            // If the candidacy ends anyway, the caller can have the exception.
+            if (error instanceof Error || isStopping) {
+                return false;
+            }
+        }
+        Client.warn("the work of " + new Turn(stopped) + " stopped with " + error);
+        return true;
     }
 
     private static boolean isFromInterrupt(Throwable error) {
@@ -343,7 +386,7 @@ final class Candidacy {
     /** Runs a made-up turn while the real one is awaited, so that a takeover finds its code loaded. */
     private void rehearse() {
         JsonObject answer = Text.parse("{\"turns\": [{\"role\": \"warm-up\", \"token\": 1, \"valid_for_ms\": 60000}]}");
-        Claim dummy = new Claim(null, null, answer, answer);
+        Claim dummy = new Claim(null, null, answer, answer, 0);
         Candidacy standIn = new Candidacy(client, name, answer, turn -> turn.isActive());
         Grant grant = dummy.apply(answer, Clock.now(), true).get(0);
         new LockTurn(grant, new Candidacy(client, name, answer, null)).isActive();

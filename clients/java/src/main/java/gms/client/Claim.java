@@ -30,12 +30,14 @@ final class Claim {
     private final Endpoint.Route route;
     private final JsonObject request;
     private final String path;
+    private final long grace;
     private JsonObject state;
     private List<JsonObject> listed;
     private long renewAt;
     private long pollAt = Long.MIN_VALUE;
 
-    Claim(Endpoint at, Endpoint.Route route, JsonObject request, JsonObject state) {
+    Claim(Endpoint at, Endpoint.Route route, JsonObject request, JsonObject state, long grace) {
+        this.grace = grace;
         this.route = route;
         this.at = at;
         this.request = request;
@@ -47,7 +49,7 @@ final class Claim {
         renewAt = Clock.now();
     }
 
-    static Claim open(Endpoint at, JsonObject request, boolean wantsProof) throws InterruptedException {
+    static Claim open(Endpoint at, JsonObject request, boolean wantsProof, long grace) throws InterruptedException {
         long wait = request.has("try") ? at.memberTimeout() / 2 : OPEN_WAIT;
         JsonObject body = request.deepCopy();
         body.addProperty("wait_ms", OPEN_WAIT);
@@ -58,7 +60,7 @@ final class Claim {
             body.addProperty("proof", proof);
             try {
                 var route = new Endpoint.Route();
-                return new Claim(at, route, request, at.call("/v1/claims", body, wait + at.timeout, route));
+                return new Claim(at, route, request, at.call("/v1/claims", body, wait + at.timeout, route), grace);
             } catch (GmsException e) {
                 if (e.status() == 404) {
                     throw new GmsException(at.address + " serves no clients; is it an older release?", 404, "");
@@ -127,7 +129,7 @@ final class Claim {
                 grant.handoverAsked |= Text.flag(turn, "handover_asked");
                 // Nobody continues the work of a lock, so its holder finishes.
                 if (grant.handoverAsked && !request.has("lock")) {
-                    grant.stop();
+                    grant.askToStop(grace);
                 }
                 long left = grant.remaining();
                 pause = left > 0 ? Math.min(pause, (left - interval / 2) / 2) : pause;

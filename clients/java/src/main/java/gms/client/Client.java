@@ -23,13 +23,13 @@ import java.util.zip.CRC32;
  */
 public final class Client implements AutoCloseable {
     /**
-     * The work of one turn. It runs on its own thread, which is interrupted when the turn stops.
+     * The work of one turn. It runs on its own thread, which is interrupted when the turn is cancelled.
      * Returning releases the turn, so it must wait for every task that it starts, with {@link Turn#await}.
      * After an {@link Error}, the turn expires instead.
      */
     @FunctionalInterface
     public interface Work<X extends Exception> {
-        /** Works while the turn is active. An exception that the turn's interrupt caused is no failure. */
+        /** Works while the turn is active. After a handover or a loss, an exception is only logged. */
         void run(Turn turn) throws X, InterruptedException;
     }
 
@@ -44,6 +44,7 @@ public final class Client implements AutoCloseable {
 
     final List<Endpoint> endpoints;
     final boolean wantsProof;
+    final long grace;
     private final Set<Candidacy> candidacies = ConcurrentHashMap.newKeySet();
     private final Set<Events> streams = ConcurrentHashMap.newKeySet();
     private final Set<Endpoint> warnedOf = ConcurrentHashMap.newKeySet();
@@ -58,11 +59,13 @@ public final class Client implements AutoCloseable {
     public Client(Settings settings) {
         endpoints = settings.endpoints();
         wantsProof = settings.wantsProof;
+        grace = settings.grace;
     }
 
     /**
      * Runs the work in each turn that this client gets, through any outage. Returns when the client is
      * closed, and throws what the work throws. After an interrupt too, it first waits for the work.
+     * The work starts at most ten times a second.
      */
     public <X extends Exception> void role(String name, Work<X> work) throws X, InterruptedException {
         role(name, new Options(), work);
@@ -86,8 +89,16 @@ public final class Client implements AutoCloseable {
         serve("shards", group, request, work);
     }
 
-    /** Waits for a lock without limit. The lock is not reentrant. */
+    /**
+     * Waits for a lock without limit.
+     *
+     * @throws IllegalStateException if this thread holds the lock, which is not reentrant
+     */
     public LockTurn lock(String name) throws InterruptedException {
+        String title = title("lock", name);
+        if (candidacies.stream().anyMatch(candidacy -> candidacy.isHeldByCaller(title))) {
+            throw new IllegalStateException(title + " is not reentrant, and this thread holds it");
+        }
         return lock(name, Duration.ofMillis(Clock.FOREVER));
     }
 
@@ -106,7 +117,27 @@ public final class Client implements AutoCloseable {
         return candidacy("lock", name, request, null).lock(millis);
     }
 
-    /** Takes a lock if it is free. Returns null otherwise, which try-with-resources accepts. */
+    /**
+     * Runs the work on this thread under a lock, if that is free. Returns whether the work ran.
+     *
+     * @throws GmsException.TurnLost if the lock ran out before the work returned
+     */
+    public <X extends Exception> boolean tryLock(String name, Work<X> work) throws X, InterruptedException {
+        Objects.requireNonNull(work, "the work is null");
+        try (LockTurn turn = tryLock(name)) {
+            if (turn != null) {
+                work.run(turn);
+            }
+            return turn != null;
+        }
+    }
+
+    /**
+     * Takes a lock if it is free, and returns null otherwise.
+     *
+     * @deprecated Try-with-resources accepts null, and runs its block without the lock. Use {@link #tryLock(String, Work)}.
+     */
+    @Deprecated
     public LockTurn tryLock(String name) throws InterruptedException {
         try {
             return lock(name, Duration.ZERO);
@@ -155,15 +186,16 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Ends all waits and streams, and stops all turns. Waits up to 5 s for the work of roles and shards, so
-     * a shutdown hook may call it. Each turn is kept until its work has returned or its lock is closed.
+     * Ends all waits and streams, and stops all turns. A shutdown hook may call it: it waits for the work for up to
+     * the {@linkplain Settings#grace grace period} plus 5 s. Without a grace period, it does not wait for locks.
+     * Each turn is kept until its work has returned or its lock is closed.
      */
     @Override
     public void close() {
         isClosed = true;
         streams.forEach(Events::close);
         candidacies.forEach(candidacy -> candidacy.stop(null));
-        long until = Clock.now() + CLOSE_WAIT;
+        long until = Clock.now() + grace + CLOSE_WAIT;
         candidacies.forEach(candidacy -> candidacy.awaitRelease(until - Clock.now()));
         endpoints.forEach(at -> at.closeIdle(0));
     }
@@ -187,12 +219,16 @@ public final class Client implements AutoCloseable {
             throw new InterruptedException();
         }
         request.addProperty(kind, name);
-        Candidacy candidacy = new Candidacy(this, kind + " \"" + name + '"', request, work);
+        Candidacy candidacy = new Candidacy(this, title(kind, name), request, work);
         candidacies.add(candidacy);
         if (isClosed) {
             candidacy.stop(null);
         }
         return candidacy;
+    }
+
+    private static String title(String kind, String name) {
+        return kind + " \"" + name + '"';
     }
 
     private JsonObject look(String path) throws InterruptedException {

@@ -1,7 +1,10 @@
 package gms.client;
 
+import java.util.HashSet;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
@@ -14,6 +17,7 @@ final class Grant {
     final long token;
     final int shard;
     final CompletableFuture<Void> toldToStop = new CompletableFuture<>();
+    final CompletableFuture<Void> cancelled = new CompletableFuture<>();
     volatile boolean handoverAsked;
     volatile long renewAt = Long.MAX_VALUE;
     private final long margin;
@@ -22,6 +26,11 @@ final class Grant {
     private volatile boolean hasEnded;
     private volatile boolean ranShort;
     private volatile boolean shouldStop;
+    private volatile boolean isCancelled;
+
+    // The monitor guards the rest.
+    private final Set<Thread> actions = new HashSet<>();
+    private Future<?> graceTimer;
     private Thread worker;
     private boolean isReleased;
 
@@ -73,22 +82,94 @@ final class Grant {
         }
     }
 
+    /** Makes the turn inactive, and cancels it after the grace period. */
+    void askToStop(long grace) {
+        if (grace == 0) {
+            stop();
+        } else if (!shouldStop) {
+            synchronized (this) {
+                if (!shouldStop && !isReleased) {
+                    shouldStop = true;
+                    graceTimer = Clock.after(grace, this::stop);
+                    toldToStop.complete(null);
+                    stopped.countDown();
+                }
+            }
+        }
+    }
+
+    /** Makes the turn inactive, and cancels it at once. */
     void stop() {
-        if (shouldStop) {
+        if (isCancelled) {
             return;
         }
         synchronized (this) {
-            boolean isFirst = !shouldStop;
+            if (isCancelled) {
+                return;
+            }
             // Set first, so that work which gets the interrupt finds the turn stopped.
             shouldStop = true;
-            if (worker != null && isFirst) {
+            isCancelled = true;
+            if (graceTimer != null) {
+                graceTimer.cancel(false);
+            }
+            if (worker != null) {
                 worker.interrupt();
             }
+            actions.forEach(Thread::interrupt);
             if (!isReleased) {
                 toldToStop.complete(null);
+                cancelled.complete(null);
             }
         }
         stopped.countDown();
+    }
+
+    /** Runs an action on a new thread, for which the release waits. */
+    synchronized void start(Runnable action) {
+        Thread thread = new Action(action);
+        thread.start();
+        actions.add(thread);
+    }
+
+    final class Action extends Thread {
+        private Action(Runnable action) {
+            super(action, "gms stop action");
+            setDaemon(true);
+        }
+
+        @Override
+        public void run() {
+            try {
+                super.run();
+            } finally {
+                leaveActions();
+            }
+        }
+    }
+
+    private synchronized void leaveActions() {
+        actions.remove(Thread.currentThread());
+        notifyAll();
+    }
+
+    /** Waits for the actions while renewals go on, and then starts no more. An interrupt stays pending. */
+    synchronized void awaitActions() {
+        worker = null;
+        // An action may close its own lock.
+        leaveActions();
+        boolean wasInterrupted = false;
+        while (!actions.isEmpty()) {
+            try {
+                wait();
+            } catch (InterruptedException e) {
+                wasInterrupted = true;
+            }
+        }
+        isReleased = true;
+        if (wasInterrupted) {
+            Thread.currentThread().interrupt();
+        }
     }
 
     void end() {
@@ -96,7 +177,7 @@ final class Grant {
         stop();
     }
 
-    /** Has this thread interrupted when the turn stops. Returns false if it is too late to start. */
+    /** Has this thread interrupted when the turn is cancelled. Returns false if it is too late to start. */
     synchronized boolean begin() {
         worker = Thread.currentThread();
         return activeFor() > 0;
@@ -104,8 +185,7 @@ final class Grant {
 
     /** Returns whether the turn was intact. Work that ran short of time may be half done. */
     synchronized boolean release() {
-        worker = null;
-        isReleased = true;
+        awaitActions();
         remaining();
         boolean wasIntact = !ranShort;
         end();
@@ -124,7 +204,7 @@ final class Grant {
         }
         synchronized (this) {
             boolean isStopped = activeFor() == 0;
-            if (isStopped && worker == Thread.currentThread()) {
+            if (isCancelled && worker == Thread.currentThread()) {
                 // The work has got the message, and the turn's interrupt would only break its cleanup.
                 Thread.interrupted();
             } else if (interrupt != null) {

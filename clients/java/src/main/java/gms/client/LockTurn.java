@@ -19,12 +19,15 @@ public final class LockTurn extends Turn implements AutoCloseable {
     }
 
     /**
-     * Lets the next holder start at once, so stop all work first. Further calls do nothing.
+     * Lets the next holder start at once, so stop all work first. It waits for running stop actions.
+     * Further calls do nothing.
      *
      * @throws GmsException.TurnLost if the lock ran out first
      */
     @Override
     public void close() {
+        // Outside the candidacy's monitor, which the renewals need.
+        grant.awaitActions();
         boolean wasIntact = candidacy.unlock(grant);
         cleanable.clean();
         Reference.reachabilityFence(this);

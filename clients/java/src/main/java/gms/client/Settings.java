@@ -19,6 +19,7 @@ import javax.net.ssl.TrustManagerFactory;
 /** The settings of a {@link Client}, which start from the environment. */
 public final class Settings {
     boolean wantsProof = true;
+    long grace;
     private String at = variable("GMS_AT");
     private String secret;
     private String caFile = variable("GMS_HTTP_CA");
@@ -64,6 +65,16 @@ public final class Settings {
             throw new IllegalArgumentException("the timeout must not be zero");
         }
         timeout = Clock.millis(limit, "the timeout");
+        return this;
+    }
+
+    /**
+     * Lets work finish its step after a handover or {@link Client#close}. The turn stops being active at once,
+     * but is cancelled only after this time. Closing the client then also waits for the holders of locks.
+     * A lost turn has no grace period. The default is 0.
+     */
+    public Settings grace(Duration period) {
+        grace = Clock.millis(period, "the grace period");
         return this;
     }
 

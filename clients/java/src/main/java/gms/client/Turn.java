@@ -2,6 +2,7 @@ package gms.client;
 
 import java.time.Duration;
 import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 
@@ -10,8 +11,11 @@ import java.util.concurrent.Future;
  *
  * <p>A turn stops being active when the cluster ends it, the client is closed, or a role or shard is
  * to be handed over. If renewals fail, it stops an eighth of the member timeout before its deadline.
+ *
+ * <p>It is then <em>cancelled</em>, which interrupts the work of a role or shard. After a handover or a
+ * close, the {@linkplain Settings#grace grace period} comes first. A lost turn is cancelled at once.
  */
-public sealed class Turn permits LockTurn {
+public sealed class Turn permits LockTurn, FakeTurn {
     final Grant grant;
 
     Turn(Grant grant) {
@@ -50,11 +54,23 @@ public sealed class Turn permits LockTurn {
         }
     }
 
-    /** Runs an action on a new thread if the turn stops before its release, such as cancelling a query. */
+    /**
+     * Runs an action on a new thread if the turn stops before its release, such as stopping a service.
+     * The release waits for the action. If it still runs when the turn is cancelled later, it is interrupted.
+     */
     public void onStop(Runnable action) {
+        when(grant.toldToStop, grant, action);
+    }
+
+    /** Is like {@link #onStop}, but waits until the turn is cancelled. Use it for what no interrupt ends, such as a query. */
+    public void onCancel(Runnable action) {
+        when(grant.cancelled, grant, action);
+    }
+
+    // Static, because a lambda that captured the turn would keep a forgotten lock reachable.
+    private static void when(CompletableFuture<Void> event, Grant grant, Runnable action) {
         Objects.requireNonNull(action, "the action is null");
-        // The lambda must not capture this object, or a forgotten lock would stay reachable.
-        grant.toldToStop.thenRun(() -> Clock.daemon("stop action", action).start());
+        event.thenRun(() -> grant.start(action));
     }
 
     /** Returns the time until work must have stopped, unless the turn is renewed. Zero stays zero. */
