@@ -5,16 +5,19 @@ from __future__ import annotations
 import asyncio
 import threading
 import weakref
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import asynccontextmanager, suppress
 from typing import Any, TypeVar
 
 from . import _view
 from ._base import BaseClient, BaseTurn
+from ._errors import TurnLost
 from ._events import Event, Subscription
+from ._failover import log
+from ._grant import Grant
 from ._scopes import AsyncLock, AsyncTurns
-from ._system import WAIT_MAX, Notifier
+from ._system import WAIT_MAX, Notifier, now
 from ._view import Member, Role
 
 R = TypeVar("R")
@@ -41,9 +44,10 @@ class AsyncClient(BaseClient):
                     candidacy.start()
                     await _wait(candidacy.changed, candidacy.poll)
                     if grant := candidacy.take():
-                        yield AsyncTurn(grant)
+                        yield self._turn(grant)
                 finally:
                     await _clean_up(candidacy.finish)
+                await asyncio.sleep(grant.pause() if grant else 0)
 
         return AsyncTurns(turns)
 
@@ -59,12 +63,12 @@ class AsyncClient(BaseClient):
                 candidacy.start()
                 await _wait(candidacy.changed, candidacy.poll)
                 grant = candidacy.take_lock()
-                yield AsyncTurn(grant)
+                yield self._turn(grant, is_lock=True)
             finally:
                 await _clean_up(candidacy.finish)
             grant.raise_if_lost()
 
-        return AsyncLock(hold, timeout)
+        return AsyncLock(hold, timeout, name, self._lock_blocks)
 
     def shards(
         self, group: str, count: int, *, address: str | None = None, kill_if_late: bool = False
@@ -78,7 +82,7 @@ class AsyncClient(BaseClient):
                 while not self._is_closed:
                     await _wait(candidacy.changed, candidacy.poll)
                     if grant := candidacy.take():
-                        yield AsyncTurn(grant)
+                        yield self._turn(grant)
             finally:
                 await _clean_up(candidacy.close)
 
@@ -114,9 +118,47 @@ class AsyncClient(BaseClient):
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
+    def _turn(self, grant: Grant, *, is_lock: bool = False) -> AsyncTurn:
+        turn = AsyncTurn(grant)
+        turn._grace, turn._is_lock = self._grace, is_lock
+        return turn
+
 
 class AsyncTurn(BaseTurn):
     """The sole right to do a job for a time. As a context manager, it is released at the end."""
+
+    _grace = 0.0
+    _is_lock = False
+
+    async def run(self, work: Callable[[AsyncTurn], Awaitable[object]]) -> None:
+        """Runs `work(turn)` as a task, and returns when that has ended.
+
+        The task is cancelled at once if the turn is lost or the caller is cancelled. After a handover or
+        `close`, it first gets the client's `grace`. After a stop, the work's exception is only logged.
+
+        Nobody continues the work of a lock. So there, every exception is raised, and `TurnLost` says that
+        the turn has cancelled the work.
+        """
+        task = asyncio.ensure_future(work(self))
+        watcher = asyncio.create_task(self._outlast_grace())
+        try:
+            await asyncio.wait([task, watcher], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            watcher.cancel()
+            was_cut_short = task.cancel()
+            await _outlast(task)
+        if was_cut_short and task.cancelled():
+            if self._is_lock:
+                raise TurnLost(f"the work under {self.role!r} with token {self.token} was cancelled")
+        elif self._is_lock or self.active:
+            task.result()
+        elif not task.cancelled() and (error := task.exception()):
+            log.warning("the work of %r stopped with an error", self.role, exc_info=error)
+
+    async def _outlast_grace(self) -> None:
+        await self.wait()
+        until = now() + self._grace
+        await _wait(self._grant.changed, lambda: min(self._grant.intact_for(), until - now()))
 
     async def wait(self, timeout: float | None = None) -> bool:
         """Sleeps while the turn is active, for at most `timeout` seconds. Returns whether to stop."""
@@ -128,7 +170,7 @@ class AsyncTurn(BaseTurn):
 
         Cancelling a task does not stop its thread. So a release makes the turn inactive, and then waits
         for the function. Raises `TurnLost` if the turn has ended before the function could start, or
-        if it is a shard whose loop or client is closed.
+        if it is a shard whose loop or client is closed and whose grace period is over.
         """
 
         def work() -> R:
@@ -195,6 +237,18 @@ async def _wait(notifier: Notifier, time_left: Callable[[], float]) -> None:
             finally:
                 timer.cancel()
             woken.clear()
+
+
+async def _outlast(task: asyncio.Future[Any]) -> None:
+    """Waits for the task through any cancellation, which it raises afterwards."""
+    cancellation = None
+    while not task.done():
+        try:
+            await asyncio.wait([task])
+        except asyncio.CancelledError as error:
+            cancellation = error
+    if cancellation:
+        raise cancellation
 
 
 async def _clean_up(action: Callable[[], None]) -> None:

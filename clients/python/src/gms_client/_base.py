@@ -9,9 +9,9 @@ import sys
 import weakref
 from collections.abc import Callable, Iterable
 from functools import cache
-from typing import TypeVar
+from typing import Any, TypeVar
 
-from ._candidacy import Candidacy
+from ._candidacy import Candidacy, Options
 from ._endpoint import Endpoint, default_address
 from ._events import Subscription
 from ._failover import Worker, log
@@ -32,6 +32,7 @@ class BaseClient:
         tls: ssl.SSLContext | str | os.PathLike[str] | None = None,
         proof: bool = True,
         timeout: float = 2.0,
+        grace: float = 0.0,
     ) -> None:
         """Checks the settings. The client connects when it is first used.
 
@@ -44,6 +45,8 @@ class BaseClient:
             proof: Whether turns pass on at once when this process dies. It needs a Unix socket.
                 Turn it off if the work runs in subprocesses or a pool, which may outlive this process.
             timeout: Seconds to wait for a member's answer before trying the next address.
+            grace: Seconds that work gets to finish its step after a handover or `close`. Shards are renewed
+                for this long after their loop has ended, and `AsyncTurn.run` cancels its work only then.
         """
         if at is None:
             at = os.environ.get("GMS_AT") or default_address()
@@ -52,6 +55,8 @@ class BaseClient:
             raise ValueError("the list of addresses is empty")
         if not 0 < timeout < math.inf:
             raise ValueError(f"timeout must be a positive number of seconds, not {timeout}")
+        if not grace >= 0:
+            raise ValueError(f"grace must be at least 0 seconds, not {grace}")
         uses_tcp = not all(address.startswith("unix:") for address in addresses)
         if secret is None and uses_tcp and (path := os.environ.get("GMS_HTTP_SECRET")):
             secret = read(path)
@@ -70,6 +75,9 @@ class BaseClient:
 
         self._endpoints = [Endpoint(address, secret, context, timeout) for address in addresses]
         self._proof = proof
+        self._grace = grace
+        # The blocks of all locks, so that one can tell that it is nested in another.
+        self._lock_blocks: set[Any] = set()
         # Not a WeakSet, which can't be copied while another thread adds to it.
         self._workers: set[weakref.ref[Worker]] = set()
         self._is_closed = False
@@ -83,9 +91,8 @@ class BaseClient:
             # Fail now. The first turn may come months later, when the owner has died.
             KillTimer().cancel()
         request, title = {kind: name, **fields}, f"{kind} {name!r}"
-        return self._adopt(
-            Candidacy(self._endpoints, title, request, timeout, proof=self._proof, kill_if_late=kill_if_late)
-        )
+        options = Options(self._proof, kill_if_late, self._grace)
+        return self._adopt(Candidacy(self._endpoints, title, request, timeout, options))
 
     def _ask_for_role(
         self, name: str, address: str | None, priority: int, preempt_after: float | None, kill_if_late: bool

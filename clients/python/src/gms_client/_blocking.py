@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 import weakref
 from collections.abc import Generator
 from contextlib import closing, contextmanager
@@ -32,7 +33,7 @@ class Client(BaseClient):
         The loop waits out any outage, and ends when the client is closed. `address` is published with
         each turn. A free role goes to the highest `priority`. After waiting for `preempt_after` seconds,
         this client has an owner with a lower priority asked to hand over. With `kill_if_late`, the kernel
-        kills this process if a turn runs out before it is released.
+        kills this process if a turn runs out before it is released. At most ten turns begin in a second.
 
         Raises `Refused` if the request is wrong or exceeds a limit, or `kill_if_late` can't work here.
         """
@@ -47,6 +48,7 @@ class Client(BaseClient):
                         yield Turn(grant)
                 finally:
                     candidacy.finish()
+                time.sleep(grant.pause() if grant else 0)
 
         return Turns(turns)
 
@@ -75,7 +77,7 @@ class Client(BaseClient):
                 candidacy.finish()
             grant.raise_if_lost()
 
-        return Lock(hold, timeout)
+        return Lock(hold, timeout, name, self._lock_blocks)
 
     def shards(
         self, group: str, count: int, *, address: str | None = None, kill_if_late: bool = False
@@ -83,7 +85,7 @@ class Client(BaseClient):
         """Yields a turn for each shard that this client gets. Otherwise it works like `role`.
 
         The turns run side by side, so pass each to a thread, which must release it. Leaving the block
-        makes them all inactive and ends their renewals.
+        makes them all inactive and ends their renewals after the client's `grace`.
         """
 
         def turns() -> Generator[Turn, None, None]:
@@ -120,7 +122,8 @@ class Client(BaseClient):
     def close(self) -> None:
         """Ends all loops and waits, and makes all turns inactive. A signal handler may call it.
 
-        A role or lock is kept until its block ends. Shards have their `remaining` time to stop.
+        A role or lock is kept until its block ends. Shards are renewed for the client's `grace`, and then
+        have their `remaining` time to stop.
         """
         self._close()
 

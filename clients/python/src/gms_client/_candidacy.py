@@ -4,16 +4,23 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from ._claim import Claim
 from ._endpoint import Endpoint, Json
 from ._errors import GmsError, LockTimeout, Refused, Unavailable
 from ._failover import Worker
-from ._grant import Grant
+from ._grant import PACE, Grant
 from ._system import now
 
 # Enough for a working member, and all that a frozen one adds to a timeout.
 _OPENING_WAIT_MAX = 0.5
+
+
+class Options(NamedTuple):
+    proof: bool
+    kill_if_late: bool
+    grace: float
 
 
 class Candidacy(Worker):
@@ -23,22 +30,14 @@ class Candidacy(Worker):
     """
 
     def __init__(
-        self,
-        endpoints: Sequence[Endpoint],
-        name: str,
-        request: Json,
-        timeout: float | None,
-        *,
-        proof: bool,
-        kill_if_late: bool,
+        self, endpoints: Sequence[Endpoint], name: str, request: Json, timeout: float | None, options: Options
     ) -> None:
         super().__init__(endpoints, name)
         self._request = {**request, "try": True} if timeout == 0 else request
         self._timeout = timeout
         # The member limits how long a try takes.
         self._deadline = now() + (timeout or math.inf)
-        self._proof = proof
-        self._kill_if_late = kill_if_late
+        self._options = options
         self._claim: Claim | None = None
         self._is_opening = False
         self._answer_due = math.inf
@@ -51,11 +50,13 @@ class Candidacy(Worker):
         if self._next and "shards" not in self._request:
             # The present claim goes on. If it fails, the busy application must not win another turn.
             self._is_closed = True
-        return 0 if self._next else time_left
+        if self._next:
+            return 0
+        return min(time_left, PACE / 4) if claim and claim.has_untaken() else time_left
 
     def take(self) -> Grant | None:
         """Returns the turn that `poll` found, or None if the client is closed."""
-        if self._next and self._kill_if_late:
+        if self._next and self._options.kill_if_late:
             self._next.kill_if_late()
         if self._next or self._is_closed:
             return self._next
@@ -84,7 +85,7 @@ class Candidacy(Worker):
         self._claim, self._is_opening = None, True
         try:
             if not self._is_closed:
-                self._claim = Claim(endpoint, self._request, proof=self._proof)
+                self._claim = Claim(endpoint, self._request, self._options.grace, proof=self._options.proof)
             if self._claim and not self._is_closed:
                 self._is_opening = False
                 self._claim.keep(self._handle_renewal)

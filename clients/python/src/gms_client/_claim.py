@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import sys
 import threading
 from collections.abc import Callable
@@ -24,8 +25,9 @@ _TIMEOUT_MIN = 0.25
 class Claim:
     """Opens a claim. One thread calls `keep`, and any thread may take or release turns, or withdraw."""
 
-    def __init__(self, endpoint: Endpoint, request: Json, *, proof: bool) -> None:
+    def __init__(self, endpoint: Endpoint, request: Json, grace: float, *, proof: bool) -> None:
         self._endpoint = endpoint
+        self._grace = grace
         self._is_lock = "lock" in request
         self._is_single = "shards" not in request
         self._pin = Pin()
@@ -37,6 +39,9 @@ class Claim:
         self._grants: dict[str, Grant] = {}
         self._untaken: list[Grant] = []
         self._in_use: set[Grant] = set()
+        # The last turn that the application took in each role.
+        self._taken: dict[str, Grant] = {}
+        self._grace_ends = math.inf
         self._is_withdrawn = False
         self._is_closed = False
         self._withdrawn = Notifier()
@@ -63,12 +68,16 @@ class Claim:
     def take(self) -> Grant | None:
         """Hands a turn to the application, which must release it."""
         with self._lock:
-            grant = next(filter(self._is_usable, self._untaken), None)
+            grant = next(filter(self._is_due, self._untaken), None)
             if grant:
+                grant.taken_at, self._taken[grant.role] = now(), grant
                 self._in_use.add(grant)
                 self._untaken.remove(grant)
             # Checked last, because a signal handler may have withdrawn the claim meanwhile.
             return None if self._is_closed else grant
+
+    def has_untaken(self) -> bool:
+        return bool(self._untaken)
 
     def ask_to_stop(self) -> None:
         with self._lock:
@@ -78,10 +87,9 @@ class Claim:
     def withdraw(self, released: Grant | None = None) -> None:
         """Takes no more turns, and asks all work to stop. Closes the claim once no turn is in use (cl-3)."""
         with self._lock:
-            if not self._is_single:
-                # First, because a thread that began after the last renewal would outlive its shard.
-                for grant in self._grants.values():
-                    grant.refuse_threads()
+            self._grace_ends = min(self._grace_ends, now() + self._grace)
+            if not self._is_single and not self._grace:
+                self._refuse_threads()
             self._is_withdrawn = True
             # In the same step, so that the releasing thread is the one that waits for the member.
             self._in_use -= {released}
@@ -179,11 +187,26 @@ class Claim:
     def _is_usable(self, grant: Grant) -> bool:
         return not self._is_withdrawn and grant.active_for() > 0
 
+    def _is_due(self, grant: Grant) -> bool:
+        last = self._taken.get(grant.role)
+        return self._is_usable(grant) and not (last and last.pause())
+
+    def _refuse_threads(self) -> None:
+        with self._lock:
+            for grant in self._grants.values():
+                grant.refuse_threads()
+
     def _is_over(self) -> bool:
         if self._is_single:
             return self._is_closed or (bool(self._grants) and not self._running())
-        # Renewing some shards keeps this client a candidate for its whole share, so only threads justify it.
-        return self._is_withdrawn and not any(grant.has_threads() for grant in self._running())
+        if not self._is_withdrawn:
+            return False
+        # Renewing some shards keeps this client a candidate for its whole share, so only work justifies it.
+        if now() < self._grace_ends and not self._in_use.isdisjoint(self._running()):
+            return False
+        # First, because a thread that began after the last renewal would outlive its shard.
+        self._refuse_threads()
+        return not any(grant.has_threads() for grant in self._running())
 
     def _running(self) -> list[Grant]:
         return [grant for grant in self._grants.values() if grant.remaining()]

@@ -15,6 +15,8 @@ from ._system import Notifier, now, process
 
 # A thread that waits longer for the GIL has more than one busy rival.
 _GIL_WAIT_MAX = 0.01
+# The least time between two starts of the work for one role or shard. Each turn costs the cluster views.
+PACE = 0.1
 
 
 class Grant:
@@ -29,6 +31,7 @@ class Grant:
         self.shard: int | None = turn.get("shard")
         self.handover_asked = False
         self.changed = Notifier()
+        self.taken_at = -math.inf
         self._deadline: float = sent + turn["valid_for_ms"] / 1000
         self._margin = margin
         self._renewed_at = sent
@@ -39,6 +42,7 @@ class Grant:
         self._process = process()
         self._should_stop = False
         self._ran_short = False
+        self._shares_loss = False
         self._has_ended = False
         self._was_released_in_time = False
 
@@ -51,10 +55,19 @@ class Grant:
 
     def active_for(self) -> float:
         """Seconds until work should begin to stop. Once zero, it stays zero."""
+        left = self.intact_for()
+        return 0.0 if self._should_stop else left
+
+    def intact_for(self) -> float:
+        """Seconds until the turn counts as lost, even in a grace period. Once zero, it stays zero."""
         left = self.remaining() - self._margin
         if left <= 0:
             self._should_stop = self._ran_short = True
-        return 0.0 if self._should_stop else left
+        return 0.0 if self._ran_short else left
+
+    def pause(self) -> float:
+        """Seconds until the next turn of this role may begin."""
+        return max(0.0, self.taken_at + PACE - now())
 
     def update(self, turn: Json, sent: float) -> None:
         """Applies the answer to a request. The caller read `sent` from the clock before sending it."""
@@ -132,7 +145,7 @@ class Grant:
 
     def share_loss(self, other: Grant) -> None:
         """Makes this turn count as lost if the other one does."""
-        self._ran_short |= other._is_lost()
+        self._shares_loss |= other._is_lost()
 
     def raise_if_lost(self) -> None:
         if self._is_lost():
@@ -143,4 +156,4 @@ class Grant:
 
     def _is_intact(self) -> bool:
         # Work that was told to stop for lack of time may be half done, even if it stopped in time.
-        return self.remaining() > 0 and not self._ran_short
+        return self.remaining() > 0 and not self._ran_short and not self._shares_loss

@@ -113,17 +113,31 @@ class _Block(Generic[S]):
 
 
 class _BaseLock(Generic[S]):
-    def __init__(self, hold: Callable[[], S], timeout: float | None) -> None:
+    def __init__(
+        self,
+        hold: Callable[[], S],
+        timeout: float | None,
+        name: str = "",
+        held: set[_Block[Any]] | None = None,
+    ) -> None:
+        """`held` has the blocks of all locks of one client."""
+        self._name = name
+        self._held = set() if held is None else held
         self._hold = hold
         self._timeout = timeout
         # Oldest first. A block that lost the lock may overlap the next.
         self._blocks: list[_Block[S]] = []
 
     def _refuse_deadlock(self, owner: object, caller: FrameType) -> None:
-        for block in self._blocks.copy():
-            would_wait = self._timeout is None and block.owner is owner and block.turn.remaining
+        for block in self._held.copy():
+            is_mine = block.owner is owner and (block in self._blocks or block.turn.role == self._name)
+            would_wait = self._timeout is None and is_mine and block.turn.remaining
             if would_wait and any(frame is block.frame for frame, _ in traceback.walk_stack(caller)):
                 raise RuntimeError(f"lock {block.turn.role!r} is not reentrant, and the caller holds it")
+
+    def _begin_block(self, block: _Block[S]) -> None:
+        self._blocks.append(block)
+        self._held.add(block)
 
     def _end_block(self, caller: FrameType) -> S:
         while True:
@@ -135,6 +149,7 @@ class _BaseLock(Generic[S]):
             # Another thread in doubt may have been faster.
             with suppress(ValueError):
                 self._blocks.remove(oldest)
+                self._held.discard(oldest)
                 return oldest.hold
 
 
@@ -145,7 +160,7 @@ class Lock(_BaseLock[AbstractContextManager[T]]):
         self._refuse_deadlock(threading.current_thread(), sys._getframe(1))
         hold = self._hold()
         turn = hold.__enter__()
-        self._blocks.append(_Block(threading.current_thread(), sys._getframe(1), turn, hold))
+        self._begin_block(_Block(threading.current_thread(), sys._getframe(1), turn, hold))
         return turn
 
     def __exit__(self, *error: Any) -> None:
@@ -157,7 +172,7 @@ class Lock(_BaseLock[AbstractContextManager[T]]):
 
         @wraps(function)
         def locked(*args: Any, **kwargs: Any) -> Any:
-            with self._hold():
+            with self:
                 return _finished(function, function(*args, **kwargs))
 
         return cast(F, locked)
@@ -170,7 +185,7 @@ class AsyncLock(_BaseLock[AbstractAsyncContextManager[T]]):
         self._refuse_deadlock(asyncio.current_task(), sys._getframe(1))
         hold = self._hold()
         turn = await hold.__aenter__()
-        self._blocks.append(_Block(asyncio.current_task(), sys._getframe(1), turn, hold))
+        self._begin_block(_Block(asyncio.current_task(), sys._getframe(1), turn, hold))
         return turn
 
     async def __aexit__(self, *error: Any) -> None:
@@ -183,7 +198,7 @@ class AsyncLock(_BaseLock[AbstractAsyncContextManager[T]]):
         # Only the result tells a plain function from one that returns a coroutine.
         @wraps(function)
         async def locked(*args: Any, **kwargs: Any) -> Any:
-            async with self._hold():
+            async with self:
                 result = function(*args, **kwargs)
                 return _finished(function, await result if inspect.isawaitable(result) else result)
 

@@ -1,0 +1,97 @@
+"""Python's own ways to stop: tasks, task groups and threads. Also the turns for unit tests."""
+
+import asyncio
+import sys
+import time
+import unittest
+
+from gms_client import AsyncClient, Client, TurnLost
+from gms_client.testing import AsyncFakeTurn, FakeTurn
+from support import DEADLINE, Case, T, eventually
+
+
+class Fakes(unittest.TestCase):
+    def test_a_fake_turn_is_handed_over_and_then_ended(self):
+        turn = FakeTurn("mail/3", 7)
+        self.assertEqual((turn.shard, turn.token, turn.active, FakeTurn("mail").shard), (3, 7, True, None))
+        turn.hand_over()
+        self.assertTrue(turn.wait() and turn.handover_asked and turn.remaining)
+        turn.end()
+        self.assertEqual(turn.remaining, 0)
+
+    def test_a_bad_grace_period_is_refused(self):
+        for grace in (-1, float("nan")):
+            self.assertRaisesRegex(ValueError, "grace", Client, "unix:/absent", grace=grace)
+
+
+class Tasks(unittest.IsolatedAsyncioTestCase):
+    async def test_a_task_group_outlasts_a_handover_and_ends_before_run_does(self):
+        if sys.version_info < (3, 11):
+            print(f"\nskipped {self.id()}: needs Python 3.11", file=sys.stderr)
+            self.skipTest("needs Python 3.11")
+        turn, seen = AsyncFakeTurn("job"), []
+
+        async def step():
+            try:
+                turn.hand_over()
+                await asyncio.sleep(0.05)
+                seen.append("finished")
+                turn.end()
+                await asyncio.sleep(DEADLINE)
+            except asyncio.CancelledError:
+                await asyncio.sleep(0.05)
+                seen.append("cleaned up")
+                raise OSError("aborted") from None
+
+        async def work(_):
+            async with asyncio.TaskGroup() as group:
+                group.create_task(step())
+
+        with self.assertLogs("gms_client"):
+            await turn.run(work)
+        self.assertEqual(seen, ["finished", "cleaned up"])
+
+    async def test_a_cancelled_caller_waits_for_the_work(self):
+        began, seen = asyncio.Event(), []
+
+        async def work(turn):
+            try:
+                began.set()
+                await turn.wait()
+            finally:
+                await asyncio.sleep(0.05)
+                seen.append("cleaned up")
+
+        caller = asyncio.create_task(AsyncFakeTurn("job").run(work))
+        await began.wait()
+        while caller.cancel():
+            await asyncio.sleep(0.005)
+        self.assertEqual((caller.cancelled(), seen), (True, ["cleaned up"]))
+
+    async def test_an_error_in_an_active_turn_is_raised(self):
+        with self.assertRaises(ZeroDivisionError):
+            await AsyncFakeTurn("job").run(lambda turn: turn.to_thread(divmod, 1, 0))
+
+
+class Members(Case):
+    def test_a_lock_says_that_its_work_was_cut_short(self):
+        async def test(client):
+            async with client.lock(self.job) as turn:
+                await client.close()
+                await turn.run(lambda _: asyncio.sleep(DEADLINE))
+
+        self.assertRaisesRegex(TurnLost, "cancelled", asyncio.run, test(AsyncClient(self.member().at)))
+
+    def test_a_decorated_function_that_takes_its_lock_again_fails(self):
+        client = self.client(self.member())
+        inner = client.lock(self.job)(self.fail)
+        self.assertRaisesRegex(RuntimeError, "not reentrant", client.lock(self.job)(lambda: inner()))
+        with client.lock(self.job), client.lock(self.job + "b") as other:
+            self.assertTrue(other.active)
+
+    def test_shards_are_renewed_for_the_grace_period_and_no_longer(self):
+        with self.client(self.member(timeout=4 * T), grace=6 * T).shards(self.job, 1) as turns:
+            turn = next(turns)
+        time.sleep(turn.remaining)
+        self.assertTrue(turn.remaining and not turn.active)
+        eventually(lambda: not turn.remaining, 0.1)
