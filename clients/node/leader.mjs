@@ -25,6 +25,10 @@ const OPEN_TIMEOUT = 2000;
 // Rule 2: unlike performance.now(), this clock runs while the machine sleeps.
 const clock = () => uptime() * 1000;
 const CLOCK_STEP = 10;
+// Timers stand still during sleep, so a turn reads the clock this often.
+const RECHECK = 50;
+// The least time between two starts of the job. Each turn costs the cluster views.
+const PACE = 100;
 
 const said = new Set();
 function warnOnce(message) {
@@ -121,14 +125,18 @@ async function open(member, role, wantsProof) {
 class Turn {
   #deadline;
   #margin;
-  #signal;
+  #quit;
+  #grace;
   #stopping = false;
+  #cancel = new AbortController();
+  #cancelAt;
 
-  constructor({ role, token, valid_for_ms }, sent, margin, signal) {
+  constructor({ role, token, valid_for_ms }, sent, margin, { signal, grace }) {
     Object.assign(this, { role, token });
     this.#deadline = sent + valid_for_ms;
     this.#margin = margin;
-    this.#signal = signal;
+    this.#quit = signal;
+    this.#grace = grace;
   }
 
   /** Milliseconds until the work must have stopped. */
@@ -138,8 +146,21 @@ class Turn {
 
   /** Whether to start another step. Once false, it stays false. */
   get active() {
-    this.#stopping ||= this.#signal?.aborted || this.remaining <= this.#margin;
+    this.#check();
     return !this.#stopping;
+  }
+
+  /** Pass it to each call. It aborts at once if the turn is lost, and after the grace period at a planned stop. */
+  get signal() {
+    this.#check();
+    return this.#cancel.signal;
+  }
+
+  #check() {
+    const isLost = this.remaining <= this.#margin;
+    this.#stopping ||= this.#quit?.aborted || isLost;
+    if (this.#stopping) this.#cancelAt ??= clock() + this.#grace;
+    if (isLost || clock() >= this.#cancelAt) this.#cancel.abort();
   }
 
   update(turns, sent) {
@@ -147,11 +168,21 @@ class Turn {
     // Rules 3 and 4: an expired or missing turn is over.
     this.#deadline = news && this.remaining ? Math.max(this.#deadline, sent + (news.valid_for_ms ?? 0)) : 0;
     this.#stopping ||= news?.handover_asked;
+    this.#check();
   }
 }
 
+/** Returns a turn for unit tests. `handOver()` asks the job to stop, and `end()` aborts it as a loss does. */
+export function fakeTurn(role, token = 1) {
+  const turn = new Turn({ role, token, valid_for_ms: Infinity }, 0, 0, { grace: Infinity });
+  return Object.assign(turn, {
+    handOver: () => turn.update([{ token, handover_asked: true }], 0),
+    end: () => turn.update([]),
+  });
+}
+
 /** Waits at one member. Returns a turn, which is renewed until it ends, and a function that releases it. */
-async function waitForTurn(at, role, { signal, proof }) {
+async function waitForTurn(at, role, { signal, proof, grace }) {
   const member = { at };
   let claim = await open(member, role, proof);
   let turn;
@@ -162,7 +193,7 @@ async function waitForTurn(at, role, { signal, proof }) {
     const sent = clock();
     claim = await request(member, `/${claim.id}${path}`, body, wait + interval, turn ? undefined : signal);
     // Rule 1: an offer becomes a turn only when a renewal gives it time.
-    if (claim.turns[0]?.valid_for_ms != null) turn ??= new Turn(claim.turns[0], sent, margin, signal);
+    if (claim.turns[0]?.valid_for_ms != null) turn ??= new Turn(claim.turns[0], sent, margin, { signal, grace });
     turn?.update(claim.turns, sent);
   }
   const poll = (wait) => ask(`?after=${claim.version}&wait_ms=${Math.floor(wait)}`, undefined, wait);
@@ -223,31 +254,50 @@ async function waitAtAnyMember(role, options) {
 
 /**
  * Awaits `job(turn)` in one turn of `role` after another, until `signal` aborts. Waits out any outage.
- * Rejects if the job does, or if the request or the setup is wrong.
+ * Rejects if the job does, or if the request or the setup is wrong. After a handover or a loss, the job's error
+ * is only logged.
+ *
+ * After a handover or `signal`, the job has `grace` milliseconds to finish its step before `turn.signal` aborts.
  *
  * All of the job's work must be over when its promise resolves. Renewals share the event loop with it, so
  * it must not block for longer than an eighth of the member timeout.
  *
  * With `proof`, the role passes on as soon as this process dies. Turn it off if child processes do the work.
  */
-export async function lead(role, job, { signal, proof = true } = {}) {
+export async function lead(role, job, { signal, proof = true, grace = 10_000 } = {}) {
+  if (!(typeof grace === "number" && grace >= 0)) throw new RangeError(`grace must be at least 0 ms, not ${grace}`);
   // Node ignores SIGPIPE only until a program removes a listener for it. Then a member's death would kill us.
   if (!process.listenerCount("SIGPIPE")) process.on("SIGPIPE", () => {});
   while (!signal?.aborted) {
-    const { turn, close } = (await waitAtAnyMember(role, { signal, proof })) ?? {};
+    const { turn, close } = (await waitAtAnyMember(role, { signal, proof, grace })) ?? {};
     if (!turn) {
       await sleep(100 + 150 * Math.random());
       continue;
     }
-    try {
-      const work = turn.active ? job(turn) : Promise.resolve();
-      if (!work?.then) throw new TypeError("the job must be an async function, so that its end is known");
-      await work;
-    } finally {
-      turn.update([]);
-    }
-    // Rule 5. After a failure, the claim expires instead: `Promise.all` rejects while other parts still run.
-    await close();
+    const began = performance.now();
+    // Rule 5. After an error, the claim expires instead: `Promise.all` rejects while other parts still run.
+    if (await resolves(job, turn, signal)) await close();
+    if (!signal?.aborted) await sleep(Math.max(0, began + PACE - performance.now()));
+  }
+}
+
+/** Runs the job, and ends its turn. Returns false if the job was told to stop and then rejected. */
+async function resolves(job, turn, signal) {
+  const watcher = setInterval(() => turn.active, RECHECK);
+  try {
+    const work = turn.active ? job(turn) : Promise.resolve();
+    if (!work?.then) throw new TypeError("the job must be an async function, so that its end is known");
+    await work;
+    return true;
+  } catch (error) {
+    if (turn.signal.aborted && [error, error?.cause].includes(turn.signal.reason)) return false;
+    // If the loop ends anyway, the caller can have the error.
+    if (turn.active || signal?.aborted) throw error;
+    console.error(`the job of ${turn.role} stopped with an error:`, error);
+    return false;
+  } finally {
+    clearInterval(watcher);
+    turn.update([]);
   }
 }
 
@@ -257,7 +307,7 @@ if (existsSync(process.argv[1] ?? "") && realpathSync(process.argv[1]) === fileU
 
   async function job(turn) {
     console.log(`started ${turn.token}`);
-    while (turn.active) await sleep(10); // Do one short step here, and send turn.token with each write.
+    while (turn.active) await sleep(10); // Do one step here. Pass on turn.signal and turn.token.
     console.log(`stopped ${turn.token}`);
   }
   await lead(process.argv[2] ?? "example", job, { signal: quit.signal });

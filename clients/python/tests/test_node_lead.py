@@ -8,7 +8,7 @@ from support import ROOT, Case, Process, T, gms
 class Lead(Case):
     def node(self, at, code, **variables):
         self.need("node", shutil.which("node"))
-        code = f"import {{ lead }} from '{(ROOT / 'clients/node/leader.mjs').as_uri()}';{code}"
+        code = f"import {{ fakeTurn, lead }} from '{(ROOT / 'clients/node/leader.mjs').as_uri()}';{code}"
         return Process(self, "node", "--input-type=module", "--eval", code, GMS_AT=at, **variables)
 
     def test_a_job_whose_end_is_unknown_is_refused(self):
@@ -19,6 +19,17 @@ class Lead(Case):
             """
         node = self.node(self.member(timeout=4 * T).http, code)
         self.assertEqual([node.line(), node.line()], ["TypeError"] * 2)
+
+    def test_a_fake_turn_is_handed_over_and_then_ended(self):
+        code = """
+            const turn = fakeTurn("job", 7);
+            for (const act of [() => {}, turn.handOver, turn.end]) {
+              act();
+              console.log(turn.token, turn.active, turn.signal.aborted);
+            }
+            """
+        node = self.node("unix:/absent", code)
+        self.assertEqual([node.line() for _ in range(3)], ["7 true false", "7 false false", "7 false true"])
 
     def test_a_claim_needs_no_new_lookup(self):
         folder = self.folder
