@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks the clients as users get them. It lints, builds and tests each outside the checkout, and runs its README's
-# example. Then all of them go through the conformance suite.
+# Checks the clients as users get them. It lints, builds and tests each outside the checkout, and builds its README's
+# example. Then all of them go through the conformance suite, with their examples.
 #
 # Usage: scripts/clients.sh TOOLS GMS    TOOLS is a folder that keeps linters and caches, and GMS is the program.
 # GMS_RELEASED is the program of release 0.1.2. GMS_TEST_REQUIRE lists what must not be skipped, separated by commas:
@@ -15,6 +15,9 @@ root=$(realpath "$(dirname "${BASH_SOURCE[0]}")/..")
 suite=$root/clients/conformance
 export GMS_TEST_PROGRAM PYTHONDONTWRITEBYTECODE=1 PIP_DISABLE_PIP_VERSION_CHECK=1 RUFF_NO_CACHE=true
 export GOCACHE=$tools/go GOPROXY=off GOTOOLCHAIN=local GOFLAGS=-buildvcs=false
+# Each JVM here lives for seconds, and these flags make that cheaper.
+jvm=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData)
+export MAVEN_OPTS="${jvm[*]} ${MAVEN_OPTS:-}"
 unset PYTHONPATH
 
 outside=$(mktemp -d)
@@ -38,7 +41,7 @@ check() {
     fi
     passed=$((passed + good)) failed=$((failed + bad))
     if [ "$status" -eq 0 ]; then
-        grep -E '^skipped |do not apply$|^[a-z]+: [0-9]+ passed' "$log" || true
+        grep -E '^skipped |do not apply$|none abandoned$|^[a-z]+: [0-9]+ passed' "$log" || true
         printf 'ok   %-16s %4d s\n' "$1" $((SECONDS - begun))
     else
         cat "$log"
@@ -62,8 +65,8 @@ has_node() { node -e 'process.exit(parseInt(process.versions.node) < 18 ? 1 : 0)
 has_go() { command -v go && command -v gofmt && command -v cc; }
 has_java() { command -v mvn && javac --release 17 --version && [ -d /usr/share/maven-repo/com/google/code/gson ]; }
 
-# example LANGUAGE: prints the example in that client's README.
-example() { sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/{/^\`\`\`/!p}" "$root/clients/$1/README.md"; }
+# example LANGUAGE [PAGE]: prints the example in that client's README, or on that page.
+example() { sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/{/^\`\`\`/!p}" "$root/${2:-clients/$1/README.md}"; }
 
 python_lints() {
     [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
@@ -81,7 +84,6 @@ python_wheel() {
     # This fails if the wheel does not offer its types.
     "$tools/bin/mypy" --strict --cache-dir "$tools/cache" --python-executable "$python" -c 'import gms_client'
     example python >main.py
-    "$python" "$suite/example.py" "$python" -u main.py
 }
 
 python_tests() { "$python" "$root/clients/python/tests/run.py"; }
@@ -106,45 +108,49 @@ go_module() {
     go mod init example
     go mod edit -require gms.invalid/gms@v0.1.4 -replace gms.invalid/gms=../module
     go build
-    python3 "$suite/example.py" ./example
 }
 
 java_library() {
     cp -r "$root/clients/java" source
     (cd source && rm -rf target && mvn -B -q -s debian.xml -Dmaven.repo.local="$PWD/../repository" package)
     cp source/target/gms-client-*.jar client.jar
-    javac -Xlint:all -Werror -XDstringConcat=inline -cp "$jars" -d . "$suite/adapters/Adapter.java"
     example java >Example.java
-    python3 "$suite/example.py" java -cp "$jars" Example.java
+    javac "${jvm[@]/#/-J}" -Xlint:all -Werror -XDstringConcat=inline -cp "$jars" -d . \
+        "$suite/adapters/Adapter.java" Example.java
 }
 
-conformance() { python3 "$suite/run.py" mutants "${adapters[@]}"; }
+conformance() { python3 "$suite/run.py" mutants "${adapters[@]}" "${examples[@]}"; }
 
 # The race detector writes one file for each process that had a race.
 go_races() { ! grep -r . "$outside/races"; }
 
-adapters=()
+adapters=() examples=()
 check python_lints
 check python_wheel
 if [ "$status" -eq 0 ]; then
     check python_tests
     adapters+=("python=${python@Q} ${suite@Q}/adapters/python.py")
+    examples+=("--example=python=${python@Q} -u ${outside@Q}/python_wheel/main.py")
 fi
 if have node "Node.js 18"; then
+    cp "$root/clients/node/leader.mjs" .
+    example js docs/guide/clients.md >main.mjs
     adapters+=(node)
+    examples+=("--example=node=node ${outside@Q}/main.mjs")
 fi
 if have go "Go, and a C compiler for the race detector"; then
     check go_module
     mkdir races
     export GORACE=log_path=$outside/races/report
     [ "$status" -ne 0 ] || adapters+=("go=${outside@Q}/go_module/adapter")
+    examples+=("--example=go=${outside@Q}/go_module/example/example")
 fi
 if have java "the Debian packages in clients/java/README.md"; then
     jars=$outside/java_library/client.jar:/usr/share/java/gson.jar
     check java_library
-    # The suite starts about a hundred JVMs, and these flags make a start cheaper.
-    java="java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData"
+    java="java ${jvm[*]}"
     [ "$status" -ne 0 ] || adapters+=("java=$java -cp ${jars@Q}:${outside@Q}/java_library Adapter")
+    examples+=("--example=java=$java -cp ${jars@Q}:${outside@Q}/java_library Example")
 fi
 check conformance
 [ ! -d races ] || check go_races

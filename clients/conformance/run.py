@@ -12,7 +12,7 @@ import sys
 import threading
 import traceback
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
@@ -50,10 +50,11 @@ class Run:
     name: str
     case: Callable[[World], None]
     missing_rule: int = 0
+    example: Sequence[str] = ()
 
     def attempt(self) -> tuple[str, str]:
         """Returns the verdict and its reason."""
-        with closing(World(self.command, self.features)) as world:
+        with closing(World(self.command, self.features, self.example)) as world:
             with _gate:
                 _worlds.add(world)
             try:
@@ -99,7 +100,9 @@ def features_of(client: str, command: list[str]) -> set[str]:
             sys.exit(f"the adapter of {client} does not start: {error}\n{world.story()}")
 
 
-def plan(client: str, command: list[str], cases: dict[str, Callable[[World], None]]) -> list[Run]:
+def plan(
+    client: str, command: list[str], example: list[str], cases: dict[str, Callable[[World], None]]
+) -> list[Run]:
     if client == "mutants" and not command:
         runs = []
         for rule, name in enumerate(CATCHERS, 1):
@@ -108,11 +111,15 @@ def plan(client: str, command: list[str], cases: dict[str, Callable[[World], Non
                 runs.append(Run("mutants", [*REFERENCE, str(rule)], set(), name, case, rule))
         return runs
     command = command or COMMANDS.get(client) or sys.exit(f"give the adapter of {client} as {client}=COMMAND")
-    features = features_of(client, command)
+    features = features_of(client, command) | ({"example"} if example else set())
     lacks: dict[str, set[str]] = {
         name: vars(it).get("features", set()) - features for name, it in cases.items()
     }
-    runs = [Run(client, command, features, name, case) for name, case in cases.items() if not lacks[name]]
+    runs = [
+        Run(client, command, features, name, case, 0, example)
+        for name, case in cases.items()
+        if not lacks[name]
+    ]
     if lacking := ", ".join(sorted(set().union(*lacks.values()))):
         print(f"{client} has no {lacking}, so {len(cases) - len(runs)} cases do not apply")
     return runs
@@ -132,6 +139,13 @@ def main() -> int:
     parser.add_argument("-k", default="", metavar="WORD", help="run only cases with this in their name")
     parser.add_argument("--light", action="store_true", help="leave out cases that need the whole machine")
     parser.add_argument("--jobs", type=int, default=48, help="cases at a time (default: 48)")
+    parser.add_argument(
+        "--example",
+        action="append",
+        default=[],
+        metavar="NAME=COMMAND",
+        help="runs a client's README example",
+    )
     options = parser.parse_args()
     if options.jobs < 1:
         parser.error("--jobs must be at least 1")
@@ -143,9 +157,12 @@ def main() -> int:
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(limit, 8192), limit))
 
     cases = {name: case for name, case in load_cases().items() if options.k in name}
+    examples = {
+        name: shlex.split(command) for name, _, command in (it.partition("=") for it in options.example)
+    }
     runs = []
     for client, _, command in (it.partition("=") for it in options.clients):
-        runs += plan(client, shlex.split(command), cases)
+        runs += plan(client, shlex.split(command), examples.get(client, []), cases)
     light = [run for run in runs if not run.name.startswith("heavy.")]
     heavy = [] if options.light else [run for run in runs if run.name.startswith("heavy.")]
     if not light + heavy:

@@ -61,8 +61,8 @@ class Line:
 
 
 class World:
-    def __init__(self, command: Sequence[str], features: set[str]) -> None:
-        self.command, self.features = command, features
+    def __init__(self, command: Sequence[str], features: set[str], example: Sequence[str] = ()) -> None:
+        self.command, self.features, self.example = command, features, example
         self.lines: list[Line] = []
         self.changed = threading.Condition()
         self.numbers = itertools.count(1)

@@ -26,21 +26,25 @@ public final class Adapter {
     private final String id;
     private final Map<String, String> fields = new HashMap<>();
     private final Thread thread;
+    /** A job with a grace period has a client of its own, and closing that cancels it. */
+    private final Client own;
     private volatile Turn latest;
     /** Tells the work that runs now whether to fail. */
     private volatile CompletableFuture<Boolean> order = new CompletableFuture<>();
 
-    private Adapter(Client client, String[] words) {
+    private Adapter(Client client, Settings settings, String[] words) {
         id = words[1];
         for (String word : List.of(words).subList(2, words.length)) {
             fields.put(word.split("=", 2)[0], word.split("=", 2)[1]);
         }
-        thread = new Thread(() -> say(id, "ended", outcome(client, words[0])));
+        own = fields.containsKey("grace_ms") ? new Client(settings.grace(Duration.ofMillis(number("grace_ms")))) : null;
+        thread = new Thread(() -> say(id, "ended", outcome(own == null ? client : own, words[0])));
     }
 
     public static void main(String[] arguments) throws IOException {
-        Client client = new Client(new Settings().proof(!List.of(arguments).contains("--no-proof")));
-        say("ready locks shards events members options proof");
+        Settings settings = new Settings().proof(!List.of(arguments).contains("--no-proof"));
+        Client client = new Client(settings);
+        say("ready locks shards events members options proof grace");
         Map<String, Adapter> jobs = new HashMap<>();
         var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line; (line = input.readLine()) != null; ) {
@@ -52,15 +56,23 @@ public final class Adapter {
                     job.order = new CompletableFuture<>();
                     current.complete(words[0].equals("fail"));
                 }
-                case "cancel" -> job.thread.interrupt();
+                case "cancel" -> job.cancel();
                 case "check" -> say(job.id, "active", String.valueOf(job.latest != null && job.latest.isActive()));
                 default -> {
-                    jobs.put(words[1], new Adapter(client, words));
+                    jobs.put(words[1], new Adapter(client, settings, words));
                     jobs.get(words[1]).thread.start();
                 }
             }
         }
         System.exit(0);
+    }
+
+    private void cancel() {
+        if (own == null) {
+            thread.interrupt();
+        } else {
+            new Thread(own::close).start();
+        }
     }
 
     private String outcome(Client client, String verb) {
@@ -77,7 +89,7 @@ public final class Adapter {
             return "lost";
         } catch (GmsException.Unavailable e) {
             return "unavailable";
-        } catch (GmsException | IllegalArgumentException e) {
+        } catch (GmsException | IllegalArgumentException | IllegalStateException e) {
             System.err.println(e);
             return "refused " + orDash(e instanceof GmsException refusal ? refusal.code() : "");
         }
@@ -94,7 +106,7 @@ public final class Adapter {
             case "lock" -> {
                 try (LockTurn turn = fields.containsKey("timeout_ms")
                         ? client.lock(name, Duration.ofMillis(number("timeout_ms"))) : client.lock(name)) {
-                    work(turn);
+                    work(fields.containsKey("nested") ? client.lock(name) : turn);
                 }
             }
             case "members" -> say(id, "members", String.join(" ", client.members().stream().map(Member::name).toList()));
@@ -116,6 +128,13 @@ public final class Adapter {
         String token = Long.toString(turn.token());
         latest = turn;
         say(id, "started", turn.name(), token);
+        if (fields.containsKey("quick")) {
+            say(id, "stopped", turn.name(), token);
+            return;
+        }
+        if (own != null) {
+            turn.onCancel(() -> say(id, "cancelled", turn.name(), token));
+        }
         boolean isBusy = fields.containsKey("busy");
         boolean isTold = false;
         while (!isTold && !mine.isDone()) {

@@ -11,24 +11,28 @@ const proof = !process.argv.includes("--no-proof");
 const failure = new Error("the work failed");
 const jobs = new Map();
 
-async function run(id, { name, slow, busy }) {
+async function run(id, { name, slow, busy, quick, grace_ms }) {
   const job = { cancel: new AbortController() };
   jobs.set(id, job);
 
   async function work(turn) {
     Object.assign(job, { turn, order: undefined });
+    const { signal } = turn;
     say(id, "started", name, turn.token);
+    if (quick) job.order = "finish";
     while (turn.active && !job.order) {
       for (const until = performance.now() + 1; busy && performance.now() < until; );
       await (busy ? nextTick() : sleep(5));
     }
     if (!job.order) say(id, "told", name, turn.token);
+    while (slow && !job.order && !signal.aborted) await sleep(5);
+    if (slow && !job.order) say(id, "cancelled", name, turn.token);
     while (slow && !job.order) await sleep(5);
     say(id, "stopped", name, turn.token);
     if (job.order === "fail") throw failure;
   }
 
-  const outcome = await lead(name, work, { signal: job.cancel.signal, proof }).then(
+  const outcome = await lead(name, work, { signal: job.cancel.signal, proof, grace: grace_ms && +grace_ms }).then(
     () => "ok",
     (error) => (error === failure ? "failed" : `refused ${(error.status && error.code) || "-"}`),
   );
@@ -37,7 +41,7 @@ async function run(id, { name, slow, busy }) {
 
 // Removing the last listener restores the default action.
 process.once("SIGPIPE", say).off("SIGPIPE", say);
-say("ready proof");
+say("ready proof grace");
 for await (const line of createInterface({ input: process.stdin })) {
   const [verb, id, ...words] = line.split(" ");
   if (verb === "role") run(id, Object.fromEntries(words.map((word) => word.split(/=(.*)/))));

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
 import sys
@@ -14,11 +15,22 @@ from pathlib import Path
 if not find_spec("gms_client"):
     sys.path.append(str(Path(__file__).resolve().parents[2] / "python/src"))
 
-from gms_client import Client, GmsError, LockTimeout, Refused, Turn, TurnLost, Unavailable
+from gms_client import (
+    AsyncClient,
+    AsyncTurn,
+    Client,
+    GmsError,
+    LockTimeout,
+    Refused,
+    Turn,
+    TurnLost,
+    Unavailable,
+)
 
 
 class WorkFailed(Exception):
-    pass
+    def __str__(self) -> str:
+        return "the work failed"
 
 
 def say(*words: object) -> None:
@@ -31,7 +43,9 @@ class Job:
         self.options = options
         # Closing the client is how Python cancels a job, so each has its own.
         self.client = Client(proof="--no-proof" not in sys.argv)
-        self.turn: Turn | None = None
+        self.close = self.client.close
+        self.kills = "kill" in options
+        self.turn: Turn | AsyncTurn | None = None
         self.orders: list[str] = []
         self.is_cancelled = False
         # Starting a thread takes a round of the GIL, so busy shards wait until all have one.
@@ -41,7 +55,11 @@ class Job:
         outcome: tuple[str | None, ...] = ("ok",)
         try:
             with self.client:
-                getattr(self, verb)()
+                # Only a task can be cancelled.
+                asyncio.run(self.run_task(verb)) if "grace_ms" in self.options else getattr(self, verb)()
+        except RuntimeError as error:
+            print(error, file=sys.stderr)
+            outcome = ("refused", None)
         except WorkFailed:
             outcome = ("failed",)
         except Refused as refusal:
@@ -60,12 +78,18 @@ class Job:
             address=self.options.get("address"),
             priority=int(self.options.get("priority", 0)),
             preempt_after=self.seconds("preempt_ms"),
+            kill_if_late=self.kills,
         ) as turns:
             for turn in turns:
                 self.work(turn)
 
     def lock(self) -> None:
-        with self.client.lock(self.options["name"], self.seconds("timeout_ms")) as turn:
+        with self.client.lock(
+            self.options["name"], self.seconds("timeout_ms"), kill_if_late=self.kills
+        ) as turn:
+            if "nested" in self.options:
+                with self.client.lock(self.options["name"]):
+                    pass
             self.work(turn)
 
     def shards(self) -> None:
@@ -81,7 +105,9 @@ class Job:
 
         threads = []
         group, count = self.options["name"], int(self.options["count"])
-        with self.client.shards(group, count, address=self.options.get("address")) as turns:
+        with self.client.shards(
+            group, count, address=self.options.get("address"), kill_if_late=self.kills
+        ) as turns:
             for turn in turns:
                 threads.append(threading.Thread(target=serve, args=(turn,), daemon=True))
                 threads[-1].start()
@@ -105,6 +131,8 @@ class Job:
     def work(self, turn: Turn) -> None:
         self.turn, earlier = turn, len(self.orders)
         say(self.name, "started", turn.role, turn.token)
+        if "quick" in self.options:
+            self.orders.append("finish")
         self.may_compute.wait()
         while turn.active and not self.orders[earlier:]:
             if "busy" in self.options:
@@ -121,10 +149,46 @@ class Job:
         if "fail" in self.orders[earlier:]:
             raise WorkFailed
 
+    async def run_task(self, verb: str) -> None:
+        async def serve(turn: AsyncTurn) -> None:
+            async with turn:
+                await turn.run(self.work_as_task)
+
+        name, loop = self.options["name"], asyncio.get_running_loop()
+        async with AsyncClient(
+            proof="--no-proof" not in sys.argv, grace=self.seconds("grace_ms") or 0
+        ) as client:
+            self.close = lambda: asyncio.run_coroutine_threadsafe(client.close(), loop).result()
+            if verb == "lock":
+                async with client.lock(name) as turn:
+                    await turn.run(self.work_as_task)
+            elif verb == "role":
+                async with client.role(name) as turns:
+                    async for turn in turns:
+                        await turn.run(self.work_as_task)
+            else:
+                async with client.shards(name, int(self.options["count"])) as turns:
+                    await asyncio.gather(*[asyncio.create_task(serve(turn)) async for turn in turns])
+
+    async def work_as_task(self, turn: AsyncTurn) -> None:
+        self.turn, earlier, is_told = turn, len(self.orders), False
+        say(self.name, "started", turn.role, turn.token)
+        while not self.orders[earlier:] and (not is_told or "slow" in self.options):
+            try:
+                await asyncio.sleep(0.02)
+            except asyncio.CancelledError:
+                say(self.name, "cancelled", turn.role, turn.token)
+            if not turn.active and not is_told:
+                is_told = True
+                say(self.name, "told", turn.role, turn.token)
+        say(self.name, "stopped", turn.role, turn.token)
+        if "fail" in self.orders[earlier:]:
+            raise WorkFailed
+
 
 def main() -> None:
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    say("ready locks shards events members options proof pidfd")
+    say("ready locks shards events members options proof pidfd grace kill")
     jobs: dict[str, Job] = {}
     for line in sys.stdin:
         verb, name, *words = line.split()
@@ -132,7 +196,7 @@ def main() -> None:
             jobs[name].orders.append(verb)
         elif verb == "cancel":
             jobs[name].is_cancelled = True
-            threading.Thread(target=jobs[name].client.close, daemon=True).start()
+            threading.Thread(target=jobs[name].close, daemon=True).start()
         elif verb == "check":
             turn = jobs[name].turn
             say(name, "active", "true" if turn and turn.active else "false")

@@ -34,7 +34,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("ready locks shards events members options proof pidfd")
+	fmt.Println("ready locks shards events members options proof pidfd grace kill")
 	jobs := map[string]*job{}
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		words := strings.Fields(input.Text())
@@ -47,7 +47,7 @@ func main() {
 			j.cancel()
 		case "check":
 			j.mu.Lock()
-			fmt.Println(j.id, "active", j.latest != nil && j.latest.Err() == nil)
+			fmt.Println(j.id, "active", j.latest != nil && !j.latest.ShouldStop())
 			j.mu.Unlock()
 		default:
 			ctx, cancel := context.WithCancel(context.Background())
@@ -70,6 +70,15 @@ func (j *job) run(ctx context.Context, client *gms.Client, verb string) error {
 	}
 	if j.fields["timeout_ms"] != "" {
 		options = append(options, gms.Timeout(time.Duration(j.number("timeout_ms"))*time.Millisecond))
+	}
+	if j.fields["grace_ms"] != "" {
+		options = append(options, gms.Grace(time.Duration(j.number("grace_ms"))*time.Millisecond))
+	}
+	if j.fields["kill"] != "" {
+		options = append(options, gms.KillIfLate())
+	}
+	if j.fields["nested"] != "" {
+		return client.Lock(ctx, name, func(*gms.Turn) error { return client.Lock(ctx, name, j.work) })
 	}
 	switch verb {
 	case "role":
@@ -118,6 +127,13 @@ func (j *job) work(turn *gms.Turn) error {
 	j.mu.Unlock()
 	fmt.Println(j.id, "started", turn.Name(), turn.Token())
 	defer fmt.Println(j.id, "stopped", turn.Name(), turn.Token())
+	if j.fields["quick"] != "" {
+		return nil
+	}
+	stopping := turn.Done
+	if j.fields["grace_ms"] != "" {
+		stopping = turn.Stopping
+	}
 	for j.fields["busy"] != "" && len(order) == 0 && turn.Err() == nil {
 		for began := time.Now(); time.Since(began) < time.Millisecond; {
 		}
@@ -125,13 +141,19 @@ func (j *job) work(turn *gms.Turn) error {
 	select {
 	case err := <-order:
 		return err
-	case <-turn.Done():
+	case <-stopping():
 		fmt.Println(j.id, "told", turn.Name(), turn.Token())
 	}
-	if j.fields["slow"] != "" {
+	if j.fields["slow"] == "" {
+		return nil
+	}
+	select {
+	case err := <-order:
+		return err
+	case <-turn.Done():
+		fmt.Println(j.id, "cancelled", turn.Name(), turn.Token())
 		return <-order
 	}
-	return nil
 }
 
 func (j *job) order(result error) {
