@@ -93,6 +93,9 @@ pub struct Config {
     /// Its Unix socket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub socket: Option<String>,
+    /// `--operators`, or `everyone`. Absent before 0.1.4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operators: Option<String>,
 }
 
 /// The timing of a cluster.

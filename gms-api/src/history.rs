@@ -55,6 +55,9 @@ pub struct PastView {
     pub changes: Changes,
     /// The number of members.
     pub size: usize,
+    /// The commands that this member took while it had the view.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub commands: Vec<PastCommand>,
     #[serde(flatten)]
     #[schema(ignore)]
     pub(crate) unknown: Unknown,
@@ -73,6 +76,7 @@ impl PastView {
             coordinator: view.coordinator.clone(),
             changes: changes.clone(),
             size: view.size(),
+            commands: Vec::new(),
             unknown: Unknown::default(),
         })
     }
@@ -93,15 +97,47 @@ impl PastView {
 }
 
 impl From<PastView> for Object {
-    fn from(view: PastView) -> Self {
-        let size = view.size;
+    fn from(mut view: PastView) -> Self {
+        let (size, commands) = (view.size, std::mem::take(&mut view.commands));
         let mut object = Self::from(view.into_event());
         // Swapping gives the order in which releases have written these fields.
         object.swap_remove("digest");
         object.swap_remove("members");
         object.insert("size".into(), size.into());
+        object.extend((!commands.is_empty()).then(|| ("commands".into(), serde_json::json!(commands))));
         object
     }
+}
+
+/// A command, and who gave it. Only the member that took it knows.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct PastCommand {
+    /// When it came.
+    pub at: String,
+    /// The member that took it.
+    pub me: String,
+    /// The end of its route's path, such as `pause` or `seeds/step`.
+    pub command: String,
+    /// The job that it is about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub role: Option<String>,
+    /// Or the member that it is about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
+    /// Who gave it, in words.
+    pub by: String,
+    /// The number of that user, if it came to the socket.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uid: Option<u32>,
+    /// The name of that user, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The client's address, if it came to the port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+    /// All that in a sentence, with the command's arguments.
+    pub text: String,
 }
 
 /// What happened to a member, as `gms why` shows it.

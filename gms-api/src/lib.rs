@@ -64,7 +64,7 @@ pub use event::parts::{
     ViewSummary, Vitals,
 };
 pub use evidence::{Accusation, Connection, Evidence, Finding, Reason, Verdict, Verifier};
-pub use history::{History, HistoryQuery, JobStory, PastView, Story, StoryLine};
+pub use history::{History, HistoryQuery, JobStory, PastCommand, PastView, Story, StoryLine};
 pub use jobs::{
     CRONTAB_PREFIX, Candidate, Forgotten, Job, JobChange, JobChangeKind, JobResult, JobState, Ordered,
     Timeline,

@@ -1,6 +1,7 @@
 //! Every route, with the types that it takes and returns.
 //!
-//! To add one, add a line here, a handler in `gms-http` and a method to the client.
+//! To add one, add a line here, a handler in `gms-http` and a method to the client. It is for
+//! operators, unless `gms-http/src/routes/rights.rs` lists it.
 
 use std::marker::PhantomData;
 
@@ -124,7 +125,7 @@ routes! {
     EXPLAIN_ROLE: Get "/v1/roles/{name}/explain", () => 200 JSON JobStory;
     /// The last runs of a scheduled job, from all its hosts, without their output.
     RUNS: Get "/v1/roles/{name}/runs", () => 200 JSON Runs;
-    /// Fetches a run's output from its host. It changes nothing, but needs the rights of a write.
+    /// Fetches a run's output from its host. It changes nothing, but needs the rights of a command.
     RUN_OUTPUT: Post "/v1/roles/{name}/output", OutputRequest => 200 JSON RunOutput, or 504;
     /// A client has the member keep a run that has ended.
     KEEP_RUN: Post "/v1/roles/{name}/runs", RunOutput => 200 JSON PastRun;

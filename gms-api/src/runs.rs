@@ -47,6 +47,9 @@ pub struct PastRun {
     /// How much it wrote to stdout and stderr.
     #[serde(default)]
     pub output_bytes: u64,
+    /// Who ran it: `operator`, `user:NAME`, or `anyone` for a client of the port. A member with `--operators` sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub claimant: Option<String>,
 }
 
 impl PastRun {

@@ -174,6 +174,10 @@ pub struct Member {
     pub loss_in: f64,
     /// The same for packets to it.
     pub loss_out: f64,
+    /// Who on its host can give commands: `everyone`, `clients` or `operators`. Absent if it is embedded, or
+    /// older than 0.1.4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub access: Option<String>,
     /// Whether this answer may be out of date. Absent within a view.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,

@@ -14,6 +14,7 @@ mod groups;
 mod health;
 mod network;
 mod output;
+mod package;
 mod printable;
 mod remote;
 mod render;

@@ -1,19 +1,46 @@
 //! The member that a command asks: a client from the flags, and errors that name the flags.
 
 use std::io::ErrorKind::{ConnectionRefused, PermissionDenied};
+use std::net::TcpStream;
 use std::ops::Deref;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Client, Error, ErrorKind};
 
 use crate::args::{At, Secret};
 use crate::exit::Failure;
-use crate::files;
+use crate::{files, network, package};
 
-/// Where the member of the Debian package listens.
-const PACKAGE_SOCKET: &str = "unix:/run/gms/gms.sock";
 /// How long a member may take to say who it is. The timeout of `gms leave` is an hour.
 const ID_TAKES_MAX: Duration = Duration::from_secs(10);
+
+/// A member of this host that is alive answers at once.
+const LOCAL_TAKES_MAX: Duration = Duration::from_secs(1);
+
+/// Whether `--at` has its default. An address that the user has named must never lead to another member.
+static IS_DEFAULT: AtomicBool = AtomicBool::new(false);
+
+/// Says that the user has named no member.
+pub(crate) fn allow_package_socket() {
+    IS_DEFAULT.store(true, Ordering::Relaxed);
+}
+
+fn package_socket() -> String {
+    format!("unix:{}", package::SOCKET)
+}
+
+/// `at`, or the package's socket if the user has named no member, and none is at the default port.
+pub(crate) fn located(at: &At) -> At {
+    let is_closed =
+        || at.at.parse().is_ok_and(|port| TcpStream::connect_timeout(&port, LOCAL_TAKES_MAX).is_err());
+    let takes_socket = IS_DEFAULT.load(Ordering::Relaxed)
+        && at.at == network::default_http()
+        && Path::new(package::SOCKET).exists()
+        && is_closed();
+    if takes_socket { At { at: package_socket(), ..at.clone() } } else { at.clone() }
+}
 
 /// A client for commands that only read.
 pub(crate) fn reader(at: &At) -> Result<Blocking, Failure> {
@@ -65,7 +92,7 @@ pub(crate) struct LocalSocket {
 impl LocalSocket {
     pub(crate) fn new(timeout: Duration, secret: &Secret) -> Self {
         Self {
-            client: Client::new(PACKAGE_SOCKET).with_timeout(timeout),
+            client: Client::new(&package_socket()).with_timeout(timeout),
             has_secret: secret.http_secret.is_some(),
         }
     }
@@ -77,6 +104,27 @@ impl LocalSocket {
         if !(problem.status == 403 || (problem.status == 401 && !self.has_secret)) {
             return None;
         }
+        self.of_same_member(port).await
+    }
+
+    /// Its client for claims, if the member has operators. At the port, even root's claim is a stranger's.
+    pub(crate) async fn preferred_to(&self, port: &Client) -> Option<&Client> {
+        if self.has_secret || !Path::new(package::SOCKET).exists() {
+            return None;
+        }
+        // A member that is frozen must not hold up a claim at another.
+        self.client
+            .clone()
+            .with_timeout(LOCAL_TAKES_MAX)
+            .config()
+            .await
+            .ok()?
+            .operators
+            .filter(|group| group != "everyone")?;
+        self.of_same_member(port).await
+    }
+
+    async fn of_same_member(&self, port: &Client) -> Option<&Client> {
         let id = async |client: &Client| {
             Some(client.split().swap_remove(0).with_timeout(ID_TAKES_MAX).view().await.ok()?.id)
         };
@@ -86,6 +134,7 @@ impl LocalSocket {
 
 /// The same for a command with its own runtime.
 pub(crate) fn client(at: &At, secret: &Secret) -> Result<Client, Failure> {
+    let at = &located(at);
     let mut client = Client::new(&at.at).with_timeout(at.timeout);
     // The users of a socket need no secret, and may be unable to read the member's.
     let uses_tcp = at.at.split(',').any(|address| !address.starts_with("unix:"));
@@ -116,7 +165,7 @@ impl From<Error> for Failure {
             ErrorKind::Refused(problem) => gms_text::escape(&problem.detail).into_owned(),
             ErrorKind::Unreachable(why) if why.kind() == PermissionDenied && at.starts_with("unix:") => {
                 format!(
-                    "this user may not use {at}: join the socket's group, or start the member with another --socket-mode"
+                    "this user may not use {at}: use sudo, join the socket's group or that of --operators, or start the member with another --socket-mode"
                 )
             }
             ErrorKind::Unreachable(why) => format!(

@@ -70,6 +70,7 @@ pub struct Setup {
     pub stored_token: Token,
     /// Most members of a view. Simulated clusters may be larger than real ones.
     pub members_max: usize,
+    pub(crate) access: Option<crate::member::Access>,
 }
 
 /// Why no member can be made of a [`Setup`].
@@ -104,6 +105,7 @@ impl Setup {
             durable_schedules: false,
             stored_token: Token::NONE,
             members_max: MEMBERS_MAX,
+            access: None,
         }
     }
 
@@ -113,6 +115,7 @@ impl Setup {
         let mut me = Member::new(id, name.clone(), self.endpoint);
         me.tags.clone_from(&self.tags);
         me.drains = self.drains;
+        me.set_extension(self.access.as_ref());
         if self.stores_seeds {
             me.set_stored_stamp(Token::NONE);
             me.set_extension(

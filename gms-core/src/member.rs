@@ -43,6 +43,23 @@ impl Endpoint {
     }
 }
 
+/// Who on a member's host can give it commands. Only the program `gms` says this, and it may change in any release.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Access {
+    /// Every local user.
+    Everyone,
+    /// Whoever may take a role there: the holders of its secret, and the users of its socket.
+    Clients,
+    /// Its operators.
+    Operators,
+}
+
+impl Extension for Access {
+    const NUMBER: u8 = v3::ACCESS;
+}
+
 /// The record of a member: its id, and the attributes that others see.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Member {
@@ -136,6 +153,12 @@ impl Member {
     pub(crate) fn set_clock_error_ms(&mut self, error_ms: Option<i64>) {
         let error = error_ms.map(|ms| v3::ClockError { is_behind: ms < 0, ms: ms.unsigned_abs() });
         self.set_extension(error.as_ref());
+    }
+
+    /// Who on its host can give it commands, if it says so.
+    #[doc(hidden)]
+    pub fn access(&self) -> Option<Access> {
+        self.extension()
     }
 
     /// How many bytes its extensions take.

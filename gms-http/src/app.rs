@@ -11,6 +11,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::archive::Archive;
 use crate::backlog::Backlog;
+use crate::caller::Accounts;
 use crate::claims::{Claims, Proofs, open_files_max};
 use crate::control::Control;
 use crate::lookups::Lookups;
@@ -63,6 +64,8 @@ pub struct Extras {
     pub config: Option<gms_api::Config>,
     /// Its cluster keys, if its transport has any.
     pub keys: Option<Box<dyn KeySource>>,
+    /// Its operators, and the users of its host.
+    pub accounts: Accounts,
     /// What it adds to the view.
     pub remarks: Option<watch::Receiver<Remarks>>,
 }

@@ -13,7 +13,7 @@ mod story;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use gms_api::{Event, EventKind as Kind, History, JobChange, PastView};
+use gms_api::{Event, EventKind as Kind, History, JobChange, PastCommand, PastView};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use explain::{Now, explain};
@@ -33,12 +33,20 @@ const VIEWS_MAX: usize = 1024;
 const VIEW_JOBS_MAX: usize = 8;
 /// What happened to the member itself.
 const OWN_MAX: usize = 256;
+/// Commands that it took.
+const COMMANDS_MAX: usize = 1024;
 
 /// What is kept of an event: one line of the history file.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Record {
     View(Box<PastView>),
+    /// With the field `event`, older releases read it as an event that they don't know, and show its text.
+    Command {
+        event: String,
+        #[serde(flatten)]
+        command: Box<PastCommand>,
+    },
     Other(Arc<Event>),
 }
 
@@ -55,6 +63,7 @@ struct Memory {
     since: String,
     views: VecDeque<PastView>,
     own: VecDeque<Arc<Event>>,
+    commands: VecDeque<PastCommand>,
     members: BTreeMap<String, Story>,
     jobs: jobs::Jobs,
     /// The first view of this incarnation.
@@ -91,6 +100,31 @@ impl Archive {
             }
             None => return,
         };
+        self.keep(&mut memory, record);
+    }
+
+    pub(crate) fn remember_command(&self, command: PastCommand) {
+        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        // `gms seeds set` repeats its step until all is done.
+        let is_repeated = command.command == "seeds/step"
+            && memory.commands.back().is_some_and(|last| {
+                let words = |it: &PastCommand| it.text.strip_prefix(&it.by).map(String::from);
+                last.uid == command.uid && words(last) == words(&command)
+            });
+        if !is_repeated {
+            self.keep(
+                &mut memory,
+                Record::Command { event: "command_given".into(), command: command.into() },
+            );
+        }
+    }
+
+    /// The last commands, oldest first.
+    pub(crate) fn commands(&self) -> Vec<PastCommand> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner).commands.iter().cloned().collect()
+    }
+
+    fn keep(&self, memory: &mut Memory, record: Record) {
         if let Some(file) = &self.file
             && let Ok(line) = serde_json::to_vec(&record)
         {
@@ -106,6 +140,13 @@ impl Archive {
         let mut history = History::default();
         history.since.clone_from(&memory.since);
         history.views.extend(memory.views.iter().skip(skipped).cloned());
+        for command in &memory.commands {
+            // One that came before all views goes with the first.
+            let place = memory.views.iter().rposition(|view| view.at <= command.at).unwrap_or(0);
+            if let Some(view) = place.checked_sub(skipped).and_then(|place| history.views.get_mut(place)) {
+                view.commands.push(command.clone());
+            }
+        }
         history
     }
 
@@ -141,6 +182,7 @@ impl Memory {
                 self.keep_view(&view);
                 Arc::new(view.into_event())
             }
+            Record::Command { command, .. } => return push(&mut self.commands, &command, COMMANDS_MAX),
             Record::Other(event) => event,
         };
         if self.since.is_empty() {

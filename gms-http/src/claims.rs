@@ -10,6 +10,7 @@ use gms_core::{ClaimError, ClientClaim, Timestamp, clock};
 use rustix::process::{Resource, getrlimit};
 
 use crate::problem::Problem;
+use crate::runs::Registration;
 use proofs::Death;
 pub(crate) use proofs::Proofs;
 use registry::Registry;
@@ -32,7 +33,12 @@ impl Claims {
     }
 
     /// Keeps a claim until it ends, and returns its id.
-    pub(crate) fn insert(&self, claim: ClientClaim, death: Option<Death>) -> Result<String, Problem> {
+    pub(crate) fn insert(
+        &self,
+        claim: ClientClaim,
+        death: Option<Death>,
+        mut registration: Option<Registration>,
+    ) -> Result<String, Problem> {
         let claim = Arc::new(claim);
         let entry = self.open.insert((Arc::clone(&claim), Arc::default()))?;
         let id = entry.id.clone();
@@ -40,6 +46,8 @@ impl Claims {
             tokio::select! {
                 _ = claim.ended() => {}
                 Some(()) = async { death?.proved().await } => claim.close_dead().await,
+                // Its client may still be at work, so the claim is dropped and its turns run out.
+                Some(()) = async { registration.as_mut()?.evicted().await; Some(()) } => {}
             }
             drop(entry);
         });

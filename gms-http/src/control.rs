@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use gms_core::clients::ClaimRequest;
-use gms_core::event::{Status, StopReason, Warning};
+use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
 use gms_core::roles::{Order, Progress};
@@ -28,6 +28,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn status(&self) -> Result<Status, CommandError>;
     /// What needs an operator.
     async fn warnings(&self) -> Result<Vec<Warning>, CommandError>;
+    /// Its newest view, without a word to the protocol's loop.
+    fn view(&self) -> Option<Arc<View>>;
+    /// Its state, in the same way.
+    fn state(&self) -> State;
     /// Its counters.
     fn stats(&self) -> Stats;
     /// Accuses a member.
@@ -72,6 +76,14 @@ impl Control for Gms {
 
     async fn warnings(&self) -> Result<Vec<Warning>, CommandError> {
         Self::warnings(self).await
+    }
+
+    fn view(&self) -> Option<Arc<View>> {
+        Self::view(self)
+    }
+
+    fn state(&self) -> State {
+        Self::state(self)
     }
 
     fn stats(&self) -> Stats {

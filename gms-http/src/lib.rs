@@ -24,6 +24,7 @@
 mod app;
 mod archive;
 mod backlog;
+mod caller;
 mod claims;
 mod control;
 mod error;
@@ -57,6 +58,7 @@ pub use start::{router, serve};
 #[doc(hidden)]
 pub mod daemon {
     pub use crate::app::{Extras, KeySource, Remarks};
+    pub use crate::caller::Accounts;
     pub use crate::control::hand_over;
     pub use crate::files::sync;
     pub use crate::recorder::Recorder;

@@ -51,11 +51,7 @@ impl Recorder {
             gms: gms.clone(),
             backlog,
             archive: options.archive.clone(),
-            runs: RunKeeper {
-                control: Arc::new(gms.clone()),
-                name: gms.me().name.clone(),
-                store: options.runs.clone(),
-            },
+            runs: RunKeeper::new(Arc::new(gms.clone()), &gms.me(), options.runs.clone()),
             names,
             view: None,
             members: None,

@@ -3,6 +3,7 @@
 mod auth;
 mod call;
 mod claims;
+mod commands;
 mod dashboard;
 mod events;
 mod jobs;
@@ -11,6 +12,7 @@ mod members;
 mod monitoring;
 mod own;
 mod past;
+mod rights;
 mod roles;
 mod runs;
 mod seeds;

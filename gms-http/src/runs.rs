@@ -1,6 +1,8 @@
 //! The last runs of scheduled jobs. Each member keeps those of its host, and asks the others for theirs.
 
 mod folder;
+mod owners;
+mod register;
 mod store;
 
 use std::cmp::Reverse;
@@ -10,17 +12,21 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
-use gms_core::member::MemberId;
+use gms_core::member::{Member, MemberId};
 use gms_core::roles::label;
 use gms_core::view::View;
 use gms_core::{AskError, Gms};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::control::Control;
 use crate::problem::Problem;
+use owners::{Standing, has_operators};
+use register::Register;
+pub(crate) use register::{Party, Registration};
 pub(crate) use store::Store;
 
 /// How long a host of the job may take to answer.
@@ -31,13 +37,24 @@ const SMALL_CLUSTER: usize = 16;
 const OTHERS_MAX: Duration = Duration::from_millis(500);
 /// Anyone may ask for a list, so it must not cause questions without bound.
 const ASKED_MAX: usize = 64;
+/// New claims for which a member asks the others at once.
+const CLAIMS_ASKING_MAX: usize = 8;
 
 /// What one member asks another. The answer is JSON too.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 enum Question {
-    Runs { role: String },
-    Output { role: String, id: String },
+    Runs {
+        role: String,
+    },
+    Output {
+        role: String,
+        id: String,
+    },
+    /// Whose jobs these are. Each name may come with its owner at the member that asks.
+    Owners {
+        names: Vec<(String, Option<String>)>,
+    },
 }
 
 /// A member's access to the runs of the whole cluster.
@@ -46,12 +63,25 @@ pub struct RunKeeper {
     pub(crate) control: Arc<dyn Control>,
     pub(crate) name: String,
     pub(crate) store: Store,
+    has_operators: bool,
+    register: Arc<Register>,
+    asking: Arc<Semaphore>,
 }
 
 impl RunKeeper {
-    /// Keeps a run of this host, and returns it with its id.
+    pub(crate) fn new(control: Arc<dyn Control>, me: &Member, store: Store) -> Self {
+        let (name, asking) = (me.name.clone(), Arc::new(Semaphore::new(CLAIMS_ASKING_MAX)));
+        Self { control, name, store, has_operators: has_operators(me), register: Arc::default(), asking }
+    }
+
+    /// Keeps a run of the member's own process, and returns it with its id.
     pub fn keep(&self, role: &str, told: RunOutput) -> PastRun {
+        self.keep_for(&Party::Operator, role, told)
+    }
+
+    pub(crate) fn keep_for(&self, party: &Party, role: &str, told: RunOutput) -> PastRun {
         let RunOutput { mut run, output, truncated, .. } = told;
+        run.claimant = self.has_operators.then(|| party.code());
         (run.id, run.member) = (format!("{}-{}-{}", run.slot_ms, run.token, run.attempt), self.name.clone());
         // A client may have sent anything.
         let written = std::mem::take(&mut run.output_bytes);
@@ -71,11 +101,29 @@ impl RunKeeper {
     /// Answers the other members until `gms` stops. It holds no handle, which would keep the member alive.
     pub fn answer(&self, gms: &Gms) -> impl Future<Output = ()> + use<> {
         let (store, mut questions) = (self.store.clone(), gms.questions());
+        let (register, views, is_guarded) =
+            (Arc::clone(&self.register), gms.watch_view(), self.has_operators);
         async move {
             while let Some(question) = questions.recv().await {
                 let answer = match serde_json::from_slice(&question.bytes) {
                     Ok(Question::Runs { role }) => serde_json::to_vec(&store.list(&role)),
-                    Ok(Question::Output { role, id }) => serde_json::to_vec(&store.output(&role, &id)),
+                    Ok(Question::Output { role, id }) => {
+                        let view = views.borrow().clone();
+                        let may_read = !is_guarded
+                            || view
+                                .is_some_and(|view| view.member(&question.from).is_some_and(has_operators));
+                        let kept = store.output(&role, &id);
+                        serde_json::to_vec(&kept.map(|kept| if may_read { kept } else { withheld(kept) }))
+                    }
+                    Ok(Question::Owners { names }) => {
+                        let answer = |(name, theirs): &(String, Option<String>)| {
+                            if let Some(theirs) = theirs.as_deref().and_then(Party::read) {
+                                register.hear(name, &theirs);
+                            }
+                            Standing::of(&register, &store, name)
+                        };
+                        serde_json::to_vec(&names.iter().map(answer).collect::<Vec<_>>())
+                    }
                     // A later release asks for something else.
                     Err(_) => continue,
                 };
@@ -161,6 +209,14 @@ impl RunKeeper {
         // An answer that makes no sense is as good as none.
         serde_json::from_slice(&self.control.ask(id, question, time).await?).map_err(|_| AskError::TimedOut)
     }
+}
+
+/// A member without operators would show the output to all its clients. Older ones understand no other refusal.
+fn withheld(mut kept: RunOutput) -> RunOutput {
+    let name = &kept.run.member;
+    kept.output = format!("[{name} gives output only to members that have --operators: ask on {name}]\n");
+    kept.truncated = false;
+    kept
 }
 
 fn unreachable(name: &str, error: AskError) -> Problem {

@@ -1,5 +1,6 @@
 //! A connection's seat among the bounded number of them: what it is used for decides who gives way.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
@@ -19,11 +20,13 @@ pub(crate) enum Use {
 pub(crate) struct Seat {
     usage: Arc<AtomicU8>,
     is_known: Arc<AtomicBool>,
+    /// The client's, unless it came to the socket.
+    pub(crate) address: Option<SocketAddr>,
 }
 
 impl Seat {
     pub(crate) fn new() -> Self {
-        Self { usage: Arc::new(AtomicU8::new(Use::None as u8)), is_known: Arc::default() }
+        Self { usage: Arc::new(AtomicU8::new(Use::None as u8)), is_known: Arc::default(), address: None }
     }
 
     /// The client has shown the secret or the id of a claim.

@@ -61,6 +61,14 @@ impl Control for Fake {
         Ok(Vec::new())
     }
 
+    fn view(&self) -> Option<Arc<gms_core::view::View>> {
+        alone().view
+    }
+
+    fn state(&self) -> State {
+        self.state
+    }
+
     fn stats(&self) -> Stats {
         Stats::default()
     }
@@ -149,7 +157,7 @@ pub(crate) fn app(state: State) -> (App, Asked) {
     let asked = Asked::default();
     let control: Arc<dyn Control> = Arc::new(Fake { state, asked: Arc::clone(&asked) });
     let app = App {
-        runs: RunKeeper { control: Arc::clone(&control), name: "m1".into(), store: Store::default() },
+        runs: RunKeeper::new(Arc::clone(&control), &alone().me, Store::default()),
         control,
         lookups: Lookups::default(),
         cluster: "test".into(),

@@ -443,3 +443,31 @@ fn every_documented_route_is_served_and_guarded() {
         assert_eq!(status == 401, request.starts_with("POST"), "{request}");
     }
 }
+
+#[test]
+fn every_route_but_reads_and_claims_is_for_operators() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap();
+    let (mut app, asked) = app(State::Member);
+    app.extras.accounts = crate::caller::Accounts::new(Some(("ops".into(), 7)), |_| None, |_| Ok(vec![7]));
+    let (backlog, limits) = (app.backlog.clone(), Limits::default());
+    backlog.close();
+    let router = routes::standalone(Arc::new(app), Access::new(Some(addr), None), &limits);
+    let running =
+        Running { server: Server::start(listener, None, router, limits).ok(), addr, backlog, asked };
+    let run = json!({ "slot_ms": 1, "attempt": 1, "token": 1, "started_ms": 1, "ended_ms": 1, "outcome": "stopped" });
+    for spec in gms_api::routes::ALL {
+        let is_read = spec.method == gms_api::routes::Method::Get;
+        let body = match spec.path {
+            "/v1/roles/{name}/output" => json!({ "member": "m1", "id": "1" }),
+            _ => json!({ "run": run, "output": "" }),
+        };
+        let request =
+            format!("{} {}", if is_read { "GET" } else { "POST" }, spec.path.replace("{name}", "m1"));
+        let (status, answer) =
+            running.ask(&request, JSON, &if is_read { String::new() } else { body.to_string() });
+        let is_open = is_read || spec.path.starts_with("/v1/claims") || spec.path == "/v1/proofs";
+        assert_eq!(status != 403, is_open, "{request}: {answer}");
+    }
+    assert!(running.asked.lock().unwrap().is_empty());
+}

@@ -51,6 +51,8 @@ mod fatal;
 #[doc(hidden)]
 pub mod kill;
 #[cfg(target_os = "linux")]
+mod peer;
+#[cfg(target_os = "linux")]
 mod priority;
 #[cfg(target_os = "linux")]
 mod process;
@@ -70,6 +72,10 @@ use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+// Only for the socket of `gms run`.
+#[cfg(target_os = "linux")]
+#[doc(hidden)]
+pub use peer::peer_groups;
 #[cfg(target_os = "linux")]
 pub use priority::set_realtime_priority;
 

@@ -110,6 +110,7 @@ pub fn member(view: Option<&view::View>, row: &MemberRow) -> Member {
         rtt_us: row.rtt.map(micros),
         loss_in: row.loss_in.into(),
         loss_out: row.loss_out.into(),
+        access: member.access().map(|access| format!("{access:?}").to_lowercase()),
         stale: None,
         unknown: Unknown::default(),
     }

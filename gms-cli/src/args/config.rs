@@ -12,7 +12,10 @@ Examples:
 
 `gms run`, `gms lead`, `gms cron` and `gms lock` read gms.toml in the working
 directory, or the file named by --config. Variables win over the file, and flags
-over both.";
+over both.
+
+If there is no gms.toml, `check` and `show` take the settings of the package's
+service: /etc/gms/gms.toml, and what its unit and /etc/default/gms set.";
 
 /// Arguments of `gms config`.
 #[derive(Args, Debug)]
@@ -49,7 +52,7 @@ pub(crate) enum ConfigCommand {
 /// Which file.
 #[derive(Args, Debug)]
 pub(crate) struct ConfigFileArgs {
-    /// The file [default: gms.toml]
+    /// The file [default: gms.toml, or else the package's]
     #[arg(value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
 }

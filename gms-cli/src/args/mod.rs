@@ -25,6 +25,7 @@ mod versions;
 
 use std::fmt::Write as _;
 
+use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 pub(crate) use client::{
@@ -73,6 +74,9 @@ impl Cli {
             .map_err(|error| lists::suggest_quotes(error, &args))
             .map_err(|error| Misread::Args(environment::blame_usage(error, &command)))?;
         lead::refuse_idle_flags(&mut command, &matches).map_err(Misread::Args)?;
+        if has_default_address(&matches) {
+            crate::remote::allow_package_socket();
+        }
         warnings.extend(retired::warnings(&matches));
         warnings.extend(environment::misspelt(&command));
         warnings.extend(doubts::of_flags(&command, &matches));
@@ -89,6 +93,14 @@ impl Cli {
         });
         Ok(cli)
     }
+}
+
+/// Whether the command asks a member, and the user has named none.
+fn has_default_address(matches: &clap::ArgMatches) -> bool {
+    if let Some((_, inner)) = matches.subcommand() {
+        return has_default_address(inner);
+    }
+    matches.ids().any(|id| id == "at") && matches.value_source("at") == Some(ValueSource::DefaultValue)
 }
 
 /// Why a command line can't be understood.

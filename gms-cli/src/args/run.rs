@@ -235,13 +235,19 @@ pub(crate) struct OutsideArgs {
     pub(crate) http: HttpAddr,
     /// Unix socket that serves the programs of this host
     ///
-    /// They take roles and locks through it: `gms lock NAME --at unix:PATH`. Anyone who may write to the
-    /// socket can also control this member, without `--http-secret`.
+    /// They take roles and locks through it: `gms lock NAME --at unix:PATH`. Without `--operators`, anyone who
+    /// may write to the socket can also control this member, and needs no `--http-secret`.
     #[arg(long, env = "GMS_SOCKET", value_name = "PATH", value_parser = PathBufValueParser::new().try_map(socket_path), hide_short_help = true)]
     pub(crate) socket: Option<PathBuf>,
     /// Permissions of that socket, as for chmod
     #[arg(long, env = "GMS_SOCKET_MODE", value_name = "MODE", default_value = "660", value_parser = values::mode, hide_short_help = true)]
     pub(crate) socket_mode: u32,
+    /// Group that may give commands and read the output of jobs, by name or number [default: everyone]
+    ///
+    /// Root, the member's own user and holders of `--http-secret` may too. The member knows users only at its
+    /// `--socket`, which it opens to this group. Others can still read the status, and take roles and locks.
+    #[arg(long, env = "GMS_OPERATORS", value_name = "GROUP", hide_short_help = true)]
+    pub(crate) operators: Option<String>,
     /// Print events as JSON, one per line
     #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new(), help_heading = None)]
     pub(crate) json: bool,
@@ -341,8 +347,9 @@ Examples:
   gms doctor --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
   gms doctor --config /etc/gms/gms.toml --json
 
-It takes the settings of `gms run`, also from gms.toml and from variables. Run
-it on each host, before or while a member runs there. It changes nothing.
+It takes the settings of `gms run`, also from gms.toml and from variables.
+Without such a file, it takes those of the package's service. Run it on each
+host, before or while a member runs there. It changes nothing.
 
 Exit codes:
   0  No problem found; there may be warnings

@@ -15,6 +15,7 @@ use toml::{Spanned, Value};
 
 use super::RunArgs;
 use crate::exit::Failure;
+use crate::package;
 
 /// Flags that take a whole list as their one value.
 const LISTS_IN_ONE_VALUE: [&str; 2] = ["at", "log"];
@@ -23,6 +24,8 @@ const LISTS_IN_ONE_VALUE: [&str; 2] = ["at", "log"];
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct Settings {
     values: BTreeMap<String, Vec<String>>,
+    /// The file of each value that a service's variable sets.
+    origins: BTreeMap<String, PathBuf>,
     /// What can't be meant that way. Releases started with such files, so a member only warns.
     pub(crate) mistakes: Vec<String>,
 }
@@ -42,6 +45,39 @@ impl Settings {
             .map_err(|(line, wrong)| Failure::usage(format!("{name}, line {line}: {}", excerpt(&wrong))))?;
         settings.mistakes.iter_mut().for_each(|mistake| *mistake = format!("{name}, {}", excerpt(mistake)));
         Ok(settings)
+    }
+
+    /// Reads the package's file, and the variables of its service, which win.
+    pub(crate) fn of_package() -> Result<Self, Failure> {
+        let (mut settings, all) = (Self::read(Path::new(package::SETTINGS))?, all_flags());
+        let last: BTreeMap<_, _> =
+            package::variables()?.into_iter().map(|it| (it.name.clone(), it)).collect();
+        for package::Variable { name, value, file } in last.into_values().filter(|it| !it.value.is_empty()) {
+            let at = |wrong: &str| format!("{}: {}", file.display(), excerpt(wrong));
+            let name = if name == "GMS_HTTP_TOKEN" { "GMS_HTTP_SECRET" } else { &name };
+            let Some(arg) = known(&all).find(|arg| arg.get_env().is_some_and(|it| it == name)) else {
+                settings.mistakes.extend(super::environment::near_miss(&all, name).map(|wrong| at(&wrong)));
+                continue;
+            };
+            let (flag, values) = (arg.get_long().unwrap_or_default(), vec![value]);
+            check(arg, &values).map_err(|wrong| Failure::usage(at(&format!("{name}: {wrong}"))))?;
+            settings.values.insert(flag.into(), values);
+            settings.origins.insert(flag.into(), file);
+        }
+        Ok(settings)
+    }
+
+    /// The file of variables that sets this flag, if one does.
+    pub(crate) fn origin(&self, flag: &str) -> Option<&Path> {
+        self.origins.get(flag).map(PathBuf::as_path)
+    }
+
+    /// `file`, and the files of variables that add to it.
+    pub(crate) fn sources(&self, file: &Path) -> String {
+        let others: std::collections::BTreeSet<_> = self.origins.values().collect();
+        let others: Vec<_> = others.iter().map(|file| file.display().to_string()).collect();
+        let with = if others.is_empty() { "" } else { " with " };
+        format!("{}{with}{}", file.display(), others.join(" and "))
     }
 
     fn parse(text: &str) -> Result<Self, (usize, String)> {
@@ -248,9 +284,12 @@ pub(super) fn configured(
         return Ok((command, Vec::new()));
     };
     let named = matches.try_get_one::<PathBuf>("config").ok().flatten().cloned();
-    let Some(file) = named.or_else(usual_file) else { return Ok((command, Vec::new())) };
+    let settings = match named.or_else(usual_file) {
+        Some(file) => Settings::read(&file)?,
+        None if name == "doctor" && package::has_settings() => Settings::of_package()?,
+        None => return Ok((command, Vec::new())),
+    };
     let name = name.to_owned();
-    let settings = Settings::read(&file)?;
     let command = command.mut_subcommand(name, |command| settings.apply(command));
     // A file's `at` is for `gms lock`. It must not turn a member into a client.
     let without_at = |command: Command| command.mut_arg("at", |at| at.default_value(None));

@@ -109,7 +109,7 @@ Examples:
   gms history --last 5 --json
 
 A member knows what happened since it started. With --history-file, it also
-knows what happened before.";
+knows what happened before. It names who gave the commands that it took itself.";
 
 /// Arguments of `gms history`.
 #[derive(Args, Clone, Debug)]

@@ -17,12 +17,27 @@ use crate::args::settings::{Settings, USUAL_FILE, all_flags, known, sentence, us
 use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs};
 use crate::daemon::run::{check_access, check_bounds};
 use crate::exit::{Code, Failure};
-use crate::output;
+use crate::{output, package};
+
+pub(crate) use job_file::assignments;
 
 /// `gms config`
 pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
     let run = all_flags();
     match &args.command {
+        ConfigCommand::Check { which: ConfigFileArgs { file: None }, skip_files }
+            if package::has_settings() =>
+        {
+            let (file, settings) = (Path::new(package::SETTINGS), Settings::of_package()?);
+            let sources = settings.sources(file);
+            check_settings(&sources, settings, *skip_files, true)?;
+            output::line(&format!("{sources} is correct"))?;
+        }
+        ConfigCommand::Show(ConfigFileArgs { file: None }) if package::has_settings() => {
+            let (file, settings) = (Path::new(package::SETTINGS), Settings::of_package()?);
+            output::complain(&format!("these are the settings of {}", settings.sources(file)));
+            output::stdout(show_settings(run, Some(file), &settings)?.as_bytes())?;
+        }
         ConfigCommand::Check { which: ConfigFileArgs { file }, skip_files } => {
             let file = file.clone().unwrap_or_else(|| PathBuf::from(USUAL_FILE));
             check(&file, *skip_files)?;
@@ -45,8 +60,11 @@ fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
     {
         return job_file::check(file, &text);
     }
-    let settings = Settings::read(file)?;
-    let in_file = |wrong: &str| format!("{}: {}", file.display(), excerpt(wrong));
+    check_settings(&file.display().to_string(), Settings::read(file)?, skip_files, false)
+}
+
+fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: bool) -> Result<(), Failure> {
+    let in_file = |wrong: &str| format!("{file}: {}", excerpt(wrong));
     // The file may be for a service, which has other variables.
     let all = settings.apply(all_flags()).mut_args(|arg| arg.env(Resettable::Reset));
     let refused = |error| Failure::usage(in_file(&sentence(error)));
@@ -54,11 +72,17 @@ fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
     let mut args = RunArgs::from_arg_matches(&matches).map_err(refused)?;
     split_member(&mut args).iter().for_each(|doubt| output::warn(&in_file(doubt)));
     // A flag or a variable may still supply the key, so this is no mistake.
-    check_access(&args)
-        .unwrap_or_else(|failure| output::warn(&format!("{}: {}", file.display(), failure.sentence)));
+    check_access(&args).unwrap_or_else(|failure| output::warn(&format!("{file}: {}", failure.sentence)));
     let mut wrong = without_effect(&args);
     wrong.extend(check_bounds(&args).err().map(|failure| failure.sentence));
     if !skip_files {
+        let private = if is_service { package::take_private_files(&mut args) } else { Vec::new() };
+        if !private.is_empty() {
+            output::warn(&format!(
+                "this user may not read {}: to check that too, use sudo",
+                private.join(", ")
+            ));
+        }
         wrong.extend(named_files::check(&args, matches.get_one("http_ca")));
     }
     let mut mistakes = settings.mistakes;
@@ -68,7 +92,10 @@ fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
 
 /// Each setting with its value, and who set it.
 fn show(run: Command, file: Option<&Path>) -> Result<String, Failure> {
-    let settings = file.map_or_else(|| Ok(Settings::default()), Settings::read)?;
+    show_settings(run, file, &file.map_or_else(|| Ok(Settings::default()), Settings::read)?)
+}
+
+fn show_settings(run: Command, file: Option<&Path>, settings: &Settings) -> Result<String, Failure> {
     settings.mistakes.iter().for_each(|mistake| output::warn(mistake));
     let matches = settings.apply(without_empty_variables(run.clone())).try_get_matches_from(["run"]);
     let matches = matches.map_err(|error| Failure::usage(sentence(blame_usage(error, &run))))?;
@@ -82,7 +109,9 @@ fn show(run: Command, file: Option<&Path>) -> Result<String, Failure> {
             (Some(ValueSource::EnvVariable), _) => {
                 arg.get_env().unwrap_or_default().to_string_lossy().into_owned()
             }
-            (_, Some(file)) if settings.has(flag) => file.display().to_string(),
+            (_, Some(file)) if settings.has(flag) => {
+                settings.origin(flag).unwrap_or(file).display().to_string()
+            }
             _ => String::from("default"),
         };
         let _ = writeln!(text, "{:<22} {:<46} {}", flag.replace('-', "_"), escape(&value), escape(&from));

@@ -82,7 +82,12 @@ fn heading(run: &PastRun) -> String {
     };
     let manual = if run.manual { ", manual" } else { "" };
     let attempt = if run.attempt > 1 { format!(", attempt {}", run.attempt) } else { String::new() };
-    format!("{:.0} on {}{manual}{attempt}: {result} after {took}", timestamp(run.slot_ms), run.member)
+    // Such a run may be older than the job that has this name now.
+    let by = match run.claimant.as_deref() {
+        None | Some("operator") => String::new(),
+        Some(code) => format!(" as {}", code.strip_prefix("user:").unwrap_or("a client of the port")),
+    };
+    format!("{:.0} on {}{by}{manual}{attempt}: {result} after {took}", timestamp(run.slot_ms), run.member)
 }
 
 fn failure(error: Error) -> Failure {

@@ -95,6 +95,9 @@ pub(crate) fn history_text(views: &[PastView], paint: Paint) -> String {
             view.size,
             change(&view.changes)
         ));
+        for command in &view.commands {
+            out.push_str(&format!("\n{:27}  {:>6}  {:>7}  {}", command.at, "", "", command.text));
+        }
     }
     out
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "tests wait with deadlines of the real clock")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 
+mod access;
 mod bad_input;
 mod browser;
 mod certificates;

@@ -152,6 +152,13 @@ impl Builder {
         self
     }
 
+    /// Tells the other members who can command this one. It restricts nothing by itself.
+    #[doc(hidden)]
+    pub const fn access(mut self, access: crate::member::Access) -> Self {
+        self.setup.access = Some(access);
+        self
+    }
+
     /// Reads the seed list in the [state directory](Self::state_dir), even while a member uses it.
     ///
     /// # Errors

@@ -38,6 +38,8 @@ pub(crate) trait Extension: Serialize + DeserializeOwned {
 pub(crate) const MEMO_SUMMARY: u8 = 3;
 /// The number of the extension that says what a member has synced.
 pub(crate) const STORAGE: u8 = 4;
+/// The number of the extension that says who can command a member.
+pub(crate) const ACCESS: u8 = 6;
 
 /// How wrong a member's wall clock is. The decoder takes no `i64`.
 #[derive(Serialize, serde::Deserialize)]

@@ -80,6 +80,11 @@ fn sent_secret(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("Bearer").then_some(secret)
 }
 
+/// Whether the listener has a secret, and the client has sent it.
+pub(super) fn has_secret(writes: &Writes, headers: &HeaderMap) -> bool {
+    matches!(writes, Writes::Bearer(secret) if bears(headers, secret))
+}
+
 fn bears(headers: &HeaderMap, secret: &str) -> bool {
     sent_secret(headers).is_some_and(|sent| sent.trim().as_bytes().ct_eq(secret.as_bytes()).into())
 }

@@ -10,6 +10,7 @@ use axum::http::request::Parts;
 use serde::de::DeserializeOwned;
 
 use crate::app::App;
+use crate::caller::Caller;
 use crate::problem::Problem;
 
 /// A request to a route that takes `In`.
@@ -19,6 +20,8 @@ pub(super) struct Call<In = ()> {
     pub(super) name: String,
     /// The listener's port, if it is ours.
     pub(super) port: Option<u16>,
+    /// On a route that is open to all, nobody.
+    pub(super) caller: Caller,
     pub(super) head: Parts,
     pub(super) body: Bytes,
     input: PhantomData<fn() -> In>,
@@ -28,6 +31,7 @@ impl Call {
     pub(super) async fn new(
         app: Arc<App>,
         port: Option<u16>,
+        caller: Caller,
         mut head: Parts,
         body: Bytes,
     ) -> Result<Self, Problem> {
@@ -36,7 +40,7 @@ impl Call {
         })?;
         // The path at which the routes are mounted may have parameters of its own.
         let name = params.iter().last().map(|(_, name)| name.to_owned()).unwrap_or_default();
-        Ok(Self { app, name, port, head, body, input: PhantomData })
+        Ok(Self { app, name, port, caller, head, body, input: PhantomData })
     }
 
     /// The path at which an application has mounted the routes, unless it has parameters.
@@ -46,8 +50,8 @@ impl Call {
     }
 
     pub(super) fn taking<In>(self) -> Call<In> {
-        let Self { app, name, port, head, body, .. } = self;
-        Call { app, name, port, head, body, input: PhantomData }
+        let Self { app, name, port, caller, head, body, .. } = self;
+        Call { app, name, port, caller, head, body, input: PhantomData }
     }
 }
 

@@ -7,10 +7,12 @@ use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use gms_api::{Claim, ClaimQuery, ClaimRequest, Entry, Proof, Released, Report, TurnsRequest, convert};
 use gms_core::clients::{self, ClaimState};
+use gms_core::member::is_name;
 use gms_core::{ClaimError, ClientClaim, RoleOptions, Token, roles};
 
 use super::call::Call;
 use crate::problem::Problem;
+use crate::runs::Registration;
 use crate::seat::Seat;
 
 const SHAPE: &str = r#"send {"role": "NAME"}, {"lock": "NAME"} or {"shards": "NAME", "count": NUMBER}"#;
@@ -22,12 +24,14 @@ pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
     let (request, app) = (call.body(SHAPE)?, &call.app);
     app.claims.admit()?;
     let death = request.proof.as_ref().map(|id| app.proofs.find(id)).transpose()?;
-    let claim = app.control.claim(wanted(&request)?).await?;
+    let wanted = wanted(&request)?;
+    let registration = register(&call, &request).await?;
+    let claim = app.control.claim(wanted).await?;
     // Every free lock is undecided for a moment.
     let is_stuck = |state: &ClaimState| !matches!(state.obstacle, None | Some(ClaimError::Undecided));
     // A client that hangs up during this wait drops the claim, and leaves the queue at once.
     let state = wait(&claim, request.wait_ms, |state| !state.turns.is_empty() || is_stuck(state)).await?;
-    let id = app.claims.insert(claim, death)?;
+    let id = app.claims.insert(claim, death, registration)?;
     // Older members ignore a query, but would refuse a field.
     let renews = call.head.uri.query().is_some_and(|query| query.split('&').any(|it| it == "renew=true"));
     //= docs/protocol.md#cl-6
@@ -37,6 +41,19 @@ pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
         return Ok(convert::claim(id, state));
     }
     Ok(convert::claim(id, state))
+}
+
+/// With operators, only the party whose job a name is may claim it.
+async fn register(
+    call: &Call<ClaimRequest>,
+    request: &ClaimRequest,
+) -> Result<Option<Registration>, Problem> {
+    let name = [&request.role, &request.lock, &request.shards].into_iter().flatten().next();
+    // The member refuses what is no name.
+    let is_guarded = |name: &&String| call.app.extras.accounts.has_operators() && is_name(name);
+    let Some(name) = name.filter(is_guarded) else { return Ok(None) };
+    let party = call.caller.party(&call.app).await;
+    call.app.runs.admit(name, request.lock.is_some(), party, call.caller.pid).await.map(Some)
 }
 
 fn wanted(request: &ClaimRequest) -> Result<clients::ClaimRequest, Problem> {

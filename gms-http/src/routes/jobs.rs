@@ -56,6 +56,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
     }
     story.advice.extend(last_loss(&past));
     story.story = past.iter().map(line).collect();
+    super::commands::tell(&app.archive, &mut story.story, |it| it.role.as_ref() == Some(&name));
     (story.role, story.asked, story.since) = (name, me.clone(), app.archive.views(0).since);
     Ok(story)
 }

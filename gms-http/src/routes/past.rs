@@ -23,6 +23,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     };
     match explain(&app.archive, &name, now) {
         Some(mut story) => {
+            super::commands::tell(&app.archive, &mut story.story, |it| it.member.as_ref() == Some(&name));
             if status.view.as_ref().is_some_and(|view| view.is_job(&name)) {
                 story.advice.push("A job has this name too: add --role to see it.".into());
             }

@@ -16,7 +16,20 @@ pub(super) async fn list(call: Call) -> Result<Runs, Problem> {
 
 pub(super) async fn output(call: Call<OutputRequest>) -> Result<RunOutput, Problem> {
     let request = call.body(r#"send {"member": "NAME", "id": "ID"}, as the list of runs has them"#)?;
-    call.app.runs.output(&call.name, &request).await
+    let (runs, caller) = (&call.app.runs, call.caller);
+    if caller.is_operator {
+        return runs.output(&call.name, &request).await;
+    }
+    // A supervisor passes the output of a run that failed on another host to `--on-failure`.
+    let party = caller.party(&call.app).await;
+    if caller.pid.is_some_and(|pid| runs.has_candidate(&call.name, &party, pid)) {
+        let kept = runs.output(&call.name, &request).await?;
+        // The name may have been another party's job.
+        if kept.run.claimant == Some(party.code()) {
+            return Ok(kept);
+        }
+    }
+    Err(caller.refuse(&call.app))
 }
 
 pub(super) async fn keep(call: Call<RunOutput>) -> Result<PastRun, Problem> {
@@ -31,5 +44,9 @@ pub(super) async fn keep(call: Call<RunOutput>) -> Result<PastRun, Problem> {
             "a role has 1 to 64 bytes and no control characters",
         ));
     }
-    Ok(call.app.runs.keep(&call.name, told))
+    let party = call.caller.party(&call.app).await;
+    if !call.caller.is_operator {
+        call.app.runs.check_keeper(&call.name, &party, told.run.token).await?;
+    }
+    Ok(call.app.runs.keep_for(&party, &call.name, told))
 }

@@ -15,7 +15,10 @@ use serde::Serialize;
 
 use super::auth;
 use super::call::Call;
+use super::commands::Pending;
+use super::rights::Right;
 use crate::app::{Access, App, BODY_BYTES_MAX, Limits, TURNS_BYTES_MAX};
+use crate::caller::Caller;
 use crate::problem::Problem;
 use crate::seat::Seat;
 
@@ -69,9 +72,15 @@ impl Table {
     }
 
     fn add(self, spec: Spec, handler: Handler) -> Self {
-        let gate = Arc::clone(&self.gate);
+        let (gate, right) = (Arc::clone(&self.gate), Right::of(spec));
         let answer = move |request: Request| async move {
-            match gate.admit(spec, request).await {
+            match gate.admit(spec, right, request).await {
+                Ok(call) if right == Right::Operator && spec.method != Method::Get => {
+                    let command = Pending::of(spec, &call).await;
+                    let response = handler(call).await;
+                    command.answered(response.status());
+                    response
+                }
                 Ok(call) => handler(call).await,
                 Err(problem) => problem.into_response(),
             }
@@ -86,7 +95,7 @@ impl Table {
 }
 
 impl Gate {
-    async fn admit(&self, spec: Spec, request: Request) -> Result<Call, Problem> {
+    async fn admit(&self, spec: Spec, right: Right, request: Request) -> Result<Call, Problem> {
         let (head, body) = request.into_parts();
         auth::check_host(&self.access, &head.headers)?;
         let body = if spec.method == Method::Get {
@@ -96,7 +105,15 @@ impl Gate {
             head.extensions.get().into_iter().for_each(Seat::recognise);
             read_body(spec, body, self.body_takes).await?
         };
-        Call::new(Arc::clone(&self.app), self.access.port, head, body).await
+        let caller = if right == Right::Open {
+            Caller::default()
+        } else {
+            Caller::of(&self.app.extras.accounts, &head, auth::has_secret(&self.access.writes, &head.headers))
+        };
+        if right == Right::Operator && !caller.is_operator {
+            return Err(caller.refuse(&self.app));
+        }
+        Call::new(Arc::clone(&self.app), self.access.port, caller, head, body).await
     }
 }
 

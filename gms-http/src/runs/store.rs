@@ -82,7 +82,12 @@ impl Jobs {
         }
         while self.bytes > BYTES_MAX {
             // A job that prints much must not push out the nightly one.
-            let largest = self.runs.iter().max_by_key(|(_, runs)| runs.iter().map(weight).sum::<usize>());
+            // Nor must a stranger with many jobs.
+            let anyone = Some(super::Party::Anyone.code());
+            let largest = self.runs.iter().max_by_key(|(_, runs)| {
+                let is_strangers = runs.last().is_some_and(|it| it.what.run.claimant == anyone);
+                (is_strangers, runs.iter().map(weight).sum::<usize>())
+            });
             let Some(role) = largest.map(|(role, _)| role.clone()) else { return };
             self.drop_one(&role);
         }

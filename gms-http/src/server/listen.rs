@@ -58,7 +58,8 @@ pub(crate) async fn serve(
             },
             () = &mut stops => break,
         };
-        let seat = Seat::new();
+        let mut seat = Seat::new();
+        seat.address = rustix::net::getpeername(&stream).ok().flatten().and_then(|it| it.try_into().ok());
         let (http, router, stopped) = (http.clone(), router.clone(), stopped.clone());
         let (kind, patience, own_seat) = (kind.clone(), limits.request_takes, seat.clone());
         let task = async move {

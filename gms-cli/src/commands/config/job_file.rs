@@ -68,7 +68,7 @@ fn mistake(root: &clap::Command, name: &str, value: Option<&str>) -> Option<Stri
 }
 
 /// The line, the name and the value of each assignment, by the rules for `EnvironmentFile=` in `systemd.exec(5)`.
-fn assignments(mut text: &str) -> Vec<(usize, String, Option<String>)> {
+pub(crate) fn assignments(mut text: &str) -> Vec<(usize, String, Option<String>)> {
     let (mut all, mut line) = (Vec::new(), 1);
     while !text.is_empty() {
         let first = text.split_inclusive('\n').next().unwrap_or(text);

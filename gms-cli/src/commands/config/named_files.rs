@@ -7,7 +7,7 @@ use gms_api::client::Client;
 use gms_quic::TlsFiles;
 
 use crate::args::RunArgs;
-use crate::daemon::run::{hook_mistake, stored_seeds};
+use crate::daemon::run::{hook_mistake, operators, stored_seeds};
 use crate::exit::Failure;
 use crate::files::{read_keys, read_secret, read_text};
 
@@ -20,6 +20,7 @@ pub(super) fn check(args: &RunArgs, http_ca: Option<&PathBuf>) -> Vec<String> {
     if let (Some(cert), Some(key)) = (&outside.http_cert, &outside.http_key) {
         failures.extend(gms_http::Options::new().tls(cert, key).err().map(Failure::from));
     }
+    failures.extend(operators::group(outside).err());
     failures.extend(stored_seeds(args).err());
     let mut wrong: Vec<String> = failures.into_iter().map(|failure| failure.sentence).collect();
     if let (Some(cert), Some(key), Some(ca)) = (quic.tls_cert, quic.tls_key, quic.tls_ca) {

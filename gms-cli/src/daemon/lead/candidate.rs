@@ -19,6 +19,11 @@ pub(crate) fn keep_runs_in(keeper: RunKeeper) {
     let _ = KEEPER.set(keeper);
 }
 
+/// Keeps others than operators from claiming a role of this process's member, until the result is dropped.
+pub(super) fn own_role(name: &str) -> impl Send + use<> {
+    KEEPER.get().map(|keeper| keeper.own_role(name))
+}
+
 /// Where the runs of all hosts can be fetched.
 pub(super) enum Archive {
     Own(RunKeeper),

@@ -66,6 +66,7 @@ struct Member {
 
 impl Claimant {
     pub(super) fn new(at: &At, secret: &Secret, request: ClaimRequest, job: &Job) -> Result<Self, Failure> {
+        let at = &remote::located(at);
         let clients = remote::client(at, secret)?.split();
         // A frozen member must leave time for the others.
         let share = at.timeout / u32::try_from(clients.len()).unwrap_or(u32::MAX);
@@ -236,6 +237,11 @@ impl Claimant {
 
     async fn open_at(&mut self, place: usize) -> Result<Claim, WaitReason> {
         let member = &mut self.members[place];
+        if !member.is_local
+            && let Some(socket) = self.socket.preferred_to(&member.client).await
+        {
+            (member.client, member.is_local) = (socket.clone(), true);
+        }
         let shared = Arc::clone(&member.proof);
         let mut known = shared.lock().await;
         if member.is_local && known.is_none() {

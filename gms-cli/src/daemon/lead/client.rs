@@ -41,7 +41,11 @@ pub(crate) fn serve(
     let at = At { at: at.into(), timeout: ANSWERS_IN, http_ca };
     let secret = Secret { http_secret: outside.http_secret.clone() };
     let claimant = Claimant::new(&at, &secret, job.claim_request(), job)?;
+    let member = remote::client(&at, &secret)?;
     execute(job, claimant, (&outside.log, outside.log_format), async |claimant, standby| {
+        if job.is_crontab() {
+            tokio::spawn(crate::daemon::run::operators::warn_of_member(member));
+        }
         let checker = Checker::start(job).map_err(no_thread)?;
         let code = supervise_all(job, standby, Candidate::Client(claimant)).await;
         checker.stop().await;

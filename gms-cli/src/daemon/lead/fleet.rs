@@ -148,6 +148,7 @@ impl Fleet<'_> {
 impl Source {
     /// Supervises the job until it is stopped or has retired.
     async fn serve(&self, job: &Job) {
+        let _own = super::candidate::own_role(&job.role);
         let (mut standby, mut known) = (Standby::default(), None);
         loop {
             let refusal = self.supervise(job, &mut standby).await;

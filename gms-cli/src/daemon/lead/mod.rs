@@ -100,6 +100,7 @@ impl Lead {
         let checker = Checker::start(&job).map_err(no_thread)?;
         let (gms, caller) = (gms.clone(), Arc::clone(&job.caller));
         let task = on_own_thread("gms-lead", async move {
+            let _own = candidate::own_role(&job.role);
             if job.realtime {
                 // The member has warned already if the system refuses.
                 let _ = realtime::raise_this_thread(realtime::Priority::Supervisor);
@@ -122,6 +123,13 @@ impl Lead {
             self.code = task.await.ok().flatten();
         }
         self.code
+    }
+}
+
+impl Job {
+    /// Whether it stands for all lines of a crontab.
+    pub(crate) const fn is_crontab(&self) -> bool {
+        self.rosters.is_some()
     }
 }
 

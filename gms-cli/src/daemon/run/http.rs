@@ -14,6 +14,7 @@ use gms_http::{Error, Options};
 use gms_udp::Keys;
 use tokio::sync::watch;
 
+use super::operators;
 use crate::args::{HttpAddr, OutsideArgs, RunArgs};
 use crate::exit::Failure;
 use crate::files::read_secret;
@@ -85,18 +86,25 @@ pub(super) async fn blame_neighbour(args: &OutsideArgs) -> Option<Failure> {
     )))
 }
 
+/// What the interface learns from this program, and not from the member.
+pub(super) fn extras(
+    config: Config,
+    keys: Option<Keys>,
+    group: Option<(String, u32)>,
+    remarks: watch::Receiver<Remarks>,
+) -> Extras {
+    let keys = keys.map(|keys| Box::new(UdpKeys(keys)) as _);
+    Extras { config: Some(config), keys, accounts: operators::accounts(group), remarks: Some(remarks) }
+}
+
 /// Serves the member on the open port and socket.
 pub(super) fn serve(
     port: Option<Port>,
     socket: Option<UnixListener>,
     recorder: &Recorder,
     options: Options,
-    config: Config,
-    keys: Option<Keys>,
-    remarks: watch::Receiver<Remarks>,
+    extras: Extras,
 ) -> Result<Vec<Serving>, Failure> {
-    let keys = keys.map(|keys| Box::new(UdpKeys(keys)) as _);
-    let extras = Extras { config: Some(config), keys, remarks: Some(remarks) };
     Ok(serve_recorded(recorder, port.map(|port| port.listener), socket, options, extras)?)
 }
 
@@ -120,6 +128,7 @@ pub(super) fn config(args: &RunArgs, bind: SocketAddr, me: &Member) -> Config {
         config.http = Some(addr.to_string());
     }
     config.socket = file(&args.outside.socket);
+    config.operators = Some(operators::named(&args.outside).unwrap_or(operators::EVERYONE).into());
     config.key = file(&args.key);
     config.tls_cert = file(&args.quic.tls_cert);
     config.tls_ca = file(&args.quic.tls_ca);

@@ -6,6 +6,7 @@ mod doctor;
 mod http;
 mod on_event;
 mod open_files;
+pub(crate) mod operators;
 mod pump;
 mod reload;
 mod service;
@@ -35,7 +36,7 @@ use crate::trace::JsonTrace;
 
 pub(crate) use access::validate as check_access;
 pub(crate) use doctor::doctor;
-pub(crate) use settings::{check_bounds, hook_mistake, stored_seeds};
+pub(crate) use settings::{check_bounds, hook_mistake, may_not_read_state, stored_seeds};
 
 use super::realtime::{self, Denied};
 use access::OwnKey;
@@ -93,6 +94,9 @@ pub(crate) fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
     if let Some(why) = hook_mistake(&args) {
         tracing::warn!("{why}");
     }
+    if job.as_ref().is_some_and(Job::is_crontab) {
+        operators::warn_of_own_member(&args.outside);
+    }
     locked.unwrap_or_else(Denied::warn);
     service::start_sentinel(&args.sentinel);
     let result = runtime.block_on(run(args, job, signals, hangup));
@@ -113,11 +117,13 @@ struct Prepared {
     trace: Option<LineSink>,
     options: gms_http::Options,
     files: reload::Files,
+    operators: Option<(String, u32)>,
 }
 
 /// Opens everything. That may take for ever: files that are named may be pipes, or on a file system that hangs.
 async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepared, Failure> {
     let mut options = http::options(&args.outside)?;
+    let operators = operators::group(&args.outside)?;
     let http = match http::listen(&args.outside) {
         Err(busy) if is_busy(&busy) => {
             return Err(http::blame_neighbour(&args.outside).await.unwrap_or(busy));
@@ -143,6 +149,13 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
     })?;
     let socket =
         args.outside.socket.as_ref().map(|path| socket::open(path, args.outside.socket_mode)).transpose()?;
+    match (&operators, &args.outside.socket) {
+        (Some(group), Some(path)) => socket::admit(path, args.outside.socket_mode, group),
+        (Some(_), None) if args.outside.http_secret.is_none() => {
+            tracing::warn!("with --operators, this member takes no commands: add --socket or --http-secret");
+        }
+        _ => {}
+    }
     let mut builder = settings::builder(args)?;
     let mut trace = None;
     if let Some(file) = &args.outside.trace
@@ -152,7 +165,7 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
         trace = Some(lines);
     }
     let files = reload::Files::new(args, transport.secrets(args));
-    Ok(Prepared { http, socket, bind, transport, builder, trace, options, files })
+    Ok(Prepared { http, socket, bind, transport, builder, trace, options, files, operators })
 }
 
 fn is_busy(port: &Failure) -> bool {
@@ -189,7 +202,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let opening = args.clone();
     let watches = job.as_ref().map(|job| Arc::clone(&job.watches));
     let prepare = async move { prepare(&opening, watches).await };
-    let Prepared { http, socket, bind, mut transport, builder, trace, options, files } =
+    let Prepared { http, socket, bind, mut transport, builder, trace, options, files, operators } =
         unless_told(prepare, signals.next()).await?;
     let sockets = transport.take_spare_sockets();
     let keys = transport.keys();
@@ -207,12 +220,16 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     }
     let recorder = Recorder::new(&gms, &options);
     tokio::spawn(recorder.runs().answer(&gms));
+    if operators.is_some() {
+        tokio::spawn(recorder.runs().compare_owners());
+    }
     crate::daemon::lead::keep_runs_in(recorder.runs());
     let started =
         recorder.started(started_at, http.as_ref().map(|port| port.addr), args.outside.socket.as_deref());
     let config = http::config(&args, bind, &gms.me());
     let (socket, socket_file) = socket.unzip();
-    let servers = http::serve(http, socket, &recorder, options, config, keys, files.reload_at(hangup))?;
+    let extras = http::extras(config, keys, operators, files.reload_at(hangup));
+    let servers = http::serve(http, socket, &recorder, options, extras)?;
     let pump = Pump::start(&args.outside, recorder, &started, own_key.clone(), job.is_some())?;
     if args.outside.notify_early {
         service::tell_ready(&started);

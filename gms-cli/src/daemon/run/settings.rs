@@ -6,7 +6,7 @@ use gms_core::config::TimingOverrides;
 use gms_core::seeds::SeedList;
 use gms_core::{Builder, Gms, StartError};
 
-use super::access;
+use super::{access, operators};
 use crate::args::{ProfileName, RunArgs, TransportName};
 use crate::daemon::executable;
 use crate::exit::{Failure, config_sentence};
@@ -61,6 +61,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         // Other members with the default may listen on IPv4 alone.
         .prefer_ipv4(args.bind.is_none())
         .timing(timing(args))
+        .access(operators::access(&args.outside))
         .rejoin(!args.member.no_rejoin);
     if let Some(timeout) = args.member.leave_timeout {
         builder = builder.leave_timeout(timeout);
@@ -102,6 +103,12 @@ pub(super) fn with_stored_seeds(args: &RunArgs) -> Result<RunArgs, Failure> {
 /// The seeds in `--state-dir`, if it has any.
 pub(crate) fn stored_seeds(args: &RunArgs) -> Result<Option<SeedList>, Failure> {
     builder(args)?.stored_seeds().map_err(|error| Failure::usage(error.to_string()))
+}
+
+/// Whether only another user may read the seeds in `--state-dir`.
+pub(crate) fn may_not_read_state(args: &RunArgs) -> bool {
+    let error = builder(args).ok().and_then(|builder| builder.stored_seeds().err());
+    matches!(error, Some(StartError::StateDir { error, .. }) if error.kind() == std::io::ErrorKind::PermissionDenied)
 }
 
 pub(super) fn name(args: &RunArgs) -> Result<String, Failure> {

@@ -6,7 +6,7 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::Mode;
+use rustix::fs::{Mode, XattrFlags, lsetxattr};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, bind, listen, socket_with};
 use rustix::process::umask;
 
@@ -59,6 +59,37 @@ fn try_open(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
     let file = SocketFile { path: path.into(), inode: path.symlink_metadata()?.ino() };
     listen(&socket, i32::MAX)?;
     Ok((socket.into(), file))
+}
+
+/// Opens the socket to a second group. A member without capabilities can't give the file away, but it can set an ACL.
+pub(super) fn admit(path: &Path, mode: u32, (name, group): &(String, u32)) {
+    // The layout and the tags are those of the kernel's `linux/posix_acl_xattr.h` and `linux/posix_acl.h`.
+    const VERSION: u32 = 2;
+    const READ_WRITE: u32 = 6;
+    const NO_ID: u32 = u32::MAX;
+    let (owner, own_group, named_group, mask, others) = (0x01, 0x04, 0x08, 0x10, 0x20);
+    let entries: [(u16, u32, u32); 5] = [
+        (owner, mode >> 6, NO_ID),
+        (own_group, mode >> 3, NO_ID),
+        (named_group, READ_WRITE, *group),
+        (mask, mode >> 3 | READ_WRITE, NO_ID),
+        (others, mode, NO_ID),
+    ];
+    let mut acl = VERSION.to_le_bytes().to_vec();
+    for (tag, rights, id) in entries {
+        acl.extend(
+            tag.to_le_bytes().into_iter().chain(((rights & 7) as u16).to_le_bytes()).chain(id.to_le_bytes()),
+        );
+    }
+    let is_its_own = path.symlink_metadata().is_ok_and(|file| file.gid() == *group);
+    let is_open = mode & if is_its_own { 0o020 } else { 0o002 } != 0;
+    if !is_open && let Err(error) = lsetxattr(path, "system.posix_acl_access", &acl, XattrFlags::empty()) {
+        tracing::warn!(
+            "the group {name} can't reach --socket {}, which takes no ACL ({error}): add the operators to the \
+             socket's group, or put it on another file system",
+            path.display()
+        );
+    }
 }
 
 fn is_socket(path: &Path) -> bool {

@@ -4,6 +4,7 @@ mod ask;
 mod cluster;
 mod here;
 mod machine;
+mod rights;
 mod seeds;
 mod takeover;
 
@@ -13,12 +14,13 @@ use gms_core::transport::Transport;
 use serde_json::{Value, json};
 
 use super::transport::Opened;
-use super::{access, binding, http, settings};
+use super::{access, binding, http, operators, settings};
 use crate::args::RunArgs;
 use crate::args::environment::blame;
+use crate::args::settings::Settings;
 use crate::exit::{Code, Failure};
-use crate::output;
 use crate::render::{Paint, Tone};
+use crate::{output, package};
 
 use ask::{Question, ask, ask_for_view};
 use here::Here;
@@ -87,13 +89,23 @@ impl Finding {
 
 /// `gms doctor`
 pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
-    let mut findings = Vec::new();
+    let (mut findings, mut readable, mut private) = (Vec::new(), args.clone(), Vec::new());
+    if args.config.is_none() && package::has_settings() {
+        let sources = Settings::of_package()?.sources(package::SETTINGS.as_ref());
+        findings.push(Finding::ok("settings", format!("those of {sources}")));
+        private = package::take_private_files(&mut readable);
+    }
+    findings.extend(operators::group(&args.outside).err().map(|it| Finding::failure("settings", it)));
     let looked = settings::validate(args).and_then(|()| {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(|error| {
             Failure::fault(format!("no threads can be started ({error}): raise this process's limits"))
         })?;
-        let looked = runtime.block_on(look_around(&settings::with_stored_seeds(args)?));
+        let looked = if private.is_empty() {
+            runtime.block_on(look_around(&settings::with_stored_seeds(args)?))
+        } else {
+            Ok(runtime.block_on(look_from_outside(args, &private)))
+        };
         // A name server that hangs may not hold the end.
         runtime.shutdown_background();
         looked
@@ -102,7 +114,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         Ok(looked) => findings.extend(looked),
         Err(failure) => findings.push(Finding::failure("settings", failure)),
     }
-    findings.extend(seeds::outdated_join(args));
+    findings.extend(seeds::outdated_join(&readable));
     let hook = settings::hook_mistake(args).filter(|_| settings::validate(args).is_ok());
     findings.extend(hook.map(|why| Finding::new(Grade::Warning, "settings", why, "repair that program")));
     findings.extend(machine::look(args));
@@ -115,6 +127,23 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         findings.iter().try_for_each(|finding| output::line(&finding.text(paint)))?;
     }
     Ok(if is_fine { Code::Success } else { Code::Fault })
+}
+
+/// What a user can find out who may not read the member's `private` files.
+async fn look_from_outside(args: &RunArgs, private: &[String]) -> Vec<Finding> {
+    let what = format!("this user may not read {}, so ports and seeds were not checked", private.join(", "));
+    let mut findings = vec![Finding::new(Grade::Note, "settings", what, "run sudo gms doctor")];
+    let view = rights::ask_member(args).await;
+    findings.push(match &view {
+        Some(view) if view.state == gms_api::State::Member => Finding::ok("member", "runs, and may act"),
+        Some(view) => {
+            let grade = if view.state == gms_api::State::Isolated { Grade::Problem } else { Grade::Note };
+            Finding::new(grade, "member", format!("is {}", view.state), "see gms status")
+        }
+        None => Finding::new(Grade::Note, "member", "does not answer this user", "see systemctl status gms"),
+    });
+    findings.extend(rights::judge(args, view.map(rights::of_answer).unwrap_or_default()));
+    findings
 }
 
 /// Everything that needs the network.
@@ -153,14 +182,19 @@ async fn look_around(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     } else {
         seeds::judge(args, &question, &seeds, heard)
     });
+    let mut members = Vec::new();
     if let Some((at, info)) = witness {
         findings.extend(match ask_for_view(&*transport, &question, at, &info).await {
-            Some(view) => cluster::judge(here, running, &seeds, &view)?,
+            Some(view) => {
+                members = rights::of_view(&view);
+                cluster::judge(here, running, &seeds, &view)?
+            }
             None => vec![cluster::unseen(at)],
         });
     }
     transport.close().await;
     findings.extend(takeover);
+    findings.extend(rights::judge(args, members));
     Ok(findings)
 }
 

@@ -1,0 +1,75 @@
+//! Who can command the cluster's jobs. One open member is enough, because every member takes orders for all jobs.
+
+use std::time::Duration;
+
+use gms_core::member::Access;
+use gms_core::view::View;
+
+use super::{Finding, Grade, settings};
+use crate::args::{At, HttpAddr, RunArgs, Secret};
+use crate::daemon::run::operators;
+use crate::remote;
+
+const ABOUT: &str = "operators";
+const NEXT: &str = "set --operators GROUP there; the package has GMS_OPERATORS=gms-admin in /etc/default/gms";
+const ANSWERS_IN: Duration = Duration::from_secs(3);
+
+/// Each member's name, and who can command it if it says so.
+pub(super) type Members = Vec<(String, Option<Access>)>;
+
+pub(super) fn of_view(view: &View) -> Members {
+    view.records().map(|member| (member.name.clone(), member.access())).collect()
+}
+
+/// Asks the member of this host, for a user who may not read the key.
+pub(super) async fn ask_member(args: &RunArgs) -> Option<gms_api::View> {
+    let socket = args.outside.socket.iter().map(|path| format!("unix:{}", path.display()));
+    let port = if let HttpAddr::At(addr) = args.outside.http { Some(addr.to_string()) } else { None };
+    let at = At { at: socket.chain(port).collect::<Vec<_>>().join(","), timeout: ANSWERS_IN, http_ca: None };
+    remote::client(&at, &Secret { http_secret: None }).ok()?.view().await.ok()
+}
+
+pub(super) fn of_answer(view: gms_api::View) -> Members {
+    let read = |word: String| match word.as_str() {
+        "everyone" => Some(Access::Everyone),
+        "clients" => Some(Access::Clients),
+        "operators" => Some(Access::Operators),
+        _ => None,
+    };
+    view.members.into_iter().map(|member| (member.name, member.access.and_then(read))).collect()
+}
+
+/// Names the members that others than operators can command. This one counts by its settings until it has joined.
+pub(super) fn judge(args: &RunArgs, mut members: Members) -> Vec<Finding> {
+    if let Ok(me) = settings::name(args)
+        && members.iter().all(|(name, _)| *name != me)
+        // Without settings of its own, this may be a look at the cluster from outside.
+        && (members.is_empty() || args.name.is_some() || args.outside.operators.is_some())
+    {
+        members.push((me, Some(operators::access(&args.outside))));
+    }
+    members.sort_by(|one, other| one.0.cmp(&other.0));
+    // Where nobody has set operators, the cluster may be meant to be open.
+    let has_operators = members.iter().any(|(_, access)| *access == Some(Access::Operators));
+    let grade = if has_operators { Grade::Warning } else { Grade::Note };
+    let kinds = [
+        (Some(Access::Everyone), "every local user can command all jobs on", NEXT),
+        (Some(Access::Clients), "every client that may take a role can also command all jobs on", NEXT),
+        (
+            None,
+            "every local user may be able to command all jobs on these older or embedded members:",
+            "upgrade them and set --operators GROUP, or give their HTTP interface a secret",
+        ),
+    ];
+    let finding = |(kind, what, next): (Option<Access>, &str, &str)| {
+        let names: Vec<_> = members.iter().filter(|it| it.1 == kind).map(|it| it.0.as_str()).collect();
+        (!names.is_empty()).then(|| Finding::new(grade, ABOUT, format!("{what} {}", names.join(", ")), next))
+    };
+    let mut findings: Vec<_> = kinds.into_iter().filter_map(finding).collect();
+    if findings.is_empty() && has_operators {
+        let seen =
+            if members.len() == 1 { members[0].0.clone() } else { format!("all {} members", members.len()) };
+        findings.push(Finding::ok(ABOUT, format!("only operators can command jobs on {seen}")));
+    }
+    findings
+}

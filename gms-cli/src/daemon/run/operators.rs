@@ -1,0 +1,102 @@
+//! Who on this host may command the member: `--operators`, and what holds without it.
+
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use gms_api::client::Client;
+use gms_core::member::Access;
+use gms_http::daemon::Accounts;
+
+use crate::args::{HttpAddr, OutsideArgs};
+use crate::exit::Failure;
+
+/// The value of `--operators` that names no group.
+pub(super) const EVERYONE: &str = "everyone";
+/// How often a client asks a member that is down.
+const ASK_AGAIN: Duration = Duration::from_secs(2);
+
+/// The group as the user has named it.
+pub(super) fn named(args: &OutsideArgs) -> Option<&str> {
+    args.operators.as_deref().map(str::trim).filter(|name| !name.is_empty() && *name != EVERYONE)
+}
+
+/// The name and the number of the group.
+pub(crate) fn group(args: &OutsideArgs) -> Result<Option<(String, u32)>, Failure> {
+    let Some(name) = named(args) else { return Ok(None) };
+    let number = name.parse().ok().or_else(|| look_up("group", name, 0, 2)?.parse().ok());
+    // The largest number means "no group" to the kernel.
+    let number = number.filter(|number| *number != u32::MAX).ok_or_else(|| {
+        Failure::usage(format!(
+            "--operators {name:?} is no group of this host: add it with groupadd, name another, or write {EVERYONE}"
+        ))
+    })?;
+    Ok(Some((name.into(), number)))
+}
+
+pub(super) fn accounts(group: Option<(String, u32)>) -> Accounts {
+    Accounts::new(group, |uid| look_up("passwd", &uid.to_string(), 2, 0), gms_sentinel::peer_groups)
+}
+
+/// The field `wanted` of the entry that has `key` in the field `known`.
+///
+/// A statically linked program can't load the modules for LDAP and other directories, but `getent` can.
+fn look_up(database: &str, key: &str, known: usize, wanted: usize) -> Option<String> {
+    let find = |text: Vec<u8>| {
+        String::from_utf8_lossy(&text).lines().find_map(|line| {
+            let fields: Vec<_> = line.split(':').collect();
+            (fields.get(known) == Some(&key)).then(|| fields.get(wanted).map(ToString::to_string))?
+        })
+    };
+    std::fs::read(format!("/etc/{database}")).ok().and_then(find).or_else(|| {
+        find(Command::new("getent").args([database, "--", key]).stdin(Stdio::null()).output().ok()?.stdout)
+    })
+}
+
+/// Who can command a member with these settings.
+pub(super) fn access(args: &OutsideArgs) -> Access {
+    let is_on_loopback = matches!(args.http, HttpAddr::At(addr) if addr.ip().to_canonical().is_loopback());
+    if named(args).is_some() {
+        Access::Operators
+    } else if (is_on_loopback && args.http_secret.is_none())
+        || (args.socket.is_some() && args.socket_mode & 0o002 != 0)
+    {
+        Access::Everyone
+    } else {
+        Access::Clients
+    }
+}
+
+/// Warns if every local user can command the jobs of this member's own crontab.
+pub(super) fn warn_of_own_member(args: &OutsideArgs) {
+    if access(args) == Access::Everyone {
+        tracing::warn!(
+            "every local user can run and pause these jobs, and read their output: add --operators GROUP and \
+             --socket PATH"
+        );
+    }
+}
+
+/// The same for the crontab of a client. It waits until the member answers.
+pub(crate) async fn warn_of_member(member: Client) {
+    let view = loop {
+        match member.view().await {
+            Ok(view) if view.members.iter().any(|it| it.name == view.me) => break view,
+            _ => tokio::time::sleep(ASK_AGAIN).await,
+        }
+    };
+    let is_open = match view.members.iter().find(|it| it.name == view.me).and_then(|it| it.access.as_ref()) {
+        Some(access) => access == EVERYONE,
+        // An older release only shows its flags.
+        None => member.config().await.is_ok_and(|config| {
+            let port = config.http.and_then(|addr| addr.parse::<std::net::SocketAddr>().ok());
+            config.http_token.is_none() && port.is_some_and(|addr| addr.ip().is_loopback())
+        }),
+    };
+    if is_open {
+        tracing::warn!(
+            "every local user can run and pause these jobs, and read their output: start the member {} with \
+             --operators GROUP, and reach it at its --socket",
+            gms_text::escape(&view.me)
+        );
+    }
+}

@@ -1,0 +1,230 @@
+//! Who may command a member that has `--operators`, and how commands find the package's member.
+
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::support::{DEADLINE, Guard, Member, finish, gms, outcome, run};
+
+/// A group that the tests' user is not in. As the members' own user, it is an operator all the same.
+const GROUP: &str = "64999";
+const SCHEDULE: &str = "0 3 1 1 *";
+
+/// A member, and the address of its socket.
+fn start(dir: &TempDir, name: &str, join: &[&str], operators: &str) -> (Member, String) {
+    let [socket, history] = ["sock", "history"].map(|it| format!("{}/{name}.{it}", dir.path().display()));
+    let flags = ["--socket", &socket, "--history-file", &history, "--operators", operators];
+    let mut member = Member::start_at(name, "127.0.0.1:0", join, &flags);
+    member.wait_lease();
+    (member, format!("unix:{socket}"))
+}
+
+fn printed(args: &[&str]) -> String {
+    let output = run(args);
+    assert!(output.status.success(), "{args:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Posts until the answer has this status. A busy machine may cost a member its lease for a moment.
+fn post_until(member: &Member, path: &str, body: &Value, status: u16) -> Value {
+    let deadline = Instant::now() + DEADLINE;
+    loop {
+        let answer = member.http(&format!("POST {path}"), &body.to_string());
+        if answer.0 == status {
+            return answer.1;
+        }
+        assert!(answer.0 == 503 && Instant::now() < deadline, "{path} {body}: {answer:?}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+#[test]
+fn the_port_has_no_way_to_an_operators_job() {
+    let dir = TempDir::new().unwrap();
+    let (a, at_a) = start(&dir, "a", &[], GROUP);
+    let (b, at_b) = start(&dir, "b", &[&a.addr], GROUP);
+    // A stranger comes first, at a member where the job has no candidate.
+    let rival = json!({ "role": "job", "priority": 9, "schedule": "other", "preempt_after_ms": 0 });
+    let renew = format!(
+        "POST /v1/claims/{}/renew",
+        post_until(&b, "/v1/claims", &rival, 200)["id"].as_str().unwrap()
+    );
+    let lead = ["lead", "job", "--at", &at_a, "--schedule", SCHEDULE, "--", "echo", "private"];
+    let mut job = Guard(gms(&lead).stdout(Stdio::null()).spawn().unwrap());
+    let (deadline, mut claim) = (Instant::now() + DEADLINE, (200, json!({ "turns": [] })));
+    while claim.0 == 200 {
+        assert!(Instant::now() < deadline, "the stranger keeps its claim");
+        std::thread::sleep(Duration::from_millis(20));
+        claim = b.http(&renew, &json!({ "turns": claim.1["turns"] }).to_string());
+    }
+    b.wait_answer("GET /v1/roles/job", |role| role["owner"] == "a" && role["job"]["progress"].is_object());
+    printed(&["roles", "run", "job", "--wait", "--at", &at_b]);
+    b.wait_answer("GET /v1/roles/job/runs", |runs| runs["runs"][0]["claimant"] == "operator");
+    assert!(printed(&["roles", "logs", "job", "--at", &at_b]).contains("private"));
+
+    let kept = b.http("GET /v1/roles/job/runs", "").1["runs"][0].clone();
+    let all_is_refused = || {
+        let shards = json!({ "shards": "job", "count": 2 });
+        for member in [&a, &b] {
+            for claim in [&rival, &json!({ "lock": "job" }), &json!({ "role": "job/0" }), &shards] {
+                assert_eq!(post_until(member, "/v1/claims", claim, 403)["code"], "foreign_job");
+            }
+            post_until(member, "/v1/roles/job/runs", &json!({ "run": kept, "output": "forged" }), 403);
+            post_until(member, "/v1/roles/job/output", &json!({ "member": "a", "id": kept["id"] }), 403);
+        }
+    };
+    all_is_refused();
+    // While no host asks for the job, its last run says whose it is.
+    gms_lab::send_signal(rustix::process::Pid::from_child(&job.0), rustix::process::Signal::TERM).unwrap();
+    job.ended();
+    b.wait_answer("GET /v1/roles/job", |role| role["job"]["candidates"] == json!([]));
+    all_is_refused();
+    printed(&["lock", "other", "--at", &b.http, "true"]);
+
+    let (_open, at_open) = start(&dir, "open", &[&a.addr], "everyone");
+    let logs = printed(&["roles", "logs", "job", "--at", &at_open]);
+    assert!(!logs.contains("private") && logs.contains("only to members that have --operators"), "{logs}");
+    let doctor = printed(&["doctor", "--join", &a.addr, "--bind", "127.0.0.1:0", "--http", "off"]);
+    assert!(
+        doctor.contains("warning  operators: every local user can command all jobs on open\n"),
+        "{doctor}"
+    );
+
+    printed(&["roles", "forget", "job", "--at", &at_b]);
+    post_until(&b, "/v1/claims", &rival, 200);
+}
+
+#[test]
+fn the_history_names_who_gave_a_command() {
+    let dir = TempDir::new().unwrap();
+    let (mut member, socket) = start(&dir, "a", &[], "");
+    printed(&["tag", "set", "zone=b", "--at", &member.http]);
+    assert_eq!(outcome(&["roles", "pause", "unknown", "--at", &socket]).0, 1);
+    printed(&["leave", "--at", &socket]);
+    member.ended();
+    let (_member, socket) = start(&dir, "a", &[], "");
+    let uid = rustix::process::geteuid().as_raw();
+    for said in [printed(&["history", "--at", &socket]), printed(&["why", "a", "--at", &socket])] {
+        assert!(said.contains("a local user at 127.0.0.1:"), "{said}");
+        assert!(said.contains(r#"gave the command: tags set={"zone":"b"}"#), "{said}");
+        assert!(said.contains(&format!("uid {uid}")) && said.contains("command: leave"), "{said}");
+        assert!(!said.contains("pause"), "{said}");
+    }
+    let views: Vec<Value> = serde_json::from_str(&printed(&["history", "--json", "--at", &socket])).unwrap();
+    let commands: Vec<_> = views.iter().filter_map(|view| view["commands"].as_array()).flatten().collect();
+    assert_eq!(commands.iter().map(|it| it["uid"].clone()).collect::<Vec<_>>(), [Value::Null, json!(uid)]);
+}
+
+/// A host as the package leaves it, in namespaces that end with the script.
+const HOST: &str = r#"
+ip link set lo up
+mount -t tmpfs none /run; mkdir -p /run/bin /run/gms /run/state /run/etc/gms /run/etc/default /run/etc/systemd/system
+touch /run/bin/gms; mount --bind "$PROGRAM" /run/bin/gms; PATH=/run/bin:$PATH
+cd /run/etc; cp "$UNIT" systemd/system; cp -a /etc/ld.so.cache /etc/alternatives . 2>/dev/null || true
+printf '%s:x:%s:%s::/:/bin/sh\n' root 0 0 gms 901 901 gms-job 902 902 admin 903 903 other 904 904 > passwd
+printf '%s:x:%s:\n' gms 901 gms-admin 950 > group
+mount --bind /run/etc /etc; cd /; chown 901:901 /run/gms /run/state
+as() { user=$1 groups=$2; shift 2; setpriv --reuid $user --regid $user --groups $groups "$@"; }
+member() { as 901 901 gms run "$@"; }
+job() { as 902 901 "$@"; }
+admin() { as 903 $(seq -s, 1000 1100),950 "$@"; }
+other() { as 904 904 "$@"; }
+says() { text=$1; shift; said=$("$@" 2>&1) && echo "$said" | grep -q -- "$text" || { echo "$*: $said"; exit 1; }; }
+refuses() { text=$1; shift; ! said=$("$@" 2>&1) && echo "$said" | grep -q -- "$text" || { echo "$*: $said"; exit 1; }; }
+soon() { text=$1; shift; until "$@" 2>&1 | grep -q -- "$text"; do sleep 0.05; done; }
+"#;
+
+fn on_packaged_host(script: &str) {
+    let unshare = ["--mount", "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec"];
+    let probe = "ip link set lo up; mount -t tmpfs none /run; setpriv --reuid 901 --groups 950 true";
+    if !Command::new("unshare").args(unshare).arg(probe).output().is_ok_and(|it| it.status.success()) {
+        let name = std::thread::current().name().unwrap_or("a test").to_owned();
+        return drop(writeln!(std::io::stderr(), "skipped {name}: needs root, unshare, setpriv and ip"));
+    }
+    let mut command = crate::support::build("unshare", &unshare);
+    command.arg(format!("{HOST}{script}")).env("PROGRAM", gms(&[]).get_program());
+    let output =
+        finish(command.env("UNIT", concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/systemd/gms.service")));
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(output.status.success(), "{stderr}\n{stdout}");
+}
+
+#[test]
+fn only_operators_command_jobs_and_read_their_output() {
+    on_packaged_host(
+        r#"
+        refuses 'is no group' member --operators unknown
+        member --name a --operators gms-admin --socket /run/gms/gms.sock --member-timeout 1s &
+        gms wait
+        echo '0 3 1 1 * echo private # gms: name=roots' > /run/crontab
+        gms cron /run/crontab --at 127.0.0.1:7780 2> /run/log &
+        soon scheduled gms roles
+        says succeeded admin gms roles run roots --wait
+        soon private admin gms roles logs roots
+        for user in other job; do
+            for command in 'roles run roots' 'roles pause roots' 'roles logs roots' drain leave 'tag set a=b'; do
+                refuses 'join the group gms-admin' $user gms $command
+            done
+            refuses 'is the job of an operator' $user gms lead roots --at 127.0.0.1:7780 --priority 9 -- true
+            says roots $user gms roles
+            says mine $user gms lock free echo mine
+        done
+        refuses 'may not use' other gms status --at unix:/run/gms/gms.sock
+        says 'admin (uid 903) gave the command: run roots' other gms why roots
+        refuses '' grep 'every local user' /run/log
+
+        # The user of gms-job@ on two hosts, of which only the second has a hook.
+        mkdir -m 777 /run/out
+        member --name b --join 127.0.0.1:7790 --bind 127.0.0.1:0 --http off --operators 950 --socket /run/gms/b.sock &
+        lead() { job gms lead its --schedule '0 3 1 1 *' "$@" -- sh -c 'echo trouble; exit 3'; }
+        lead --at unix:/run/gms/gms.sock &
+        soon 'its.*scheduled' gms roles
+        lead --at unix:/run/gms/b.sock --on-failure 'cat > /run/out/notice' &
+        soon '"member":"b"' gms roles --json
+        refuses 'is the job of the user gms-job' other gms lead its --at 127.0.0.1:7780 -- true
+        refuses 'only operators' job gms roles pause its
+        refuses 'exited with 3' admin gms roles run its --wait
+        says 'hands its roles over' admin gms drain
+        soon trouble cat /run/out/notice
+        says 'on a as gms-job' admin gms roles logs its
+        refuses 'only operators' job gms roles logs its
+        "#,
+    );
+}
+
+#[test]
+fn commands_find_the_packages_settings_and_socket() {
+    on_packaged_host(
+        r#"
+        gms keygen --out /etc/gms/gms.key; chown 901 /etc/gms/gms.key
+        printf '%s\n' 'name = "a"' 'key = "/etc/gms/gms.key"' 'http = "off"' 'member_timeout = "1s"' > /etc/gms/gms.toml
+        echo GMS_OPERATORS=unknown > /etc/default/gms
+        refuses 'is no group' gms config check
+        printf '%s\n' GMS_OPERATORS=gms-admin GMS_STATE_DIR=/run/state > /etc/default/gms
+        gms wait & waiting=$!
+        member --config /etc/gms/gms.toml --operators gms-admin --socket /run/gms/gms.sock --state-dir /run/state &
+        wait $waiting
+        for user in env admin; do
+            says 'only operators can command jobs on a' $user gms doctor
+            says '/etc/gms/gms.toml with /etc/default/gms and .*gms.service is correct' $user gms config check
+            says '^socket  */run/gms/gms.sock  */etc/systemd/system/gms.service' $user gms config show
+            says '^http  *off  */etc/gms/gms.toml' $user gms config show
+            says healthy $user gms status
+            says joined $user gms events --last 9
+            says mine $user gms lock free echo mine
+            says 'can have roles' $user gms undrain
+        done
+        refuses 'no member answers' gms members --at 127.0.0.1:7780
+
+        # A member reads no file of the package, so it has no key and no operators.
+        echo '0 3 1 1 * true' > /run/crontab
+        gms cron /run/crontab --alone --name own --bind 127.0.0.1:0 2> /run/own &
+        soon 'every local user can run.*add --operators' cat /run/own
+        gms cron /run/crontab --crontab-name second --at 127.0.0.1:7780 2> /run/client &
+        soon 'every local user can run.*the member own' cat /run/client
+        "#,
+    );
+}

@@ -1,0 +1,80 @@
+//! Notes in the history who has given a command.
+
+use axum::http::StatusCode;
+use gms_api::routes::{LEAVE, Spec};
+use gms_api::{PastCommand, StoryLine, convert};
+use gms_core::clock;
+use serde_json::Value;
+
+use super::call::Call;
+use crate::archive::Archive;
+
+/// A command under way. Dropping this records it, because a client that hangs up does not take it back.
+pub(super) struct Pending(Option<(Archive, PastCommand)>);
+
+impl Pending {
+    pub(super) async fn of(spec: Spec, call: &Call) -> Self {
+        let (app, caller) = (&call.app, call.caller);
+        let mut it = PastCommand::default();
+        if let Some(uid) = caller.uid {
+            it.user = app.extras.accounts.name_of(uid).await;
+        }
+        (it.at, it.me) = (convert::stamp(clock::wall()), app.runs.name.clone());
+        (it.uid, it.address) = (caller.uid, caller.address.map(|address| address.to_string()));
+        let from = it.address.as_ref().map(|address| format!(" at {address}")).unwrap_or_default();
+        it.by = match (&it.user, it.uid) {
+            (Some(name), Some(uid)) => format!("{name} (uid {uid})"),
+            (None, Some(uid)) => format!("uid {uid}"),
+            _ if caller.has_secret => format!("a holder of the secret{from}"),
+            _ => format!("a local user{from}"),
+        };
+        let path = spec.path.trim_start_matches("/v1/");
+        let (kind, command) = path.split_once("/{name}/").unwrap_or(("", path));
+        it.command = command.into();
+        match kind {
+            "roles" => it.role = Some(call.name.clone()),
+            "members" => it.member = Some(call.name.clone()),
+            _ => it.member = Some(it.me.clone()),
+        }
+        let words = [command.into(), call.name.clone(), arguments(&call.body)];
+        let words: Vec<_> = words.into_iter().filter(|word| !word.is_empty()).collect();
+        it.text = format!("{} gave the command: {}", it.by, gms_text::excerpt(&words.join(" ")));
+        it.text = gms_text::escape(&it.text).into_owned();
+        let pending = Self(Some((app.archive.clone(), it)));
+        // The history file is closed by the time that `leave` is answered.
+        if spec.path == LEAVE.spec.path { Self(None) } else { pending }
+    }
+
+    /// Forgets a command that was refused. One whose answer timed out may have taken effect.
+    pub(super) fn answered(mut self, status: StatusCode) {
+        self.0.take_if(|_| !status.is_success() && status != StatusCode::GATEWAY_TIMEOUT);
+    }
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        if let Some((archive, command)) = self.0.take() {
+            archive.remember_command(command);
+        }
+    }
+}
+
+/// The fields of a body that say something, as in `to="b"`.
+fn arguments(body: &[u8]) -> String {
+    let Ok(Value::Object(fields)) = serde_json::from_slice(body) else { return String::new() };
+    let all = fields.iter().map(|(key, value)| (key, value.to_string()));
+    let said = all.filter(|(_, value)| !["null", "[]", "{}", "\"\""].contains(&value.as_str()));
+    said.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
+}
+
+/// Adds the commands that are `about` its subject to a story.
+pub(super) fn tell(archive: &Archive, story: &mut Vec<StoryLine>, about: impl Fn(&PastCommand) -> bool) {
+    for command in archive.commands().iter().filter(|it| about(it)) {
+        let Ok(at) = command.at.parse::<jiff::Timestamp>() else { continue };
+        let mut line = StoryLine::default();
+        (line.at, line.text) = (format!("{at:.3}"), format!("At {}, {}.", command.me, command.text));
+        // A command stands before what it caused in the same millisecond.
+        let place = story.iter().position(|it| it.at >= line.at && !it.text.contains(" gave the command: "));
+        story.insert(place.unwrap_or(story.len()), line);
+    }
+}

@@ -1,0 +1,59 @@
+//! Who may use which route of a member that has `--operators`. A route that is not listed is for operators.
+
+use gms_api::routes::{self as r, Spec};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Right {
+    /// Whoever reaches the listener, as without operators.
+    Open,
+    /// The handler asks whose job it is.
+    Claimant,
+    /// Operators alone. The history names who has used it.
+    Operator,
+}
+
+const OPEN: &[Spec] = &[
+    r::READY.spec,
+    r::HEALTHY.spec,
+    r::METRICS.spec,
+    r::TARGETS.spec,
+    r::DASHBOARD.spec,
+    r::OPENAPI.spec,
+    r::VIEW.spec,
+    r::MEMBER.spec,
+    r::EXPLAIN.spec,
+    r::HISTORY.spec,
+    r::EVENTS.spec,
+    r::SEEDS.spec,
+    r::ROLES.spec,
+    r::ROLE.spec,
+    r::EXPLAIN_ROLE.spec,
+    r::RUNS.spec,
+    r::TIMELINE.spec,
+    r::ACTIVE.spec,
+    r::KEYS.spec,
+    r::CONFIG.spec,
+    r::OPEN_PROOF.spec,
+    // These need the id of a claim, and act only on its name.
+    r::CLAIM.spec,
+    r::RENEW.spec,
+    r::REPORT.spec,
+    r::PROPOSE.spec,
+    r::PUBLISH.spec,
+    r::RELEASE.spec,
+    r::CLOSE_CLAIM.spec,
+];
+const CLAIMANT: &[Spec] = &[r::OPEN_CLAIM.spec, r::KEEP_RUN.spec, r::RUN_OUTPUT.spec];
+
+impl Right {
+    pub(super) fn of(spec: Spec) -> Self {
+        let is_among = |all: &[Spec]| all.iter().any(|it| (it.method, it.path) == (spec.method, spec.path));
+        if is_among(OPEN) {
+            Self::Open
+        } else if is_among(CLAIMANT) {
+            Self::Claimant
+        } else {
+            Self::Operator
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Whose job a name is in the whole cluster. The view doesn't say, so members that have `--operators` ask each other.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use futures_util::future::join_all;
+use gms_core::ClaimError;
+use gms_core::event::State;
+use gms_core::member::{Access, Member, MemberId};
+use gms_core::roles::{RoleMark, label};
+use gms_core::view::View;
+use serde::{Deserialize, Serialize};
+
+use super::register::{Party, Registration, key};
+use super::{ASKED_MAX, Question, RunKeeper};
+use crate::problem::Problem;
+
+/// Clients wait a few seconds for a claim, and there may be two rounds of questions.
+const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// How soon a member notices that another has begun to ask for one of its names.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// So many of the longest names fit a question.
+const NAMES_AT_ONCE: usize = 256;
+
+/// What one member knows of a name's owner, as [codes](Party::code).
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Standing {
+    /// Who claims it there.
+    claims: Option<String>,
+    /// The token and the claimant of the newest run that it keeps.
+    ran: Option<(u64, String)>,
+}
+
+pub(super) fn has_operators(member: &Member) -> bool {
+    member.access() == Some(Access::Operators)
+}
+
+impl RunKeeper {
+    /// Counts a role of the member's own process as an operator's, until the result is dropped.
+    pub fn own_role(&self, name: &str) -> impl Send + use<> {
+        self.register.add(name, false, Party::Operator, None).ok()
+    }
+
+    /// Registers a claim, unless its name is another party's job.
+    pub(crate) async fn admit(
+        &self,
+        name: &str,
+        is_lock: bool,
+        party: Party,
+        pid: Option<i32>,
+    ) -> Result<Registration, Problem> {
+        // Nearly all locks are no job's name, and need no question.
+        let is_free = is_lock && !self.control.view().is_some_and(|view| view.is_job(name));
+        if party != Party::Operator
+            && !is_free
+            && let Some(owner) = self.owner(name).await?.filter(|owner| party.yields_to(owner))
+        {
+            return Err(foreign(name, &owner));
+        }
+        self.register.add(name, is_lock, party, pid).map_err(|owner| foreign(name, &owner))
+    }
+
+    /// Lets a client that is no operator add a run only to its own job.
+    pub(crate) async fn check_keeper(&self, name: &str, party: &Party, token: u64) -> Result<(), Problem> {
+        let refuse = |detail| Err(Problem::new(StatusCode::FORBIDDEN, detail).with_code("foreign_job"));
+        match self.owner(name).await? {
+            Some(owner) if owner != *party => Err(foreign(name, &owner)),
+            None => refuse(format!("only a candidate for {} may add a run: claim it first", label(name))),
+            // Such a run would pass for the newest, and stand in the place of the true one.
+            Some(_) if self.control.view().is_some_and(|view| token > view.token().0) => {
+                refuse(format!("no turn has had the token {token}: send that of the run's turn"))
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// Whether this process of `party` is a candidate for the job.
+    pub(crate) fn has_candidate(&self, name: &str, party: &Party, pid: i32) -> bool {
+        self.register.has_candidate(name, party, pid)
+    }
+
+    /// Who claims the job, or else who had its newest run.
+    async fn owner(&self, name: &str) -> Result<Option<Party>, Problem> {
+        if let Some(owner) = self.register.owner(name) {
+            return Ok(Some(owner));
+        }
+        // An unchecked claim would take part as soon as the member is back.
+        let view = match (self.control.state(), self.control.view()) {
+            (State::Member | State::Resting | State::Leaving, Some(view)) => view,
+            (State::Joining, _) => return Err(ClaimError::Starting.into()),
+            _ => return Err(ClaimError::NoMajority.into()),
+        };
+        let asks = |member: &&Member| member.roles.iter().any(|wish| key(&wish.role) == key(name));
+        let (hosts, mut others): (Vec<_>, Vec<_>) = self.peers(&view).partition(asks);
+        let mut answers = self.ask_about(name, &hosts).await;
+        let claims = answers.iter().flatten().filter_map(|it| Party::read(it.claims.as_ref()?));
+        if let Some(owner) = claims.max_by_key(Party::rank) {
+            return Ok(Some(owner));
+        }
+        answers.retain(Result::is_err);
+        // `gms roles forget` drops the mark, and so frees the name although its runs are kept.
+        let has_run =
+            |mark: &RoleMark| mark.progress.is_some_and(|it| it.last.is_some() || it.running.is_some());
+        let ran = view.role_marks().find(|(job, mark)| key(job) == key(name) && has_run(mark));
+        if let Some((job, mark)) = ran {
+            others.extend(hosts);
+            others.sort_by_key(|member| mark.ran_on.as_ref() != Some(&member.name));
+            answers.extend(self.ask_about(job, &others).await);
+            answers.push(Ok(Standing::of(&self.register, &self.store, job)));
+        }
+        let answers: Vec<_> = answers.into_iter().collect::<Result<_, _>>()?;
+        Ok(answers.into_iter().filter_map(|it| it.ran).max().and_then(|(_, code)| Party::read(&code)))
+    }
+
+    /// The other members that know who their clients are.
+    fn peers<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Member> {
+        view.records().filter(|member| member.name != self.name && has_operators(member))
+    }
+
+    async fn ask_about(&self, name: &str, members: &[&Member]) -> Vec<Result<Standing, Problem>> {
+        // A flood of claims must not fill the other members' queues of questions.
+        let _room = self.asking.acquire().await;
+        let question = Question::Owners { names: vec![(name.into(), None)] };
+        let ask = async |member: &Member| {
+            let answer = self.ask::<Vec<Standing>>(member.id, &question, ANSWER_MAX).await;
+            answer.ok().and_then(|mut all| all.pop()).ok_or_else(|| {
+                let detail = format!("{} has not said whose job {} is: try again", member.name, label(name));
+                Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail).with_code("undecided")
+            })
+        };
+        let asking: Vec<_> = members.iter().take(ASKED_MAX).map(|member| ask(member)).collect();
+        join_all(asking).await
+    }
+
+    /// Tells the members that ask for the same names who owns them here, and hears the same from them.
+    ///
+    /// This ends the claims that came before their job did. It never returns, and keeps the member alive.
+    pub async fn compare_owners(self) {
+        let mut compared = None;
+        loop {
+            if tokio::time::timeout(LOOK_EVERY, self.register.news.notified()).await.is_ok() {
+                compared = None;
+            }
+            let Some(view) = self.control.view().filter(|view| Some(view.token()) != compared) else {
+                continue;
+            };
+            let mut asking = BTreeMap::<_, BTreeSet<_>>::new();
+            for member in self.peers(&view) {
+                for wish in &member.roles {
+                    asking.entry(key(&wish.role)).or_default().insert(member.id);
+                }
+            }
+            let untold = self.register.untold(&asking);
+            let telling: Vec<_> =
+                untold.into_iter().map(|(member, names)| self.tell(member, names)).collect();
+            let have_heard = join_all(telling).await.iter().all(Option::is_some);
+            compared = have_heard.then(|| view.token());
+        }
+    }
+
+    async fn tell(&self, member: MemberId, names: Vec<(String, Party)>) -> Option<()> {
+        for some in names.chunks(NAMES_AT_ONCE) {
+            let names = some.iter().map(|(name, owner)| (name.clone(), Some(owner.code()))).collect();
+            let answers: Vec<Standing> =
+                self.ask(member, &Question::Owners { names }, ANSWER_MAX).await.ok()?;
+            for ((name, owner), theirs) in some.iter().zip(answers) {
+                self.register.note_told(name, owner, member);
+                if let Some(theirs) = theirs.claims.as_deref().and_then(Party::read) {
+                    self.register.hear(name, &theirs);
+                }
+            }
+        }
+        Some(())
+    }
+}
+
+impl Standing {
+    pub(super) fn of(register: &super::Register, store: &super::Store, name: &str) -> Self {
+        let newest = store.list(name).into_iter().max_by_key(|run| run.token);
+        Self {
+            claims: register.owner(name).map(|owner| owner.code()),
+            ran: newest.and_then(|run| Some((run.token, run.claimant?))),
+        }
+    }
+}
+
+fn foreign(name: &str, owner: &Party) -> Problem {
+    let name = label(name);
+    let next = match owner {
+        Party::Operator => "claim it as an operator at the member's socket",
+        _ => "claim it as that user at the member's socket",
+    };
+    let detail = format!(
+        "{name} is the job of {owner}: choose another name, or {next}; to give the job to another user, stop it \
+         on all hosts and run gms roles forget"
+    );
+    Problem::new(StatusCode::FORBIDDEN, detail).with_code("foreign_job")
+}
