@@ -159,7 +159,7 @@ fn only_operators_command_jobs_and_read_their_output() {
         refuses 'is no group' member --operators unknown
         member --name a --operators gms-admin --socket /run/gms/gms.sock --member-timeout 1s &
         gms wait
-        echo '0 3 1 1 * echo private # gms: name=roots' > /run/crontab
+        printf '%s\n' '# gms: name=roots' '0 3 1 1 * echo private' > /run/crontab
         gms cron /run/crontab --at 127.0.0.1:7780 2> /run/log &
         soon scheduled gms roles
         says succeeded admin gms roles run roots --wait

@@ -72,7 +72,7 @@ pub(super) fn admit(path: &Path, mode: u32, (name, group): &(String, u32)) {
         (owner, mode >> 6, NO_ID),
         (own_group, mode >> 3, NO_ID),
         (named_group, READ_WRITE, *group),
-        (mask, mode >> 3 | READ_WRITE, NO_ID),
+        (mask, (mode >> 3) | READ_WRITE, NO_ID),
         (others, mode, NO_ID),
     ];
     let mut acl = VERSION.to_le_bytes().to_vec();
