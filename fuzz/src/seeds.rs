@@ -1,7 +1,12 @@
 //! Inputs from which the fuzzers start: each kind of message, and a few lives of a node.
 
-/// The golden bytes of every kind of message.
-const GOLDEN: &str = include_str!("../../gms-core/src/codec/golden.txt");
+use std::sync::LazyLock;
+
+/// The golden bytes of every kind of message. They are read late, so that one run of the tests renews them and the seeds.
+pub static GOLDEN: LazyLock<String> = LazyLock::new(|| {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-core/src/codec/golden.txt");
+    std::fs::read_to_string(file).expect("the repository has the golden bytes")
+});
 
 /// Every seed of `target`, in the order of the names of their files.
 ///

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 /// Mutated inputs for a decoder, and for a node, which takes a hundred times longer over one. The fuzzers run more;
 /// these find what breaks at once.
@@ -28,6 +29,25 @@ fn folder(target: &str) -> PathBuf {
 
 /// Every input of a corpus, in the order of the names.
 fn corpus(target: &str) -> Vec<(String, Vec<u8>)> {
+    // Every test comes through here, so none reads the files while they are renewed.
+    static RENEWED: Once = Once::new();
+    if std::env::var_os("GMS_UPDATE_SNAPSHOTS").is_some() {
+        RENEWED.call_once(|| TARGETS.into_iter().for_each(|(target, _)| renew_seeds(target)));
+    }
+    read(target)
+}
+
+fn renew_seeds(target: &str) {
+    let (kept, seeds) = (read(target), fuzz::seeds::of(target));
+    for (name, _) in kept.iter().filter(|input| input.0.starts_with("seed-") && !seeds.contains(input)) {
+        fs::remove_file(folder(target).join(name)).expect("a file that was just listed");
+    }
+    for (name, bytes) in seeds.iter().filter(|seed| !kept.contains(seed)) {
+        fs::write(folder(target).join(name), bytes).expect("a writable corpus");
+    }
+}
+
+fn read(target: &str) -> Vec<(String, Vec<u8>)> {
     let files = fs::read_dir(folder(target)).expect("a corpus");
     let mut inputs: Vec<_> = files
         .map(|file| {
@@ -64,21 +84,13 @@ fn every_input_of_the_corpora_passes() {
     }
 }
 
-/// After a change of the golden bytes or of the operations: `UPDATE_SEEDS=1 cargo test -p gms-core --test fuzz_corpus`.
+/// After a change of the golden bytes or of the operations, run this with `GMS_UPDATE_SNAPSHOTS=1`.
 #[test]
 fn the_corpora_contain_the_seeds() {
     for (target, _) in TARGETS {
         let seeds = fuzz::seeds::of(target);
-        if std::env::var_os("UPDATE_SEEDS").is_some() {
-            for (name, _) in corpus(target).into_iter().filter(|(name, _)| name.starts_with("seed-")) {
-                fs::remove_file(folder(target).join(name)).expect("a file that was just listed");
-            }
-            for (name, bytes) in &seeds {
-                fs::write(folder(target).join(name), bytes).expect("a writable corpus");
-            }
-        }
         let kept = corpus(target).into_iter().filter(|(name, _)| name.starts_with("seed-"));
-        assert_eq!(kept.collect::<Vec<_>>(), seeds, "the seeds of {target}: run with UPDATE_SEEDS=1");
+        assert_eq!(kept.collect::<Vec<_>>(), seeds, "the seeds of {target}: run with GMS_UPDATE_SNAPSHOTS=1");
     }
 }
 
@@ -150,9 +162,8 @@ fn the_corpus_covers_every_kind_of_message() {
     for (_, bytes) in corpus("node") {
         given.extend(fuzz::replay(&bytes).kinds);
     }
-    // Checks are no messages.
-    let is_kind = |line: &&str| !line.starts_with("check");
-    let golden = include_str!("../src/codec/golden.txt").lines().filter(is_kind);
+    let is_kind = |line: &&str| line.starts_with("datagram ") || line.starts_with("frame ");
+    let golden = fuzz::seeds::GOLDEN.lines().filter(is_kind);
     let kinds: BTreeSet<String> =
         golden.map(|line| line.rsplit_once(' ').expect("a name and bytes").0.to_owned()).collect();
     assert_eq!(given, kinds);

@@ -1,6 +1,7 @@
 //! Golden bytes of every kind, round trips, bounds, and properties over arbitrary bytes.
 
 mod arbitrary;
+mod later;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -23,11 +24,39 @@ use arbitrary::{message_of_kind, message_of_seed};
 const DATAGRAM_KINDS: u8 = DatagramBody::COUNT as u8;
 const FRAME_KINDS: u8 = FrameBody::COUNT as u8;
 const REQUEST_KINDS: u8 = ChangeRequest::COUNT as u8;
-const GOLDEN: &str = include_str!("golden.txt");
+const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/codec/golden.txt");
+/// The golden bytes as each release had them. No test writes these files.
+const RELEASED: [&str; 1] =
+    [concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/b40744b/wire.txt")];
 
-/// After an intended change of the format: `UPDATE_GOLDEN=1 cargo test -p gms-core golden`, and a new version.
+/// After an addition to the format, run this with `GMS_UPDATE_SNAPSHOTS=1`.
 #[test]
 fn every_kind_of_message_has_its_golden_bytes() {
+    let actual = messages() + &later::lines();
+    RELEASED.into_iter().for_each(|record| assert_released_bytes_remain(record, &actual));
+    if std::env::var_os("GMS_UPDATE_SNAPSHOTS").is_some()
+        && std::fs::read_to_string(GOLDEN).unwrap() != actual
+    {
+        std::fs::write(GOLDEN, &actual).unwrap();
+    }
+    let golden = std::fs::read_to_string(GOLDEN).unwrap();
+    let changed = golden.lines().zip(actual.lines()).find(|(old, new)| old != new);
+    assert!(golden == actual, "run this test with GMS_UPDATE_SNAPSHOTS=1; {GOLDEN} differs: {changed:#?}");
+}
+
+fn assert_released_bytes_remain(record: &str, actual: &str) {
+    let released = std::fs::read_to_string(record).unwrap();
+    // The reader of a value ignores what follows it, so a value may grow at its end. A message may not.
+    let is_kept = |old: &str, new: &str| new == old || old.starts_with("value ") && new.starts_with(old);
+    let lost: Vec<_> = released.lines().filter(|old| !actual.lines().any(|new| is_kept(old, new))).collect();
+    assert!(!released.is_empty(), "{record} is empty");
+    assert!(
+        lost.is_empty(),
+        "a release sends these bytes, so add a wire version instead of changing them: {lost:#?}"
+    );
+}
+
+fn messages() -> String {
     let mut actual = String::new();
     for (kind, seed) in (0..DATAGRAM_KINDS).flat_map(|kind| [(kind, 1), (kind, 2)]) {
         let datagram = Datagram { head: head(), body: message_of_kind(kind, seed) };
@@ -51,14 +80,7 @@ fn every_kind_of_message_has_its_golden_bytes() {
     for answer in answers {
         actual += &format!("check answer {}\n", hex(&encode_check_answer(&answer)));
     }
-    if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/codec/golden.txt");
-        std::fs::write(path, &actual).unwrap();
-    }
-    for (actual, golden) in actual.lines().zip(GOLDEN.lines()) {
-        assert_eq!(actual, golden, "the wire format changed");
-    }
-    assert_eq!(actual.lines().count(), GOLDEN.lines().count());
+    actual
 }
 
 #[test]

@@ -1,0 +1,176 @@
+//! Examples of what wire versions 2 and 3 add: notes, and the values that records and rows carry as opaque bytes.
+//!
+//! Each field has a value of its own, so two fields can't change places unnoticed.
+
+use std::time::Duration;
+
+use super::arbitrary::message_of_seed;
+use super::{head, hex, seed_list};
+use crate::codec::encode_note;
+use crate::memo::durable::Storage;
+use crate::memo::{Memo, Summary};
+use crate::message::{Head, Note, NoteBody};
+use crate::model::candidacy::{Candidacy, Report, Unfit};
+use crate::model::job::{
+    Action, Cause, Class, Entry, Gap, JobUpdate, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
+    Terms,
+};
+use crate::model::request::{Kind, Requests, RoleRequest};
+use crate::token::Token;
+use crate::wire::decode::value_bytes;
+use crate::wire::v3::{ClockError, write_extension};
+use crate::wire::{WireVersion, v2};
+
+pub(super) fn lines() -> String {
+    let notes = notes().map(|(name, bytes)| format!("note {name} {}\n", hex(&bytes)));
+    let values = [rows(), extensions(), updates(), memos()].concat();
+    notes.chain(values.iter().map(|(name, bytes)| format!("value {name} {}\n", hex(bytes)))).collect()
+}
+
+type Example = (String, Vec<u8>);
+
+fn notes() -> impl Iterator<Item = (&'static str, Vec<u8>)> {
+    let bodies = [
+        ("AskMemo", NoteBody::AskMemo),
+        ("Memo", NoteBody::Memo(vec![7, 8])),
+        ("Ask", NoteBody::Ask { id: 300, bytes: vec![7] }),
+        ("Answer", NoteBody::Answer { id: 300, bytes: vec![8] }),
+        ("Piece", NoteBody::Piece { id: 5, index: 1, count: 2, bytes: vec![7] }),
+        ("NoDatagrams", NoteBody::NoDatagrams),
+        ("Stuck", NoteBody::Stuck("job".into())),
+    ];
+    bodies.into_iter().map(|(name, body)| {
+        let mut bytes = Vec::new();
+        encode_note(&Note { head: Head { wire: WireVersion(3), ..head() }, body }, &mut bytes).unwrap();
+        (name, bytes)
+    })
+}
+
+fn run(first: u32) -> Run {
+    let number = |place: u32| u64::from(first + place);
+    Run {
+        slot_ms: number(0),
+        attempt: first + 1,
+        turn: Token(number(2)),
+        missed: first + 3,
+        is_manual: true,
+        failures: first + 4,
+        stops: first + 5,
+        started_ms: number(6),
+        ended_ms: number(7),
+    }
+}
+
+fn rows() -> Vec<Example> {
+    let progress = Progress {
+        version: Token(1),
+        from_ms: 1_800_000_000_000,
+        next_ms: Some(2),
+        running: Some(run(20)),
+        last: Some((run(30), Outcome::Missed)),
+        finished: 3,
+        missed: 4,
+        interrupted: 5,
+        revision: Token(6),
+        has_orders: true,
+        paused_ms: Some(7),
+        requested_ms: Some(8),
+        gap: Some(Gap { from_ms: 9, until_ms: 10 }),
+        is_acknowledged: true,
+        earlier: Some((run(40), Outcome::Exited(-11))),
+        retry: Some(Retry::new(12, Outcome::TimedOut)),
+        succeeded_ms: Some(13),
+        notices: [Some(Notice::new(14, 15, 16, Outcome::Interrupted, 17)), None, None, None],
+        notices_made: 18,
+    };
+    let mark = RoleMark {
+        since_ms: 19,
+        last_owner: Some("owner".into()),
+        cause: Some(Cause::Unreachable),
+        schedule: Some("@daily".into()),
+        progress: Some(progress),
+        ran_on: Some("host".into()),
+        ..RoleMark::default()
+    };
+    let rows = [
+        ("schedule-2", v2::job_row("job", Class::Schedule, &mark, false)),
+        ("schedule-3", v2::job_row("job", Class::Schedule, &mark, true)),
+        ("job", v2::job_row("job", Class::Job, &RoleMark::default(), true)),
+        ("orphan", v2::job_row("job", Class::Orphan, &RoleMark::default(), true)),
+        ("terms", v2::terms_row(Terms { is_durable: true, since: Token(300) })),
+    ];
+    rows.map(|(name, row)| (format!("row-{name}"), row.into_bytes())).into()
+}
+
+fn extensions() -> Vec<Example> {
+    let report = Report {
+        unfit: Some(Unfit::Pausing),
+        detail: Some("detail".into()),
+        restarts: 2,
+        last_exit: Some(3),
+        failing: true,
+        stopped: false,
+    };
+    let (label, schedule) = (Some("label".into()), Some("@daily".into()));
+    let request = RoleRequest {
+        weight: Some(4),
+        addresses: vec![("address".into(), vec![(5, Token(6))])],
+        candidates: Some(vec![Candidacy { label, priority: -7, preempts: true, schedule, report }]),
+    };
+    let kinds = [Kind { is_client: true, is_lock: false }, Kind { is_client: false, is_lock: true }];
+    let requests = Requests { by_wish: [(0, request)].into(), ..Requests::default() };
+    let summary =
+        Summary { token: Token(8), timing: message_of_seed(1), wire: WireVersion(3), has_schedules: true };
+    let mut all = Vec::new();
+    v2::write_requests(&mut all, &kinds, &requests);
+    v2::write_stored_stamp(&mut all, Token(9));
+    write_extension(&mut all, Some(&summary));
+    write_extension(&mut all, Some(&Storage { wants_durable: true, synced: Token(10) }));
+    write_extension(&mut all, Some(&ClockError { is_behind: true, ms: 11 }));
+    all.into_iter().map(|(number, bytes)| (format!("extension-{number}"), bytes)).collect()
+}
+
+fn updates() -> Vec<Example> {
+    let actions = [
+        Action::Announce(Some(1)),
+        Action::Start { slot_ms: 1, missed: 2, next_ms: Some(3) },
+        Action::End(Outcome::Exited(1)),
+        Action::Manual { slot_ms: 1 },
+        Action::Skip { slot_ms: 1, missed: 2, next_ms: Some(3) },
+        Action::Retry(Retry::new(1, Outcome::TimedOut)),
+        Action::Stop,
+    ];
+    let entries = actions.map(|action| JobUpdate {
+        entry: Some(Entry { noticed: 6, ..Entry::new(Token(4), Token(5), action) }),
+        ..JobUpdate::default()
+    });
+    let orders = [Order::Run, Order::Pause, Order::Resume, Order::Acknowledge]
+        .map(|order| JobUpdate { order: Some((7, order)), ..JobUpdate::default() });
+    let ends = [
+        JobUpdate { ended: Some((Token(8), Cause::ClientLost)), is_orphaned: true, ..JobUpdate::default() },
+        JobUpdate { forget: true, ..JobUpdate::default() },
+    ];
+    let example = |update| {
+        let mut all = Vec::new();
+        v2::write_requests(
+            &mut all,
+            &[],
+            &Requests { updates: [("job".into(), update)].into(), ..Requests::default() },
+        );
+        ("update".into(), all.remove(0).1)
+    };
+    entries.into_iter().chain(orders).chain(ends).map(example).collect()
+}
+
+fn memos() -> Vec<Example> {
+    let memo = |seed| Memo {
+        token: Token(300),
+        timing: message_of_seed(seed),
+        rest: Duration::from_millis(1_250),
+        wire: WireVersion(3),
+        schedules: Some(message_of_seed(seed)),
+    };
+    // A memo counts as intact only if it has the tag of the seed list.
+    let tag = ("seeds-tag".into(), value_bytes(&seed_list(3, 20).tag()));
+    (1..=4).map(|seed| ("memo".into(), memo(seed).encode())).chain([tag]).collect()
+}
