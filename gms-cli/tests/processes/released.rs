@@ -3,6 +3,8 @@
 //! `tests/released` holds what those builds wrote. Its README says how to record a release.
 
 mod clients;
+mod crontabs;
+mod durable;
 mod files;
 mod flags;
 mod interface;
@@ -10,10 +12,13 @@ mod library;
 mod openapi;
 mod record;
 mod rolling;
+mod schedules;
 
 use std::fmt::Debug;
 use std::process::Command;
 use std::time::{Duration, Instant};
+
+use serde_json::Value;
 
 use crate::support::{DEADLINE, Member, finish, gms};
 
@@ -21,11 +26,39 @@ use crate::support::{DEADLINE, Member, finish, gms};
 const V0_1_0: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/bd52e3c");
 const V0_1_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/5488347");
 const V0_1_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/88f92a1");
+const V0_1_3: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/b40744b");
 /// The releases that have records, oldest first.
-const RELEASES: [&str; 2] = [V0_1_1, V0_1_2];
+const RELEASES: [&str; 3] = [V0_1_1, V0_1_2, V0_1_3];
+/// The version of the last one. Only a program that has it may write records.
+const NEWEST: &str = "0.1.3";
+
+/// The releases from `first` on.
+fn since(first: &str) -> impl Iterator<Item = &'static str> {
+    RELEASES.into_iter().skip_while(move |release| *release != first)
+}
 
 fn recorded(release: &str, file: &str) -> String {
     std::fs::read_to_string(format!("{release}/{file}")).unwrap()
+}
+
+fn recorded_json(release: &str, file: &str) -> Value {
+    recorded(release, file).parse().unwrap()
+}
+
+/// Fails unless `new` has all that `old` has. `path` says where both are.
+fn assert_kept(path: &str, old: &Value, new: &Value) {
+    match old {
+        Value::Object(fields) => {
+            fields.iter().for_each(|(key, old)| assert_kept(&format!("{path}.{key}"), old, &new[key]));
+        }
+        Value::Array(items) => {
+            items
+                .iter()
+                .enumerate()
+                .for_each(|(at, old)| assert_kept(&format!("{path}[{at}]"), old, &new[at]));
+        }
+        _ => assert_eq!(old, new, "{path}: the release (left), this build (right)"),
+    }
 }
 
 /// The program with the arguments in `line`. It runs beside the files of 0.1.1.

@@ -11,6 +11,7 @@ use crate::support::{Guard, Member, build, finish, gms};
 
 const MEMBER_UNIT: &str = include_str!("../../../../deploy/systemd/gms.service");
 const JOB_UNIT: &str = include_str!("../../../../deploy/systemd/gms-job@.service");
+const CRON_UNIT: &str = include_str!("../../../../deploy/systemd/gms-cron.service");
 
 /// Notes what one member answers.
 struct Tour {
@@ -39,6 +40,8 @@ fn the_units_find_what_the_release_left() {
     for (unit, settings) in [
         (MEMBER_UNIT, "User=gms GMS_STATE_DIR=/var/lib/gms GMS_SOCKET=/run/gms/gms.sock /etc/gms/gms.toml"),
         (JOB_UNIT, "User=gms-job EnvironmentFile=/etc/gms/jobs/%i.conf WorkingDirectory=/var/lib/gms-job/%i"),
+        // A derived name depends on the user in its line, so the file must stay a system crontab.
+        (CRON_UNIT, "GMS_SYSTEM=true /etc/gms/crontab"),
     ] {
         // A dash lets a file be missing.
         let unit = unit.replace("=-/", "=/");

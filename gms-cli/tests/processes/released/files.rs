@@ -1,18 +1,14 @@
 //! Files that a release wrote open whole.
 
-use serde_json::Value;
+use std::process::Command;
 
-use super::{RELEASES, V0_1_0, V0_1_2, alone, command, recorded, stdout};
-use crate::support::{Member, free_addr};
+use serde_json::{Value, json};
 
-/// Fails unless `new` has all that `old` has.
-fn assert_kept(old: &Value, new: &Value) {
-    match old {
-        Value::Object(fields) => fields.iter().for_each(|(key, old)| assert_kept(old, &new[key])),
-        Value::Array(items) => items.iter().enumerate().for_each(|(at, old)| assert_kept(old, &new[at])),
-        _ => assert_eq!(old, new),
-    }
-}
+use super::{
+    RELEASES, V0_1_0, V0_1_2, V0_1_3, alone, assert_kept, command, recorded, recorded_json, since, stdout,
+    until,
+};
+use crate::support::{Guard, Member, free_addr};
 
 #[test]
 fn key_token_and_history_carry_over() {
@@ -29,22 +25,62 @@ fn carry_over(release: &str) {
     // The stored token is a century ahead, so the clock alone can't beat it.
     let stored: u64 = recorded(release, "token").trim().parse().unwrap();
     assert!(member.wait_event("joined")["token"].as_u64().unwrap() > stored);
-    let answers: Value = serde_json::from_str(&recorded(release, "answers.json")).unwrap();
+    let answers = recorded_json(release, "answers.json");
     for (route, answer) in answers.as_object().unwrap() {
-        assert_kept(answer, &member.http(&format!("GET {route}"), "").1);
+        assert_kept(route, answer, &member.http(&format!("GET {route}"), "").1);
     }
 }
 
 #[test]
 fn the_stored_seeds_still_win() {
+    stored_seeds_win(&recorded(V0_1_2, "state/seeds"));
+    since(V0_1_3).for_each(|release| stored_seeds_win(&recorded(release, "seeds")));
+}
+
+fn stored_seeds_win(file: &str) {
     let dir = tempfile::tempdir().unwrap();
-    std::fs::write(dir.path().join("seeds"), recorded(V0_1_2, "state/seeds")).unwrap();
+    std::fs::write(dir.path().join("seeds"), file).unwrap();
     let member = Member::spawn("a", alone("--cluster stored --state-dir").arg(dir.path()));
     let seeds = member.http("GET /v1/seeds", "").1;
     let names: Vec<_> = seeds["seeds"].as_array().unwrap().iter().map(|seed| &seed["name"]).collect();
     assert_eq!(names, ["127.0.0.1:11001", "127.0.0.1:11002", "127.0.0.1:11003"]);
     // A member that waits for the others has decided nothing, so the stamp stays too.
-    assert_eq!(std::fs::read_to_string(dir.path().join("seeds")).unwrap(), recorded(V0_1_2, "state/seeds"));
+    assert_eq!(std::fs::read_to_string(dir.path().join("seeds")).unwrap(), file);
+}
+
+#[test]
+fn a_state_directory_opens_with_its_memo_and_its_runs() {
+    since(V0_1_3).for_each(state_opens);
+}
+
+fn state_opens(release: &str) {
+    let dir = tempfile::tempdir().unwrap();
+    stdout(Command::new("cp").arg("-r").arg(format!("{release}/state")).arg(dir.path()));
+    let mut member = Member::spawn("a", alone("--durable-schedules --state-dir state").current_dir(&dir));
+    // There is no token file and no member timeout here, so both come from the memo.
+    let stored: u64 = recorded(release, "token").trim().parse().unwrap();
+    assert!(member.wait_event("joined")["token"].as_u64().unwrap() > stored);
+    let job = |name: &str| member.http(&format!("GET /v1/roles/{name}"), "").1["job"].take();
+    until("the schedules", || job("tick"), |job| job["progress"].is_object());
+    let answers = recorded_json(release, "state.json");
+    for (route, answer) in answers["GET"].as_object().unwrap() {
+        assert_kept(route, answer, &member.http(&format!("GET {route}"), "").1);
+    }
+    for (name, outputs) in answers["outputs"].as_object().unwrap() {
+        for output in outputs.as_array().unwrap() {
+            let run = json!({ "member": output["run"]["member"], "id": output["run"]["id"] }).to_string();
+            assert_kept(name, output, &member.http(&format!("POST /v1/roles/{name}/output"), &run).1);
+        }
+    }
+
+    // Only an intact memo lets the cluster count the times since then as missed. Otherwise they are unknown.
+    let before = job("tick")["progress"].take();
+    let mut lead = command(&format!("lead tick --log error --at {} --schedule", member.http));
+    let _lead = Guard(lead.args(["@every 1s", "--", "true"]).spawn().unwrap());
+    let has_run = |now: &Value| now["finished"].as_u64() > before["finished"].as_u64();
+    let after = until("a run", || job("tick")["progress"].take(), has_run);
+    assert!(after["missed"].as_u64() > before["missed"].as_u64(), "{after}");
+    assert_eq!(after["from_ms"], before["from_ms"]);
 }
 
 #[test]
@@ -74,7 +110,11 @@ fn old_traces_give_the_same_diagram() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("diagram.mmd");
     for release in RELEASES.into_iter().chain([V0_1_0]) {
-        stdout(command("diagram a.jsonl b.jsonl --from 00:00 --out").arg(&out).current_dir(release));
+        stdout(
+            command("diagram a.jsonl b.jsonl --from 2000-01-01T00:00:00Z --out")
+                .arg(&out)
+                .current_dir(release),
+        );
         assert_eq!(std::fs::read_to_string(&out).unwrap(), recorded(release, "diagram.mmd"));
     }
 }
@@ -85,6 +125,6 @@ fn an_old_scenario_keeps_every_value() {
         let printed =
             stdout(command("simulate --scenario scenario.toml --print-scenario").current_dir(release));
         let stored = recorded(release, "scenario.toml");
-        assert_kept(&toml::from_str(&stored).unwrap(), &toml::from_str(&printed).unwrap());
+        assert_kept(release, &toml::from_str(&stored).unwrap(), &toml::from_str(&printed).unwrap());
     }
 }

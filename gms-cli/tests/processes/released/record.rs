@@ -1,11 +1,12 @@
 //! What a build offers to programs, as a set of facts that may only grow.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use regex::Regex;
 use serde_json::Value;
 
-use super::{RELEASES, recorded};
+use super::{NEWEST, RELEASES, command, recorded, stdout};
 
 /// Facts by their source, such as `.quorum.needed:number` of `GET /v1/view 200`. A file has one line for each source.
 #[derive(Default)]
@@ -73,9 +74,8 @@ impl Record {
 
     /// Those missing facts.
     pub(super) fn lost(&self, file: &str, since: &str) -> BTreeMap<String, BTreeSet<String>> {
-        let releases = RELEASES.into_iter().skip_while(|release| *release != since);
         let mut lost = Self::default();
-        for release in releases {
+        for release in super::since(since) {
             let had = Self::parse(&recorded(release, file));
             assert!(!had.0.is_empty(), "{release}/{file} is empty");
             had.0.into_iter().for_each(|(source, facts)| lost.0.entry(source).or_default().extend(facts));
@@ -122,7 +122,11 @@ impl Record {
     }
 }
 
-/// Recording needs a named build, so that nobody accepts a break by accident.
+/// Recording needs the released program, so that nobody accepts a break by accident.
 pub(super) fn is_recording() -> bool {
-    ["GMS_RECORD", "GMS_TEST_PROGRAM"].iter().all(|name| std::env::var_os(name).is_some())
+    static IS_RECORDING: LazyLock<bool> = LazyLock::new(|| {
+        ["GMS_UPDATE_SNAPSHOTS", "GMS_TEST_PROGRAM"].iter().all(|name| std::env::var_os(name).is_some())
+            && stdout(&mut command("--version")).split_whitespace().nth(1) == Some(NEWEST)
+    });
+    *IS_RECORDING
 }

@@ -1,6 +1,7 @@
 //! Upgrades and downgrades a cluster member by member while its job runs, as `docs/upgrades.md` describes.
 //!
-//! `GMS_RELEASED` and `GMS_RELEASED_0_1_1` are the absolute paths of 0.1.2 and 0.1.1. `scripts/released.sh` builds them.
+//! `GMS_RELEASED_0_1_1`, `GMS_RELEASED` and `GMS_RELEASED_0_1_3` are the absolute paths of 0.1.1, 0.1.2 and 0.1.3.
+//! `scripts/released.sh` builds them.
 
 use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
@@ -9,7 +10,7 @@ use serde_json::Value;
 use super::{V0_1_1, stdout, until, wait_ready};
 use crate::support::{Guard, Member, build, free_addr, released};
 
-const CURRENT: &str = env!("CARGO_BIN_EXE_gms");
+pub(super) const CURRENT: &str = env!("CARGO_BIN_EXE_gms");
 /// Logs its token and its host. It works on for a moment after SIGTERM, so a handover that does not wait overlaps.
 const JOB: &str = r#"work() { echo "$GMS_TOKEN $WHO" >> "$OUT"; sleep 0.02; }
     trap 'work; work; work; work; work; exit 0' TERM; while :; do work; done 2>/dev/null"#;
@@ -34,6 +35,16 @@ fn upgrade_and_downgrade_with_release_0_1_2_over_udp() {
 #[test]
 fn upgrade_and_downgrade_with_release_0_1_2_over_quic() {
     there_and_back("GMS_RELEASED", 2, QUIC);
+}
+
+#[test]
+fn upgrade_and_downgrade_with_release_0_1_3_over_udp() {
+    there_and_back("GMS_RELEASED_0_1_3", 3, UDP);
+}
+
+#[test]
+fn upgrade_and_downgrade_with_release_0_1_3_over_quic() {
+    there_and_back("GMS_RELEASED_0_1_3", 3, QUIC);
 }
 
 #[test]
@@ -178,7 +189,7 @@ impl Cluster {
         lead.arg("--history-file").arg(self.dir.path().join(format!("{name}.history")));
         if self.stores_seeds {
             lead.arg("--state-dir").arg(self.dir.path().join(format!("{name}.state")));
-            // A release does not know the variable, and would refuse the flag.
+            // Release 0.1.2 does not know the variable, and would refuse the flag.
             lead.env("GMS_DURABLE_SCHEDULES", "true");
         }
         lead.args(self.transport.split(' ')).args(["--log", "error", "--", "sh", "-c", JOB]);

@@ -1,0 +1,165 @@
+//! Three hosts with one crontab and durable schedules change their build, one by one and all at once.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::rolling::CURRENT;
+use super::{stdout, until, wait_ready};
+use crate::support::{Member, build, free_addr, released};
+
+/// The first job has a derived name. The test pauses the second, and runs it by hand.
+const JOBS: &str = "MAILTO=\"\"
+@every 1s echo $GMS_SCHEDULED_AT $GMS_ATTEMPT $GMS_ROLE >> ticks
+# gms: name=held
+@yearly echo output of $GMS_SCHEDULED_AT
+";
+
+#[test]
+fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_3() {
+    let Some(old) = &released("GMS_RELEASED_0_1_3") else { return };
+    let mut site = Site::start(old);
+    (0..3).for_each(|n| site.replace(n, CURRENT));
+    // Nobody remembers anything now, so each build must trust the memos of the other.
+    site.kill_all_and_start(old);
+    site.kill_all_and_start(CURRENT);
+    (0..3).for_each(|n| site.replace(n, old));
+
+    let ticks = site.ticks();
+    assert!(ticks.is_sorted_by(|a, b| a < b), "a time ran twice as the same attempt: {ticks:?}");
+    assert!(ticks.iter().all(|tick| tick.ends_with(&site.ticker)), "the job has two names: {ticks:?}");
+}
+
+struct Site {
+    members: Vec<Member>,
+    addrs: [String; 3],
+    crontab: tempfile::NamedTempFile,
+    dir: tempfile::TempDir,
+    /// The derived name.
+    ticker: String,
+    /// The progress of that job, and of `held`, after the last step.
+    progress: [Value; 2],
+    /// The member and the output of each run of `held`.
+    runs: BTreeSet<(String, String)>,
+}
+
+impl Site {
+    fn start(program: &str) -> Self {
+        let mut site = Self {
+            members: Vec::new(),
+            addrs: [free_addr(), free_addr(), free_addr()],
+            crontab: tempfile::NamedTempFile::new().unwrap(),
+            dir: tempfile::tempdir().unwrap(),
+            ticker: String::new(),
+            progress: [Value::Null, Value::Null],
+            runs: BTreeSet::new(),
+        };
+        fs::write(&site.crontab, format!("HOME={}\n{JOBS}", site.dir.path().display())).unwrap();
+        site.members = (0..3).map(|n| site.spawn(n, program)).collect();
+        site.members.iter().for_each(|member| wait_ready(member, 3));
+        let ticks = until("a run", || site.ticks(), |ticks| !ticks.is_empty());
+        site.ticker = ticks[0].rsplit(' ').next().unwrap().into();
+        until("a pause", || site.members[0].http("POST /v1/roles/held/pause", ""), |answer| answer.0 == 200);
+        site.progress =
+            until("both jobs", || site.progress(), |now| now[0].is_object() && now[1]["paused_ms"].is_u64());
+        (0..3).for_each(|n| site.check(n));
+        site
+    }
+
+    fn spawn(&self, n: usize, program: &str) -> Member {
+        let name = format!("m{n}");
+        let mut cron = build(program, &["cron", "--name", &name, "--bind", &self.addrs[n], "--join"]);
+        cron.arg(self.addrs.join(",")).arg(self.crontab.path()).arg("--state-dir").arg(self.state(n));
+        cron.args("--durable-schedules --member-timeout 3s --time-zone UTC --crontab-name all".split(' '));
+        Member::spawn(&name, cron.args("--http 127.0.0.1:0 --json --log error".split(' ')))
+    }
+
+    fn replace(&mut self, n: usize, program: &str) {
+        self.members[n].signal(Signal::TERM);
+        assert_eq!(self.members[n].ended(), Some(0));
+        self.members[n] = self.spawn(n, program);
+        self.check(n);
+    }
+
+    fn kill_all_and_start(&mut self, program: &str) {
+        // All stand still first, so that none outlives the others long enough to notice.
+        self.members.iter().for_each(|member| member.signal(Signal::STOP));
+        self.members.clear();
+        self.members = (0..3).map(|n| self.spawn(n, program)).collect();
+        self.check(0);
+    }
+
+    /// Checks that nothing is lost, and leaves one more run with member `n`.
+    fn check(&mut self, n: usize) {
+        self.members.iter().for_each(|member| wait_ready(member, 3));
+        self.run_by_hand(n);
+        let finished = |progress: &Value| progress["finished"].as_u64();
+        let ticked = finished(&self.progress[0]).max(finished(&self.progress()[0]));
+        let now = until("a scheduled run", || self.progress(), |now| finished(&now[0]) > ticked);
+        for (before, now) in self.progress.iter().zip(&now) {
+            assert!(now["gap"].is_null(), "{now}");
+            assert_eq!([&now["from_ms"], &now["paused_ms"]], [&before["from_ms"], &before["paused_ms"]]);
+        }
+        self.progress = now;
+
+        // Each member fetches the runs from all, whatever their builds.
+        let is_whole = |runs: &BTreeSet<_>| runs.is_superset(&self.runs) && runs.len() > self.runs.len();
+        let runs = [0, 1, 2].map(|asked| until("the kept runs", || self.kept_runs(asked), is_whole));
+        // A member writes a run to its disk a moment later, and a kill would lose it.
+        for (member, output) in runs[0].difference(&self.runs) {
+            let folder = self.dir.path().join(member).join("runs");
+            let files = || fs::read_dir(&folder).into_iter().flatten().flatten().map(|file| file.path());
+            let has_it = |file| fs::read_to_string(file).is_ok_and(|text| text.contains(output.trim()));
+            until("the run's file", || files().any(has_it), |is_there| *is_there);
+        }
+        [self.runs, ..] = runs;
+        // Each host reports the checksum of its crontab as a candidate for this role.
+        let hosts = || self.members[n].http("GET /v1/roles/crontab:all", "").1["job"]["candidates"].take();
+        let agree = |hosts: &Value| {
+            (0..3).all(|n| hosts[n]["detail"].is_string() && hosts[n]["detail"] == hosts[0]["detail"])
+        };
+        until("one crontab", hosts, agree);
+    }
+
+    fn run_by_hand(&self, n: usize) {
+        let (member, body) = (&self.members[n], format!(r#"{{"to": "m{n}"}}"#));
+        // The move is refused if the member has the job already.
+        let ask =
+            || (member.http("POST /v1/roles/held/move", &body), member.http("GET /v1/roles/held", "").1);
+        until("a handover", ask, |(_, role)| {
+            role["owner"] == member.name.as_str() && role["state"] == "owned"
+        });
+        stdout(
+            build(CURRENT, &["roles", "run", "held", "--wait", "--timeout", "50s", "--at"]).arg(&member.http),
+        );
+    }
+
+    fn kept_runs(&self, asked: usize) -> BTreeSet<(String, String)> {
+        let member = &self.members[asked];
+        let mut list = member.http("GET /v1/roles/held/runs", "").1;
+        let fetch = |run: &Value| {
+            let request = serde_json::json!({ "member": run["member"], "id": run["id"] }).to_string();
+            let answer = member.http("POST /v1/roles/held/output", &request).1;
+            Some((run["member"].as_str()?.into(), answer["output"].as_str()?.into()))
+        };
+        list["runs"].take().as_array().into_iter().flatten().filter_map(fetch).collect()
+    }
+
+    fn progress(&self) -> [Value; 2] {
+        let job = |name| self.members[0].http(&format!("GET /v1/roles/{name}"), "").1;
+        [&self.ticker, "held"].map(|name| job(name)["job"]["progress"].take())
+    }
+
+    /// The time, the attempt and the name of each run of the first job.
+    fn ticks(&self) -> Vec<String> {
+        let text = fs::read_to_string(self.dir.path().join("ticks")).unwrap_or_default();
+        text.lines().map(Into::into).collect()
+    }
+
+    fn state(&self, n: usize) -> PathBuf {
+        self.dir.path().join(format!("m{n}"))
+    }
+}
