@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the Debian package for this machine's architecture and C library. Needs debhelper.
+# Builds the Debian package for this machine's architecture and the program's C library. Needs debhelper.
 #
 # Usage: scripts/deb.sh [FILE]    FILE is gms.deb by default.
 # DEB_PROGRAM names a program that is built already, and DEB_VERSION sets the package's version.
@@ -24,9 +24,8 @@ version=${DEB_VERSION:-$("$program" --version | awk '{print $2; exit}')+$(date -
 install -D "$program" "$stage/gms/gms"
 debian=$stage/gms/debian
 cp -r deploy/debian "$debian"
-cp deploy/systemd/gms.{service,sysusers} "$debian"
-cp deploy/systemd/gms-cron.service "$debian/gms.gms-cron.service"
-cp deploy/systemd/gms-job@.service "$debian/gms.gms-job@.service"
+cp -r deploy/systemd "$stage/gms"
+cp deploy/systemd/gms.sysusers "$debian"
 {
     printf 'At your choice, under /usr/share/common-licenses/Apache-2.0 or this license:\n\n'
     cat LICENSE-MIT
