@@ -1,0 +1,43 @@
+name: Release
+on:
+  push:
+    tags: ["v[0-9]*"]
+
+jobs:
+  build:
+    runs-on: ubuntu-24.04
+    container: debian:12
+    timeout-minutes: 60
+    steps:
+      # Without git, the checkout would have no commit for `gms --version`.
+      - run: |
+          apt-get update
+          apt-get install -y --no-install-recommends ca-certificates curl git gcc libc6-dev debhelper python3-venv
+      - uses: actions/checkout@v4
+      # The runner's user owns the folder, and the container runs as root.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: dtolnay/rust-toolchain@master
+        with:
+          toolchain: "1.95"
+      - run: scripts/release.sh dist
+        env:
+          RELEASE_TAG: ${{ github.ref_name }}
+      - run: dist/gms-*-linux demo
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: dist
+
+  draft:
+    needs: build
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." ./*
+        env:
+          GH_REPO: ${{ github.repository }}
+          GH_TOKEN: ${{ github.token }}
