@@ -2,25 +2,31 @@
 # Checks the files in deploy: validates the Kubernetes manifests, and runs deploy/tests on the Docker engine.
 # It pulls no image. It makes gms-test-base from this system's release, whose C library fits the program.
 #
-# Usage: scripts/deploy.sh TOOLS GMS    TOOLS is a folder that keeps Python tools, and GMS is the program.
-# Needs mmdebstrap, debhelper and Compose. With GMS_DOCKER=required, a skipped test fails.
+# Usage: scripts/deploy.sh TOOLS GMS [TEST...]    TOOLS is a folder that keeps Python tools, and GMS is the program.
+# Needs mmdebstrap, debhelper and Compose. With GMS_DOCKER=required, a test that lacks one of them fails.
+# More tests run if GMS_RELEASE names the folder from scripts/release.sh, or GMS_RELEASED_0_1_3 that release's program.
 
 set -euo pipefail
 tools=$(realpath -m "$1")
 GMS_TEST_PROGRAM=$(realpath "$2")
+for name in GMS_RELEASE GMS_RELEASED_0_1_3; do
+    [ -z "${!name:-}" ] || export "$name=$(realpath "${!name}")"
+done
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export GMS_TEST_PROGRAM PIP_DISABLE_PIP_VERSION_CHECK=1 RUFF_NO_CACHE=true
 
-make_base_image() (
+# make_image NAME SUITE PACKAGES. An image stays for the next run, unless that asks for other contents.
+make_image() (
+    [ "$(docker image inspect --format '{{.Comment}}' "$1" 2>/dev/null)" != "$2 $3" ] || exit 0
     folder=$(mktemp -d)
     trap 'rm -rf "$folder"' EXIT
     # systemd starts only its journal and D-Bus. Its other units would tune the kernel, which belongs to the host.
-    mmdebstrap --variant=apt --include=systemd,dbus,tzdata,iproute2 --dpkgopt=force-unsafe-io \
+    mmdebstrap --variant=apt --include="$3" --dpkgopt=force-unsafe-io \
         --customize-hook='find "$1/etc/systemd" "$1/usr/lib/systemd" -path "*.wants/*" \
             ! -name systemd-journald.service ! -name "dbus.*" -delete' \
         --customize-hook='cd "$1/usr" && rm -rf lib/systemd/system-generators/* share/doc/* share/locale/* share/man/*' \
-        "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$folder/base.tar"
-    docker import "$folder/base.tar" gms-test-base
+        "$2" "$folder/base.tar"
+    docker import --message "$2 $3" "$folder/base.tar" "$1"
 )
 
 [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
@@ -31,6 +37,8 @@ make_base_image() (
 "$tools/bin/kubernetes-validate" --strict deploy/kubernetes/*.yaml
 
 if [ "${GMS_DOCKER:-}" != skip ] && docker version >/dev/null 2>&1; then
-    docker image inspect gms-test-base >/dev/null 2>&1 || make_base_image
+    make_image gms-test-base "$(. /etc/os-release && echo "$VERSION_CODENAME")" systemd,dbus,tzdata,iproute2,iputils-arping
+    # The release is built on Debian 12, so this has another C library, and modules for it.
+    [ -z "${GMS_RELEASE:-}" ] || make_image gms-test-other trixie systemd,dbus,tzdata,libnss-systemd,libnss-myhostname
 fi
-"$tools/bin/python" -B deploy/tests/run.py
+"$tools/bin/python" -B deploy/tests/run.py "${@:3}"

@@ -122,6 +122,12 @@ class Case(unittest.TestCase):
         self.folder = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.folder)
 
+    def path_in(self, variable: str) -> Path:
+        """Skips the test if the variable is not set."""
+        if not os.environ.get(variable):
+            self.skipTest(f"needs {variable}")
+        return Path(os.environ[variable]).resolve(strict=True)
+
     def network(self, *flags: str) -> str:
         name = unique()
         docker("network", "create", *flags, name)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import engine
 
-AT_ONCE = 4
+AT_ONCE = 8
 
 
 def cases(suite: unittest.TestSuite) -> Iterator[unittest.TestCase]:
@@ -20,7 +20,8 @@ def cases(suite: unittest.TestSuite) -> Iterator[unittest.TestCase]:
 
 def may_skip(what: str, why: str) -> bool:
     print(f"skipped {what}: {why}", file=sys.stderr)
-    return os.environ.get("GMS_DOCKER") != "required"
+    # Only scripts/long.sh builds releases.
+    return os.environ.get("GMS_DOCKER") != "required" or why.startswith("needs GMS_RELEASE")
 
 
 def passes(test: unittest.TestCase) -> bool:

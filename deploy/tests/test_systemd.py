@@ -5,7 +5,10 @@ import random
 import re
 import shutil
 import sys
+import tempfile
+import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from engine import BASE, GMS, ROOT, Case, Container, attempt, docker, run
 
@@ -29,6 +32,9 @@ for _ in {1..100}; do (: <$pipe; while :; do write; read -t 0.1 <>$pipe; done) &
 echo "$GMS_TOKEN $(grep -om1 'gms-[a-z]*@writers.service' /proc/self/cgroup)" >>/run/writes/owners
 wait"""
 
+PACKAGES = tempfile.TemporaryDirectory()
+BUILDING = threading.Lock()
+
 
 class Host(Container):
     def log(self) -> str:
@@ -51,10 +57,27 @@ def commands_of_the_guide() -> list[str]:
     return re.findall(r"[^\n]*<<'EOF'\n.*?\nEOF|[^\n]+", block, re.DOTALL)
 
 
+def build_package(file: Path, program: Path, *settings: str, source: Path = ROOT) -> None:
+    quickly = [f"DEB_PROGRAM={program}", "DPKG_DEB_COMPRESSOR_TYPE=none"]
+    run("env", *quickly, *settings, source / "scripts/deb.sh", file)
+
+
 class Systemd(Case):
+    image = BASE
+
+    def offer(self, name: str, *settings: str) -> None:
+        """Puts the package into the hosts' working directory. All tests share one build for each name."""
+        if not shutil.which("dh"):
+            self.skipTest("needs debhelper")
+        file = Path(PACKAGES.name, name)
+        with BUILDING:
+            if not file.exists():
+                build_package(file, GMS, *settings)
+        os.link(file, self.folder / name)
+
     def boot(self, network: str, *flags: str) -> Host:
         flags += (f"--network={network}", f"--volume={self.folder}:/mnt:ro", "--workdir=/mnt")
-        host = self.containers[-1] = Host(self.start(*FLAGS, *flags, BASE, "sh", "-ec", BOOT).id)
+        host = self.containers[-1] = Host(self.start(*FLAGS, *flags, self.image, "sh", "-ec", BOOT).id)
         self.until(host.has_booted)
         return host
 
@@ -171,9 +194,7 @@ class Units(Systemd):
 
 class Package(Systemd):
     def test_three_hosts_from_install_to_purge(self) -> None:
-        if not shutil.which("dh"):
-            self.skipTest("needs debhelper")
-        self.build("gms.deb")
+        self.offer("gms.deb")
         run(GMS, "keygen", "--out", self.folder / "gms.key")
         network = self.network("--internal")
         self.hosts = first, second, third = [self.boot(network) for _ in range(3)]
@@ -187,7 +208,7 @@ class Package(Systemd):
         self.check_contents(first)
         self.check_job_settings(first)
         self.check_reload(first)
-        self.build("newer.deb", "DEB_VERSION=999")
+        self.offer("newer.deb", "DEB_VERSION=999")
         runs = self.until(lambda: re.findall(r"report for \d\S+Z", "".join(it.log() for it in self.hosts)))
         self.assertEqual(len(runs), len(set(runs)))
 
@@ -195,10 +216,6 @@ class Package(Systemd):
         self.check_upgrade(second)
         self.check_leave(third)
         self.check_removal(first, second)
-
-    def build(self, name: str, *settings: str) -> None:
-        quickly = [f"DEB_PROGRAM={GMS}", "DPKG_DEB_COMPRESSOR_TYPE=none"]
-        run("env", *quickly, *settings, ROOT / "scripts/deb.sh", self.folder / name)
 
     def follow_the_guide(self, host: Host) -> None:
         commands = commands_of_the_guide()
@@ -220,7 +237,8 @@ class Package(Systemd):
     def check_contents(self, host: Host) -> None:
         host.sh("cd /usr/share; ls man/man1/gms-lead.1.gz zsh/*/_gms fish/*/gms.fish")
         host.sh(". /usr/share/bash-completion/completions/gms; complete -p gms")
-        self.assertEqual(host.sh(f"systemd-analyze verify --man=no gms.service {JOB}.service 2>&1"), "")
+        units = f"gms.service gms-boot.service gms-cron.service {JOB}.service"
+        self.assertEqual(host.sh(f"systemd-analyze verify --man=no {units} 2>&1"), "")
         self.assertEqual(host.sh("stat -c %U /var/lib/gms"), "gms")
         self.until(host.can, "cd /var/lib/gms; test -s memo.a && test -s history")
         host.sh(f"grep -z GMS_DURABLE_SCHEDULES=true /proc/{host.show('gms', 'MainPID')}/environ")
@@ -245,6 +263,9 @@ class Package(Systemd):
         pid, before = host.show("gms", "MainPID"), keys()
         host.sh("gms keygen >>/etc/gms/key; systemctl reload gms")
         self.until(lambda: keys() > before)
+        host.sh("chown root /etc/gms/key")
+        self.assertFalse(host.can("systemctl reload gms"))
+        host.sh("chown gms /etc/gms/key; systemctl reload gms")
         self.assertEqual(host.show("gms", "MainPID"), pid)
 
     def check_restarts(self, host: Host) -> None:
