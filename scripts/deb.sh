@@ -22,6 +22,7 @@ time=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
 version=${DEB_VERSION:-$("$program" --version | awk '{print $2; exit}')+$(date -ud "@$time" +%Y%m%d%H%M%S)}
 
 install -D "$program" "$stage/gms/gms"
+cp -r deploy/recipes "$stage/gms"
 debian=$stage/gms/debian
 cp -r deploy/debian "$debian"
 cp -r deploy/systemd "$stage/gms"
