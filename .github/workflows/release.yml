@@ -22,7 +22,7 @@ jobs:
       - run: scripts/release.sh dist
         env:
           RELEASE_TAG: ${{ github.ref_name }}
-      - run: dist/gms-*-linux demo
+      - run: install dist/gms-*-linux gms && ./gms demo
       - uses: actions/upload-artifact@v4
         with:
           name: release
