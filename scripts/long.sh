@@ -20,20 +20,36 @@ released() {
 }
 
 releases() {
-    if wanted "releases: upgrade and downgrade" || wanted "releases: clients" || wanted "releases: package"; then
+    if wanted "releases: upgrade and downgrade" || wanted "releases: clients" || wanted "releases: their programs" ||
+        wanted "releases: package"; then
         compile
         released 0.1.1 GMS_RELEASED_0_1_1
         released 0.1.2 GMS_RELEASED
         released 0.1.3 GMS_RELEASED_0_1_3
     fi
     test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- with_release
-    python_step 20m "releases: clients" env GMS_TEST_REQUIRE=released scripts/clients.sh "$(python_tools clients)" "$gms"
+    python_step 30m "releases: clients" \
+        env GMS_TEST_REQUIRE=released GMS_TEST_MOVES=50 scripts/clients.sh "$(python_tools clients)" "$gms"
+    python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
+    in_containers "releases: package" "$gms" upgrade_from_0_1_3
     step 10m "releases: Go API" scripts/released.sh go
     step 10m "releases: Java API" scripts/released.sh java
     ! wanted "releases: Python API" || from_pypi griffe 2.4.1
     python_step 10m "releases: Python API" scripts/released.sh python
     ! wanted "releases: Rust API" || from_cargo semver-checks 0.51.0
     step 60m "releases: Rust API" scripts/released.sh api
+}
+
+# in_containers NAME PROGRAM TEST…: a step with some of the tests in deploy/tests.
+in_containers() {
+    has_docker || { not_here "$1" "needs root and a Docker engine" && return; }
+    python_step 30m "$1" env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "${@:2}"
+}
+
+# The files that users download, in containers without Rust.
+artifacts() {
+    step 60m "artifacts: build" scripts/release.sh "$tally/dist" || return 0
+    GMS_RELEASE=$tally/dist in_containers "artifacts: in containers" "$tally"/dist/gms-*-linux test_release test_recipes
 }
 
 # Simulations have their own clock, so no load can change their result. Optimising them saves more than it costs.

@@ -102,8 +102,6 @@ class Recipes(Systemd):
     copies: Copies
 
     def test_one_copy_through_every_failure(self) -> None:
-        if not shutil.which("dh"):
-            self.skipTest("needs debhelper")
         self.start_hosts()
         self.follow(commands_under("Run a systemd service on one host"))
         self.copies.start()
@@ -116,8 +114,7 @@ class Recipes(Systemd):
         self.check_the_address_was_never_on_two_hosts()
 
     def start_hosts(self) -> None:
-        quickly = [f"DEB_PROGRAM={GMS}", "DPKG_DEB_COMPRESSOR_TYPE=none"]
-        run("env", *quickly, ROOT / "scripts/deb.sh", self.folder / "gms.deb")
+        self.offer("gms.deb")
         run(GMS, "keygen", "--out", self.folder / "gms.key")
         for package in packages().glob("*.deb"):
             shutil.copy(package, self.folder)
