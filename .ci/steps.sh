@@ -3,7 +3,7 @@
 set -uo pipefail
 exec </dev/null
 # Nothing is built twice here, and what a later build could start from is half of the target folder.
-export CARGO_INCREMENTAL=0
+export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 export CARGO_TERM_COLOR=never CARGO_NET_RETRY=5 RUST_BACKTRACE=1
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 gms=$target/debug/gms

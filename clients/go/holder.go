@@ -28,8 +28,8 @@ func goroutine() string {
 func (h holder) holds(ctx context.Context) bool {
 	own, _ := h.lock.client.holders.Load(h)
 	var inherited any
-	// A context that was detached from the turn may wait for its end.
-	if ctx.Done() != nil {
+	// A context that was detached from the turn may wait for its end, with or without a time limit.
+	if _, hasLimit := ctx.Deadline(); ctx.Done() != nil && !hasLimit {
 		inherited = ctx.Value(h.lock)
 	}
 	for _, found := range []any{own, inherited} {

@@ -174,6 +174,12 @@ func TestALockInsideItsOwnGoroutinesFails(t *testing.T) {
 		if err := <-inner; err != nil {
 			t.Errorf("another lock failed: %v", err)
 		}
+		limited, cancel := context.WithTimeout(valuesOf{turn}, time.Millisecond)
+		defer cancel()
+		go func() { inner <- client.Lock(limited, "g/0", nothing) }()
+		if err := <-inner; err != nil && strings.Contains(err.Error(), "not reentrant") {
+			t.Errorf("a call that can't hang was refused: %v", err)
+		}
 		go func() { inner <- client.Lock(turn, "g/0", nothing) }()
 		return <-inner
 	})

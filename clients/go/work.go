@@ -68,7 +68,7 @@ func (c *Client) Role(ctx context.Context, name string, work func(*Turn) error, 
 // After a [Timeout] it returns ErrHeld, or ErrUnavailable if no member could give locks.
 //
 // Locks are not reentrant. Without a Timeout, Lock fails if this goroutine holds the lock, or if ctx
-// derives from the holder's turn.
+// derives from the holder's turn and has no deadline.
 func (c *Client) Lock(ctx context.Context, name string, work func(*Turn) error, options ...Option) error {
 	candidate, err := c.candidacy("lock", name, claimRequest{Lock: &name}, work, options)
 	if err != nil {

@@ -261,6 +261,8 @@ class Package(Systemd):
             return set(re.findall(r"\b[0-9a-f]{4}\b", host.sh("gms key status | tail -1")))
 
         pid, before = host.show("gms", "MainPID"), keys()
+        # This is correct only together with the unit's state directory.
+        host.sh("echo durable_schedules = true >>/etc/gms/gms.toml")
         host.sh("gms keygen >>/etc/gms/key; systemctl reload gms")
         self.until(lambda: keys() > before)
         host.sh("chown root /etc/gms/key")

@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use crate::args::RunArgs;
 use crate::args::settings::usual_file;
 use crate::commands::config::assignments;
-use crate::daemon::run::may_not_read_state;
+use crate::daemon::run::{may_not_read_state, operators};
 use crate::exit::Failure;
 use crate::{files, output};
 
 /// Where its member listens.
 pub(crate) const SOCKET: &str = "/run/gms/gms.sock";
 pub(crate) const SETTINGS: &str = "/etc/gms/gms.toml";
+const USER: &str = "gms";
 const DEFAULTS: &str = "/etc/default/gms";
 /// Where systemd looks for units. An earlier folder hides a file of the same name in a later one.
 const UNITS: [&str; 4] =
@@ -105,6 +106,10 @@ fn words(list: &str) -> Vec<String> {
 
 /// Takes the files out of `args` that this user may not read, and returns their names. The service has another user.
 pub(crate) fn take_private_files(args: &mut RunArgs) -> Vec<String> {
+    // What the service's own user can't read is a mistake.
+    if operators::is_this_user(USER) {
+        return Vec::new();
+    }
     let state_dir = may_not_read_state(args).then(|| args.member.state_dir.take()).flatten();
     let (quic, outside) = (&mut args.quic, &mut args.outside);
     let named = [

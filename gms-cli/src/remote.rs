@@ -3,6 +3,7 @@
 use std::io::ErrorKind::{ConnectionRefused, PermissionDenied};
 use std::net::TcpStream;
 use std::ops::Deref;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -35,10 +36,15 @@ fn package_socket() -> String {
 pub(crate) fn located(at: &At) -> At {
     let is_closed =
         || at.at.parse().is_ok_and(|port| TcpStream::connect_timeout(&port, LOCAL_TAKES_MAX).is_err());
+    // A member that restarts has closed both. A user who may not use its socket must wait for its port.
+    let may_use_socket = || {
+        UnixStream::connect(package::SOCKET).map_or_else(|error| error.kind() == ConnectionRefused, |_| true)
+    };
     let takes_socket = IS_DEFAULT.load(Ordering::Relaxed)
         && at.at == network::default_http()
         && Path::new(package::SOCKET).exists()
-        && is_closed();
+        && is_closed()
+        && may_use_socket();
     if takes_socket { At { at: package_socket(), ..at.clone() } } else { at.clone() }
 }
 

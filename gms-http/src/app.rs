@@ -91,6 +91,8 @@ pub trait KeySource: std::fmt::Debug + Send + Sync {
 #[derive(Clone)]
 pub(crate) struct Access {
     pub(crate) writes: Writes,
+    /// Its holders are operators, also where writes don't need it. A client that fails over must stay the same party.
+    pub(crate) secret: Option<String>,
     /// Whether the listener is on loopback.
     pub(crate) is_local: bool,
     /// Its port, unless the routes are mounted in another server.
@@ -101,8 +103,13 @@ impl Access {
     /// An unknown address counts as public.
     pub(crate) fn new(addr: Option<SocketAddr>, secret: Option<String>) -> Self {
         let is_local = addr.is_some_and(|addr| addr.ip().to_canonical().is_loopback());
-        let writes = secret.map_or(if is_local { Writes::Anyone } else { Writes::Nobody }, Writes::Bearer);
-        Self { writes, is_local, port: addr.map(|addr| addr.port()) }
+        let without = if is_local { Writes::Anyone } else { Writes::Nobody };
+        Self {
+            writes: secret.clone().map_or(without, Writes::Bearer),
+            secret,
+            is_local,
+            port: addr.map(|addr| addr.port()),
+        }
     }
 }
 

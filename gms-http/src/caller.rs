@@ -22,6 +22,8 @@ use crate::seat::Seat;
 const LOOKUP_MAX: Duration = Duration::from_secs(2);
 /// How long a user's name is remembered. The system may give the number to another.
 const NAME_LASTS: Duration = Duration::from_secs(30);
+/// Beyond this number, older names are forgotten.
+const NAMES_MAX: usize = 1024;
 
 /// What the program `gms` knows of its host's accounts.
 #[derive(Debug)]
@@ -64,7 +66,11 @@ impl Accounts {
         std::thread::Builder::new().name("gms-user".into()).spawn(move || found.send(look_up(uid))).ok()?;
         let name = tokio::time::timeout(LOOKUP_MAX, name).await.ok().and_then(Result::ok).flatten();
         let mut names = names();
-        names.retain(|_, (at, _)| is_fresh(at));
+        // If the directory fails, the user must not become another party and lose its jobs.
+        let name = name.or_else(|| names.remove(&uid)?.1);
+        if names.len() >= NAMES_MAX {
+            names.retain(|_, (at, _)| is_fresh(at));
+        }
         names.insert(uid, (clock::now(), name.clone()));
         name
     }
@@ -130,5 +136,18 @@ impl Caller {
                 .into(),
         };
         Problem::new(StatusCode::FORBIDDEN, detail).with_code("operators_only")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_name_outlasts_a_failed_lookup() {
+        let accounts = Accounts::default();
+        accounts.names.lock().unwrap().insert(7, (Timestamp::from_millis(0), Some("app".into())));
+        assert_eq!(accounts.name_of(7).await.as_deref(), Some("app"));
+        assert_eq!(accounts.name_of(8).await, None);
     }
 }

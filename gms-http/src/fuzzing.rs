@@ -100,7 +100,7 @@ pub fn http(input: &[u8]) {
     app.backlog.push(&paused(1));
     // Whoever follows the events is not kept waiting for the next.
     app.backlog.close();
-    let access = Access { writes: writes.clone(), is_local, port: None };
+    let access = Access { writes: writes.clone(), secret: None, is_local, port: None };
     let router = standalone(Arc::new(app), access, &Limits::default());
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_time().build().expect("no sockets are used");

@@ -76,12 +76,13 @@ pub fn serve_recorded(
     extras: Extras,
 ) -> Result<Vec<Serving>, Error> {
     let app = Arc::new(app(recorder, extras));
+    let secret = options.secret.clone();
     let server = port.map(|port| listen(port, Arc::clone(&app), options)).transpose()?;
     let port = server.as_ref().map(|server| server.local_addr().port());
     let mut all = Vec::from_iter(server.map(|server| server.serving));
     if let Some(socket) = socket {
         // The file's permissions guard the socket. No browser reaches it, so any `Host` will do.
-        let access = Access { writes: Writes::Anyone, is_local: false, port };
+        let access = Access { writes: Writes::Anyone, secret, is_local: false, port };
         let limits = Limits::of(&access);
         let router = routes::standalone(app, access, &limits);
         all.push(Serving::start(socket.into(), Kind::Unix, router, limits).map_err(Error::Start)?);

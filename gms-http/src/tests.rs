@@ -37,8 +37,7 @@ fn serve_within(limits: Limits, state: State, writes: Writes) -> Running {
     let addr = listener.local_addr().unwrap();
     let (app, asked) = app(state);
     let backlog = app.backlog.clone();
-    let router =
-        routes::standalone(Arc::new(app), Access { writes, ..Access::new(Some(addr), None) }, &limits);
+    let router = routes::standalone(Arc::new(app), access(addr, writes), &limits);
     Running { server: Some(Server::start(listener, None, router, limits).unwrap()), addr, backlog, asked }
 }
 
@@ -470,4 +469,9 @@ fn every_route_but_reads_and_claims_is_for_operators() {
         assert_eq!(status != 403, is_open, "{request}: {answer}");
     }
     assert!(running.asked.lock().unwrap().is_empty());
+}
+
+fn access(addr: SocketAddr, writes: Writes) -> Access {
+    let secret = if let Writes::Bearer(secret) = &writes { Some(secret.clone()) } else { None };
+    Access { writes, ..Access::new(Some(addr), secret) }
 }

@@ -196,6 +196,22 @@ fn only_operators_command_jobs_and_read_their_output() {
 }
 
 #[test]
+fn the_secret_counts_at_the_socket_too() {
+    on_packaged_host(
+        r#"
+        echo word > /run/secret; chmod 644 /run/secret
+        member --name a --operators gms-admin --socket /run/gms/gms.sock --http-secret /run/secret --member-timeout 1s &
+        gms wait
+        job gms lead web --at 127.0.0.1:7780 --http-secret /run/secret -- sleep 1000 &
+        soon 'web.*running' gms roles
+        refuses 'is the job of an operator' job gms lock -n web --at unix:/run/gms/gms.sock true
+        job gms lead web --at unix:/run/gms/gms.sock,127.0.0.1:1 --http-secret /run/secret --priority 7 -- true &
+        soon '"priority":7' gms roles --json
+        "#,
+    );
+}
+
+#[test]
 fn commands_find_the_packages_settings_and_socket() {
     on_packaged_host(
         r#"

@@ -80,9 +80,9 @@ fn sent_secret(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("Bearer").then_some(secret)
 }
 
-/// Whether the listener has a secret, and the client has sent it.
-pub(super) fn has_secret(writes: &Writes, headers: &HeaderMap) -> bool {
-    matches!(writes, Writes::Bearer(secret) if bears(headers, secret))
+/// Whether the member has a secret, and the client has sent it.
+pub(super) fn has_secret(access: &Access, headers: &HeaderMap) -> bool {
+    access.secret.as_ref().is_some_and(|secret| bears(headers, secret))
 }
 
 fn bears(headers: &HeaderMap, secret: &str) -> bool {

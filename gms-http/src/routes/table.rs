@@ -108,7 +108,7 @@ impl Gate {
         let caller = if right == Right::Open {
             Caller::default()
         } else {
-            Caller::of(&self.app.extras.accounts, &head, auth::has_secret(&self.access.writes, &head.headers))
+            Caller::of(&self.app.extras.accounts, &head, auth::has_secret(&self.access, &head.headers))
         };
         if right == Right::Operator && !caller.is_operator {
             return Err(caller.refuse(&self.app));

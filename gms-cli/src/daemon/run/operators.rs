@@ -37,6 +37,10 @@ pub(super) fn accounts(group: Option<(String, u32)>) -> Accounts {
     Accounts::new(group, |uid| look_up("passwd", &uid.to_string(), 2, 0), gms_sentinel::peer_groups)
 }
 
+pub(crate) fn is_this_user(name: &str) -> bool {
+    look_up("passwd", name, 0, 2) == Some(rustix::process::geteuid().as_raw().to_string())
+}
+
 /// The field `wanted` of the entry that has `key` in the field `known`.
 ///
 /// A statically linked program can't load the modules for LDAP and other directories, but `getent` can.
