@@ -39,9 +39,15 @@ def main() -> bool:
         return may_skip("the deployment files", why)
     found = cases(unittest.defaultTestLoader.discover(str(Path(__file__).parent)))
     tests = [test for test in found if any(word in test.id() for word in sys.argv[1:] or [""])]
-    with engine.built_image(), ThreadPoolExecutor(AT_ONCE) as pool:
-        # In reverse, the longest test starts first.
-        results = list(pool.map(passes, reversed(tests)))
+    later = [test for test in tests if hasattr(sys.modules[test.__module__], "IMAGE")]
+    results: list[bool] = []
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        # The tests under systemd are the longest, and run while the image is built.
+        first = pool.map(passes, [test for test in reversed(tests) if test not in later])
+        if later:
+            with engine.built_image():
+                results += pool.map(passes, reversed(later))
+        results += first
     return bool(results) and all(results)
 
 
