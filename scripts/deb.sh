@@ -3,6 +3,7 @@
 #
 # Usage: scripts/deb.sh [FILE]    FILE is gms.deb by default.
 # DEB_PROGRAM names a program that is built already, and DEB_VERSION sets the package's version.
+# DEB_GLIBC names the version of glibc that this program needs, if that is older than this system's.
 
 set -euo pipefail
 command -v dh >/dev/null || { echo "debhelper is missing: apt-get install debhelper" >&2 && exit 1; }

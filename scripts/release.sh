@@ -54,7 +54,7 @@ trap 'rm -rf "$stage"' EXIT
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
 install "$program" "$stage/gms-$version-$(uname -m)-linux"
-DEB_PROGRAM=$program scripts/deb.sh "$stage/gms_${version}_$(dpkg --print-architecture).deb"
+DEB_GLIBC=$glibc DEB_PROGRAM=$program scripts/deb.sh "$stage/gms_${version}_$(dpkg --print-architecture).deb"
 pip wheel --quiet --no-deps --wheel-dir "$stage" clients/python/
 (cd "$stage" && sha256sum gms* >SHA256SUMS)
 mkdir -p "$out"

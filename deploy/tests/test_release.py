@@ -90,6 +90,7 @@ class Files(Systemd):
     def test_the_package_finds_users_and_time_zones(self) -> None:
         host = self.boot("none")
         host.sh("apt-get install -y ./gms_*.deb; cmp /usr/bin/gms gms-*-linux")
+        self.assertIn("libc6 (>= 2.17)", host.sh("dpkg-deb --field gms_*.deb Depends"))
         user = json.dumps({"userName": "remote", "uid": 4321, "gid": 4321, "homeDirectory": "/tmp"})
         host.sh(f"mkdir /etc/userdb; cd /etc/userdb; echo '{user}' | tee remote.user 4321.user")
         self.assertFalse(host.can("grep remote /etc/passwd"))
