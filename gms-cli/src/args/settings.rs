@@ -74,7 +74,7 @@ impl Settings {
 
     /// `file`, and the files of variables that add to it.
     pub(crate) fn sources(&self, file: &Path) -> String {
-        let others: std::collections::BTreeSet<_> = self.origins.values().collect();
+        let others: BTreeSet<_> = self.origins.values().collect();
         let others: Vec<_> = others.iter().map(|file| file.display().to_string()).collect();
         let with = if others.is_empty() { "" } else { " with " };
         format!("{}{with}{}", file.display(), others.join(" and "))
