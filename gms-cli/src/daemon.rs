@@ -5,6 +5,7 @@ pub(crate) mod executable;
 mod inherited;
 pub(crate) mod lead;
 mod logging;
+pub(crate) mod operators;
 pub(crate) mod outside;
 mod realtime;
 pub(crate) mod run;

@@ -8,6 +8,7 @@ mod crontab;
 mod daemon;
 #[cfg(test)]
 mod documented;
+mod environment_file;
 mod exit;
 mod files;
 mod groups;

@@ -1,36 +1,40 @@
 //! The files of the Debian package, for commands that look at its member. A member never reads them unasked.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::ErrorKind::{NotFound, PermissionDenied};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::args::RunArgs;
-use crate::args::settings::usual_file;
-use crate::commands::config::assignments;
-use crate::daemon::run::{may_not_read_state, operators};
+use crate::environment_file::assignments;
 use crate::exit::Failure;
 use crate::{files, output};
 
 /// Where its member listens.
 pub(crate) const SOCKET: &str = "/run/gms/gms.sock";
 pub(crate) const SETTINGS: &str = "/etc/gms/gms.toml";
-const USER: &str = "gms";
+pub(crate) const USER: &str = "gms";
 const DEFAULTS: &str = "/etc/default/gms";
 /// Where systemd looks for units. An earlier folder hides a file of the same name in a later one.
 const UNITS: [&str; 4] =
     ["/etc/systemd/system", "/run/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"];
+
+/// Whether `--at` has its default. An address that the user has named must never lead to another member.
+static IS_DEFAULT: AtomicBool = AtomicBool::new(false);
+
+/// Says that the user has named no member.
+pub(crate) fn allow_socket() {
+    IS_DEFAULT.store(true, Ordering::Relaxed);
+}
+
+pub(crate) fn is_socket_allowed() -> bool {
+    IS_DEFAULT.load(Ordering::Relaxed)
+}
 
 /// A variable that the service gets.
 pub(crate) struct Variable {
     pub(crate) name: String,
     pub(crate) value: String,
     pub(crate) file: PathBuf,
-}
-
-/// Whether a command that was given no file is to use the package's settings.
-pub(crate) fn has_settings() -> bool {
-    let is_named = std::env::var_os("GMS_CONFIG").is_some_and(|file| !file.is_empty());
-    !is_named && usual_file().is_none() && Path::new(SETTINGS).exists()
 }
 
 /// What `gms.service`, its drop-ins and their files of variables set. A later one wins.
@@ -102,33 +106,4 @@ fn words(list: &str) -> Vec<String> {
         }
     }
     words
-}
-
-/// Takes the files out of `args` that this user may not read, and returns their names. The service has another user.
-pub(crate) fn take_private_files(args: &mut RunArgs) -> Vec<String> {
-    // What the service's own user can't read is a mistake.
-    if operators::is_this_user(USER) {
-        return Vec::new();
-    }
-    let state_dir = may_not_read_state(args).then(|| args.member.state_dir.take()).flatten();
-    let (quic, outside) = (&mut args.quic, &mut args.outside);
-    let named = [
-        &mut args.key,
-        &mut args.member.token_file,
-        &mut quic.tls_cert,
-        &mut quic.tls_key,
-        &mut quic.tls_ca,
-        &mut outside.http_secret,
-        &mut outside.http_cert,
-        &mut outside.http_key,
-    ];
-    // Opening a pipe would wait for its writer.
-    let is_private = |file: &mut PathBuf| match fs::metadata(&file) {
-        Ok(it) => it.is_file() && File::open(file).is_err_and(|error| error.kind() == PermissionDenied),
-        Err(error) => error.kind() == PermissionDenied,
-    };
-    let private = named.into_iter().filter_map(|file| file.take_if(is_private)).chain(state_dir);
-    let names = private.map(|file| file.display().to_string()).collect();
-    args.member.durable_schedules &= args.member.state_dir.is_some();
-    names
 }

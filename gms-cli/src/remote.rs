@@ -5,7 +5,6 @@ use std::net::TcpStream;
 use std::ops::Deref;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Client, Error, ErrorKind};
@@ -20,14 +19,6 @@ const ID_TAKES_MAX: Duration = Duration::from_secs(10);
 /// A member of this host that is alive answers at once.
 const LOCAL_TAKES_MAX: Duration = Duration::from_secs(1);
 
-/// Whether `--at` has its default. An address that the user has named must never lead to another member.
-static IS_DEFAULT: AtomicBool = AtomicBool::new(false);
-
-/// Says that the user has named no member.
-pub(crate) fn allow_package_socket() {
-    IS_DEFAULT.store(true, Ordering::Relaxed);
-}
-
 fn package_socket() -> String {
     format!("unix:{}", package::SOCKET)
 }
@@ -40,7 +31,7 @@ pub(crate) fn located(at: &At) -> At {
     let may_use_socket = || {
         UnixStream::connect(package::SOCKET).map_or_else(|error| error.kind() == ConnectionRefused, |_| true)
     };
-    let takes_socket = IS_DEFAULT.load(Ordering::Relaxed)
+    let takes_socket = package::is_socket_allowed()
         && at.at == network::default_http()
         && Path::new(package::SOCKET).exists()
         && is_closed()

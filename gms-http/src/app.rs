@@ -9,9 +9,9 @@ use gms_core::clients::CLAIMS_MAX;
 use gms_core::event::{Status, Warning};
 use tokio::sync::{oneshot, watch};
 
+use crate::accounts::Accounts;
 use crate::archive::Archive;
 use crate::backlog::Backlog;
-use crate::caller::Accounts;
 use crate::claims::{Claims, Proofs, open_files_max};
 use crate::control::Control;
 use crate::lookups::Lookups;

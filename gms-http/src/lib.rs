@@ -21,6 +21,7 @@
 //! `CryptoProvider::install_default` before you build a TLS configuration, or rustls panics.
 //! The crate also turns on serde_json's `preserve_order`, so a `Map` no longer sorts its keys.
 
+mod accounts;
 mod app;
 mod archive;
 mod backlog;
@@ -57,8 +58,8 @@ pub use start::{router, serve};
 /// What the program `gms` needs beyond the public API. It may change in any release.
 #[doc(hidden)]
 pub mod daemon {
+    pub use crate::accounts::Accounts;
     pub use crate::app::{Extras, KeySource, Remarks};
-    pub use crate::caller::Accounts;
     pub use crate::control::hand_over;
     pub use crate::files::sync;
     pub use crate::recorder::Recorder;

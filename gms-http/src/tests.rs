@@ -448,7 +448,7 @@ fn every_route_but_reads_and_claims_is_for_operators() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
     let (mut app, asked) = app(State::Member);
-    app.extras.accounts = crate::caller::Accounts::new(Some(("ops".into(), 7)), |_| None, |_| Ok(vec![7]));
+    app.extras.accounts = crate::accounts::Accounts::new(Some(("ops".into(), 7)), |_| None, |_| Ok(vec![7]));
     let (backlog, limits) = (app.backlog.clone(), Limits::default());
     backlog.close();
     let router = routes::standalone(Arc::new(app), Access::new(Some(addr), None), &limits);

@@ -52,7 +52,7 @@ pub(crate) enum ConfigCommand {
 /// Which file.
 #[derive(Args, Debug)]
 pub(crate) struct ConfigFileArgs {
-    /// The file [default: gms.toml, or else the package's]
+    /// The file, which on a packaged host may also be the service's [default: gms.toml]
     #[arg(value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
 }

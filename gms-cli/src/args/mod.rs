@@ -75,7 +75,7 @@ impl Cli {
             .map_err(|error| Misread::Args(environment::blame_usage(error, &command)))?;
         lead::refuse_idle_flags(&mut command, &matches).map_err(Misread::Args)?;
         if has_default_address(&matches) {
-            crate::remote::allow_package_socket();
+            crate::package::allow_socket();
         }
         warnings.extend(retired::warnings(&matches));
         warnings.extend(environment::misspelt(&command));

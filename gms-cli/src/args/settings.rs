@@ -286,7 +286,7 @@ pub(super) fn configured(
     let named = matches.try_get_one::<PathBuf>("config").ok().flatten().cloned();
     let settings = match named.or_else(usual_file) {
         Some(file) => Settings::read(&file)?,
-        None if name == "doctor" && package::has_settings() => Settings::of_package()?,
+        None if name == "doctor" && is_packaged() => Settings::of_package()?,
         None => return Ok((command, Vec::new())),
     };
     let name = name.to_owned();
@@ -294,6 +294,12 @@ pub(super) fn configured(
     // A file's `at` is for `gms lock`. It must not turn a member into a client.
     let without_at = |command: Command| command.mut_arg("at", |at| at.default_value(None));
     Ok((command.mut_subcommand("lead", without_at).mut_subcommand("cron", without_at), settings.mistakes))
+}
+
+/// Whether a command that was given no file is to use the package's settings.
+pub(crate) fn is_packaged() -> bool {
+    let is_named = std::env::var_os("GMS_CONFIG").is_some_and(|file| !file.is_empty());
+    !is_named && usual_file().is_none() && Path::new(package::SETTINGS).exists()
 }
 
 /// `gms.toml` in the working directory.

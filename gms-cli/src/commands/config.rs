@@ -13,27 +13,25 @@ use gms_text::{escape, excerpt};
 
 use crate::args::environment::{blame_usage, without_empty_variables};
 use crate::args::lists::split_member;
-use crate::args::settings::{Settings, USUAL_FILE, all_flags, known, sentence, usual_file, without_effect};
+use crate::args::settings::{
+    Settings, USUAL_FILE, all_flags, is_packaged, known, sentence, usual_file, without_effect,
+};
 use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs};
-use crate::daemon::run::{check_access, check_bounds};
+use crate::daemon::run::{check_access, check_bounds, take_private_files};
 use crate::exit::{Code, Failure};
 use crate::{output, package};
-
-pub(crate) use job_file::assignments;
 
 /// `gms config`
 pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
     let run = all_flags();
     match &args.command {
-        ConfigCommand::Check { which: ConfigFileArgs { file: None }, skip_files }
-            if package::has_settings() =>
-        {
+        ConfigCommand::Check { which: ConfigFileArgs { file: None }, skip_files } if is_packaged() => {
             let (file, settings) = (Path::new(package::SETTINGS), Settings::of_package()?);
             let sources = settings.sources(file);
             check_settings(&sources, settings, *skip_files, true)?;
             output::line(&format!("{sources} is correct"))?;
         }
-        ConfigCommand::Show(ConfigFileArgs { file: None }) if package::has_settings() => {
+        ConfigCommand::Show(ConfigFileArgs { file: None }) if is_packaged() => {
             let (file, settings) = (Path::new(package::SETTINGS), Settings::of_package()?);
             output::complain(&format!("these are the settings of {}", settings.sources(file)));
             output::stdout(show_settings(run, Some(file), &settings)?.as_bytes())?;
@@ -76,7 +74,7 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
     let mut wrong = without_effect(&args);
     wrong.extend(check_bounds(&args).err().map(|failure| failure.sentence));
     if !skip_files {
-        let private = if is_service { package::take_private_files(&mut args) } else { Vec::new() };
+        let private = if is_service { take_private_files(&mut args) } else { Vec::new() };
         if !private.is_empty() {
             output::warn(&format!(
                 "this user may not read {}: to check that too, use sudo",

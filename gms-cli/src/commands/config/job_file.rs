@@ -9,13 +9,17 @@ use gms_text::excerpt;
 
 use crate::args::{self, environment, settings};
 use crate::daemon::outside;
+use crate::environment_file::assignments;
 use crate::exit::Failure;
 use crate::output;
+
+/// The variable with the job's shell command.
+const COMMAND: &str = "COMMAND";
 
 /// Whether this text is such a file. The keys of `gms.toml` are in lower case.
 pub(super) fn is_one(text: &str) -> bool {
     let mut lines = text.lines().map(|line| line.trim_start().trim_start_matches("export ").trim_start());
-    lines.any(|line| line.starts_with("GMS_") || line.starts_with("COMMAND"))
+    lines.any(|line| line.starts_with("GMS_") || line.starts_with(COMMAND))
 }
 
 pub(super) fn check(file: &Path, text: &str) -> Result<(), Failure> {
@@ -36,7 +40,7 @@ pub(super) fn check(file: &Path, text: &str) -> Result<(), Failure> {
         let doubt = args::doubts::of_zone(&schedule, value);
         doubt.iter().for_each(|doubt| output::warn(&format!("{}: {doubt}", file.display())));
     }
-    if let Some((line, command)) = set.get("COMMAND")
+    if let Some((line, command)) = set.get(COMMAND)
         && let Some(warning) = outside::warning(command)
     {
         output::warn(&format!("{}, line {line}: {warning}", file.display()));
@@ -65,46 +69,6 @@ fn mistake(root: &clap::Command, name: &str, value: Option<&str>) -> Option<Stri
         "" => None,
         _ => settings::check(arg, &[value.into()]).err().map(|wrong| format!("{name}: {wrong}")),
     }
-}
-
-/// The line, the name and the value of each assignment, by the rules for `EnvironmentFile=` in `systemd.exec(5)`.
-pub(crate) fn assignments(mut text: &str) -> Vec<(usize, String, Option<String>)> {
-    let (mut all, mut line) = (Vec::new(), 1);
-    while !text.is_empty() {
-        let first = text.split_inclusive('\n').next().unwrap_or(text);
-        let mut length = first.len();
-        if !first.trim().is_empty() && !first.trim_start().starts_with(['#', ';']) {
-            let (name, value) = first.split_once('=').map_or((first, None), |(name, _)| {
-                let (value, taken) = value(&text[name.len() + 1..]);
-                length = name.len() + 1 + taken;
-                (name, Some(value))
-            });
-            all.push((line, name.trim().to_owned(), value));
-        }
-        line += text[..length].matches('\n').count();
-        text = &text[length..];
-    }
-    all
-}
-
-/// The value at the start of `text`, and its length there. Quotes and backslashes let it span lines.
-fn value(text: &str) -> (String, usize) {
-    let (mut value, mut quote, mut is_bare) = (String::new(), None, false);
-    let mut chars = text.chars();
-    while let Some(c) = chars.next() {
-        match (quote, c) {
-            (None, '\n') => break,
-            (None, ' ' | '\t') if !is_bare => {}
-            (None, '"' | '\'') if !is_bare => quote = Some(c),
-            (Some(open), _) if c == open => quote = None,
-            (None | Some('"'), '\\') => value.extend(chars.next().filter(|next| *next != '\n')),
-            _ => {
-                is_bare |= quote.is_none();
-                value.push(c);
-            }
-        }
-    }
-    (value.trim_end().to_owned(), text.len() - chars.as_str().len())
 }
 
 #[cfg(test)]

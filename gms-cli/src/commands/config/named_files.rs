@@ -7,7 +7,8 @@ use gms_api::client::Client;
 use gms_quic::TlsFiles;
 
 use crate::args::RunArgs;
-use crate::daemon::run::{hook_mistake, operators, stored_seeds};
+use crate::daemon::operators;
+use crate::daemon::run::{hook_mistake, stored_seeds};
 use crate::exit::Failure;
 use crate::files::{read_keys, read_secret, read_text};
 

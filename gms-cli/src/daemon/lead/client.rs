@@ -17,7 +17,7 @@ use super::run::{self, Ended};
 use super::standby::Standby;
 use super::{Checker, Job, holder, no_thread, supervise_all, tree};
 use crate::args::{At, LeadArgs, LockArgs, LogFormat, OutsideArgs, Secret};
-use crate::daemon::{executable, logging, realtime};
+use crate::daemon::{executable, logging, operators, realtime};
 use crate::exit::{Code, Failure};
 use crate::{output, remote};
 
@@ -44,7 +44,7 @@ pub(crate) fn serve(
     let member = remote::client(&at, &secret)?;
     execute(job, claimant, (&outside.log, outside.log_format), async |claimant, standby| {
         if job.is_crontab() {
-            tokio::spawn(crate::daemon::run::operators::warn_of_member(member));
+            tokio::spawn(operators::warn_of_member(member));
         }
         let checker = Checker::start(job).map_err(no_thread)?;
         let code = supervise_all(job, standby, Candidate::Client(claimant)).await;

@@ -6,7 +6,7 @@ mod doctor;
 mod http;
 mod on_event;
 mod open_files;
-pub(crate) mod operators;
+mod private_files;
 mod pump;
 mod reload;
 mod service;
@@ -30,13 +30,14 @@ use tokio::sync::Mutex;
 
 use crate::args::{LeadArgs, RunArgs};
 use crate::daemon::lead::{Job, Lead, Watches};
-use crate::daemon::logging;
+use crate::daemon::{logging, operators};
 use crate::exit::{Code, Failure};
 use crate::trace::JsonTrace;
 
 pub(crate) use access::validate as check_access;
 pub(crate) use doctor::doctor;
-pub(crate) use settings::{check_bounds, hook_mistake, may_not_read_state, stored_seeds};
+pub(crate) use private_files::take_private_files;
+pub(crate) use settings::{check_bounds, hook_mistake, stored_seeds};
 
 use super::realtime::{self, Denied};
 use access::OwnKey;

@@ -106,7 +106,7 @@ pub(crate) fn stored_seeds(args: &RunArgs) -> Result<Option<SeedList>, Failure> 
 }
 
 /// Whether only another user may read the seeds in `--state-dir`.
-pub(crate) fn may_not_read_state(args: &RunArgs) -> bool {
+pub(super) fn may_not_read_state(args: &RunArgs) -> bool {
     let error = builder(args).ok().and_then(|builder| builder.stored_seeds().err());
     matches!(error, Some(StartError::StateDir { error, .. }) if error.kind() == std::io::ErrorKind::PermissionDenied)
 }

@@ -14,10 +14,10 @@ use gms_core::transport::Transport;
 use serde_json::{Value, json};
 
 use super::transport::Opened;
-use super::{access, binding, http, operators, settings};
+use super::{access, binding, http, operators, settings, take_private_files};
 use crate::args::RunArgs;
 use crate::args::environment::blame;
-use crate::args::settings::Settings;
+use crate::args::settings::{Settings, is_packaged};
 use crate::exit::{Code, Failure};
 use crate::render::{Paint, Tone};
 use crate::{output, package};
@@ -90,10 +90,10 @@ impl Finding {
 /// `gms doctor`
 pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
     let (mut findings, mut readable, mut private) = (Vec::new(), args.clone(), Vec::new());
-    if args.config.is_none() && package::has_settings() {
+    if args.config.is_none() && is_packaged() {
         let sources = Settings::of_package()?.sources(package::SETTINGS.as_ref());
         findings.push(Finding::ok("settings", format!("those of {sources}")));
-        private = package::take_private_files(&mut readable);
+        private = take_private_files(&mut readable);
     }
     findings.extend(operators::group(&args.outside).err().map(|it| Finding::failure("settings", it)));
     let looked = settings::validate(args).and_then(|()| {

@@ -7,7 +7,7 @@ use gms_core::view::View;
 
 use super::{Finding, Grade, settings};
 use crate::args::{At, HttpAddr, RunArgs, Secret};
-use crate::daemon::run::operators;
+use crate::daemon::operators;
 use crate::remote;
 
 const ABOUT: &str = "operators";
