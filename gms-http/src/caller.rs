@@ -66,8 +66,8 @@ impl Caller {
         let detail = match (self.uid, app.extras.config.as_ref().and_then(|it| it.socket.as_ref())) {
             (Some(_), _) => format!("only operators may do this: {join}"),
             (None, Some(socket)) => format!(
-                "only operators may do this, and the port can't tell who asks: {join}, and run gms with \
-                 --at unix:{socket}; a browser needs a member with --http-secret"
+                "only operators may do this, and the port can't tell who asks: add --at unix:{socket}. If you are no \
+                 operator, also {join}. A browser needs a member with --http-secret"
             ),
             (None, None) => "only operators may do this, and the port can't tell who asks: start the member \
                              with --socket or --http-secret, and use that"

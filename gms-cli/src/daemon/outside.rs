@@ -35,12 +35,11 @@ const LAUNCHERS: &[Launcher] = &[
     Launcher {
         programs: &["ssh"],
         verbs: &[],
-        warning: "gms can't kill what runs on another host, so it may run twice: run gms on that host \
-                  (docs/guide/exactly-one.md, \"Programs in containers\")",
+        warning: "gms can't kill what runs on another host, so it may run twice: run gms on that host",
     },
 ];
 
-const SERVICE: &str = "gms can't stop a service that it starts, so it may run on two hosts: run gms inside the \
+const SERVICE: &str = "gms can't stop a service that this command starts, so it may run on two hosts: run gms inside the \
                        service's unit (docs/guide/services.md, \"Run a systemd service on one host\")";
 
 /// Programs that run the rest of their arguments, and the shell's words that stand before a command.

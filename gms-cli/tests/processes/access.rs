@@ -200,8 +200,11 @@ fn the_secret_counts_at_the_socket_too() {
     on_packaged_host(
         r#"
         echo word > /run/secret; chmod 644 /run/secret
-        member --name a --operators gms-admin --socket /run/gms/gms.sock --http-secret /run/secret --member-timeout 1s &
+        gms keygen --out /run/key; chown 901 /run/key
+        member --key /run/key --name a --operators gms-admin --socket /run/gms/gms.sock --http-secret /run/secret --member-timeout 1s &
         gms wait
+        # This doctor lacks the key, and must not judge the member by its own flags.
+        refuses 'only operators can command jobs on a' gms doctor
         job gms lead web --at 127.0.0.1:7780 --http-secret /run/secret -- sleep 1000 &
         soon 'web.*running' gms roles
         refuses 'is the job of an operator' job gms lock -n web --at unix:/run/gms/gms.sock true

@@ -194,6 +194,10 @@ async fn look_around(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     }
     transport.close().await;
     findings.extend(takeover);
+    // Without the key, no member answers over the protocol. These flags then say nothing about the one that runs here.
+    if members.is_empty() {
+        members = rights::ask_member(args).await.map(rights::of_answer).unwrap_or_default();
+    }
     findings.extend(rights::judge(args, members));
     Ok(findings)
 }
