@@ -11,7 +11,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . .ci/steps.sh
 . .ci/packages.sh
 
-PARTS="releases artifacts sweeps models fuzz peers"
+PARTS="releases artifacts sweeps models fuzz peers builds"
 
 # released VERSION: builds that release, and exports its path under the name that the tests know.
 released() {
@@ -20,8 +20,7 @@ released() {
 }
 
 releases() {
-    if wanted "releases: upgrade and downgrade" || wanted "releases: clients" || wanted "releases: their programs" ||
-        wanted "releases: package"; then
+    if wanted "releases: upgrade and downgrade" || wanted "releases: clients" || wanted "releases: their programs"; then
         compile
         released 0.1.1 GMS_RELEASED_0_1_1
         released 0.1.2 GMS_RELEASED
@@ -31,7 +30,6 @@ releases() {
     python_step 30m "releases: clients" \
         env GMS_TEST_REQUIRE=released GMS_TEST_MOVES=50 scripts/clients.sh "$(python_tools clients)" "$gms"
     python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
-    in_containers "releases: package" "$gms" upgrade_from_0_1_3
     step 10m "releases: Go API" scripts/released.sh go
     step 10m "releases: Java API" scripts/released.sh java
     ! wanted "releases: Python API" || from_pypi griffe 2.4.1
@@ -40,16 +38,14 @@ releases() {
     step 60m "releases: Rust API" scripts/released.sh api
 }
 
-# in_containers NAME PROGRAM TEST…: a step with some of the tests in deploy/tests.
-in_containers() {
-    has_docker || { not_here "$1" "needs root and a Docker engine" && return; }
-    python_step 30m "$1" env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "${@:2}"
-}
-
-# The files that users download, in containers without Rust.
+# The files that users download, and every test of deploy/tests with their program.
 artifacts() {
-    step 60m "artifacts: build" scripts/release.sh "$tally/dist" || return 0
-    GMS_RELEASE=$tally/dist in_containers "artifacts: in containers" "$tally"/dist/gms-*-linux test_release test_recipes
+    wanted "artifacts: in containers" || return 0
+    has_docker || { not_here "artifacts: in containers" "needs root and a Docker engine" && return; }
+    released 0.1.3 GMS_RELEASED_0_1_3
+    step 60m "compile the release files" scripts/release.sh "$tally/dist"
+    python_step 60m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$tally/dist" \
+        scripts/deploy.sh "$(python_tools deploy)" "$tally"/dist/gms-*-linux
 }
 
 # Simulations have their own clock, so no load can change their result. Optimising them saves more than it costs.
@@ -69,20 +65,33 @@ models() {
 
 # A few seconds of each target. `cargo test` replays the corpora.
 fuzz() {
-    wanted "fuzz: format, each target" || return 0
-    step 5m "fetch the fuzzer's dependencies" cargo fetch --locked --manifest-path fuzz/Cargo.toml
     step 5m "fuzz: format" cargo fmt --manifest-path fuzz/Cargo.toml --check
     step 40m "fuzz: each target" env CARGO_PROFILE_RELEASE_OPT_LEVEL=1 scripts/fuzz.sh 8
+    wanted "fuzz: schemathesis" || return 0
+    unshare --map-root-user --net ip link >/dev/null 2>&1 ||
+        { not_here "fuzz: schemathesis" "needs a network namespace" && return; }
+    compile
+    from_pypi schemathesis 4.32.5
+    python_step 20m "fuzz: schemathesis" env GMS="$gms" scripts/schemathesis.sh
 }
 
-# Members of other systems, which `gms-bench compare` builds when it needs them, and our own benchmarks.
+# Members of other systems, which `gms-bench compare` builds when it needs them, and another reader of schedules.
 peers() {
     local peers=gms-bench/peers/Cargo.toml
     step 5m "peers: format" cargo fmt --manifest-path "$peers" --check
     step 40m "peers: lints" env CARGO_TARGET_DIR="$target/peers" \
         cargo clippy --all-targets --locked --manifest-path "$peers" -- -D warnings
+    wanted "peers: schedules beside cronsim" || return 0
+    compile
+    python_step 10m "peers: schedules beside cronsim" scripts/cronsim.sh "$(python_tools cronsim)" "$gms"
+}
+
+# Each of these compiles the core once more.
+builds() {
+    # The core's tests are a part of those that run with the runtime, so they need only compile.
+    step 30m "builds: core alone" cargo clippy -p gms-core --no-default-features --lib --tests --locked -- -D warnings
     # What is measured is built with optimisation, but what compiles does so without.
-    step 40m "peers: benchmarks compile" cargo bench --workspace --no-run --profile dev --locked
+    step 40m "builds: benchmarks" cargo bench --workspace --no-run --profile dev --locked
 }
 
 step 5m "fetch dependencies" cargo fetch --locked

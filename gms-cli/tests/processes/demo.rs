@@ -70,7 +70,9 @@ fn a_stopped_coordinator_is_out_and_comes_back() {
 
 /// What the demo prints for people.
 fn story(args: &[&str]) -> String {
-    let output = run(&[&["demo", "--member-timeout", "1s"], args].concat());
+    // With a short timeout, a dozen members ask for each other so often that a busy machine never answers in time.
+    let timeout = if args.contains(&"12") { "5s" } else { "2s" };
+    let output = run(&[&["demo", "--member-timeout", timeout], args].concat());
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
     text

@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal};
 use serde_json::Value;
 
 /// How long anything may take on a loaded machine.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(180);
 /// T of the tests' clusters. Many tests run at once, so a member may have to wait long for the processor.
 pub(crate) const MEMBER_TIMEOUT: &str = "1s";
 

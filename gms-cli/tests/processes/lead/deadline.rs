@@ -61,7 +61,8 @@ fn a_stopped_program_never_wakes_up() {
         let workers = workers(host, &job, 0);
         let all = [&line(&job)[..], &workers].concat();
         send(&all, Signal::STOP);
-        workers.into_iter().for_each(expect_end);
+        // Each has a timer of its own. A guardian that woke before its timer would report an ordinary end.
+        all[1..].iter().copied().for_each(expect_end);
         send(&all[..1], Signal::CONT);
         expect_return(host, &job);
     });
@@ -72,8 +73,9 @@ fn a_frozen_cgroup_never_wakes_its_program() {
     both_ways(|host, lead| {
         let job = host.spawn(&format!("{} --exit -- {WITH_STRAY}", lead("b")));
         let workers = workers(host, &job, 0);
-        let Some(cgroup) = freeze(&[&line(&job)[..], &workers].concat()) else { return };
-        workers.into_iter().for_each(expect_end);
+        let all = [&line(&job)[..], &workers].concat();
+        let Some(cgroup) = freeze(&all) else { return };
+        all[1..].iter().copied().for_each(expect_end);
         fs::write(cgroup.0.path().join("cgroup.freeze"), "0").unwrap();
         expect_return(host, &job);
     });
