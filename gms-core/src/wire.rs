@@ -20,6 +20,7 @@ impl WireVersion {
     pub const COMMON: Self = Self(1);
     const V2: Self = Self(2);
     const V3: Self = Self(3);
+    const V4: Self = Self(4);
 
     /// Whether members that use this version may rely on the feature.
     pub(crate) fn has(self, feature: Feature) -> bool {
@@ -27,6 +28,7 @@ impl WireVersion {
         self >= match feature {
             ProofOfDeath | FramesInDatagrams | Clients | Requests | Jobs | LargeRecords => Self::V2,
             Notes | Memos => Self::V3,
+            Deltas | HoldersWord => Self::V4,
         }
     }
 }
@@ -50,6 +52,12 @@ pub(crate) enum Feature {
     Notes,
     /// Seeds keep memos, from which a new cluster restores its schedules.
     Memos,
+    /// A frame can carry a large record as its difference from the one in the view.
+    #[allow(dead_code, reason = "no rule asks for it yet")]
+    Deltas,
+    /// Any member takes a client's word that its turn has stopped.
+    #[allow(dead_code, reason = "no rule asks for it yet")]
+    HoldersWord,
 }
 
 impl Default for WireVersion {
@@ -76,8 +84,8 @@ pub struct WireVersions {
 impl WireVersions {
     /// What this build speaks.
     pub fn of_this_build() -> Self {
-        planted!(NextBuild => return Self { oldest: WireVersion(1), newest: WireVersion(4) });
-        Self { oldest: WireVersion(1), newest: WireVersion::V3 }
+        planted!(NextBuild => return Self { oldest: WireVersion(1), newest: WireVersion(5) });
+        Self { oldest: WireVersion(1), newest: WireVersion::V4 }
     }
 
     /// Whether `version` is one of these.

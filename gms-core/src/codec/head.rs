@@ -67,7 +67,7 @@ pub(super) fn write(out: &mut Vec<u8>, head: &Head, family: Family) {
         write_number(out, echo.number);
         write_number(out, u64::from(echo.age_us));
     }
-    planted!(NextBuild => out.extend((head.wire > WireVersion(3)).then_some(NEXT_FIELD)));
+    planted!(NextBuild => out.extend((head.wire > WireVersion(4)).then_some(NEXT_FIELD)));
 }
 
 /// Reads a head of `family`.
@@ -94,7 +94,7 @@ pub(super) fn read(reader: &mut Reader<'_>, family: Family) -> Result<Head, Deco
     } else {
         None
     };
-    planted!(NextBuild => if wire > WireVersion(3) && reader.array()? != [NEXT_FIELD] { return Err(DecodeError::Malformed) });
+    planted!(NextBuild => if wire > WireVersion(4) && reader.array()? != [NEXT_FIELD] { return Err(DecodeError::Malformed) });
     let flags = Flags {
         isolated: bits & ISOLATED != 0,
         sick: bits & SICK != 0,

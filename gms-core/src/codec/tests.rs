@@ -196,7 +196,7 @@ fn bytes_that_are_no_message_are_refused() {
     };
     let kind_at = good.len() - 2;
     assert_eq!(decode_datagram(&[]), Err(DecodeError::Truncated));
-    assert_eq!(with(0, 4), DecodeError::UnknownVersion(4));
+    assert_eq!(with(0, 5), DecodeError::UnknownVersion(5));
     assert_eq!(with(26, 254), DecodeError::Malformed);
     assert_eq!(with(kind_at, DATAGRAM_KINDS), DecodeError::UnknownKind(DATAGRAM_KINDS));
     assert_eq!(with(kind_at + 1, 3), DecodeError::Malformed);

@@ -104,7 +104,7 @@ fn change_setting(site: &mut Site<'_>, mut at: Duration) -> Duration {
     if site.rng.bool() {
         let (host, ends) = (site.host(), (at + site.up_to(8)).min(site.scenario.run_for));
         site.push(at, Fault::LimitWire { host, version: 2 });
-        site.push(ends, Fault::LimitWire { host, version: 3 });
+        site.push(ends, Fault::LimitWire { host, version: 4 });
         return ends;
     }
     for host in 0..site.scenario.seeds {

@@ -134,7 +134,7 @@ fn nodes_form_a_cluster_and_leave_it() {
 #[test]
 //= docs/protocol.md#wr-8
 fn old_builds_pass_new_fields_on() {
-    let (mut nodes, field) = (Nodes::formed(), (9, b"new".to_vec()));
+    let (mut nodes, field) = (Nodes::formed(), (200, b"new".to_vec()));
     nodes.start(&[0, 1, 2], |me| me.extensions.push(field.clone()));
     nodes.wait(|nodes| nodes.is_whole(4));
     for old in &nodes.all[..3] {
@@ -145,9 +145,9 @@ fn old_builds_pass_new_fields_on() {
 #[test]
 fn builds_without_a_common_version_stay_apart() {
     let mut nodes = Nodes::formed();
-    nodes.start(&[0, 1, 2], |me| me.wire = WireVersions { oldest: WireVersion(4), newest: WireVersion(5) });
+    nodes.start(&[0, 1, 2], |me| me.wire = WireVersions { oldest: WireVersion(5), newest: WireVersion(6) });
     nodes.wait(|nodes| !nodes.ends.is_empty());
     let [StopReason::JoinFailed(failure)] = &nodes.ends[..] else { panic!("{:?}", nodes.ends) };
     let refusal = failure.refusal.as_ref().unwrap().to_string();
-    assert!(refusal.contains("wire version 4 to 5, and the cluster uses 3"), "{refusal}");
+    assert!(refusal.contains("wire version 5 to 6, and the cluster uses 4"), "{refusal}");
 }

@@ -56,7 +56,7 @@ fn replace(world: &mut World, host: Host, is_next: bool) -> u8 {
 //= docs/protocol.md#wr-7
 fn the_last_upgrade_raises_the_wire_version() {
     let versions = with_cluster(false, |world| [0, 1, 2, 3, 4].map(|host| replace(world, host, true)));
-    assert_eq!(versions, [3, 3, 3, 3, 4]);
+    assert_eq!(versions, [4, 4, 4, 4, 5]);
 }
 
 #[test]
@@ -65,16 +65,16 @@ fn an_upgraded_cluster_refuses_old_builds() {
         start(world, 5, false);
         world.refusal(5)
     });
-    assert!(refusal.contains("wire version 1 to 3, and the cluster uses 4"), "{refusal}");
+    assert!(refusal.contains("wire version 1 to 4, and the cluster uses 5"), "{refusal}");
 }
 
 #[test]
 fn a_limit_lets_old_builds_return() {
     let versions = with_cluster(true, |world| {
-        world.command_on(0, Command::LimitWire(Some(WireVersion(3))));
-        world.wait(T * 60, |world| (0..5).all(|host| world.view(host).wire_version().0 == 3));
+        world.command_on(0, Command::LimitWire(Some(WireVersion(4))));
+        world.wait(T * 60, |world| (0..5).all(|host| world.view(host).wire_version().0 == 4));
         // The limit goes with the member that has it. An old build is there by then.
         [4, 3, 2, 1, 0].map(|host| replace(world, host, false))
     });
-    assert_eq!(versions, [3; 5]);
+    assert_eq!(versions, [4; 5]);
 }

@@ -23,9 +23,13 @@ fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_3() {
     let Some(old) = &released("GMS_RELEASED_0_1_3") else { return };
     let mut site = Site::start(old);
     (0..3).for_each(|n| site.replace(n, CURRENT));
+    site.wait_wire_version(4);
     // Nobody remembers anything now, so each build must trust the memos of the other.
     site.kill_all_and_start(old);
     site.kill_all_and_start(CURRENT);
+    site.wait_wire_version(4);
+    stdout(build(CURRENT, &["versions", "limit", "3", "--at"]).arg(&site.members[2].http));
+    site.wait_wire_version(3);
     (0..3).for_each(|n| site.replace(n, old));
 
     let ticks = site.ticks();
@@ -90,6 +94,12 @@ impl Site {
         self.members.clear();
         self.members = (0..3).map(|n| self.spawn(n, program)).collect();
         self.check(0);
+    }
+
+    fn wait_wire_version(&self, version: u64) {
+        for member in &self.members {
+            member.wait_answer("GET /v1/view", |view| view["wire_version"] == version);
+        }
     }
 
     /// Checks that nothing is lost, and leaves one more run with member `n`.

@@ -89,7 +89,7 @@ fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
     };
     let stored = until("stored seeds", || stored_seeds(&cluster), Option::is_some);
     order.into_iter().for_each(|n| restart(&mut cluster, n, CURRENT));
-    cluster.wait_wire_version(3);
+    cluster.wait_wire_version(4);
     cluster.ask(CURRENT, order[0], "versions limit 2");
     cluster.wait_wire_version(2);
     order.into_iter().rev().for_each(|n| restart(&mut cluster, n, old));

@@ -20,7 +20,7 @@ async fn until_version(gms: &Gms, version: u8) {
 async fn a_question_gets_its_answer_or_an_error() {
     let network = MemoryNetwork::new();
     let [m0, m1, m2] = three(&network).await;
-    tokio::join!(until_version(&m0.gms, 3), until_version(&m1.gms, 3));
+    tokio::join!(until_version(&m0.gms, 4), until_version(&m1.gms, 4));
     let mut questions = m1.gms.questions();
     // Requests are served in order, so m1 takes questions after this.
     m1.gms.status().await.unwrap();
