@@ -45,6 +45,8 @@ pub mod seeds;
 pub mod transport;
 pub mod view;
 pub mod wire;
+#[doc(hidden)]
+pub mod worker;
 
 mod channels;
 mod compat;

@@ -165,6 +165,16 @@ faults! {
     MissedSlotsUncounted,
     /// sc-4: a retry has the number of the attempt before it.
     RetryKeepsAttempt,
+    /// sc-4: a failed run is repeated, however many retries it has had.
+    RetriesNeverEnd,
+    /// sc-4: a slot starts, however late it is.
+    LateSlotsStart,
+    /// sc-11: a notice counts as delivered although its hook has failed.
+    FailedNoticeIsDropped,
+    /// sc-10: the owner of a paused job starts no manual run.
+    PauseHoldsManualRuns,
+    /// sc-2: a worker does not send a lost result again.
+    ResultsAreSentOnce,
     /// sc-5: each turn starts the schedule afresh.
     TurnsForgetProgress,
     /// st-17: a memo has the installed view, and not the vote for the next.

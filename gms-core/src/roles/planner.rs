@@ -142,8 +142,9 @@ impl Planner {
     ///
     /// Don't call it for a run that you stopped because its turn ended.
     pub fn finish(&mut self, outcome: Outcome) -> Option<Entry> {
-        let (run, (retries, first_delay)) =
+        let (mut run, (retries, first_delay)) =
             (self.progress.running.filter(|_| self.has_started)?, self.retries);
+        planted!(RetriesNeverEnd => run.failures = 0);
         let has_failed = ![Outcome::Exited(0), Outcome::Interrupted].contains(&outcome);
         self.proposed = Some(if has_failed && run.failures < retries && self.progress.has_orders {
             let delay =
@@ -182,6 +183,7 @@ impl Planner {
         if let Some(first) = next_ms.filter(|slot| *slot <= now_ms && progress.paused_ms.is_none()) {
             let (slot_ms, missed) = newest_due(first, now_ms, &slot_after);
             let next_ms = slot_after(slot_ms);
+            planted!(LateSlotsStart => return Some(Action::Start { slot_ms, missed, next_ms }));
             return Some(if is_late(slot_ms) {
                 Action::Skip { slot_ms, missed, next_ms }
             } else {
@@ -210,6 +212,7 @@ impl Planner {
     }
 
     fn manual_slot(&self) -> Option<u64> {
+        planted!(PauseHoldsManualRuns => if self.progress.paused_ms.is_some() { return None });
         Some(self.progress.requested_ms?.max(self.progress.through_ms().saturating_add(1)))
     }
 

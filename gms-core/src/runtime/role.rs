@@ -131,6 +131,12 @@ impl Gms {
         requests.ask(|reply| Request::MoveRole { role, to, reply }).await?
     }
 
+    /// Like [`Turn::cluster_time_ms`], for a driver of the worker, which has one clock for all turns.
+    #[doc(hidden)]
+    pub fn cluster_time_ms(&self) -> Option<u64> {
+        Some(self.parts().0.published().cluster_time?.unix_us(crate::clock::now()) / 1_000)
+    }
+
     pub(super) fn take(
         &self,
         name: String,

@@ -1,0 +1,282 @@
+//! All jobs of one process: their claims, turns, runs, results and notices.
+//!
+//! The worker is as pure as the engine. `gms lead`, `gms lock`, `gms cron` and the simulator drive it, so the code that
+//! is tested is the one that ships. It is public for those crates only, and may change in any release.
+//!
+//! A driver calls [`Worker::handle`] for whatever has happened, and then drains [`Worker::poll_output`]. It comes back
+//! with [`Input::Timeout`] at [`Worker::poll_timeout`]. An input costs only the jobs that it concerns.
+
+mod calls;
+mod candidate;
+mod claim;
+mod context;
+mod fitness;
+mod io;
+mod job;
+mod notices;
+mod outbox;
+mod program;
+mod scheduler;
+mod session;
+mod spec;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use crate::clients::ClaimId;
+use crate::time::Timestamp;
+
+use claim::Claim;
+use context::{Context, Member, Reading, Sent};
+use job::Job;
+
+pub use calls::{Answer, Call, JobId, Obstacle, Reason, Renewal, Renewed, Request, Status, TurnStatus};
+pub use io::{Ended, Event, Finish, Input, JobInput, JobOutput, Output, RunEnd, Start};
+pub use spec::{Calendar, JobKind, JobSpec, LockSpec, Members, ScheduleSpec};
+
+/// Service managers and shells may send two signals within this time that mean one.
+const SAME_STOP: Duration = Duration::from_secs(1);
+
+/// The state machine that takes turns and runs jobs in them.
+#[derive(Debug)]
+pub struct Worker {
+    cx: Context,
+    jobs: BTreeMap<JobId, Box<Job>>,
+    /// The jobs with each name, oldest first. Only the first is at work.
+    names: BTreeMap<String, VecDeque<JobId>>,
+    timers: BTreeSet<(Timestamp, JobId)>,
+}
+
+impl Worker {
+    /// Returns a worker without jobs.
+    ///
+    /// # Panics
+    ///
+    /// If a client has no members.
+    pub fn new(members: Members) -> Self {
+        let (count, open_timeout, uses_sessions) = match members {
+            Members::Own => (1, Duration::MAX, false),
+            Members::Remote { count, open_timeout, uses_sessions } => (count, open_timeout, uses_sessions),
+        };
+        assert!(count > 0, "a client has a member to ask");
+        let cx = Context {
+            is_own_member: members == Members::Own,
+            uses_sessions,
+            open_timeout,
+            members: (0..count).map(|_| Member::default()).collect(),
+            ..Context::default()
+        };
+        Self { cx, jobs: BTreeMap::new(), names: BTreeMap::new(), timers: BTreeSet::new() }
+    }
+
+    /// Takes an input, and does all that is due.
+    ///
+    /// # Panics
+    ///
+    /// If the driver uses a job's id twice, or answers what the worker has not asked.
+    pub fn handle(&mut self, now: Timestamp, input: Input) {
+        self.cx.now = self.cx.now.max(now);
+        match input {
+            Input::Timeout => {}
+            Input::Clock(ms) => self.cx.clock = Reading(ms, now),
+            Input::Add(id, spec) => self.add(id, spec),
+            Input::Stop => {
+                let first = *self.cx.stopped_at.get_or_insert(now);
+                self.cx.is_stopped_twice |= now.since(first) >= SAME_STOP;
+                for id in self.jobs.keys().copied().collect::<Vec<_>>() {
+                    self.update(id, |_, _| {});
+                }
+            }
+            Input::Local(member) => self.cx.members[member].is_local = true,
+            Input::Answer(id, answer) => self.answered(id, answer),
+            Input::News(claim, news) => self.update_claim(claim, |claim, cx| claim.hear(cx, now, news)),
+            Input::Job(id, input) => self.update(id, |job, cx| job.handle(cx, input)),
+        }
+        while let Some((_, id)) = self.next_timer().filter(|(at, _)| *at <= now) {
+            self.update(id, |_, _| {});
+        }
+        for place in 0..self.cx.members.len() {
+            let member = &mut self.cx.members[place];
+            if let Some((call, timeout)) = member.session.poll_call(now, member.member_timeout) {
+                self.cx.call(place, timeout, call);
+            }
+        }
+    }
+
+    /// Takes the next thing to do.
+    pub fn poll_output(&mut self) -> Option<Output> {
+        self.cx.outputs.pop_front()
+    }
+
+    /// When to come back, if nothing else happens.
+    pub fn poll_timeout(&self) -> Option<Timestamp> {
+        let renewals = self.cx.members.iter().map(|member| member.session.wakes_at());
+        renewals.chain(self.next_timer().map(|(at, _)| at)).min().filter(|at| *at < Timestamp::FAR_FUTURE)
+    }
+
+    fn next_timer(&self) -> Option<(Timestamp, JobId)> {
+        let alarms = self.cx.members.iter().filter_map(|member| self.cx.next_alarm(member));
+        alarms.chain(self.timers.first().copied()).min()
+    }
+
+    fn add(&mut self, id: JobId, spec: JobSpec) {
+        let namesakes = self.names.entry(spec.name.clone()).or_default();
+        let earlier = namesakes.back().copied();
+        namesakes.push_back(id);
+        let known = self.jobs.insert(id, Box::new(Job::new(self.cx.now, spec, earlier.is_some())));
+        assert!(known.is_none(), "the driver uses each id once");
+        match earlier {
+            Some(earlier) => self.update(earlier, |job, _| job.retire()),
+            None => self.update(id, |_, _| {}),
+        }
+    }
+
+    /// Changes a job unless it has finished, advances it, and sets its timers.
+    fn update(&mut self, id: JobId, change: impl FnOnce(&mut Job, &mut Context)) {
+        let (Some(job), cx) = (self.jobs.get_mut(&id), &mut self.cx) else { return };
+        (cx.job, cx.wakes_at, cx.alarm) = (Some(id), Timestamp::FAR_FUTURE, None);
+        change(job, cx);
+        let finish = job.advance(cx);
+        cx.job = None;
+        if let Some((member, ms)) = job.alarm.take() {
+            cx.members[member].alarms.remove(&(ms, id));
+        }
+        if let Some(finish) = finish {
+            return self.finish(id, finish);
+        }
+        (job.wakes_at, job.alarm) = (cx.wakes_at, cx.alarm);
+        if let Some((member, ms)) = job.alarm {
+            cx.members[member].alarms.insert((ms, id));
+        }
+        arm(&mut self.timers, id, job);
+        assert!(job.timer > cx.now, "a job that was advanced has nothing due");
+    }
+
+    fn update_claim(&mut self, id: ClaimId, change: impl FnOnce(&mut Claim, &mut Context)) {
+        if let Some(&job) = self.cx.claims.get(&id) {
+            self.update(job, |job, cx| change(job.candidate.claim.as_mut().expect("it is open"), cx));
+        }
+    }
+
+    fn finish(&mut self, id: JobId, finish: Finish) {
+        let job = self.jobs.remove(&id).expect("a job finishes once");
+        assert!(job.candidate.claim.is_none(), "a job leaves no claim behind");
+        self.timers.remove(&(job.timer, id));
+        self.cx.outputs.push_back(Output::Job(id, JobOutput::Finished(finish)));
+        let namesakes = self.names.get_mut(&job.spec.name).expect("each job is listed by its name");
+        let first = namesakes.pop_front();
+        assert_eq!(first, Some(id), "only the oldest job with a name is at work");
+        match namesakes.front() {
+            Some(&next) => self.update(next, |job, _| job.is_queued = false),
+            None => drop(self.names.remove(&job.spec.name)),
+        }
+    }
+
+    fn answered(&mut self, id: u64, answer: Result<Answer, Obstacle>) {
+        let sent = self.cx.in_flight.remove(&id).expect("the driver answers each request once");
+        self.cx.members[sent.member].watches -= usize::from(matches!(sent.call, Call::Watch(..)));
+        if let Some(job) = sent.job.filter(|job| self.jobs.contains_key(job)) {
+            return self.update(job, |job, cx| job.answered(cx, sent, answer));
+        }
+        match (&sent.call, answer) {
+            (Call::RenewAll(renewal), Ok(Answer::Renewed(renewed))) => self.renewed(&sent, renewal, renewed),
+            (Call::RenewAll(renewal), Err(error)) => self.renewal_failed(&sent, renewal, &error),
+            // Its job has finished meanwhile.
+            (Call::Open(claim, ..), Ok(_)) => {
+                self.cx.call(sent.member, self.cx.open_timeout, Call::Close(*claim))
+            }
+            _ => {}
+        }
+    }
+
+    fn renewed(&mut self, sent: &Sent, renewal: &Renewal, renewed: Renewed) {
+        let (now, member) = (self.cx.now, &mut self.cx.members[sent.member]);
+        let session = &mut member.session;
+        let is_current = renewal.session == session.number;
+        (session.heard_at, session.latency) = (now, now.since(sent.at + renewal.wait));
+        if is_current {
+            member.cluster_time = renewed.cluster_time_ms.map(|ms| Reading(ms, now));
+            let is_scan_due = now.since(session.scanned_at) >= member.member_timeout / 16;
+            session.answered();
+            if renewed.valid_for.is_some() || is_scan_due {
+                self.extend_all(sent, &renewed);
+            }
+        }
+        for (id, news) in renewed.claims {
+            self.update_claim(id, |claim, cx| {
+                if is_current {
+                    let turn = news.as_ref().ok().and_then(|status| status.turn.as_ref());
+                    claim.session_turn = turn.filter(|turn| turn.valid_for.is_some()).map(|turn| turn.token);
+                }
+                claim.hear(cx, sent.at, news);
+                let session = &mut cx.members[sent.member].session;
+                session.earliest_deadline = session.earliest_deadline.min(claim.expires_at());
+            });
+        }
+    }
+
+    /// Gives the session's time to the turns that its answer does not show. An idle job only gets a new timer.
+    fn extend_all(&mut self, sent: &Sent, renewed: &Renewed) {
+        let shown: BTreeSet<ClaimId> = renewed.claims.iter().map(|(id, _)| *id).collect();
+        let (now, mut earliest, mut running) = (self.cx.now, Timestamp::FAR_FUTURE, Vec::new());
+        for (id, job) in &mut self.jobs {
+            let Some(claim) = &mut job.candidate.claim else { continue };
+            if claim.member != sent.member || shown.contains(&claim.id) {
+                continue;
+            }
+            claim.heard_at = now;
+            if claim.lease.is_some()
+                && let Some((token, time)) = claim.session_turn.zip(renewed.valid_for)
+            {
+                claim.extend(now, sent.at, token, time);
+            }
+            earliest = earliest.min(claim.expires_at());
+            arm(&mut self.timers, *id, job);
+            if job.is_running() {
+                running.push(*id);
+            }
+        }
+        let session = &mut self.cx.members[sent.member].session;
+        (session.earliest_deadline, session.scanned_at) = (earliest, now);
+        running.into_iter().for_each(|id| self.update(id, |_, _| {}));
+    }
+
+    fn renewal_failed(&mut self, sent: &Sent, renewal: &Renewal, error: &Obstacle) {
+        let (now, member) = (self.cx.now, &mut self.cx.members[sent.member]);
+        let session = &mut member.session;
+        if renewal.session == session.number {
+            // A kept connection or a session may end while the member is well.
+            if session.is_established {
+                return session.restart(now);
+            }
+            session.restart(now + session::retry_pause(member.member_timeout));
+        } else if session.heard_at > sent.at || error.reason != Reason::Unavailable {
+            return;
+        }
+        let claims: Vec<ClaimId> = session.claims.keys().copied().collect();
+        match error.reason {
+            Reason::Lapsed => {}
+            Reason::Unavailable => {
+                for id in claims {
+                    self.update_claim(id, |claim, _| claim.fail(sent.at, error.clone()));
+                }
+            }
+            // The member is too old, or has no room for a session. Each claim renews by itself.
+            _ => {
+                member.lacks_sessions = true;
+                for id in claims {
+                    self.update_claim(id, |_, cx| cx.members[sent.member].session.remove(id));
+                }
+            }
+        }
+    }
+}
+
+fn arm(timers: &mut BTreeSet<(Timestamp, JobId)>, id: JobId, job: &mut Job) {
+    let at = job.candidate.claim.as_ref().map_or(Timestamp::FAR_FUTURE, Claim::expires_at).min(job.wakes_at);
+    if at != job.timer {
+        timers.remove(&(job.timer, id));
+        timers.insert((at, id));
+        job.timer = at;
+    }
+}

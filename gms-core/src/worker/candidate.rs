@@ -1,0 +1,265 @@
+//! Keeps a claim open for one job, and fails over from one member to the next.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::calls::{Answer, Call, Obstacle, Reason};
+use super::claim::Claim;
+use super::context::{Context, Sent};
+use super::io::Event;
+use super::outbox::Outbox;
+use super::spec::JobSpec;
+use crate::clients::ClaimId;
+use crate::roles::Report;
+use crate::time::Timestamp;
+use crate::token::Token;
+
+/// The pause after all members were tried.
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
+/// The same for the jobs of a crontab, which may be a thousand.
+const CRONTAB_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct Candidate {
+    pub(super) claim: Option<Claim>,
+    pub(super) outbox: Outbox,
+    /// Why it asks no more.
+    pub(super) refusal: Option<Obstacle>,
+    /// The member to ask next, and when.
+    member: usize,
+    open_at: Timestamp,
+    is_opening: bool,
+    searches_since: Option<Timestamp>,
+    /// Why it has had no turn so far.
+    obstacle: Option<Obstacle>,
+    /// The warnings since a member last had no obstacle.
+    warned: BTreeSet<String>,
+    /// The claims whose closing has no answer yet, each with its last turn.
+    closing: Vec<(ClaimId, Option<LostTurn>)>,
+    lost_turn: Option<LostTurn>,
+    is_releasing: bool,
+}
+
+/// A turn whose work has stopped, but whose member may never say so.
+#[derive(Debug)]
+struct LostTurn {
+    token: Token,
+    secret: String,
+    member_timeout: Duration,
+    /// From then on, the cluster no longer waits for it.
+    until: Timestamp,
+    first_member: usize,
+    tries: usize,
+    again_at: Timestamp,
+}
+
+impl Candidate {
+    /// Opens a claim if it has none, and sends what is due.
+    pub(super) fn advance(&mut self, cx: &mut Context, spec: &JobSpec, report: Option<Report>) {
+        if let Some(claim) = self.claim.as_ref().filter(|claim| claim.lease.is_none()) {
+            let obstacle = claim.lost.clone().unwrap_or_else(|| claim.obstacle());
+            if obstacle.reason == Reason::Lapsed && claim.released != Token::NONE {
+                self.start_over(cx);
+            } else if claim.lost.is_some() || claim.is_queued() && !self.stays(cx, obstacle.reason) {
+                self.close(cx);
+                self.fail_over(cx, spec, obstacle);
+            } else {
+                self.note(cx, spec, obstacle);
+            }
+        }
+        if let Some(claim) = &mut self.claim {
+            claim.send(cx, report, &self.outbox);
+        } else if self.refusal.is_none() && !self.is_opening && cx.is_due(self.open_at) {
+            self.is_opening = true;
+            self.searches_since.get_or_insert(cx.now);
+            let call = Call::Open(ClaimId(cx.next_id()), cx.job.expect("a job is being advanced"), report);
+            cx.call(self.member, cx.open_timeout, call);
+        }
+        self.release_lost_turn(cx, spec);
+    }
+
+    /// Closes its claim. Returns whether the members have heard all that they will.
+    pub(super) fn leave(&mut self, cx: &mut Context, spec: &JobSpec) -> bool {
+        self.close(cx);
+        // It tries each member once, and opens no claim that could deliver a result.
+        self.lost_turn.take_if(|turn| turn.tries >= cx.members.len() || self.outbox.has_undelivered_result());
+        self.release_lost_turn(cx, spec);
+        self.closing.is_empty() && !self.is_releasing
+    }
+
+    /// Closes its claim, and begins again with the first member.
+    pub(super) fn start_over(&mut self, cx: &mut Context) {
+        self.close(cx);
+        (self.member, self.open_at) = (0, cx.now);
+    }
+
+    fn close(&mut self, cx: &mut Context) {
+        let Some(claim) = self.claim.take() else { return };
+        assert!(claim.lease.is_none(), "a claim is closed only after its work has stopped");
+        let (t, member) = (claim.member_timeout(), &mut cx.members[claim.member]);
+        member.session.remove(claim.id);
+        member.open_claims -= 1;
+        // It may come back upgraded.
+        member.lacks_sessions &= member.open_claims > 0;
+        cx.claims.remove(&claim.id);
+        cx.call(claim.member, t / 2, Call::Close(claim.id));
+        let turn = claim.secret.map(|(token, secret)| LostTurn {
+            token,
+            secret,
+            member_timeout: t,
+            until: cx.now + t * 5 / 4,
+            first_member: claim.member,
+            tries: 0,
+            again_at: cx.now,
+        });
+        self.closing.push((claim.id, turn));
+        self.outbox.start_over();
+    }
+
+    /// Whether this is no reason to try the next member.
+    fn stays(&self, cx: &Context, reason: Reason) -> bool {
+        match reason {
+            Reason::Held | Reason::Undecided | Reason::Conflict => true,
+            // An operator who drains this host wants no work here, whichever member lends the turn.
+            Reason::Draining | Reason::Lapsed if cx.members[self.member].is_local => true,
+            _ => cx.members.len() == 1,
+        }
+    }
+
+    fn fail_over(&mut self, cx: &mut Context, spec: &JobSpec, obstacle: Obstacle) {
+        let reason = obstacle.reason;
+        self.note(cx, spec, obstacle.clone());
+        let is_final = matches!(reason, Reason::Held | Reason::Refused | Reason::Unsupported);
+        if !is_final && !self.stays(cx, reason) && self.member + 1 < cx.members.len() {
+            (self.member, self.open_at) = (self.member + 1, cx.now);
+            return;
+        }
+        (self.member, self.open_at) = (0, cx.now + round_pause(spec));
+        let is_out_of_time = spec.lock().is_some_and(|lock| {
+            lock.is_try && !matches!(reason, Reason::Starting | Reason::Lapsed)
+                || self.searches_since.is_some_and(|began| cx.now.since(began) >= lock.connect_timeout)
+        });
+        if is_final || reason == Reason::Full || is_out_of_time {
+            if !spec.is_in_crontab {
+                self.refusal = Some(obstacle);
+            } else if self.warned.insert(obstacle.sentence.clone()) {
+                cx.log(Event::Refused(obstacle.sentence));
+            }
+        }
+    }
+
+    fn note(&mut self, cx: &mut Context, spec: &JobSpec, obstacle: Obstacle) {
+        let is_trouble = match obstacle.reason {
+            Reason::Conflict => true,
+            // The crontab's own claim warns once for all its jobs.
+            Reason::Unavailable | Reason::Draining => !spec.is_in_crontab,
+            _ => false,
+        };
+        let waits = spec.lock().is_none_or(|lock| !lock.is_try);
+        if is_trouble && waits && self.warned.insert(obstacle.sentence.clone()) {
+            cx.log(Event::StillWaiting(obstacle.sentence.clone()));
+        } else if obstacle.reason == Reason::Held {
+            self.warned.clear();
+        }
+        self.obstacle = Some(obstacle);
+    }
+
+    /// Why a wait has brought no turn, if any member has said so.
+    pub(super) fn last_obstacle(&self, now: Timestamp) -> Option<Obstacle> {
+        let obstacle = self.obstacle.clone()?;
+        let is_silent = |claim: &Claim| now > claim.heard_at + claim.member_timeout() / 2;
+        // What a member said before it fell silent is no longer the reason.
+        if obstacle.reason == Reason::Held && self.claim.as_ref().is_none_or(is_silent) {
+            return Some(Obstacle::new(Reason::Unavailable, "the member stopped answering: see gms status"));
+        }
+        Some(obstacle)
+    }
+
+    /// Spares the cluster the wait for a turn whose member has died.
+    fn release_lost_turn(&mut self, cx: &mut Context, spec: &JobSpec) {
+        self.lost_turn.take_if(|turn| cx.now >= turn.until);
+        let Some(turn) = &mut self.lost_turn else { return };
+        // The next owner would repeat the run. The member that has the result passes it on first.
+        if self.is_releasing || self.outbox.has_undelivered_result() || !cx.is_due(turn.again_at) {
+            return;
+        }
+        let count = cx.members.len();
+        let member = if self.outbox.result().is_some() {
+            self.member
+        } else {
+            (turn.first_member + turn.tries) % count
+        };
+        turn.tries += 1;
+        if turn.tries.is_multiple_of(count) {
+            turn.again_at = cx.now + round_pause(spec) / 2;
+        }
+        self.is_releasing = true;
+        let call = Call::ReleaseBySecret(spec.name.clone(), turn.token, turn.secret.clone());
+        cx.call(member, turn.member_timeout / 8, call);
+    }
+
+    pub(super) fn answered(
+        &mut self,
+        cx: &mut Context,
+        spec: &JobSpec,
+        sent: Sent,
+        answer: Result<Answer, Obstacle>,
+    ) {
+        let is_unanswered = answer.as_ref().is_err_and(|error| error.reason == Reason::Unavailable);
+        match sent.call {
+            Call::Open(id, job, ref report) => {
+                assert!(self.is_opening && self.claim.is_none(), "a job has one claim at a time");
+                self.is_opening = false;
+                match answer {
+                    Ok(Answer::Status(status)) => {
+                        cx.claims.insert(id, job);
+                        cx.members[sent.member].open_claims += 1;
+                        self.claim = Some(Claim::new(cx, id, &sent, report.clone(), status));
+                        self.searches_since = None;
+                    }
+                    Ok(other) => unreachable!("{other:?} opens no claim"),
+                    Err(obstacle) => self.fail_over(cx, spec, obstacle),
+                }
+            }
+            Call::Close(id) => {
+                let place =
+                    self.closing.iter().position(|(claim, _)| *claim == id).expect("a claim is closed once");
+                if let (_, Some(mut turn)) = self.closing.swap_remove(place)
+                    && answer.is_err()
+                    && self.lost_turn.as_ref().is_none_or(|other| other.token < turn.token)
+                {
+                    turn.first_member += usize::from(is_unanswered);
+                    self.lost_turn = Some(turn);
+                }
+            }
+            Call::ReleaseBySecret(_, token, _) => {
+                self.is_releasing = false;
+                self.lost_turn.take_if(|turn| turn.token == token && !is_unanswered);
+            }
+            Call::Renew(id, _)
+            | Call::Watch(id, ..)
+            | Call::Report(id, _)
+            | Call::Propose(id, _)
+            | Call::Release(id, _) => {
+                let Some(claim) = self.claim.as_mut().filter(|claim| claim.id == id) else { return };
+                if let Call::Propose(_, entry) = sent.call {
+                    let has_lapsed = answer.as_ref().is_err_and(|error| error.reason == Reason::Lapsed);
+                    self.outbox.answered(
+                        cx.now,
+                        claim.member_timeout(),
+                        entry,
+                        !is_unanswered && !has_lapsed,
+                    );
+                }
+                claim.answered(cx, sent, answer);
+            }
+            Call::RenewAll(_) | Call::Wake(_) | Call::Forget(_) => {
+                unreachable!("no candidate makes these calls")
+            }
+        }
+    }
+}
+
+const fn round_pause(spec: &JobSpec) -> Duration {
+    if spec.is_in_crontab { CRONTAB_PAUSE } else { ROUND_PAUSE }
+}

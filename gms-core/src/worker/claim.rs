@@ -1,0 +1,297 @@
+//! One open claim: it takes offers, counts the time of its turn, and carries reports and entries.
+//!
+//! A claim lasts from turn to turn, so that the cluster also sees a candidate that is unfit.
+
+use std::time::Duration;
+
+use super::calls::{Answer, Call, Obstacle, Reason, Status, TurnStatus};
+use super::context::{Context, Reading, Sent};
+use super::outbox::Outbox;
+use super::session::{renewal_interval, retry_pause};
+use crate::clients::{ClaimError, ClaimId, TurnDeadline};
+use crate::roles::{Progress, Report};
+use crate::time::Timestamp;
+use crate::token::Token;
+
+/// Without a session, so many claims wait for news at one member. Each needs a connection. The others get their
+/// news with the next renewal.
+const WATCHES_MAX: usize = 32;
+
+#[derive(Debug)]
+pub(super) struct Claim {
+    pub(super) id: ClaimId,
+    pub(super) member: usize,
+    /// The newest that the member has shown.
+    status: Status,
+    pub(super) heard_at: Timestamp,
+    /// The turn that it has taken, until its work has stopped.
+    pub(super) lease: Option<Lease>,
+    /// The newest turn that it has given up. A late answer may still show it.
+    pub(super) released: Token,
+    is_releasing: bool,
+    /// The newest turn that came with a secret.
+    pub(super) secret: Option<(Token, String)>,
+    /// Why it is of no further use.
+    pub(super) lost: Option<Obstacle>,
+    /// The turn that had time when the session last showed this claim.
+    pub(super) session_turn: Option<Token>,
+    /// The report that the member is known to have.
+    reported: Option<Report>,
+    report_at: Timestamp,
+    /// Entries, reports and releases go one at a time, so that none overtakes another.
+    is_busy: bool,
+    /// The turn that its last own renewal named, and when the next is due.
+    renewal: (Option<Token>, Timestamp),
+    is_watching: bool,
+    may_watch: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Lease {
+    pub(super) token: Token,
+    deadline: TurnDeadline,
+    pub(super) handover_asked: bool,
+    pub(super) is_over: bool,
+}
+
+impl Lease {
+    /// Time that was given also holds after the turn has ended, so the program can use it to stop.
+    pub(super) fn deadline(&self) -> Timestamp {
+        Timestamp::ZERO + self.deadline.remaining(Timestamp::ZERO)
+    }
+}
+
+impl Claim {
+    pub(super) fn new(
+        cx: &mut Context,
+        id: ClaimId,
+        sent: &Sent,
+        reported: Option<Report>,
+        status: Status,
+    ) -> Self {
+        let mut claim = Self {
+            id,
+            member: sent.member,
+            status: status.clone(),
+            heard_at: cx.now,
+            lease: None,
+            released: Token::NONE,
+            is_releasing: false,
+            secret: None,
+            lost: None,
+            session_turn: None,
+            reported,
+            report_at: Timestamp::ZERO,
+            is_busy: false,
+            renewal: (None, sent.at + status.member_timeout / 4),
+            is_watching: false,
+            may_watch: true,
+        };
+        claim.hear(cx, sent.at, Ok(status));
+        claim
+    }
+
+    pub(super) const fn member_timeout(&self) -> Duration {
+        self.status.member_timeout
+    }
+
+    pub(super) fn progress(&self) -> Option<Progress> {
+        self.status.turn.as_ref()?.progress
+    }
+
+    /// The turn that the member shows, unless this claim has given it up.
+    fn offer(&self) -> Option<&TurnStatus> {
+        self.status.turn.as_deref().filter(|turn| turn.token > self.released)
+    }
+
+    /// The turn in which it wants time.
+    //= docs/protocol.md#cl-2
+    fn wanted(&self) -> Option<Token> {
+        match self.lease {
+            Some(lease) => (!lease.is_over).then_some(lease.token),
+            None => self.offer().map(|turn| turn.token),
+        }
+    }
+
+    /// When its turn ends without a renewal.
+    pub(super) fn expires_at(&self) -> Timestamp {
+        self.lease.filter(|lease| !lease.is_over).map_or(Timestamp::FAR_FUTURE, |lease| lease.deadline())
+    }
+
+    /// Whether it only stands in the queue.
+    pub(super) fn is_queued(&self) -> bool {
+        self.lease.is_none() && !self.is_releasing && self.offer().is_none()
+    }
+
+    /// Why it has no turn.
+    pub(super) fn obstacle(&self) -> Obstacle {
+        match &self.status.obstacle {
+            Some(obstacle) => obstacle.clone(),
+            None if self.status.turn.is_none() => Obstacle::new(Reason::Held, "it is held"),
+            None => ClaimError::Undecided.into(),
+        }
+    }
+
+    /// Takes a status for which it asked at `sent`, or the claim's end.
+    pub(super) fn hear(&mut self, cx: &mut Context, sent: Timestamp, news: Result<Status, Obstacle>) {
+        let status = match news {
+            Ok(status) => status,
+            Err(end) => return self.lose(end),
+        };
+        self.heard_at = cx.now;
+        cx.members[self.member].member_timeout = status.member_timeout;
+        let mut given = None;
+        if let Some(turn) = status.turn.as_ref().filter(|turn| turn.valid_for.is_some() && !cx.is_own_member)
+        {
+            given = turn.valid_for.map(|time| (turn.token, time));
+            // Only the answer to a renewal is fresh.
+            if turn.progress.is_some() || turn.cluster_time_ms.is_some() {
+                cx.members[self.member].cluster_time = turn.cluster_time_ms.map(|ms| Reading(ms, cx.now));
+            }
+        }
+        // Answers can overtake each other.
+        if status.version >= self.status.version {
+            self.status = status;
+        }
+        if let Some(TurnStatus { token, secret: Some(secret), .. }) = self.offer() {
+            self.secret = Some((*token, secret.clone()));
+        }
+        if let Some((token, time)) = given {
+            self.extend(cx.now, sent, token, time);
+        }
+    }
+
+    /// Takes the time that a renewal has given. The first time in a turn begins it.
+    //= docs/protocol.md#cl-1
+    pub(super) fn extend(&mut self, now: Timestamp, sent: Timestamp, token: Token, time: Duration) {
+        if self.lost.is_none() && self.wanted() == Some(token) {
+            let new =
+                Lease { token, deadline: TurnDeadline::default(), handover_asked: false, is_over: false };
+            self.lease.get_or_insert(new).deadline.extend(sent, now, time);
+        }
+    }
+
+    /// Brings the lease up to date with the status and the time.
+    pub(super) fn refresh(&mut self, cx: &Context) {
+        if cx.is_own_member
+            && let Some(token) = self.wanted()
+        {
+            self.extend(cx.now, cx.now, token, Duration::MAX);
+        }
+        let Some(lease) = &mut self.lease else { return };
+        assert!(lease.token > self.released, "a turn that was given up never begins again");
+        let shown = self.status.turn.as_ref().filter(|turn| turn.token == lease.token);
+        lease.handover_asked |= shown.is_some_and(|turn| turn.handover_asked);
+        lease.is_over |= shown.is_none() || self.lost.is_some() || cx.now >= lease.deadline();
+    }
+
+    /// The work of its turn has stopped.
+    pub(super) const fn release(&mut self) {
+        self.released = self.lease.take().expect("only a turn that was taken is released").token;
+        self.is_releasing = true;
+    }
+
+    fn lose(&mut self, why: Obstacle) {
+        self.lost.get_or_insert(why);
+    }
+
+    /// A renewal has failed. A turn lasts as long as its time, but a waiting client does better elsewhere.
+    pub(super) fn fail(&mut self, sent: Timestamp, error: Obstacle) {
+        if error.reason != Reason::Unavailable || self.lease.is_none() && self.heard_at <= sent {
+            self.lose(error);
+        }
+    }
+
+    pub(super) fn answered(&mut self, cx: &mut Context, sent: Sent, answer: Result<Answer, Obstacle>) {
+        let t = self.member_timeout();
+        match (sent.call, answer) {
+            (Call::Renew(_, named), Ok(Answer::Status(status))) => {
+                self.hear(cx, sent.at, Ok(status));
+                if named == self.renewal.0 {
+                    self.renewal.1 = cx.now + renewal_interval(self.expires_at().since(cx.now), t);
+                }
+                self.may_watch = true;
+            }
+            (Call::Watch(..), Ok(Answer::Status(status))) => {
+                self.is_watching = false;
+                // Without news, the member repeats an old status.
+                if status.version > self.status.version {
+                    self.hear(cx, sent.at, Ok(status));
+                }
+            }
+            (call @ (Call::Renew(..) | Call::Watch(..)), Err(error)) => {
+                if matches!(call, Call::Watch(..)) {
+                    (self.is_watching, self.may_watch) = (false, false);
+                }
+                self.renewal.1 = self.renewal.1.min(cx.now + retry_pause(t));
+                self.fail(sent.at, error);
+            }
+            (Call::Report(_, report), Ok(_)) => (self.is_busy, self.reported) = (false, Some(report)),
+            // The member may have either report now.
+            (Call::Report(..), Err(_)) => {
+                (self.is_busy, self.reported, self.report_at) = (false, None, cx.now + t / 20)
+            }
+            (Call::Propose(..), _) => self.is_busy = false,
+            (Call::Release(_, token), Ok(_)) => {
+                self.is_busy = false;
+                self.is_releasing &= token != self.released;
+            }
+            (Call::Release(..), Err(error)) => self.lose(error),
+            (call, answer) => unreachable!("{answer:?} is no answer to {call:?}"),
+        }
+    }
+
+    /// Sends what the member does not know yet.
+    pub(super) fn send(&mut self, cx: &mut Context, report: Option<Report>, outbox: &Outbox) {
+        if self.lost.is_some() {
+            return cx.members[self.member].session.remove(self.id);
+        }
+        if !self.is_busy
+            && let Some(call) = self.next_call(cx, report, outbox)
+        {
+            self.is_busy = true;
+            cx.call(self.member, self.member_timeout() / 2, call);
+        }
+        if cx.uses_sessions && !cx.members[self.member].lacks_sessions {
+            cx.members[self.member].session.name(self.id, self.wanted());
+        } else if !cx.is_own_member {
+            self.renew_alone(cx, outbox.has_entry() && self.lease.is_some());
+        }
+    }
+
+    fn next_call(&self, cx: &mut Context, report: Option<Report>, outbox: &Outbox) -> Option<Call> {
+        // A member without a view would drop the entry.
+        let is_cut_off = |it: &Obstacle| matches!(it.reason, Reason::Starting | Reason::Unavailable);
+        let takes_entries = self.lease.is_some()
+            || !self.is_releasing && !self.status.obstacle.as_ref().is_some_and(is_cut_off);
+        if takes_entries && let Some(entry) = outbox.due(cx, self.lease.is_some()) {
+            return Some(Call::Propose(self.id, entry));
+        }
+        // The report comes before a release: it has the reason, and keeps the role from coming straight back.
+        if report != self.reported
+            && let Some(report) = report
+            && cx.is_due(self.report_at)
+        {
+            return Some(Call::Report(self.id, report));
+        }
+        self.is_releasing.then_some(Call::Release(self.id, self.released))
+    }
+
+    fn renew_alone(&mut self, cx: &mut Context, expects_news: bool) {
+        let (t, wanted) = (self.member_timeout(), self.wanted());
+        if wanted.is_some() && wanted != self.renewal.0 || cx.is_due(self.renewal.1) {
+            // One lost packet must not cost the turn, and neither must a slow path. So a late request gets company.
+            let (again, timeout) = if wanted.is_some() { (t / 8, t / 2) } else { (t / 2, t) };
+            self.renewal = (wanted, cx.now + again);
+            cx.wake_at(self.renewal.1);
+            cx.call(self.member, timeout, Call::Renew(self.id, wanted));
+        }
+        let is_taking = wanted.is_some() && self.lease.is_none();
+        let has_room = expects_news || cx.members[self.member].watches < WATCHES_MAX;
+        if self.may_watch && !self.is_watching && !is_taking && has_room {
+            self.is_watching = true;
+            cx.members[self.member].watches += 1;
+            cx.call(self.member, t, Call::Watch(self.id, self.status.version, t / 4));
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! What the jobs of a worker share: the clocks, the members, and the calls that are under way.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use super::calls::{Call, JobId, Request};
+use super::io::{Event, JobOutput, Output};
+use super::session::Session;
+use crate::clients::ClaimId;
+use crate::time::Timestamp;
+
+#[derive(Debug, Default)]
+pub(super) struct Context {
+    pub(super) now: Timestamp,
+    pub(super) clock: Reading,
+    pub(super) is_own_member: bool,
+    pub(super) uses_sessions: bool,
+    pub(super) open_timeout: Duration,
+    pub(super) members: Vec<Member>,
+    /// When the worker was first told to stop.
+    pub(super) stopped_at: Option<Timestamp>,
+    pub(super) is_stopped_twice: bool,
+    /// The job of each open claim.
+    pub(super) claims: BTreeMap<ClaimId, JobId>,
+    pub(super) in_flight: BTreeMap<u64, Sent>,
+    pub(super) outputs: VecDeque<Output>,
+    /// The job that is being advanced, and the earliest time for which it has asked.
+    pub(super) job: Option<JobId>,
+    pub(super) wakes_at: Timestamp,
+    /// The same by the clock of a member's schedules.
+    pub(super) alarm: Option<(usize, u64)>,
+    pub(super) last_id: u64,
+}
+
+/// What the worker knows of one member.
+#[derive(Debug, Default)]
+pub(super) struct Member {
+    pub(super) is_local: bool,
+    pub(super) lacks_sessions: bool,
+    pub(super) member_timeout: Duration,
+    pub(super) cluster_time: Option<Reading>,
+    pub(super) session: Session,
+    pub(super) open_claims: usize,
+    /// How many calls wait there for the news of a single claim.
+    pub(super) watches: usize,
+    /// When jobs are due by that member's cluster time, which may step.
+    pub(super) alarms: BTreeSet<(u64, JobId)>,
+}
+
+/// A time in milliseconds since 1970, and when it was told.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Reading(pub(super) u64, pub(super) Timestamp);
+
+/// A call that has no answer yet.
+#[derive(Debug)]
+pub(super) struct Sent {
+    pub(super) job: Option<JobId>,
+    pub(super) member: usize,
+    pub(super) at: Timestamp,
+    pub(super) call: Call,
+}
+
+impl Context {
+    pub(super) const fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    pub(super) fn call(&mut self, member: usize, timeout: Duration, call: Call) {
+        let id = self.next_id();
+        self.in_flight.insert(id, Sent { job: self.job, member, at: self.now, call: call.clone() });
+        self.outputs.push_back(Output::Request(Request { id, member, timeout, call }));
+    }
+
+    pub(super) fn emit(&mut self, output: JobOutput) {
+        self.outputs.push_back(Output::Job(self.job.expect("only a job has such outputs"), output));
+    }
+
+    pub(super) fn log(&mut self, event: Event) {
+        self.emit(JobOutput::Log(event));
+    }
+
+    /// Whether that time has come. If not, the job is advanced again when it has.
+    pub(super) fn is_due(&mut self, at: Timestamp) -> bool {
+        if self.now < at {
+            self.wake_at(at);
+        }
+        self.now >= at
+    }
+
+    pub(super) fn wake_at(&mut self, at: Timestamp) {
+        self.wakes_at = self.wakes_at.min(at);
+    }
+
+    pub(super) const fn is_stopped(&self) -> bool {
+        self.stopped_at.is_some()
+    }
+
+    /// The time by which schedules are due. A member of release 0.1.2 does not tell it.
+    pub(super) fn now_ms(&self, member: usize) -> u64 {
+        let Reading(ms, at) = self.members[member].cluster_time.unwrap_or(self.clock);
+        ms.saturating_add(self.now.since(at).as_millis() as u64)
+    }
+
+    /// The first alarm at this member: when it rings, and for which job.
+    pub(super) fn next_alarm(&self, member: &Member) -> Option<(Timestamp, JobId)> {
+        let Reading(ms, at) = member.cluster_time.unwrap_or(self.clock);
+        let (due_ms, job) = member.alarms.first()?;
+        Some((at + Duration::from_millis(due_ms.saturating_sub(ms)), *job))
+    }
+}

@@ -1,0 +1,108 @@
+//! How a job is doing on this host, and the backoff before its program starts again.
+//!
+//! The host has no role during a backoff, so another one can take over at once.
+
+use std::time::Duration;
+
+use super::context::Context;
+use super::io::Event;
+use super::spec::JobSpec;
+use crate::roles::{Report, Unfit};
+use crate::time::Timestamp;
+
+/// The pause doubles each time: where the program fails on all hosts, each turn costs the cluster some views.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// After so long without a failure, the trouble is over.
+const CALM: Duration = Duration::from_secs(60);
+/// So many failures in a row make a program count as failing.
+const FAILURES_MAX: u32 = 3;
+
+#[derive(Debug, Default)]
+pub(super) struct Fitness {
+    /// Why the health check keeps this host from the role.
+    pub(super) unhealthy: Option<String>,
+    pub(super) detail: Option<Result<String, String>>,
+    pub(super) is_suspended: bool,
+    /// Whether the last run left its work to a background process.
+    pub(super) has_daemonized: bool,
+    is_failing: bool,
+    failures: u32,
+    restarts: u32,
+    last_exit: Option<i32>,
+    last_pause: Duration,
+    pause_ends: Option<Timestamp>,
+    calm_at: Option<Timestamp>,
+}
+
+impl JobSpec {
+    /// Returns the report with which the job's first claim is opened.
+    pub fn first_report(&self) -> Report {
+        Fitness::new(self).report()
+    }
+}
+
+impl Fitness {
+    pub(super) fn new(spec: &JobSpec) -> Self {
+        let unhealthy = spec.has_health_check.then(|| "the first health check has not finished".into());
+        Self { unhealthy, ..Self::default() }
+    }
+
+    pub(super) const fn is_unfit(&self) -> bool {
+        self.unhealthy.is_some() || self.pause_ends.is_some()
+    }
+
+    pub(super) fn report(&self) -> Report {
+        let pausing = self.pause_ends.map(|_| Unfit::Pausing);
+        let (unfit, detail) = match (&self.unhealthy, &self.detail) {
+            (Some(why), _) => (Some(Unfit::Unhealthy), Some(why.clone())),
+            _ if self.has_daemonized => (pausing, Some("the program put itself into the background".into())),
+            (None, Some(Ok(text) | Err(text))) => (pausing, Some(text.clone())),
+            (None, None) => (pausing, None),
+        };
+        let failing = self.is_failing || matches!(self.detail, Some(Err(_)));
+        Report {
+            unfit,
+            detail,
+            restarts: self.restarts,
+            last_exit: self.last_exit,
+            failing,
+            stopped: self.is_suspended,
+        }
+    }
+
+    pub(super) fn begin_turn(&mut self, now: Timestamp) {
+        // With many hosts, each waits long enough between its turns to calm down.
+        (self.is_failing, self.calm_at) = (self.failures >= FAILURES_MAX, Some(now + CALM));
+    }
+
+    pub(super) fn end_turn(&mut self, now: Timestamp) {
+        self.calm_at = Some(self.pause_ends.unwrap_or(now) + CALM);
+    }
+
+    /// Begins a pause, because the program has ended with this code.
+    pub(super) fn back_off(&mut self, cx: &mut Context, code: i32) {
+        self.last_pause = (self.last_pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
+        self.pause_ends = Some(cx.now + self.last_pause);
+        cx.log(Event::Backoff(code, self.last_pause));
+        self.failures = if code == 0 && !self.has_daemonized { 0 } else { self.failures.saturating_add(1) };
+        self.is_failing = self.failures >= FAILURES_MAX;
+        (self.restarts, self.last_exit) = (self.restarts.saturating_add(1), Some(code));
+    }
+
+    /// Begins a pause that is just long enough for another host to get the role, even one with a lower priority.
+    pub(super) fn step_aside(&mut self, now: Timestamp) {
+        self.pause_ends = Some(now + PAUSE_MIN);
+    }
+
+    pub(super) fn advance(&mut self, cx: &mut Context, has_turn: bool) {
+        self.pause_ends.take_if(|at| cx.is_due(*at));
+        if self.calm_at.take_if(|at| cx.is_due(*at)).is_some() {
+            (self.is_failing, self.has_daemonized) = (false, false);
+            // A host that has only waited has not shown that it does better.
+            if has_turn {
+                (self.failures, self.last_pause) = (0, Duration::ZERO);
+            }
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! What a driver tells a worker, and what it does for it.
+
+use std::time::Duration;
+
+use super::calls::{Answer, JobId, Obstacle, Request, Status};
+use super::spec::JobSpec;
+use crate::clients::ClaimId;
+use crate::roles::{Notice, Outcome, Progress, Run};
+use crate::time::Timestamp;
+use crate::token::Token;
+
+/// What has happened.
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// The time of [`Worker::poll_timeout`](super::Worker::poll_timeout) has come.
+    Timeout,
+    /// The time in milliseconds since 1970: an own member's cluster time, or else the wall clock. Tell it first, and
+    /// then every second. A client prefers what its member says.
+    Clock(u64),
+    /// Adds a job. It retires an earlier one with the same name, and begins when that has finished.
+    Add(JobId, JobSpec),
+    /// Stops all jobs. Once a second has passed, a further one also stops the runs that got time to finish.
+    Stop,
+    /// The member at this place runs on the worker's host.
+    Local(usize),
+    /// The request with this id has ended.
+    Answer(u64, Result<Answer, Obstacle>),
+    /// An own member has news for a claim whose opening it has answered.
+    News(ClaimId, Result<Status, Obstacle>),
+    /// Something has happened to one job.
+    Job(JobId, JobInput),
+}
+
+/// What has happened to one job.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum JobInput {
+    /// Its line has left the crontab. A run may finish, and then the cluster forgets the job.
+    Remove,
+    /// The verdict of the health checks has changed.
+    Health(Result<(), String>),
+    /// What the report says if there is no other trouble. An error counts as failing.
+    Detail(Result<String, String>),
+    /// Whether a signal has suspended a process of the program.
+    Suspended(bool),
+    /// The program has left its work to a background process. It comes just before its end.
+    Daemonized,
+    /// The program and all its descendants have ended. Each start gets exactly one.
+    Ended(Ended),
+    /// The driver has finished with [`JobOutput::Record`].
+    Recorded,
+    /// The hook for a notice has ended.
+    Notified(Result<(), String>),
+}
+
+/// How one run of the program ended. The numbers are exit codes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Ended {
+    /// Nobody stopped it.
+    ByItself(i32),
+    /// The worker or a guardian stopped it.
+    Told(i32),
+    /// A guardian died, and took the program with it.
+    WithGuardian(i32),
+    /// It was stopped after its run timeout.
+    TimedOut,
+    /// It had to stop before it had started.
+    NotStarted,
+    /// The system could not start it.
+    Unstartable(i32),
+}
+
+/// What the driver has to do.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Output {
+    /// Call a member.
+    Request(Request),
+    /// Act for one job.
+    Job(JobId, JobOutput),
+}
+
+/// What the driver has to do for one job.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum JobOutput {
+    /// Whether a scheduled run is near. Many may be due at once, and preparing them then would delay them all.
+    Standby(bool),
+    /// Start the program.
+    Start(Start),
+    /// The running program may work until then.
+    Extend(Timestamp),
+    /// Stop the program.
+    Stop,
+    /// Have the run's member keep its output. The turn lasts until then, because the next owner may fetch it.
+    Record(Run, RunEnd),
+    /// Run the hook for this notice. The member at this place can find the run's output. The number is 0 if the
+    /// cluster is too old to hold notices.
+    Notify(Notice, usize),
+    /// Kill that hook, and don't report its end. The next owner repeats the notice.
+    CancelNotice,
+    /// Log this.
+    Log(Event),
+    /// The job is over, and nothing follows for it.
+    Finished(Finish),
+}
+
+/// The terms of one run of the program.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Start {
+    /// The place of the member that gave the turn.
+    pub member: usize,
+    /// The claim that has the turn.
+    pub claim: ClaimId,
+    /// The fencing token.
+    pub token: Token,
+    /// The cluster's member timeout.
+    pub member_timeout: Duration,
+    /// When the program must have ended, even if the worker is frozen. For an own member, its lease says that.
+    pub deadline: Timestamp,
+    /// The attempt, if the job has a schedule.
+    pub run: Option<Run>,
+}
+
+/// What the end of a scheduled run means.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RunEnd {
+    /// It has a result.
+    Finished(Outcome),
+    /// The worker was told to stop.
+    Stopped,
+    /// The turn ended, the host became unhealthy, or a guardian died.
+    Interrupted,
+}
+
+/// Why a job is over.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Finish {
+    /// It was stopped, removed or replaced.
+    Stopped,
+    /// It ends with its program, which had this exit code.
+    Exited(i32),
+    /// It got no turn, and asks no more.
+    GaveUp(Obstacle),
+    /// No member answered while it waited for its lock.
+    Unanswered,
+    /// The lock ended before its program was known to have ended.
+    LockLost,
+}
+
+/// What people may want to know about a job.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Event {
+    /// A turn has begun.
+    TurnBegan(Token),
+    /// The job waits because of this trouble.
+    StillWaiting(String),
+    /// A job of a crontab was refused, and asks again.
+    Refused(String),
+    /// The schedule's progress has changed.
+    Progress(Box<Progress>),
+    /// Some of the job's options have no effect until all members are upgraded.
+    NeedsUpgrade,
+    /// The program has ended with this code, and this host pauses for so long.
+    Backoff(i32, Duration),
+    /// The worker stops, and the run gets so long to finish.
+    Finishing(Duration),
+    /// The hook has delivered a notice.
+    NoticeSent,
+    /// The hook has failed for this reason, and runs again.
+    NoticeFailed(String),
+    /// The hook has failed so many times, and runs no more for this notice.
+    NoticeDropped(String, u32),
+    /// The last run of a removed job is over.
+    Removed,
+}

@@ -1,0 +1,260 @@
+//! One job: takes one turn after another, and runs its program in each.
+
+use std::time::Duration;
+
+use super::calls::{Answer, Call, Obstacle};
+use super::candidate::Candidate;
+use super::claim::{Claim, Lease};
+use super::context::{Context, Sent};
+use super::fitness::Fitness;
+use super::io::{Ended, Event, Finish, JobInput};
+use super::program::{Next, Program, TIMED_OUT};
+use super::scheduler::{Parts, Scheduler};
+use super::spec::{JobKind, JobSpec};
+use crate::time::Timestamp;
+
+/// Hosts that drop a job together must each find the others gone.
+const FORGET_ROUNDS: usize = 10;
+const FORGET_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) spec: JobSpec,
+    pub(super) candidate: Candidate,
+    /// Whether it waits for an earlier job with its name.
+    pub(super) is_queued: bool,
+    /// When it wants to be advanced, apart from the end of its lease.
+    pub(super) wakes_at: Timestamp,
+    /// Its entries among the worker's timers and a member's alarms.
+    pub(super) timer: Timestamp,
+    pub(super) alarm: Option<(usize, u64)>,
+    added_at: Timestamp,
+    fitness: Fitness,
+    has_turn: bool,
+    program: Program,
+    scheduler: Option<Box<Scheduler>>,
+    /// Whether the running program has left its work to a background process.
+    is_daemonizing: bool,
+    has_asked_for_upgrade: bool,
+    /// Set once it wants no further turn.
+    finish: Option<Finish>,
+    /// How often it has asked the cluster to forget it, and when it asks next.
+    removal: Option<(usize, Timestamp)>,
+}
+
+impl Job {
+    pub(super) fn new(now: Timestamp, spec: JobSpec, is_queued: bool) -> Self {
+        let fitness = Fitness::new(&spec);
+        Self {
+            spec,
+            candidate: Candidate::default(),
+            is_queued,
+            wakes_at: Timestamp::FAR_FUTURE,
+            timer: Timestamp::FAR_FUTURE,
+            alarm: None,
+            added_at: now,
+            fitness,
+            has_turn: false,
+            program: Program::Idle,
+            scheduler: None,
+            is_daemonizing: false,
+            has_asked_for_upgrade: false,
+            finish: None,
+            removal: None,
+        }
+    }
+
+    pub(super) const fn is_running(&self) -> bool {
+        self.program.is_running()
+    }
+
+    /// Ends the job once a scheduled run has finished. The cluster remembers it.
+    pub(super) fn retire(&mut self) {
+        self.finish.get_or_insert(Finish::Stopped);
+        self.removal = None;
+    }
+
+    pub(super) fn handle(&mut self, cx: &mut Context, input: JobInput) {
+        match input {
+            JobInput::Remove if self.finish.is_some() => {}
+            JobInput::Remove => (self.finish, self.removal) = (Some(Finish::Stopped), Some((0, cx.now))),
+            JobInput::Health(verdict) => self.fitness.unhealthy = verdict.err(),
+            JobInput::Detail(detail) => self.fitness.detail = Some(detail),
+            JobInput::Suspended(is_suspended) => self.fitness.is_suspended = is_suspended,
+            JobInput::Daemonized => self.is_daemonizing = true,
+            JobInput::Ended(ended) => {
+                assert!(self.program.is_running(), "each start has one end");
+                self.program = Program::Ended(ended, cx.now);
+                self.fitness.is_suspended = false;
+                self.fitness.has_daemonized = std::mem::take(&mut self.is_daemonizing);
+            }
+            JobInput::Recorded => {
+                assert_eq!(self.program, Program::Recording, "each run is recorded once");
+                self.program = Program::Idle;
+            }
+            JobInput::Notified(result) => {
+                if let Some(scheduler) = &mut self.scheduler {
+                    scheduler.notified(cx, result);
+                }
+            }
+        }
+    }
+
+    pub(super) fn answered(&mut self, cx: &mut Context, sent: Sent, answer: Result<Answer, Obstacle>) {
+        if !matches!(sent.call, Call::Forget(_)) {
+            return self.candidate.answered(cx, &self.spec, sent, answer);
+        }
+        let count = cx.members.len();
+        self.removal.take_if(|(tries, _)| answer.is_ok() || *tries >= FORGET_ROUNDS * count);
+        if let Some((tries, again_at)) = &mut self.removal {
+            *again_at = if tries.is_multiple_of(count) { cx.now + FORGET_PAUSE } else { cx.now };
+        }
+    }
+
+    /// Does what follows from the last input and from the time. Returns why the job is over, if it is.
+    pub(super) fn advance(&mut self, cx: &mut Context) -> Option<Finish> {
+        if cx.is_stopped() {
+            self.retire();
+        }
+        if self.is_queued {
+            return None;
+        }
+        self.fitness.advance(cx, self.has_turn);
+        while let Some(next) = self.work(cx) {
+            self.end_turn(cx, next);
+        }
+        // Again, for the timers of a turn that has just begun or ended.
+        self.fitness.advance(cx, self.has_turn);
+        assert!(self.has_turn || self.program == Program::Idle, "a program runs only in a turn");
+        if self.has_turn || self.finish.is_none() {
+            let report = self.spec.lock().is_none().then(|| self.fitness.report());
+            self.candidate.advance(cx, &self.spec, report);
+        }
+        if self.has_turn {
+            return None;
+        }
+        if self.finish.is_none() {
+            self.finish = self.reason_to_give_up(cx);
+        }
+        let finish = self.finish.clone()?;
+        (self.candidate.leave(cx, &self.spec) && self.forget(cx)).then_some(finish)
+    }
+
+    fn reason_to_give_up(&self, cx: &mut Context) -> Option<Finish> {
+        if let Some(refusal) = &self.candidate.refusal {
+            return Some(Finish::GaveUp(refusal.clone()));
+        }
+        let has_waited = cx.is_due(self.added_at + self.spec.lock()?.wait);
+        has_waited.then(|| self.candidate.last_obstacle(cx.now).map_or(Finish::Unanswered, Finish::GaveUp))
+    }
+
+    /// Keeps status from missing a job that was removed. The cluster refuses while another host still has it.
+    /// Returns whether that is settled.
+    fn forget(&mut self, cx: &mut Context) -> bool {
+        let Some((tries, again_at)) = self.removal else { return true };
+        if cx.is_due(again_at) {
+            if tries == 0 {
+                cx.log(Event::Removed);
+            }
+            self.removal = Some((tries + 1, Timestamp::FAR_FUTURE));
+            cx.call(tries % cx.members.len(), cx.open_timeout, Call::Forget(self.spec.name.clone()));
+        }
+        false
+    }
+
+    /// Works in the claim's turn, if it has one. Returns what follows, once that is to be given up.
+    fn work(&mut self, cx: &mut Context) -> Option<Next> {
+        let claim = self.candidate.claim.as_mut()?;
+        claim.refresh(cx);
+        let (lease, claim) = (claim.lease?, &*claim);
+        if !std::mem::replace(&mut self.has_turn, true) {
+            cx.log(Event::TurnBegan(lease.token));
+            self.fitness.begin_turn(cx.now);
+        }
+        self.program.extend(cx, lease.deadline());
+        let (is_unfit, is_leaving, exits) = (self.fitness.is_unfit(), self.finish.is_some(), self.spec.exits);
+        let must_stop = lease.is_over || is_unfit || is_leaving;
+        let program = &mut self.program;
+        match &self.spec.kind {
+            JobKind::Crontab => (must_stop || lease.handover_asked).then_some(Next::Wait),
+            JobKind::Service => {
+                let ended = run_once(cx, program, claim, must_stop || lease.handover_asked)?;
+                Some(after_service(cx, ended, exits))
+            }
+            // The holder of a lock finishes its work, even if a handover is asked.
+            JobKind::Lock(_) => {
+                run_once(cx, program, claim, must_stop).map(|ended| after_lock(cx, ended, lease))
+            }
+            JobKind::Scheduled(spec) => {
+                let is_old = claim.progress().is_some_and(|progress| !progress.has_orders);
+                if is_old && spec.needs_orders() && !std::mem::replace(&mut self.has_asked_for_upgrade, true)
+                {
+                    cx.log(Event::NeedsUpgrade);
+                }
+                let scheduler =
+                    self.scheduler.get_or_insert_with(|| Box::new(Scheduler::new(cx.now, spec, lease.token)));
+                let outbox = &mut self.candidate.outbox;
+                scheduler
+                    .advance(cx, Parts { spec, claim, lease, outbox, program, exits, is_unfit, is_leaving })
+            }
+        }
+    }
+
+    fn end_turn(&mut self, cx: &mut Context, next: Next) {
+        assert_eq!(self.program, Program::Idle, "a turn is given up only after its work has stopped");
+        (self.has_turn, self.scheduler) = (false, None);
+        match next {
+            Next::Finish(finish) => self.finish = Some(finish),
+            _ if self.finish.is_some() => {}
+            Next::Wait => {}
+            Next::StepAside => self.fitness.step_aside(cx.now),
+            Next::BackOff(code) => self.fitness.back_off(cx, code),
+        }
+        self.fitness.end_turn(cx.now);
+        self.candidate.claim.as_mut().expect("a turn has a claim").release();
+        self.candidate.outbox.start_over();
+        if self.spec.lock().is_some() {
+            // Its claim is for one turn.
+            self.candidate.start_over(cx);
+        }
+    }
+}
+
+/// Runs the program of a service or a lock. Returns how it has ended.
+fn run_once(cx: &mut Context, program: &mut Program, claim: &Claim, must_stop: bool) -> Option<Ended> {
+    match *program {
+        Program::Idle if must_stop => return Some(Ended::NotStarted),
+        Program::Idle => program.start(cx, claim, None),
+        Program::Ended(ended, _) => {
+            *program = Program::Idle;
+            return Some(ended);
+        }
+        _ if must_stop => program.stop(cx),
+        _ => {}
+    }
+    None
+}
+
+const fn after_service(cx: &Context, ended: Ended, exits: bool) -> Next {
+    let code = match ended {
+        // The caller must not take a run that it has cut short for a finished one.
+        Ended::Told(code) if cx.is_stopped() => code,
+        Ended::Told(_) | Ended::NotStarted => return Next::Wait,
+        Ended::Unstartable(code) => return Next::BackOff(code),
+        Ended::ByItself(code) | Ended::WithGuardian(code) => code,
+        Ended::TimedOut => TIMED_OUT,
+    };
+    if exits { Next::Finish(Finish::Exited(code)) } else { Next::BackOff(code) }
+}
+
+fn after_lock(cx: &Context, ended: Ended, lease: Lease) -> Next {
+    // After a freeze, nobody knows whether the program ended in time.
+    let in_time = cx.now < lease.deadline();
+    Next::Finish(match ended {
+        Ended::NotStarted => return Next::Wait,
+        Ended::Unstartable(code) => Finish::Exited(code),
+        Ended::ByItself(code) | Ended::WithGuardian(code) if in_time => Finish::Exited(code),
+        Ended::Told(code) if in_time && cx.is_stopped() => Finish::Exited(code),
+        _ => Finish::LockLost,
+    })
+}

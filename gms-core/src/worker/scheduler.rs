@@ -1,0 +1,233 @@
+//! One turn of a scheduled job. The [`Planner`] says what may start, and this runs it and reports the result.
+
+use std::time::Duration;
+
+use super::claim::{Claim, Lease};
+use super::context::Context;
+use super::io::{Ended, Event, Finish, JobOutput, RunEnd};
+use super::notices::Notices;
+use super::outbox::Outbox;
+use super::program::{Next, Program, TIMED_OUT};
+use super::spec::ScheduleSpec;
+use crate::roles::{Action, Notice, Outcome, Planner, Progress, Run, Step};
+use crate::time::Timestamp;
+use crate::token::Token;
+
+/// How much later than the program the worker may hear of a signal that both got.
+const SIGNAL_LAG: Duration = Duration::from_millis(200);
+/// The exit codes of a program that died of SIGINT or SIGTERM.
+const SIGNAL_CODES: [i32; 2] = [130, 143];
+/// The driver prepares a run so long before its time.
+const STANDBY_MS: u64 = 3_000;
+/// The rules of a time zone may change during a long wait.
+const PLAN_AGAIN: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+pub(super) struct Scheduler {
+    planner: Planner,
+    notices: Notices,
+    began: Timestamp,
+    /// The newest run that this turn has started.
+    run: Run,
+    next: Next,
+    /// Whether a run was cut short, and needs another turn.
+    is_cut_short: bool,
+    is_finishing: bool,
+    is_on_standby: bool,
+    /// The revision of the progress that was logged last.
+    logged: Option<(Token, bool)>,
+}
+
+/// The parts of a job that its scheduler works with.
+pub(super) struct Parts<'a> {
+    pub(super) spec: &'a ScheduleSpec,
+    pub(super) claim: &'a Claim,
+    pub(super) lease: Lease,
+    pub(super) outbox: &'a mut Outbox,
+    pub(super) program: &'a mut Program,
+    pub(super) exits: bool,
+    pub(super) is_unfit: bool,
+    pub(super) is_leaving: bool,
+}
+
+impl Scheduler {
+    pub(super) fn new(now: Timestamp, spec: &ScheduleSpec, turn: Token) -> Self {
+        Self {
+            planner: spec.planner(turn),
+            notices: Notices::default(),
+            began: now,
+            run: Run::default(),
+            next: Next::Wait,
+            is_cut_short: false,
+            is_finishing: false,
+            is_on_standby: false,
+            logged: None,
+        }
+    }
+
+    pub(super) fn notified(&mut self, cx: &mut Context, result: Result<(), String>) {
+        if let Some(number) = self.notices.ended(cx, result) {
+            self.planner.noticed(number);
+        }
+    }
+
+    /// Returns what follows, once the turn is to be given up.
+    pub(super) fn advance(&mut self, cx: &mut Context, mut job: Parts<'_>) -> Option<Next> {
+        if let Program::Ended(ended, at) = *job.program {
+            self.conclude(cx, &mut job, ended, at);
+        }
+        let is_done = *job.program == Program::Idle && self.plan(cx, &mut job);
+        if job.program.is_running() {
+            // A planned handover waits for the run.
+            if job.lease.is_over || job.is_unfit || self.has_had_time(cx, job.spec) {
+                job.program.stop(cx);
+            }
+            // A run may take days, and the notices of earlier ones must not wait for its end.
+            self.notices.advance(cx, job.claim.member, self.planner.notice());
+        }
+        // A result is sent until the turn ends, and at least once.
+        let can_deliver = job.claim.lost.is_none() && !(job.lease.is_over && job.outbox.has_failed());
+        if !is_done || job.outbox.has_undelivered_result() && can_deliver {
+            return None;
+        }
+        if self.notices.is_busy {
+            cx.emit(JobOutput::CancelNotice);
+        }
+        self.set_standby(cx, false);
+        Some(self.next.clone())
+    }
+
+    /// Whether the worker stops, and the run has had its time to finish.
+    fn has_had_time(&mut self, cx: &mut Context, spec: &ScheduleSpec) -> bool {
+        let Some(stopped_at) = cx.stopped_at else { return false };
+        if !spec.finish_timeout.is_zero() && !std::mem::replace(&mut self.is_finishing, true) {
+            cx.log(Event::Finishing(spec.finish_timeout));
+        }
+        cx.is_stopped_twice || cx.is_due(stopped_at + spec.finish_timeout)
+    }
+
+    /// Takes the next step between runs. Returns whether the turn has nothing more to do.
+    fn plan(&mut self, cx: &mut Context, job: &mut Parts<'_>) -> bool {
+        if self.is_cut_short || job.lease.is_over {
+            return true;
+        }
+        let (member, must_stop) = (job.claim.member, cx.is_stopped() || job.is_unfit);
+        if must_stop || job.is_leaving || job.lease.handover_asked || self.next != Next::Wait {
+            self.planner.wind_down();
+        }
+        let Some(progress) = job.claim.progress() else { return must_stop };
+        self.log(cx, &progress);
+        job.outbox.confirm(&progress);
+        if job.outbox.result().is_some_and(|entry| entry.turn != job.lease.token) {
+            // The result of this host's last turn is on its way. A new attempt would overtake it.
+            if !cx.is_due(self.began + job.claim.member_timeout() / 2) {
+                return false;
+            }
+            *job.outbox = Outbox::default();
+        }
+        let step =
+            self.planner.step(&progress, cx.now_ms(member), |ms| job.spec.calendar.slot_after(&progress, ms));
+        self.notices.advance(cx, member, self.planner.notice());
+        if !matches!(step, Step::Propose(_)) {
+            job.outbox.withdraw();
+        }
+        match step {
+            Step::Run(run) => {
+                self.run = run;
+                job.program.start(cx, job.claim, Some(run));
+            }
+            // A result that was sent counts without this host. Only a notice needs it to wait for the cluster.
+            _ if must_stop && !(job.spec.has_notices && cx.is_stopped()) => return true,
+            Step::Done => return !self.notices.is_busy,
+            Step::Wait(until_ms) => self.wait(cx, member, until_ms),
+            Step::Propose(entry) => job.outbox.put(entry),
+        }
+        false
+    }
+
+    fn log(&mut self, cx: &mut Context, progress: &Progress) {
+        let revision = Some((progress.revision.max(progress.version), progress.has_orders));
+        if std::mem::replace(&mut self.logged, revision) != revision {
+            cx.log(Event::Progress(Box::new(*progress)));
+        }
+    }
+
+    fn wait(&mut self, cx: &mut Context, member: usize, until_ms: Option<u64>) {
+        let (now_ms, until_ms) = (cx.now_ms(member), until_ms.unwrap_or(u64::MAX));
+        let standby_ms = until_ms.saturating_sub(STANDBY_MS);
+        self.set_standby(cx, now_ms >= standby_ms);
+        cx.alarm = Some((member, if now_ms < standby_ms { standby_ms } else { until_ms.max(now_ms + 1) }));
+        cx.wake_at(cx.now + PLAN_AGAIN);
+    }
+
+    fn set_standby(&mut self, cx: &mut Context, is_near: bool) {
+        if std::mem::replace(&mut self.is_on_standby, is_near) != is_near {
+            cx.emit(JobOutput::Standby(is_near));
+        }
+    }
+
+    /// Tells the cluster how the run ended, even if the turn has ended too.
+    fn conclude(&mut self, cx: &mut Context, job: &mut Parts<'_>, ended: Ended, at: Timestamp) {
+        let Some((end, code)) = judge(cx, job.spec, ended, at) else { return };
+        let (outcome, entry) = match end {
+            RunEnd::Finished(outcome) => (Some(outcome), self.planner.finish(outcome)),
+            RunEnd::Stopped => (None, self.planner.stop()),
+            RunEnd::Interrupted => (None, None),
+        };
+        if let Some(entry) = entry {
+            job.outbox.put_result(entry);
+        }
+        *job.program = Program::Idle;
+        if !matches!(ended, Ended::NotStarted | Ended::Unstartable(_)) {
+            *job.program = Program::Recording;
+            cx.emit(JobOutput::Record(self.run, end));
+        }
+        self.set_standby(cx, false);
+        let failure = outcome.filter(|outcome| *outcome != Outcome::Exited(0));
+        if let Some(outcome) = failure
+            && job.spec.has_notices
+            && job.claim.progress().is_some_and(|progress| !progress.has_orders)
+        {
+            self.notices.queue(Notice::new(0, self.run.slot_ms, self.run.attempt, outcome, 1));
+        }
+        // A job that exits waits for the last retry, which may be this host's.
+        let is_open = entry.is_some_and(|entry| matches!(entry.action, Action::Retry(_)));
+        self.next = match (ended, code) {
+            (Ended::Unstartable(code), _) => Next::BackOff(code),
+            (_, Some(code)) if job.exits && !is_open => Next::Finish(Finish::Exited(code)),
+            _ if failure.is_some() => Next::StepAside,
+            _ => Next::Wait,
+        };
+        self.is_cut_short = outcome.is_none();
+    }
+}
+
+/// What the program's end means, and the code for a job that exits. `None` while a signal may still explain it.
+fn judge(
+    cx: &mut Context,
+    spec: &ScheduleSpec,
+    ended: Ended,
+    at: Timestamp,
+) -> Option<(RunEnd, Option<i32>)> {
+    let cut_short = if cx.is_stopped() { RunEnd::Stopped } else { RunEnd::Interrupted };
+    Some(match ended {
+        Ended::ByItself(0) | Ended::Told(0) if spec.trusts_exit_code => {
+            (RunEnd::Finished(Outcome::Exited(0)), Some(0))
+        }
+        Ended::ByItself(code) => {
+            // Ctrl-C and some service managers signal the program together with this process. It may handle
+            // the signal and exit with a code of its own. A success is reported without delay.
+            let may_have_signal = spec.finish_timeout.is_zero() || SIGNAL_CODES.contains(&code);
+            if may_have_signal && cx.is_stopped() {
+                (RunEnd::Stopped, Some(code))
+            } else if may_have_signal && code != 0 && !cx.is_due(at + SIGNAL_LAG) {
+                return None;
+            } else {
+                (RunEnd::Finished(Outcome::Exited(code)), Some(code))
+            }
+        }
+        Ended::TimedOut => (RunEnd::Finished(Outcome::TimedOut), Some(TIMED_OUT)),
+        Ended::Told(code) | Ended::WithGuardian(code) => (cut_short, cx.is_stopped().then_some(code)),
+        Ended::NotStarted | Ended::Unstartable(_) => (cut_short, None),
+    })
+}

@@ -1,0 +1,117 @@
+//! Renews all claims at one member with one request at a time, which also waits for their news.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::calls::{Call, Renewal};
+use crate::clients::ClaimId;
+use crate::time::Timestamp;
+use crate::token::Token;
+
+/// Keeps renewals below the member's limit on requests, however short the member timeout is.
+const PAUSE_MIN: Duration = Duration::from_millis(3);
+/// A member that was killed is back after about 100 ms, and its turns pass on as soon as their holders notice.
+const RETRY_MAX: Duration = Duration::from_millis(50);
+/// A busy member may need so long for each claim that a renewal lists.
+const TIME_PER_CLAIM: Duration = Duration::from_millis(1);
+
+/// The pause after a renewal has failed.
+pub(super) fn retry_pause(t: Duration) -> Duration {
+    (t / 50).clamp(PAUSE_MIN, RETRY_MAX)
+}
+
+/// How long a renewal can wait. Two may get lost before the guardians would send SIGTERM.
+pub(super) fn renewal_interval(remaining: Duration, t: Duration) -> Duration {
+    (remaining.saturating_sub(t / 4) / 3).min(t / 4).max(t / 50).max(PAUSE_MIN)
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Session {
+    /// Counts the sessions at this member.
+    pub(super) number: u64,
+    /// Whether the member has answered in this one.
+    pub(super) is_established: bool,
+    /// The turn that each claim names.
+    pub(super) claims: BTreeMap<ClaimId, Option<Token>>,
+    /// What the member has not been told yet.
+    changed: BTreeMap<ClaimId, Option<Token>>,
+    forget: Vec<ClaimId>,
+    is_urgent: bool,
+    in_flight: Option<InFlight>,
+    send_at: Timestamp,
+    /// No turn ends before this.
+    pub(super) earliest_deadline: Timestamp,
+    /// When that was last worked out from all turns.
+    pub(super) scanned_at: Timestamp,
+    pub(super) heard_at: Timestamp,
+    /// How much longer than its wait the last answer took.
+    pub(super) latency: Duration,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct InFlight {
+    overdue_at: Timestamp,
+    can_wake: bool,
+}
+
+impl Session {
+    pub(super) fn name(&mut self, claim: ClaimId, turn: Option<Token>) {
+        let before = self.claims.insert(claim, turn);
+        if before != Some(turn) {
+            self.changed.insert(claim, turn);
+            self.is_urgent |= before.is_none() || turn.is_some();
+        }
+    }
+
+    pub(super) fn remove(&mut self, claim: ClaimId) {
+        if self.claims.remove(&claim).is_some() {
+            self.changed.remove(&claim);
+            // If its closing got lost, the session would keep its turn for ever.
+            self.forget.push(claim);
+            if self.claims.is_empty() {
+                self.restart(Timestamp::ZERO);
+            }
+        }
+    }
+
+    /// Begins a new session at that time. Without an answer, nobody knows what the old one has shown.
+    pub(super) fn restart(&mut self, at: Timestamp) {
+        self.number += 1;
+        (self.is_established, self.in_flight, self.send_at) = (false, None, at);
+        (self.changed, self.forget) = (self.claims.clone(), Vec::new());
+    }
+
+    pub(super) const fn answered(&mut self) {
+        (self.is_established, self.in_flight) = (true, None);
+    }
+
+    /// Returns the call that is due, and its timeout.
+    pub(super) fn poll_call(&mut self, now: Timestamp, t: Duration) -> Option<(Call, Duration)> {
+        if now < self.wakes_at() {
+            let waiting = self.in_flight.as_mut()?;
+            let wakes = self.is_urgent && std::mem::take(&mut waiting.can_wake);
+            return wakes.then_some((Call::Wake(self.number), t / 2));
+        }
+        if self.in_flight.is_some() {
+            // One lost packet must not cost the turns. The late request goes on, in case the path is only slow.
+            self.restart(now);
+        }
+        let claims: Vec<_> = std::mem::take(&mut self.changed).into_iter().collect();
+        let forget = std::mem::take(&mut self.forget);
+        let waits = claims.is_empty() && forget.is_empty();
+        let wait =
+            if waits { renewal_interval(self.earliest_deadline.since(now), t) } else { Duration::ZERO };
+        let expected = wait + TIME_PER_CLAIM * claims.len() as u32;
+        let overdue_at = now + expected + t / 8 + self.latency.min(t / 4);
+        self.in_flight = Some(InFlight { overdue_at, can_wake: waits });
+        (self.is_urgent, self.send_at) = (false, now + PAUSE_MIN);
+        Some((Call::RenewAll(Renewal { session: self.number, claims, forget, wait }), expected + t * 3 / 4))
+    }
+
+    pub(super) fn wakes_at(&self) -> Timestamp {
+        if self.claims.is_empty() {
+            return Timestamp::FAR_FUTURE;
+        }
+        self.in_flight.map_or(self.send_at, |request| request.overdue_at)
+    }
+}

@@ -1,0 +1,129 @@
+//! What a worker is told about its members and its jobs.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::roles::{Planner, Progress};
+use crate::token::Token;
+
+/// Where a worker gets its turns.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Members {
+    /// From the member in its own process. Such turns need no renewal, and the driver says when they end.
+    Own,
+    /// As a client, which tries its members in order.
+    Remote {
+        /// How many addresses it has.
+        count: usize,
+        /// How long each member may take to open a claim.
+        open_timeout: Duration,
+        /// Whether one request renews all claims. A single claim gains nothing by that.
+        uses_sessions: bool,
+    },
+}
+
+/// What the worker needs to know of a job. The driver keeps the program, and the options of the claim.
+#[derive(Clone, Debug)]
+pub struct JobSpec {
+    /// The name of the role or lock.
+    pub name: String,
+    /// What happens in a turn.
+    pub kind: JobKind,
+    /// Whether the job finishes when its program has ended.
+    pub exits: bool,
+    /// Whether it is unfit until the first health check has passed.
+    pub has_health_check: bool,
+    /// Whether it is one of many. It then asks less often, and outlasts a refusal.
+    pub is_in_crontab: bool,
+}
+
+impl JobSpec {
+    /// Returns a job without options.
+    pub fn new(name: impl Into<String>, kind: JobKind) -> Self {
+        Self { name: name.into(), kind, exits: false, has_health_check: false, is_in_crontab: false }
+    }
+
+    pub(super) const fn lock(&self) -> Option<LockSpec> {
+        if let JobKind::Lock(lock) = self.kind { Some(lock) } else { None }
+    }
+}
+
+/// What a job does in a turn.
+#[derive(Clone, Debug)]
+pub enum JobKind {
+    /// Its program runs for the whole turn.
+    Service,
+    /// Its program runs at scheduled times.
+    Scheduled(ScheduleSpec),
+    /// Its program runs once, in one turn.
+    Lock(LockSpec),
+    /// Nothing runs. Its reports show which version of a crontab this host has.
+    Crontab,
+}
+
+/// How long a client waits for a lock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LockSpec {
+    /// Whether it takes only a free lock.
+    pub is_try: bool,
+    /// How long it waits in all.
+    pub wait: Duration,
+    /// How long it looks for a member that takes its claim.
+    pub connect_timeout: Duration,
+}
+
+/// The times of a schedule, in milliseconds since 1970.
+pub trait Calendar: Debug + Send + Sync {
+    /// Returns the first time after `ms`.
+    fn slot_after(&self, progress: &Progress, ms: u64) -> Option<u64>;
+}
+
+/// When a scheduled job runs, and what follows a failure.
+#[derive(Clone, Debug)]
+pub struct ScheduleSpec {
+    /// The scheduled times.
+    pub calendar: Arc<dyn Calendar>,
+    /// How often a run may start if its hosts fail. It may be the run itself that brings them down.
+    pub attempts: u32,
+    /// How often a failed run is repeated.
+    pub retries: u32,
+    /// The delay before the first retry.
+    pub retry_delay: Duration,
+    /// A time that can't start within this counts as missed.
+    pub start_within: Option<Duration>,
+    /// Whether the driver can deliver notices.
+    pub has_notices: bool,
+    /// How long a run may go on when the worker is told to stop.
+    pub finish_timeout: Duration,
+    /// Whether exit code 0 means that the work is done, even after SIGTERM.
+    pub trusts_exit_code: bool,
+}
+
+impl ScheduleSpec {
+    /// Returns a schedule with the defaults of `gms lead`.
+    pub fn new(calendar: Arc<dyn Calendar>) -> Self {
+        Self {
+            calendar,
+            attempts: 3,
+            retries: 0,
+            retry_delay: Duration::from_secs(10),
+            start_within: None,
+            has_notices: false,
+            finish_timeout: Duration::ZERO,
+            trusts_exit_code: false,
+        }
+    }
+
+    pub(super) fn planner(&self, turn: Token) -> Planner {
+        let planner = Planner::new(turn, self.attempts)
+            .retries(self.retries, self.retry_delay)
+            .start_within(self.start_within.unwrap_or(Duration::MAX));
+        if self.has_notices { planner.with_notices() } else { planner }
+    }
+
+    /// Whether it asks for something that a cluster with members of 0.1.2 lacks.
+    pub(super) const fn needs_orders(&self) -> bool {
+        self.retries > 0 || self.start_within.is_some() || self.has_notices
+    }
+}
