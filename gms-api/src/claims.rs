@@ -107,6 +107,84 @@ pub struct TurnsRequest {
     pub turns: Vec<TurnId>,
 }
 
+/// Renews all claims of a session, and waits for news of any.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RenewalRequest {
+    /// The `session` of the last answer. Without it, a new session begins.
+    pub session: Option<String>,
+    /// The `version` of the last answer.
+    #[serde(default)]
+    pub after: u64,
+    /// The claims that join the session, or name other turns than before.
+    #[serde(default)]
+    pub claims: Vec<ClaimTurns>,
+    /// The ids of claims that leave the session.
+    #[serde(default)]
+    pub forget: Vec<String>,
+    /// How long to wait for news, if the request changes nothing. The default and the limit are `renew_within_ms`.
+    pub wait_ms: Option<u64>,
+}
+
+/// A claim, and the turns that its session renews from now on.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ClaimTurns {
+    /// The id of the claim.
+    pub id: String,
+    /// The turns. A waiting client names none.
+    #[serde(default)]
+    pub turns: Vec<TurnId>,
+}
+
+impl ClaimTurns {
+    /// Names these turns of the claim with this id.
+    pub fn new(id: impl Into<String>, turns: Vec<TurnId>) -> Self {
+        Self { id: id.into(), turns }
+    }
+}
+
+/// What has changed in a session since its last answer.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Renewal {
+    /// Names the session at this member.
+    pub session: String,
+    /// What to send as `after` in the next renewal.
+    pub version: u64,
+    /// How often to renew: a quarter of the member timeout.
+    pub renew_within_ms: u64,
+    /// The time for the running turns of all claims that this answer leaves out. Null gives them none.
+    pub valid_for_ms: Option<u64>,
+    /// The time by which schedules are due, as of this answer, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_time_ms: Option<u64>,
+    /// The claims that the request listed, and those with news.
+    pub claims: Vec<Claim>,
+    /// The claims that have ended, and so left the session.
+    pub ended: Vec<EndedClaim>,
+}
+
+/// A claim that has ended, with the error that a request for it would get.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct EndedClaim {
+    /// The id of the claim.
+    pub id: String,
+    /// The HTTP status of the error.
+    pub status: u16,
+    /// The reason for programs, such as `expired`.
+    pub code: String,
+    /// The reason as a sentence.
+    pub detail: String,
+}
+
+/// An empty object: the session's renewal stops waiting.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Woken {}
+
 /// What a client says about its work once it has begun.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

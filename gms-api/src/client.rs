@@ -1,4 +1,4 @@
-//! A client for a member's HTTP API. It opens one connection for each request.
+//! A client for a member's HTTP API. It keeps its connections for the requests about claims.
 
 mod blocking;
 mod claims;
@@ -7,6 +7,7 @@ mod error;
 mod events;
 mod failover;
 mod homes;
+mod pool;
 mod requests;
 mod sse;
 
@@ -29,10 +30,11 @@ pub use blocking::Blocking;
 pub use error::{Error, ErrorKind};
 pub use events::Events;
 
-use crate::routes::{JSON, Method, Route, Spec};
+use crate::routes::{JSON, Method, OPEN_CLAIM, RENEW_ALL, Route, Spec};
 use endpoint::Endpoint;
 use failover::Round;
 use homes::Homes;
+use pool::Connection;
 
 /// The largest answer: a view of 10 000 members.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
@@ -139,10 +141,17 @@ impl Client {
             }
         };
         self.in_time(async {
-            let (response, peer) = self.send(request, body, self.homes.of(spec, name)).await?;
+            // A kept connection may turn out to be closed, and only these requests are safe to repeat.
+            let keeps = [OPEN_CLAIM.spec, RENEW_ALL.spec].iter().any(|it| spec.path.starts_with(it.path));
+            let home = self.homes.of(spec, name);
+            let kept = if keeps { self.endpoint.pool.take(home) } else { None };
+            let (response, connection) = self.send(request, body, home, kept).await?;
             let answer = read(response).await?;
-            if let Some(peer) = peer {
+            if let Some(peer) = connection.peer {
                 self.homes.note(spec, name, peer, &answer);
+            }
+            if keeps {
+                self.endpoint.pool.put(connection);
             }
             Ok(answer)
         })
@@ -153,17 +162,25 @@ impl Client {
         Request::get(format!("{}{path}", self.endpoint.prefix)).header(header::HOST, &self.endpoint.host)
     }
 
-    /// Returns the response if it is a success, and the IP address that gave it.
+    /// Returns the response if it is a success, and the connection that gave it.
     async fn send(
         &self,
         request: Builder,
         body: String,
         home: Option<SocketAddr>,
-    ) -> Result<(Response<Incoming>, Option<SocketAddr>), ErrorKind> {
+        kept: Option<Connection>,
+    ) -> Result<(Response<Incoming>, Connection), ErrorKind> {
         let request =
             request.body(Full::from(body)).map_err(|error| ErrorKind::Invalid(error.to_string()))?;
+        if let Some(mut kept) = kept
+            && kept.sender.ready().await.is_ok()
+            && let Ok(response) = kept.sender.send_request(request.clone()).await
+        {
+            return Ok((successful(response).await?, kept));
+        }
         let (stream, peer) = self.endpoint.connect(home).await?;
-        Ok((successful(endpoint::send(stream, request).await?).await?, peer))
+        let (response, sender) = endpoint::send(stream, request).await?;
+        Ok((successful(response).await?, Connection { sender, peer }))
     }
 
     async fn in_time<T>(&self, work: impl Future<Output = Result<T, ErrorKind>>) -> Result<T, Error> {

@@ -16,8 +16,8 @@ pub use events::{brief_view, event, event_kind, lagged, stamp, started};
 pub use jobs::{job_changes, owners, role, roles};
 pub use names::Names;
 pub use replies::{
-    accepted, checked, claim, healthy, left, limit_accepted, member_accepted, move_accepted, problem, ready,
-    seeds_step, tags_accepted,
+    accepted, checked, claim, ended_claim, healthy, left, limit_accepted, member_accepted, move_accepted,
+    problem, ready, renewal, seeds_step, tags_accepted,
 };
 pub use status::{member, seeds, timing, view, warning};
 

@@ -53,8 +53,8 @@ mod writes;
 
 pub use candidates::{Entry, Gap, Notice, Progress, Report, Retry, Run};
 pub use claims::{
-    Claim, ClaimQuery, ClaimRequest, ClientTurn, Proof, ProofRequest, PublishRequest, Released, TurnId,
-    TurnsRequest,
+    Claim, ClaimQuery, ClaimRequest, ClaimTurns, ClientTurn, EndedClaim, Proof, ProofRequest, PublishRequest,
+    Released, Renewal, RenewalRequest, TurnId, TurnsRequest, Woken,
 };
 pub use config::{Config, Recipients, Timing};
 pub use event::Event;

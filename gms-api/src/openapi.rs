@@ -22,7 +22,7 @@ const ERRORS: [(u16, &str); 14] = [
     (404, "There is no such member, role or resource."),
     (408, "The body did not arrive within 5 s."),
     (409, "The member can't do that in its present state."),
-    (410, "The claim or the proof has ended."),
+    (410, "The claim, the session or the proof has ended."),
     (413, "The body is longer than 16 KiB, or 1 MiB for a list of turns."),
     (415, "The header `Content-Type: application/json` is missing."),
     (421, "The member listens on loopback, and `Host` names another machine."),

@@ -13,8 +13,8 @@ use crate::{
     Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Healthy, History,
     HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted,
     MoveRequest, Ordered, Proof, ProofRequest, PublishRequest, Ready, ReasonRequest, RecoverRequest,
-    Released, Report, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story,
-    TagsAccepted, TagsRequest, Target, Timeline, TurnId, TurnsRequest, View,
+    Released, Renewal, RenewalRequest, Report, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep,
+    SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline, TurnId, TurnsRequest, View, Woken,
 };
 
 /// A route that takes `In` and returns `Out`. `In` is the query of a GET, or the body of a POST.
@@ -31,7 +31,7 @@ pub struct Route<In, Out> {
 pub struct Spec {
     /// Whether it reads or writes.
     pub method: Method,
-    /// Its path, in which `{name}` stands for a member, a role or a claim.
+    /// Its path, in which `{name}` stands for a member, a role, a claim or a session.
     pub path: &'static str,
     /// The status of a success.
     pub status: u16,
@@ -177,6 +177,10 @@ routes! {
     CLAIM: Get "/v1/claims/{name}", ClaimQuery => 200 JSON Claim, or 409 410 429;
     /// Keeps a claim alive, and gives time in the named turns.
     RENEW: Post "/v1/claims/{name}/renew", TurnsRequest => 200 JSON Claim, or 410 429;
+    /// Renews all claims of a session, and waits for news of any.
+    RENEW_ALL: Post "/v1/renewals", RenewalRequest => 200 JSON Renewal, or 410 429;
+    /// Ends the wait of this session's renewal, or of its next one.
+    WAKE: Post "/v1/renewals/{name}/wake", () => 200 JSON Woken;
     /// Says how a candidate for a role is doing. It renews nothing.
     REPORT: Post "/v1/claims/{name}/report", Report => 200 JSON Claim, or 410 429;
     /// Asks the cluster to move the role's schedule one step forward. It renews nothing.

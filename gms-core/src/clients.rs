@@ -18,6 +18,7 @@
 mod claim;
 mod queue;
 mod refusals;
+mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,10 +31,13 @@ use crate::token::Token;
 use claim::{Claim, ClientLease, valid_turn};
 use queue::Queue;
 use refusals::Attempt;
+use sessions::Sessions;
 
 pub use crate::model::claim::{ClaimId, ClaimRequest, ClaimState, ClientTurn};
 pub use crate::model::refusals::ClaimError;
 pub use claim::TurnDeadline;
+#[doc(hidden)]
+pub use sessions::{Renewal, Renewed, SessionId};
 
 /// Most claims that one member serves, including the locks that its own tasks hold or wait for.
 pub const CLAIMS_MAX: usize = 8_192;
@@ -51,6 +55,7 @@ pub struct Clients {
     /// How many of each are for roles and groups of the member's own process. Those share their names with no other claim.
     own_roles: usize,
     attempts: BTreeMap<ClaimId, Attempt>,
+    sessions: Sessions,
     timers: BTreeSet<(Timestamp, ClaimId)>,
     /// The names whose queues need a look.
     touched: BTreeSet<String>,
@@ -138,19 +143,30 @@ impl Clients {
         id: ClaimId,
         named: &[(String, Token)],
     ) -> Result<ClaimState, ClaimError> {
+        self.renew_from((now, now), node, id, named)
+    }
+
+    /// Time counts from when the request `arrived`, so a wait for news gives a dead client no more of it.
+    fn renew_from(
+        &mut self,
+        (arrived, now): (Timestamp, Timestamp),
+        node: &mut Node,
+        id: ClaimId,
+        named: &[(String, Token)],
+    ) -> Result<ClaimState, ClaimError> {
         let claim = self.claims.get_mut(&id).ok_or(ClaimError::Expired)?;
         let mut state = claim.state(now, node)?;
         if !claim.is_waiting() || claim.request.options.candidate.preempt_after.is_some() {
             self.touched.insert(claim.request.name.clone());
         }
-        claim.keep_alive(now, node);
+        claim.keep_alive((arrived, now), node);
         for (role, token) in named {
             let found = state.turns.binary_search_by(|turn| (&turn.role, turn.token).cmp(&(role, *token)));
             let (Ok(place), Some(lease)) = (found, claim.leases.get_mut(role)) else { continue };
             if let Some(address) = claim.request.options.address.as_ref().filter(|_| lease.until.is_none()) {
                 node.turns_mut().publish(role, address);
             }
-            state.turns[place].valid_for = Some(lease.extend(now, node));
+            state.turns[place].valid_for = Some(lease.extend(arrived, node));
             if !claim.request.kind.is_client {
                 // A task of this process reads the member's lease itself.
                 (lease.until, lease.free_at) = (Some(Timestamp::FAR_FUTURE), Timestamp::FAR_FUTURE);
@@ -524,7 +540,9 @@ impl Clients {
             queue.rerank(node, &self.claims, &name);
             return self.announce(id);
         }
-        self.updates.insert(id, claim.end.take().or(Some(ClaimError::Expired)));
+        let end = claim.end.take().or(Some(ClaimError::Expired));
+        self.sessions.note(id, end.clone());
+        self.updates.insert(id, end);
         self.timers.remove(&(claim.timer, id));
         self.attempts.remove(&id);
         self.claims.remove(&id);
@@ -550,6 +568,7 @@ impl Clients {
     fn announce(&mut self, id: ClaimId) {
         self.claims.entry(id).and_modify(|claim| claim.version += 1);
         self.updates.insert(id, None);
+        self.sessions.note(id, None);
         self.arm(id);
     }
 

@@ -103,7 +103,7 @@ pub use runtime::{
 };
 #[cfg(feature = "runtime")]
 #[doc(hidden)]
-pub use runtime::{AskError, Question};
+pub use runtime::{AskError, ClientSession, Question};
 #[doc(inline)]
 pub use time::Timestamp;
 pub use token::Token;

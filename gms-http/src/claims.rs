@@ -2,6 +2,7 @@
 
 mod proofs;
 mod registry;
+mod sessions;
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -24,6 +25,7 @@ const REQUESTS_MAX: u32 = 1_000;
 pub(crate) struct Claims {
     open: Registry<(Arc<ClientClaim>, Arc<Rate>)>,
     opens: Rate,
+    sessions: Registry<Arc<sessions::Slot>>,
 }
 
 impl Claims {
@@ -45,7 +47,8 @@ impl Claims {
         tokio::spawn(async move {
             tokio::select! {
                 _ = claim.ended() => {}
-                Some(()) = async { death?.proved().await } => claim.close_dead().await,
+                // Boxed, or each idle claim would keep room for this call.
+                Some(()) = async { death?.proved().await } => Box::pin(claim.close_dead()).await,
                 // Its client may still be at work, so the claim is dropped and its turns run out.
                 Some(()) = async { registration.as_mut()?.evicted().await; Some(()) } => {}
             }

@@ -13,8 +13,8 @@ use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::view::View;
 use gms_core::wire::WireVersion;
 use gms_core::{
-    AskError, ClaimError, ClientClaim, CommandError, ForgetError, Gms, MoveError, OrderError, SeedsError,
-    Stats, Token,
+    AskError, ClaimError, ClientClaim, ClientSession, CommandError, ForgetError, Gms, MoveError, OrderError,
+    SeedsError, Stats, Token,
 };
 use tokio::time::timeout;
 
@@ -60,6 +60,8 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError>;
     /// Opens a claim for a client.
     async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError>;
+    /// Begins a session for a client.
+    fn session(&self) -> Result<ClientSession, ClaimError>;
     /// The turn in which work on a role may run here now.
     async fn active_turn(&self, role: &str) -> Option<Token>;
     /// Puts a question to another member.
@@ -140,6 +142,10 @@ impl Control for Gms {
 
     async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError> {
         Self::claim(self, request).await
+    }
+
+    fn session(&self) -> Result<ClientSession, ClaimError> {
+        Ok(Self::session(self))
     }
 
     async fn active_turn(&self, role: &str) -> Option<Token> {

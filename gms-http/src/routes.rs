@@ -76,6 +76,8 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::OPEN_CLAIM, claims::open)
         .json(routes::CLAIM, claims::read)
         .json(routes::RENEW, claims::renew)
+        .json(routes::RENEW_ALL, claims::renew_all)
+        .json(routes::WAKE, claims::wake)
         .json(routes::REPORT, claims::report)
         .json(routes::PROPOSE, claims::propose)
         .json(routes::PUBLISH, claims::publish)

@@ -138,6 +138,10 @@ impl Control for Fake {
         Err(ClaimError::NoMajority)
     }
 
+    fn session(&self) -> Result<gms_core::ClientSession, ClaimError> {
+        Err(ClaimError::Stopped)
+    }
+
     async fn active_turn(&self, _: &str) -> Option<Token> {
         None
     }

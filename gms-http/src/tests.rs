@@ -465,7 +465,8 @@ fn every_route_but_reads_and_claims_is_for_operators() {
             format!("{} {}", if is_read { "GET" } else { "POST" }, spec.path.replace("{name}", "m1"));
         let (status, answer) =
             running.ask(&request, JSON, &if is_read { String::new() } else { body.to_string() });
-        let is_open = is_read || spec.path.starts_with("/v1/claims") || spec.path == "/v1/proofs";
+        let is_open = is_read
+            || ["/v1/claims", "/v1/renewals", "/v1/proofs"].iter().any(|it| spec.path.starts_with(it));
         assert_eq!(status != 403, is_open, "{request}: {answer}");
     }
     assert!(running.asked.lock().unwrap().is_empty());

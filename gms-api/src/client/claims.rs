@@ -13,7 +13,10 @@ use tokio::net::UnixStream;
 use super::{Client, Error, ErrorKind, endpoint, parse, read, successful};
 use crate::routes::{self, JSON};
 use crate::values::whole_millis;
-use crate::{Claim, ClaimQuery, ClaimRequest, Entry, Proof, Released, Report, TurnId, TurnsRequest};
+use crate::{
+    Claim, ClaimQuery, ClaimRequest, Entry, Proof, Released, Renewal, RenewalRequest, Report, TurnId,
+    TurnsRequest, Woken,
+};
 
 impl Client {
     /// Opens a claim at the first address. [`split`](Self::split) gives you the others.
@@ -32,6 +35,21 @@ impl Client {
     /// Keeps a claim alive, and asks for time in these turns. Count that time from before this call.
     pub async fn renew(&self, id: &str, turns: Vec<TurnId>) -> Result<Claim, Error> {
         self.call(routes::RENEW, id, TurnsRequest { turns }).await
+    }
+
+    /// Renews all claims of a session, and waits for news of any. Count the time from before this call.
+    ///
+    /// Begin a new session after any error, and if you cancel the call. Members before 0.1.4 answer 404.
+    pub async fn renew_all(&self, request: RenewalRequest) -> Result<Renewal, Error> {
+        // The path has no name. This one only leads to the member that has the claims.
+        let known = request.session.as_ref().or_else(|| request.claims.first().map(|claim| &claim.id));
+        let name = known.cloned().unwrap_or_default();
+        self.call(routes::RENEW_ALL, &name, request).await
+    }
+
+    /// Ends the wait of a session's renewal, or of its next one.
+    pub async fn wake(&self, session: &str) -> Result<Woken, Error> {
+        self.call(routes::WAKE, session, ()).await
     }
 
     /// Says how this candidate is doing. This renews nothing.
@@ -77,7 +95,7 @@ impl Client {
             let kept = kept.map_err(ErrorKind::Broken)?;
             let request = self.request(routes::OPEN_PROOF.spec.path).method("POST");
             let request = request.header(header::CONTENT_TYPE, JSON).body("".into());
-            let response =
+            let (response, _) =
                 endpoint::send(Box::new(stream), request.expect("all its parts are constants")).await?;
             Ok((parse(&read(successful(response).await?).await?)?, kept))
         })

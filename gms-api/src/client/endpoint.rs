@@ -17,6 +17,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 
 use super::error::ErrorKind;
+use super::pool::Pool;
 
 /// Any kind of connection. Boxing it compiles hyper once for all kinds.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -31,6 +32,7 @@ pub(super) struct Endpoint {
     pub(super) prefix: String,
     /// The path of a Unix socket.
     pub(super) socket: Option<String>,
+    pub(super) pool: Pool,
     is_https: bool,
     tls: Option<TlsConnector>,
 }
@@ -43,7 +45,14 @@ impl Endpoint {
         let https = address.strip_prefix("https://");
         let rest = https.or_else(|| address.strip_prefix("http://")).unwrap_or(address).trim_end_matches('/');
         let (host, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        Self { host: host.into(), prefix: prefix.into(), socket: None, is_https: https.is_some(), tls: None }
+        Self {
+            host: host.into(),
+            prefix: prefix.into(),
+            socket: None,
+            pool: Pool::default(),
+            is_https: https.is_some(),
+            tls: None,
+        }
     }
 
     pub(super) fn trust(&mut self, pem: &[u8]) -> Result<(), ErrorKind> {
@@ -58,6 +67,8 @@ impl Endpoint {
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions");
         self.tls = Some(Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into());
+        // Another CA has vouched for those.
+        self.pool = Pool::default();
         Ok(())
     }
 
@@ -98,10 +109,10 @@ impl Endpoint {
 pub(super) async fn send(
     stream: Box<dyn Stream>,
     request: Request<Full<Bytes>>,
-) -> Result<Response<Incoming>, ErrorKind> {
+) -> Result<(Response<Incoming>, http1::SendRequest<Full<Bytes>>), ErrorKind> {
     let broken = |error| ErrorKind::Broken(io::Error::other(error));
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
     // A shutdown would also end the copy that a proof keeps.
     tokio::spawn(connection.without_shutdown());
-    sender.send_request(request).await.map_err(broken)
+    Ok((sender.send_request(request).await.map_err(broken)?, sender))
 }

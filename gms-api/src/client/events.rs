@@ -45,7 +45,7 @@ impl Client {
         if let Some(id) = after {
             request = request.header("last-event-id", id);
         }
-        let (response, _) = self.in_time(self.send(request, String::new(), None)).await?;
+        let (response, _) = self.in_time(self.send(request, String::new(), None, None)).await?;
         let media_type = response.headers().get(header::CONTENT_TYPE);
         if !media_type.is_some_and(|it| it.as_bytes().starts_with(STREAM.as_bytes())) {
             return Err(self.error(ErrorKind::Unexpected("its answer is not an event stream".into())));

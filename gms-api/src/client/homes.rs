@@ -7,24 +7,25 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::Deserialize;
 
-use crate::routes::{CLAIM, CLOSE_CLAIM, OPEN_CLAIM, Spec};
+use crate::routes::{CLAIM, CLOSE_CLAIM, OPEN_CLAIM, RENEW_ALL, Spec};
 
 /// As many claims as a member takes. This bounds those that are never closed.
 const CLAIMS_MAX: usize = 8192;
 
-/// The id of each claim, and the address that opened it. Clones share them.
+/// The id of each claim or session, and the address that opened it. Clones share them.
 #[derive(Clone, Default)]
 pub(super) struct Homes(Arc<Mutex<VecDeque<(String, SocketAddr)>>>);
 
 #[derive(Deserialize)]
 struct Opened {
+    #[serde(alias = "session")]
     id: String,
 }
 
 impl Homes {
-    /// The address for a request, if it is about an open claim.
+    /// The address for a request, if it is about an open claim or a session.
     pub(super) fn of(&self, spec: Spec, name: &str) -> Option<SocketAddr> {
-        if !spec.path.starts_with(CLAIM.spec.path) {
+        if !spec.path.starts_with(CLAIM.spec.path) && !spec.path.starts_with(RENEW_ALL.spec.path) {
             return None;
         }
         self.lock().iter().rfind(|(id, _)| id == name).map(|(_, home)| *home)
@@ -34,8 +35,9 @@ impl Homes {
     pub(super) fn note(&self, spec: Spec, name: &str, peer: SocketAddr, answer: &[u8]) {
         if spec.path == CLOSE_CLAIM.spec.path {
             self.lock().retain(|(id, _)| id != name);
-        } else if spec.path == OPEN_CLAIM.spec.path
+        } else if [OPEN_CLAIM.spec.path, RENEW_ALL.spec.path].contains(&spec.path)
             && let Ok(Opened { id }) = serde_json::from_slice(answer)
+            && id != name
         {
             let mut homes = self.lock();
             if homes.len() == CLAIMS_MAX {

@@ -5,8 +5,8 @@ use gms_core::clients::ClaimState;
 
 use super::whole_millis;
 use crate::{
-    Accepted, Checked, Claim, ClientTurn, Healthy, Left, LimitAccepted, MemberAccepted, MoveAccepted,
-    Problem, Ready, SeedsStep, State, Tags, TagsAccepted,
+    Accepted, Checked, Claim, ClientTurn, EndedClaim, Healthy, Left, LimitAccepted, MemberAccepted,
+    MoveAccepted, Problem, Ready, Renewal, SeedsStep, State, Tags, TagsAccepted,
 };
 
 /// A change has begun.
@@ -89,4 +89,22 @@ pub fn claim(id: String, state: ClaimState) -> Claim {
         obstacle: state.obstacle.map(|obstacle| obstacle.code().into()),
         turns: state.turns.into_iter().map(turn).collect(),
     }
+}
+
+/// The answer to a session's renewal, as yet without its claims.
+pub fn renewal(session: String, version: u64, renewed: &clients::Renewed) -> Renewal {
+    Renewal {
+        session,
+        version,
+        renew_within_ms: whole_millis(renewed.renew_within),
+        valid_for_ms: renewed.valid_for.map(whole_millis),
+        cluster_time_ms: renewed.cluster_time_ms,
+        claims: Vec::new(),
+        ended: Vec::new(),
+    }
+}
+
+/// A claim of a session has ended.
+pub fn ended_claim(id: String, status: u16, why: &clients::ClaimError) -> EndedClaim {
+    EndedClaim { id, status, code: why.code().into(), detail: why.to_string() }
 }

@@ -68,13 +68,13 @@ impl Claim {
             wait_status: (None, None),
             timer: Timestamp::FAR_FUTURE,
         };
-        claim.keep_alive(now, node);
+        claim.keep_alive((now, now), node);
         claim
     }
 
     //= docs/protocol.md#cl-7
-    pub(super) fn keep_alive(&mut self, now: Timestamp, node: &Node) {
-        let lapses = now + node.member_timeout() * 5 / 4;
+    pub(super) fn keep_alive(&mut self, (arrived, now): (Timestamp, Timestamp), node: &Node) {
+        let lapses = (arrived + node.member_timeout() * 5 / 4).max(self.waits_until.unwrap_or(arrived));
         self.waits_until = Some(if self.request.kind.is_client { lapses } else { Timestamp::FAR_FUTURE });
         (self.renewed_at, self.is_lost) = (now, false);
     }
@@ -172,7 +172,7 @@ impl ClientLease {
 
 /// Others wait only for the member's lease, or for R if a single seed had a lease without an end.
 //= docs/protocol.md#cl-1
-fn time_to_give(now: Timestamp, node: &Node) -> Duration {
+pub(super) fn time_to_give(now: Timestamp, node: &Node) -> Duration {
     planted!(TimeOutlastsLease => return node.member_timeout());
     node.lease().map_or(Duration::ZERO, |lease| lease.until.since(now)).min(node.member_timeout())
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::clients::{ClaimError, ClaimId, ClaimRequest, ClaimState};
+use crate::clients::{ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId};
 use crate::event::State;
 use crate::io::{Command, CommandError, ForgetError, Input, MoveError, OrderError, SeedsError};
 use crate::member::MemberId;
@@ -180,6 +180,26 @@ impl Engine {
             ClaimCall::Propose(entry) => self.clients.propose(now, &mut self.node, id, entry),
             ClaimCall::Publish(text) => self.clients.publish(now, &mut self.node, id, &text),
         }
+    }
+
+    /// Begins a session. The caller uses each `id` once.
+    pub fn open_session(&mut self, id: SessionId) {
+        self.clients.open_session(id);
+    }
+
+    /// Ends a session. Its claims go on.
+    pub fn close_session(&mut self, id: SessionId) {
+        self.clients.close_session(id);
+    }
+
+    /// Renews the claims of a session, after any wait for news. `None` if the session has ended.
+    pub fn renew_session(&mut self, now: Timestamp, id: SessionId, renewal: Renewal) -> Option<Renewed> {
+        self.clients.renew_session(now, &mut self.node, id, renewal)
+    }
+
+    /// Takes a session that may have got news.
+    pub fn poll_woken_session(&mut self) -> Option<SessionId> {
+        self.clients.poll_woken_session()
     }
 
     /// Takes the end of a client's work, and returns the turns that can pass on at once.

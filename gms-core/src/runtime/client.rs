@@ -1,14 +1,15 @@
-//! A server's handle for the claim of one client.
+//! A server's handles for the claims and sessions of clients.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::watch;
 
-use crate::clients::{ClaimError, ClaimRequest, ClaimState};
+use crate::clients::{ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId};
 use crate::engine::{ClaimCall, ClaimRelease};
 use crate::roles::{Entry, Report};
 use crate::runtime::handle::Gms;
-use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Ticket};
+use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request, Requests, Ticket};
 use crate::token::Token;
 
 impl Gms {
@@ -35,6 +36,16 @@ impl Gms {
         }
     }
 
+    /// Begins a session, in which a client renews many claims at once.
+    #[doc(hidden)]
+    pub fn session(&self) -> ClientSession {
+        static SESSIONS: AtomicU64 = AtomicU64::new(0);
+        let (id, requests) = (SessionId(SESSIONS.fetch_add(1, Ordering::Relaxed)), self.parts().1.clone());
+        let (sender, has_news) = watch::channel(false);
+        requests.tell(Request::Client(ClientCall::OpenSession { id, has_news: sender }, None));
+        ClientSession { id, requests, has_news }
+    }
+
     /// Returns the token of the turn in which work on `role` may run here now.
     ///
     /// That is a valid turn of this process, or one in which a client of this member has time left.
@@ -57,6 +68,12 @@ pub struct ClientClaim {
 }
 
 impl ClientClaim {
+    /// Names the claim in a session.
+    #[doc(hidden)]
+    pub fn id(&self) -> ClaimId {
+        self.ticket.id
+    }
+
     /// Keeps the claim alive, and gives the client time in these turns.
     ///
     /// A claim expires 1.25 member timeouts after its last renewal. It also expires if no renewal
@@ -161,5 +178,38 @@ impl ClientClaim {
 
     fn size(&self) -> Result<usize, ClaimError> {
         self.update.borrow().as_ref().map(|state| state.turns.len()).map_err(Clone::clone)
+    }
+}
+
+/// The claims that one client renews together. Dropping it ends none of them.
+#[derive(Debug)]
+pub struct ClientSession {
+    id: SessionId,
+    requests: Requests,
+    has_news: watch::Receiver<bool>,
+}
+
+impl ClientSession {
+    /// Waits until a renewal would have something to tell.
+    pub async fn news(&mut self) {
+        // If the member has stopped, the renewal says so.
+        drop(self.has_news.wait_for(|has_news| *has_news).await);
+    }
+
+    /// Renews the claims. `None` if another session has taken one. Drop the session if you cancel this.
+    ///
+    /// # Errors
+    ///
+    /// The member has stopped.
+    pub async fn renew(&self, renewal: Renewal) -> Result<Option<Renewed>, ClaimError> {
+        let size = renewal.claims.iter().map(|(_, turns)| turns.len().max(1)).sum();
+        let call = |reply| ClientCall::RenewSession { id: self.id, renewal, reply };
+        self.requests.call(size, call).await.ok_or(ClaimError::Stopped)
+    }
+}
+
+impl Drop for ClientSession {
+    fn drop(&mut self) {
+        self.requests.tell(Request::Client(ClientCall::CloseSession(self.id), None));
     }
 }

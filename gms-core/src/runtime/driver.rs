@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use crate::clients::{ClaimError, ClaimId};
+use crate::clients::{ClaimError, ClaimId, SessionId};
 use crate::clock;
 use crate::codec::{self, DecodeError};
 use crate::engine::{CommandError, Engine, Setup};
@@ -65,6 +65,8 @@ pub(super) struct Driver {
     effects: Effects,
     shared: Arc<Shared>,
     listeners: BTreeMap<ClaimId, Listener>,
+    /// Tells each session whether it has news.
+    sessions: BTreeMap<SessionId, watch::Sender<bool>>,
     /// The application's new turns. Each waits for its place among the events of this iteration.
     granted: BTreeMap<(String, Token), (GrantSender, Grant)>,
     /// How many names of locks and clients the handles know. Most iterations need no lock to see that they are right.
@@ -138,6 +140,7 @@ impl Driver {
             transport,
             shared,
             listeners: BTreeMap::new(),
+            sessions: BTreeMap::new(),
             granted: BTreeMap::new(),
             other_names: 0,
             installed: None,
@@ -455,6 +458,9 @@ impl Driver {
     async fn carry_out(&mut self, now: Timestamp) -> Result<(), TransportError> {
         while let Some(output) = self.engine.poll_output(now) {
             self.carry_out_one(now, output);
+        }
+        while let Some(id) = self.engine.poll_woken_session() {
+            self.tell_session(id);
         }
         // Locks have no events.
         std::mem::take(&mut self.granted).into_values().for_each(deliver);

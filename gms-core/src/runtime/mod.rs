@@ -51,6 +51,8 @@ pub use crate::io::{CommandError, ForgetError, MoveError, OrderError, SeedsError
 pub use advertise::Advertise;
 pub use builder::Builder;
 pub use client::ClientClaim;
+#[doc(hidden)]
+pub use client::ClientSession;
 pub use errors::{JoinError, RoleError, StartError};
 pub use events::{EventStream, StampedEvent};
 pub use handle::Gms;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
-use crate::clients::{ClaimError, ClaimId, ClaimRequest, ClaimState};
+use crate::clients::{ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId};
 use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError, SeedsError};
 use crate::event::{Status, Warning};
 use crate::evidence::Verdict;
@@ -101,6 +101,9 @@ pub(super) enum ClientCall {
     Call { id: ClaimId, call: ClaimCall, reply: Reply<ClaimUpdate> },
     Release { id: ClaimId, how: ClaimRelease, reply: Reply<Turns> },
     Active { role: String, reply: Reply<Option<Token>> },
+    OpenSession { id: SessionId, has_news: watch::Sender<bool> },
+    RenewSession { id: SessionId, renewal: Renewal, reply: Reply<Option<Renewed>> },
+    CloseSession(SessionId),
 }
 
 /// Keeps a claim open until it is dropped. Each of the application's turns has a share in it.

@@ -5,7 +5,10 @@ use std::time::Duration;
 use axum::Json;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
-use gms_api::{Claim, ClaimQuery, ClaimRequest, Entry, Proof, Released, Report, TurnsRequest, convert};
+use gms_api::{
+    Claim, ClaimQuery, ClaimRequest, Entry, Proof, Released, Renewal, RenewalRequest, Report, TurnsRequest,
+    Woken, convert,
+};
 use gms_core::clients::{self, ClaimState};
 use gms_core::member::is_name;
 use gms_core::{ClaimError, ClientClaim, RoleOptions, Token, roles};
@@ -16,6 +19,8 @@ use crate::runs::Registration;
 use crate::seat::Seat;
 
 const SHAPE: &str = r#"send {"role": "NAME"}, {"lock": "NAME"} or {"shards": "NAME", "count": NUMBER}"#;
+const RENEWAL_SHAPE: &str =
+    r#"send {"claims": [{"id": "ID", "turns": []}]}, and then {"session": "ID", "after": VERSION}"#;
 const REPORT_SHAPE: &str = r#"a report is {"unfit": "unhealthy"}, {"unfit": "pausing"}, or {} when fit"#;
 const ENTRY_SHAPE: &str = "send token and after, with either start_ms, missed and next_ms, or only next_ms, \
                            or an outcome: timed_out, interrupted, or exited with an exit_code";
@@ -133,6 +138,19 @@ async fn wait(
 pub(super) async fn renew(call: Call<TurnsRequest>) -> Result<Claim, Problem> {
     let (claim, turns) = (call.app.claims.counted(&call.name)?, turns(&call)?);
     Ok(convert::claim(call.name, claim.renew(turns).await?))
+}
+
+pub(super) async fn renew_all(call: Call<RenewalRequest>) -> Result<Renewal, Problem> {
+    let mut request = call.body(RENEWAL_SHAPE)?;
+    match request.session.take() {
+        Some(id) => call.app.claims.renew_session(&id, request).await,
+        None => call.app.claims.begin_session(|| call.app.control.session(), request).await,
+    }
+}
+
+pub(super) async fn wake(call: Call) -> Result<Woken, Problem> {
+    call.app.claims.wake(&call.name);
+    Ok(Woken::default())
 }
 
 pub(super) async fn release(call: Call<TurnsRequest>) -> Result<Released, Problem> {

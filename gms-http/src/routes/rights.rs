@@ -34,9 +34,11 @@ const OPEN: &[Spec] = &[
     r::KEYS.spec,
     r::CONFIG.spec,
     r::OPEN_PROOF.spec,
-    // These need the id of a claim, and act only on its name.
+    // These need the id of a claim or session, and act only on its names.
     r::CLAIM.spec,
     r::RENEW.spec,
+    r::RENEW_ALL.spec,
+    r::WAKE.spec,
     r::REPORT.spec,
     r::PROPOSE.spec,
     r::PUBLISH.spec,

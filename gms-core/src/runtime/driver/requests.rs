@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use crate::clients::{ClaimError, ClaimId, ClaimRequest};
+use crate::clients::{ClaimError, ClaimId, ClaimRequest, SessionId};
 use crate::engine::{ClaimCall, ClaimRelease, CommandError};
 use crate::event::{Event, StopReason};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
@@ -120,6 +120,25 @@ impl Driver {
             ClientCall::Active { role, reply } => {
                 reply.send(self.engine.clients().active_turn(now, self.engine.node(), &role));
             }
+            ClientCall::OpenSession { id, has_news } => {
+                self.engine.open_session(id);
+                self.sessions.insert(id, has_news);
+            }
+            ClientCall::RenewSession { id, renewal, reply } => {
+                let renewed = self.engine.renew_session(now, id, renewal);
+                self.tell_session(id);
+                reply.send(renewed);
+            }
+            ClientCall::CloseSession(id) => {
+                self.engine.close_session(id);
+                self.sessions.remove(&id);
+            }
+        }
+    }
+
+    pub(super) fn tell_session(&self, id: SessionId) {
+        if let Some(has_news) = self.sessions.get(&id) {
+            has_news.send_replace(self.engine.clients().has_news(id));
         }
     }
 

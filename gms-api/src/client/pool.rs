@@ -1,0 +1,55 @@
+//! The idle connections to one address.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use http_body_util::Full;
+use hyper::body::Bytes;
+use hyper::client::conn::http1::SendRequest;
+use tokio::runtime::{self, Handle};
+use tokio::time::Instant;
+
+const IDLE_MAX: usize = 32;
+/// Members close a connection that is idle for 5 s.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
+
+pub(super) struct Connection {
+    pub(super) sender: SendRequest<Full<Bytes>>,
+    /// The address that it reached, if the host is a name.
+    pub(super) peer: Option<SocketAddr>,
+}
+
+struct Idle {
+    connection: Connection,
+    since: Instant,
+    /// The runtime that drives it, and may stand still while another one makes a request.
+    runtime: runtime::Id,
+}
+
+/// Clones share the connections.
+#[derive(Clone, Default)]
+pub(super) struct Pool(Arc<Mutex<Vec<Idle>>>);
+
+impl Pool {
+    /// Takes the newest connection to `peer`. Without a peer, a name gets none, and so is looked up again.
+    pub(super) fn take(&self, peer: Option<SocketAddr>) -> Option<Connection> {
+        let (mut idle, runtime) = (self.lock(), Handle::current().id());
+        idle.retain(|it| it.since.elapsed() < IDLE_TIMEOUT && !it.connection.sender.is_closed());
+        let place = idle.iter().rposition(|it| it.runtime == runtime && it.connection.peer == peer)?;
+        Some(idle.remove(place).connection)
+    }
+
+    /// Keeps a connection whose last answer was read to its end.
+    pub(super) fn put(&self, connection: Connection) {
+        let mut idle = self.lock();
+        if idle.len() == IDLE_MAX {
+            idle.remove(0);
+        }
+        idle.push(Idle { connection, since: Instant::now(), runtime: Handle::current().id() });
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Idle>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

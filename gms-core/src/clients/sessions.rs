@@ -1,0 +1,191 @@
+//! Sessions: one renewal for many claims, whose answer has only what changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::model::claim::{ClaimId, ClaimState};
+use crate::model::refusals::ClaimError;
+use crate::node::Node;
+use crate::time::Timestamp;
+use crate::token::Token;
+
+use super::Clients;
+use super::claim::time_to_give;
+
+/// Names a session. The driver picks it, and uses it once.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct SessionId(pub u64);
+
+/// What a client changes in its session with a renewal.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Renewal {
+    /// When the request reached the member, before any wait for news. Time counts from then.
+    pub arrived: Timestamp,
+    /// Claims that join the session or name other turns, each with all turns to renew.
+    pub claims: Vec<(ClaimId, Vec<(String, Token)>)>,
+    /// Claims that leave the session.
+    pub forget: Vec<ClaimId>,
+}
+
+impl Renewal {
+    /// A renewal that changes nothing.
+    pub const fn new(arrived: Timestamp) -> Self {
+        Self { arrived, claims: Vec::new(), forget: Vec::new() }
+    }
+}
+
+/// The answer to a [`Renewal`]. A client that misses one must begin a new session.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Renewed {
+    /// The time given to the named turns of all claims that are not in `claims`.
+    pub valid_for: Option<Duration>,
+    /// How soon the client should renew.
+    pub renew_within: Duration,
+    /// The time by which schedules are due.
+    pub cluster_time_ms: Option<u64>,
+    /// The claims that were listed or have news. Those with an error have left the session.
+    pub claims: Vec<(ClaimId, Result<ClaimState, ClaimError>)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Sessions {
+    open: BTreeMap<SessionId, Session>,
+    /// The session of each claim, and the turns that it renews.
+    named: BTreeMap<ClaimId, (SessionId, Vec<(String, Token)>)>,
+    /// The open sessions that got news since the driver last asked.
+    woken: BTreeSet<SessionId>,
+}
+
+#[derive(Debug, Default)]
+struct Session {
+    claims: BTreeSet<ClaimId>,
+    /// The claims for the next answer, with the reason if they have ended.
+    news: BTreeMap<ClaimId, Option<ClaimError>>,
+    /// Until when an answer with news leaves the other claims alone.
+    fresh_until: Option<Timestamp>,
+    /// Whether another session has taken one of its claims. Its answers would promise time in that claim.
+    is_replaced: bool,
+}
+
+impl Sessions {
+    /// Notes that a claim has changed or ended.
+    pub(super) fn note(&mut self, claim: ClaimId, end: Option<ClaimError>) {
+        let Some(&(id, _)) = self.named.get(&claim) else { return };
+        self.session(id).news.insert(claim, end);
+        self.woken.insert(id);
+    }
+
+    fn add(&mut self, id: SessionId, claim: ClaimId, turns: Vec<(String, Token)>) {
+        if let Some(&(old, _)) = self.named.get(&claim)
+            && old != id
+        {
+            self.remove(old, claim);
+            self.session(old).is_replaced = true;
+            self.woken.insert(old);
+        }
+        self.named.insert(claim, (id, turns));
+        let session = self.session(id);
+        session.claims.insert(claim);
+        session.news.entry(claim).or_default();
+    }
+
+    fn remove(&mut self, id: SessionId, claim: ClaimId) {
+        let session = self.session(id);
+        session.news.remove(&claim);
+        if session.claims.remove(&claim) {
+            self.named.remove(&claim);
+        }
+    }
+
+    fn session(&mut self, id: SessionId) -> &mut Session {
+        self.open.get_mut(&id).expect("only an open session has claims")
+    }
+}
+
+impl Clients {
+    pub(crate) fn open_session(&mut self, id: SessionId) {
+        let known = self.sessions.open.insert(id, Session::default());
+        assert!(known.is_none(), "the caller uses each id once");
+    }
+
+    pub(crate) fn close_session(&mut self, id: SessionId) {
+        self.sessions.woken.remove(&id);
+        for claim in self.sessions.open.remove(&id).unwrap_or_default().claims {
+            self.sessions.named.remove(&claim);
+        }
+    }
+
+    /// Whether a renewal of this session has nothing to wait for.
+    #[doc(hidden)]
+    pub fn has_news(&self, id: SessionId) -> bool {
+        self.sessions.open.get(&id).is_none_or(|session| session.is_replaced || !session.news.is_empty())
+    }
+
+    pub(crate) fn poll_woken_session(&mut self) -> Option<SessionId> {
+        self.sessions.woken.pop_first()
+    }
+
+    //= docs/protocol.md#cl-9
+    pub(crate) fn renew_session(
+        &mut self,
+        now: Timestamp,
+        node: &mut Node,
+        id: SessionId,
+        renewal: Renewal,
+    ) -> Option<Renewed> {
+        if self.sessions.open.get(&id)?.is_replaced {
+            return None;
+        }
+        for claim in renewal.forget {
+            self.sessions.remove(id, claim);
+        }
+        for (claim, turns) in renewal.claims {
+            self.sessions.add(id, claim, turns);
+        }
+        let (arrived, session) = (renewal.arrived.min(now), self.sessions.session(id));
+        let mut news = std::mem::take(&mut session.news);
+        let (due, valid_for): (Vec<ClaimId>, _) = if !news.is_empty() && Some(now) < session.fresh_until {
+            // A burst of news must not cost a pass over all claims for each answer.
+            (news.keys().copied().collect(), None)
+        } else {
+            let time = time_to_give(arrived, node);
+            session.fresh_until = Some(arrived + time / 16);
+            (session.claims.iter().copied().collect(), Some(time))
+        };
+        let mut claims = Vec::new();
+        for claim in due {
+            let news = news.remove(&claim);
+            match self.renew_named((arrived, now), node, claim) {
+                Ok((_, true)) if news.is_none() => {}
+                Ok((state, _)) => claims.push((claim, Ok(state))),
+                Err(why) => {
+                    self.sessions.remove(id, claim);
+                    claims.push((claim, Err(news.flatten().unwrap_or(why))));
+                }
+            }
+        }
+        let (renew_within, cluster_time_ms) = (node.member_timeout() / 4, node.cluster_time_ms(now));
+        Some(Renewed { valid_for, renew_within, cluster_time_ms, claims })
+    }
+
+    /// Renews a claim of a session. Also returns whether each named turn got time: one can expire without news.
+    fn renew_named(
+        &mut self,
+        times: (Timestamp, Timestamp),
+        node: &mut Node,
+        claim: ClaimId,
+    ) -> Result<(ClaimState, bool), ClaimError> {
+        let (id, named) = self.sessions.named.get_mut(&claim).expect("it is in a session");
+        let (id, mut named) = (*id, std::mem::take(named));
+        let state = self.renew_from(times, node, claim, &named)?;
+        let extended = state.turns.iter().filter(|turn| turn.valid_for.is_some());
+        let is_whole = extended.clone().count() == named.len();
+        if !is_whole {
+            named = extended.map(|turn| (turn.role.clone(), turn.token)).collect();
+        }
+        self.sessions.named.insert(claim, (id, named));
+        Ok((state, is_whole))
+    }
+}
