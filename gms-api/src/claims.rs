@@ -78,6 +78,9 @@ pub struct ClientTurn {
     /// The time by which the schedule is due, as of this answer, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_time_ms: Option<u64>,
+    /// Lets the client release the turn at any member. Keep it private. Missing below wire version 4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
 }
 
 /// Names one turn.
@@ -206,10 +209,42 @@ pub struct ClaimQuery {
     pub wait_ms: Option<u64>,
 }
 
-/// An empty object: the turns may pass on.
+/// Which turns have stopped, whichever member lent them.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ReleaseRequest {
+    /// The turns.
+    pub turns: Vec<StoppedTurn>,
+}
+
+/// A turn whose work has stopped for good.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct StoppedTurn {
+    /// The role, lock or shard.
+    pub role: String,
+    /// The fencing token.
+    pub token: u64,
+    /// The secret that came with the turn.
+    pub secret: String,
+}
+
+impl StoppedTurn {
+    /// Names the turn in `role` that has this token.
+    pub fn new(role: impl Into<String>, token: u64, secret: impl Into<String>) -> Self {
+        Self { role: role.into(), token, secret: secret.into() }
+    }
+}
+
+/// The turns may pass on.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
-pub struct Released {}
+pub struct Released {
+    /// True if the member does not know the claim, and so has freed nothing. Release its turns by their secrets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unknown_claim: Option<bool>,
+}
 
 /// Who the client is. A client that attaches its pidfd needs none of these fields.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]

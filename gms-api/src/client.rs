@@ -30,7 +30,7 @@ pub use blocking::Blocking;
 pub use error::{Error, ErrorKind};
 pub use events::Events;
 
-use crate::routes::{JSON, Method, OPEN_CLAIM, RENEW_ALL, Route, Spec};
+use crate::routes::{JSON, Method, OPEN_CLAIM, RELEASE_BY_SECRET, RENEW_ALL, Route, Spec};
 use endpoint::Endpoint;
 use failover::Round;
 use homes::Homes;
@@ -142,7 +142,9 @@ impl Client {
         };
         self.in_time(async {
             // A kept connection may turn out to be closed, and only these requests are safe to repeat.
-            let keeps = [OPEN_CLAIM.spec, RENEW_ALL.spec].iter().any(|it| spec.path.starts_with(it.path));
+            let keeps = [OPEN_CLAIM.spec, RENEW_ALL.spec, RELEASE_BY_SECRET.spec]
+                .iter()
+                .any(|it| spec.path.starts_with(it.path));
             let home = self.homes.of(spec, name);
             let kept = if keeps { self.endpoint.pool.take(home) } else { None };
             let (response, connection) = self.send(request, body, home, kept).await?;

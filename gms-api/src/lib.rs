@@ -54,7 +54,7 @@ mod writes;
 pub use candidates::{Entry, Gap, Notice, Progress, Report, Retry, Run};
 pub use claims::{
     Claim, ClaimQuery, ClaimRequest, ClaimTurns, ClientTurn, EndedClaim, Proof, ProofRequest, PublishRequest,
-    Released, Renewal, RenewalRequest, TurnId, TurnsRequest, Woken,
+    ReleaseRequest, Released, Renewal, RenewalRequest, StoppedTurn, TurnId, TurnsRequest, Woken,
 };
 pub use config::{Config, Recipients, Timing};
 pub use event::Event;

@@ -13,8 +13,9 @@ use crate::{
     Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Healthy, History,
     HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted,
     MoveRequest, Ordered, Proof, ProofRequest, PublishRequest, Ready, ReasonRequest, RecoverRequest,
-    Released, Renewal, RenewalRequest, Report, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep,
-    SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline, TurnId, TurnsRequest, View, Woken,
+    ReleaseRequest, Released, Renewal, RenewalRequest, Report, Role, Roles, RolesQuery, Seeds, SeedsRequest,
+    SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline, TurnId, TurnsRequest,
+    View, Woken,
 };
 
 /// A route that takes `In` and returns `Out`. `In` is the query of a GET, or the body of a POST.
@@ -189,6 +190,8 @@ routes! {
     PUBLISH: Post "/v1/claims/{name}/publish", PublishRequest => 200 JSON Claim, or 410 429;
     /// The client has stopped working in the named turns.
     RELEASE: Post "/v1/claims/{name}/release", TurnsRequest => 200 JSON Released;
+    /// A client that has lost its claim or its member has stopped working in these turns.
+    RELEASE_BY_SECRET: Post "/v1/releases", ReleaseRequest => 200 JSON Released, or 429;
     /// The client has stopped all work of the claim, which ends.
     CLOSE_CLAIM: Post "/v1/claims/{name}/close", () => 200 JSON Released;
     /// Watches the client on this connection to the Unix socket. It names itself, or attaches its pidfd.

@@ -19,6 +19,7 @@ mod claim;
 mod queue;
 mod refusals;
 mod sessions;
+mod stopped;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,9 +33,11 @@ use claim::{Claim, ClientLease, valid_turn};
 use queue::Queue;
 use refusals::Attempt;
 use sessions::Sessions;
+use stopped::StoppedTurns;
 
 pub use crate::model::claim::{ClaimId, ClaimRequest, ClaimState, ClientTurn};
 pub use crate::model::refusals::ClaimError;
+pub use crate::model::secret::{StoppedTurn, TurnSecret};
 pub use claim::TurnDeadline;
 #[doc(hidden)]
 pub use sessions::{Renewal, Renewed, SessionId};
@@ -56,14 +59,16 @@ pub struct Clients {
     own_roles: usize,
     attempts: BTreeMap<ClaimId, Attempt>,
     sessions: Sessions,
+    stopped: StoppedTurns,
     timers: BTreeSet<(Timestamp, ClaimId)>,
     /// The names whose queues need a look.
     touched: BTreeSet<String>,
     /// The claims that have an update, with the reason if they have ended.
     updates: BTreeMap<ClaimId, Option<ClaimError>>,
-    /// The view's token and the member's obstacle, as of the last look.
+    /// The view's token, the member's obstacle and whether turns have secrets, as of the last look.
     view: Token,
     obstacle: Option<ClaimError>,
+    has_secrets: bool,
 }
 
 impl Clients {
@@ -248,7 +253,7 @@ impl Clients {
 
     /// When to call [`advance`](Self::advance), if nothing else happens.
     pub fn poll_timeout(&self) -> Option<Timestamp> {
-        self.timers.first().map(|(at, _)| *at)
+        self.timers.first().map(|(at, _)| *at).into_iter().chain(self.stopped.repeat_at).min()
     }
 
     /// The turn in which work on `role` may run here now: in the member's process, or in a client
@@ -388,6 +393,7 @@ impl Clients {
         while let Some(&(_, id)) = self.timers.first().filter(|(at, _)| *at <= now) {
             self.expire(now, node, id);
         }
+        self.stopped.pass_on(now, node);
         loop {
             let is_new = self.follow_member(node) | !self.touched.is_empty();
             self.follow_turns(node);
@@ -437,9 +443,10 @@ impl Clients {
             return false;
         }
         let obstacle = refusals::obstacle(node);
-        let is_new = obstacle != self.obstacle;
+        let has_secrets = node.view().is_some_and(|view| node.turns().key_in(view).is_some());
+        let is_new = obstacle != self.obstacle || has_secrets != self.has_secrets;
         if is_new {
-            self.obstacle = obstacle;
+            (self.obstacle, self.has_secrets) = (obstacle, has_secrets);
             let ranked = self.queues.iter().filter(|(_, queue)| queue.is_ranked);
             self.touched.extend(ranked.map(|(name, _)| name.clone()));
             let told = self.claims.iter().filter(|(_, claim)| !claim.request.is_own_role());

@@ -23,6 +23,8 @@ use crate::member::{Endpoint, Member, MemberId, RecordFault};
 use crate::membership::past::Past;
 use crate::memo::TOKEN_HEADROOM;
 use crate::memo::durable::Storage;
+use crate::message::{Note, NoteBody};
+use crate::model::secret::TurnKey;
 use crate::node::Node;
 use crate::rejoin::RejoinBackoff;
 use crate::seeds::{SeedList, SeedName};
@@ -71,6 +73,8 @@ pub struct Setup {
     /// Most members of a view. Simulated clusters may be larger than real ones.
     pub members_max: usize,
     pub(crate) access: Option<crate::member::Access>,
+    /// The runtime draws it at random. Simulated members share the default.
+    pub(crate) turn_key: TurnKey,
 }
 
 /// Why no member can be made of a [`Setup`].
@@ -106,6 +110,7 @@ impl Setup {
             stored_token: Token::NONE,
             members_max: MEMBERS_MAX,
             access: None,
+            turn_key: TurnKey([0; 32]),
         }
     }
 
@@ -194,6 +199,7 @@ impl Engine {
         let mut node =
             Node::new(setup.config.clone(), record.clone(), past, seed, now).map_err(SetupError::Config)?;
         (node.members_max, node.memo) = (setup.members_max, memo);
+        node.set_turn_key(setup.turn_key);
         let store = SeedStore {
             is_empty: setup.stored_seeds.is_none(),
             // The list that was read counts only once it is written again: the last process may have died before its sync.
@@ -246,6 +252,9 @@ impl Engine {
                 self.store_seeds(now);
             }
             Input::Command(command) => self.note_command(now, command),
+            Input::Note(Note { body: NoteBody::Stopped(turns), .. }) => {
+                self.clients.release_lent(&mut self.node, turns)
+            }
             Input::AddressChanged(endpoint) => {
                 let (from, to) = (self.setup.endpoint.addr, endpoint.addr);
                 self.outputs.push_back(Output::Event(Event::AddressChanged { from, to }));

@@ -8,3 +8,4 @@ pub(crate) mod label;
 pub(crate) mod options;
 pub(crate) mod refusals;
 pub(crate) mod request;
+pub(crate) mod secret;

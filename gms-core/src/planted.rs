@@ -155,6 +155,10 @@ faults! {
     ClientsDieWithMember,
     /// cl-6: a release ends whichever turn the client has.
     ReleaseIgnoresToken,
+    /// cl-10: whoever knows the token of a turn can say that it has stopped.
+    AnySecretReleases,
+    /// ro-16: a client's word also counts for later turns of its role.
+    WordOutlivesTurn,
     /// ro-14: a free role goes to any candidate, whatever its priority.
     PrioritiesIgnored,
     /// sc-1: a slot starts as soon as the owner's clock says so.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use gms_core::clients::ClaimRequest;
+use gms_core::clients::{ClaimRequest, StoppedTurn};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
@@ -62,6 +62,8 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError>;
     /// Begins a session for a client.
     fn session(&self) -> Result<ClientSession, ClaimError>;
+    /// Passes on a client's word that turns have stopped, unless too many wait.
+    async fn release_by_secret(&self, turns: Vec<StoppedTurn>) -> Result<bool, ClaimError>;
     /// The turn in which work on a role may run here now.
     async fn active_turn(&self, role: &str) -> Option<Token>;
     /// Puts a question to another member.
@@ -146,6 +148,10 @@ impl Control for Gms {
 
     fn session(&self) -> Result<ClientSession, ClaimError> {
         Ok(Self::session(self))
+    }
+
+    async fn release_by_secret(&self, turns: Vec<StoppedTurn>) -> Result<bool, ClaimError> {
+        Self::release_by_secret(self, turns).await
     }
 
     async fn active_turn(&self, role: &str) -> Option<Token> {

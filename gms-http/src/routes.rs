@@ -82,6 +82,7 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::PROPOSE, claims::propose)
         .json(routes::PUBLISH, claims::publish)
         .json(routes::RELEASE, claims::release)
+        .json(routes::RELEASE_BY_SECRET, claims::release_by_secret)
         .json(routes::CLOSE_CLAIM, claims::close)
         .raw(routes::OPEN_PROOF.spec, claims::open_proof)
         .finish()

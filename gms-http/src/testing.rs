@@ -142,6 +142,10 @@ impl Control for Fake {
         Err(ClaimError::Stopped)
     }
 
+    async fn release_by_secret(&self, _: Vec<gms_core::clients::StoppedTurn>) -> Result<bool, ClaimError> {
+        Err(ClaimError::Stopped)
+    }
+
     async fn active_turn(&self, _: &str) -> Option<Token> {
         None
     }

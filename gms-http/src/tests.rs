@@ -466,7 +466,9 @@ fn every_route_but_reads_and_claims_is_for_operators() {
         let (status, answer) =
             running.ask(&request, JSON, &if is_read { String::new() } else { body.to_string() });
         let is_open = is_read
-            || ["/v1/claims", "/v1/renewals", "/v1/proofs"].iter().any(|it| spec.path.starts_with(it));
+            || ["/v1/claims", "/v1/renewals", "/v1/releases", "/v1/proofs"]
+                .iter()
+                .any(|it| spec.path.starts_with(it));
         assert_eq!(status != 403, is_open, "{request}: {answer}");
     }
     assert!(running.asked.lock().unwrap().is_empty());

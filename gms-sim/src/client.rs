@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fastrand::Rng;
-use gms_core::clients::{ClaimId, ClaimRequest, ClaimState, TurnDeadline};
+use gms_core::clients::{ClaimId, ClaimRequest, ClaimState, StoppedTurn, TurnDeadline, TurnSecret};
 use gms_core::roles::Step;
 use gms_core::{Timestamp, Token};
 use serde::{Deserialize, Serialize};
@@ -64,6 +64,7 @@ struct Turn {
     done_at: Timestamp,
     /// Its place in the record of all work, once it has begun.
     work: Option<usize>,
+    secret: Option<TurnSecret>,
 }
 
 /// One client.
@@ -86,6 +87,8 @@ pub(crate) struct Client {
     turns: BTreeMap<(ClaimId, String, Token), Turn>,
     /// The newest turn of each role that it has released. A late answer may still name it.
     released: BTreeMap<String, Token>,
+    /// The turns that it has finished without a claim or out of time, and has yet to release by their secrets.
+    pub(crate) stopped: Vec<StoppedTurn>,
 }
 
 impl Client {
@@ -112,6 +115,7 @@ impl Client {
             claim: None,
             turns: BTreeMap::new(),
             released: BTreeMap::new(),
+            stopped: Vec::new(),
         }
     }
 
@@ -155,7 +159,12 @@ impl Client {
         self.job.iter_mut().for_each(|job| job.hear(now, state));
         let (known, local) = (self.turns.len(), self.clock.local(now));
         for told in state.turns.iter().filter(|told| self.released.get(&told.role) < Some(&told.token)) {
-            let new = Turn { deadline: TurnDeadline::default(), done_at: Timestamp::FAR_FUTURE, work: None };
+            let new = Turn {
+                deadline: TurnDeadline::default(),
+                done_at: Timestamp::FAR_FUTURE,
+                work: None,
+                secret: told.secret,
+            };
             self.turns.entry((id, told.role.clone(), told.token)).or_insert(new);
         }
         for ((_, role, token), turn) in &mut self.turns {
@@ -222,6 +231,9 @@ impl Client {
             let work = turn.work.map(|work| &mut all[work]);
             let goes_on = now < turn.done_at && work.as_ref().is_none_or(|work| now < work.ends);
             if !goes_on {
+                if now < turn.done_at || self.claim.is_none_or(|(id, _)| id != key.0) {
+                    self.stopped.extend(turn.secret.map(|secret| StoppedTurn::new(&key.1, key.2, secret)));
+                }
                 work.into_iter().for_each(|work| work.ends = work.ends.min(now));
                 let newest = self.released.entry(key.1.clone()).or_default();
                 *newest = key.2.max(*newest);

@@ -14,8 +14,8 @@ use super::{Client, Error, ErrorKind, endpoint, parse, read, successful};
 use crate::routes::{self, JSON};
 use crate::values::whole_millis;
 use crate::{
-    Claim, ClaimQuery, ClaimRequest, Entry, Proof, Released, Renewal, RenewalRequest, Report, TurnId,
-    TurnsRequest, Woken,
+    Claim, ClaimQuery, ClaimRequest, Entry, Proof, ReleaseRequest, Released, Renewal, RenewalRequest, Report,
+    StoppedTurn, TurnId, TurnsRequest, Woken,
 };
 
 impl Client {
@@ -70,6 +70,13 @@ impl Client {
     /// Says that the work of these turns has stopped.
     pub async fn release(&self, id: &str, turns: Vec<TurnId>) -> Result<Released, Error> {
         self.call(routes::RELEASE, id, TurnsRequest { turns }).await
+    }
+
+    /// Says that the work of these turns has stopped, whichever member lent them. It asks the first address.
+    ///
+    /// Members before 0.1.4 answer 404.
+    pub async fn release_by_secret(&self, turns: Vec<StoppedTurn>) -> Result<Released, Error> {
+        self.call(routes::RELEASE_BY_SECRET, "", ReleaseRequest { turns }).await
     }
 
     /// Says that all work of a claim has stopped, and ends the claim.

@@ -80,6 +80,7 @@ pub fn claim(id: String, state: ClaimState) -> Claim {
         handover_asked: turn.handover_asked,
         progress: turn.progress.map(Into::into),
         cluster_time_ms: turn.cluster_time_ms,
+        secret: turn.secret.map(clients::TurnSecret::to_hex),
     };
     Claim {
         id,

@@ -16,6 +16,7 @@ mod realtime;
 mod runs;
 pub(crate) mod scene;
 mod schedules;
+mod sessions;
 mod standby;
 mod supervised;
 mod users;

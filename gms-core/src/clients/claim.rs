@@ -128,11 +128,17 @@ impl Claim {
         if let Some(end) = &self.end {
             return Err(end.clone());
         }
+        let key = if self.request.kind.is_client {
+            node.view().and_then(|view| node.turns().key_in(view))
+        } else {
+            None
+        };
         let running = self.leases.iter().filter(|(role, lease)| lease.runs(now, node, role));
         let turns = running.map(|(role, lease)| ClientTurn {
             role: role.clone(),
             shard: self.request.shards.and_then(|_| shard_of(role)).map(|(_, shard)| shard),
             token: lease.token,
+            secret: key.map(|key| key.secret(role, lease.token)),
             valid_for: None,
             handover_asked: lease.is_recalled || is_wanted_elsewhere(node, role),
             progress: self.progress(node),

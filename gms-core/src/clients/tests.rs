@@ -379,3 +379,74 @@ fn a_closed_group_wins_no_shard_back() {
     server.run(MOMENT);
     assert_eq!(server.turns(id), turns[1..]);
 }
+
+const SESSION: SessionId = SessionId(1);
+
+impl Server {
+    /// Two claims with an offer each, and an empty session.
+    fn with_session() -> (Self, [ClaimId; 2]) {
+        let mut server = Self::new();
+        let ids = ["one", "two"].map(|name| server.open(ClaimRequest::role(name)).unwrap());
+        server.run(MOMENT);
+        server.clients.open_session(SESSION);
+        (server, ids)
+    }
+
+    fn renew_all(&mut self, waited: Duration, claims: Vec<(ClaimId, Vec<(String, Token)>)>) -> Renewed {
+        let renewal = Renewal { claims, ..Renewal::new(self.now) };
+        self.run(waited);
+        self.clients.renew_session(self.now, &mut self.node, SESSION, renewal).unwrap()
+    }
+}
+
+#[test]
+//= docs/protocol.md#cl-9
+fn a_session_renews_taken_turns_and_lets_offers_pass() {
+    let (mut server, [one, two]) = Server::with_session();
+    let turn = server.turns(one);
+    let first = server.renew_all(Duration::ZERO, vec![(one, turn.clone()), (two, Vec::new())]);
+    let times = first.claims.iter().map(|(_, state)| state.as_ref().unwrap().turns[0].valid_for);
+    assert_eq!(times.collect::<Vec<_>>(), [Some(T), None]);
+    let news: Vec<_> = (0..8).flat_map(|_| server.renew_all(T / 4, Vec::new()).claims).collect();
+    assert_eq!(news, [(two, Err(ClaimError::Expired))]);
+    assert_eq!(server.clients.active_turn(server.now, &server.node, "one"), Some(turn[0].1));
+}
+
+#[test]
+//= docs/protocol.md#cl-9
+fn a_session_counts_from_the_arrival_and_revives_no_turn() {
+    let (mut server, [one, _]) = Server::with_session();
+    server.renew_all(Duration::ZERO, vec![(one, server.turns(one))]);
+    assert_eq!(server.renew_all(T / 4, Vec::new()).valid_for, Some(T));
+    server.run(T * 3 / 4);
+    assert!(!server.clients.has_news(SESSION));
+    assert_eq!(server.renew_all(Duration::ZERO, Vec::new()).claims[0].1.as_ref().unwrap().turns, []);
+}
+
+#[test]
+fn news_right_after_a_renewal_leaves_other_claims_alone() {
+    let (mut server, [one, two]) = Server::with_session();
+    server.renew_all(Duration::ZERO, vec![(one, server.turns(one)), (two, server.turns(two))]);
+    server.clients.close(&mut server.node, two);
+    assert_eq!(server.clients.poll_woken_session(), Some(SESSION));
+    let answer = server.renew_all(MOMENT, Vec::new());
+    assert_eq!((answer.valid_for, answer.claims), (None, vec![(two, Err(ClaimError::Closed))]));
+}
+
+#[test]
+//= docs/protocol.md#cl-9
+fn a_session_ends_when_another_takes_its_claim() {
+    let (mut server, [one, _]) = Server::with_session();
+    let (old, now, claims) = (SessionId(0), server.now, vec![(one, server.turns(one))]);
+    server.clients.open_session(old);
+    server.clients.renew_session(
+        now,
+        &mut server.node,
+        old,
+        Renewal { claims: claims.clone(), ..Renewal::new(now) },
+    );
+    server.renew_all(Duration::ZERO, claims);
+    assert_eq!(server.clients.renew_session(now, &mut server.node, old, Renewal::new(now)), None);
+    server.clients.close_session(old);
+    assert!((0..8).all(|_| server.renew_all(T / 4, Vec::new()).claims.is_empty()));
+}

@@ -2,6 +2,8 @@
 
 use super::head::{Reader, write_number};
 use crate::message::NoteBody;
+use crate::model::secret::{StoppedTurn, TurnSecret};
+use crate::token::Token;
 use crate::wire::decode::DecodeError;
 
 const ASK_MEMO: u8 = 0;
@@ -11,6 +13,7 @@ const ANSWER: u8 = 3;
 const PIECE: u8 = 16;
 const NO_DATAGRAMS: u8 = 17;
 const STUCK: u8 = 18;
+const STOPPED: u8 = 32;
 
 pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
     let (tag, numbers, bytes): (u8, &[u64], &[u8]) = match body {
@@ -23,6 +26,7 @@ pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
         }
         NoteBody::NoDatagrams => (NO_DATAGRAMS, &[], &[]),
         NoteBody::Stuck(role) => (STUCK, &[], role.as_bytes()),
+        NoteBody::Stopped(turns) => (STOPPED, &[], &stopped_bytes(turns)),
         NoteBody::Unknown { tag, bytes } => (*tag, &[], bytes),
     };
     out.push(tag);
@@ -49,8 +53,28 @@ pub(super) fn read(mut reader: Reader<'_>) -> Result<NoteBody, DecodeError> {
         STUCK => {
             NoteBody::Stuck(str::from_utf8(reader.rest()).map_err(|_| DecodeError::Malformed)?.to_owned())
         }
+        STOPPED => NoteBody::Stopped(read_stopped(reader.rest()).ok_or(DecodeError::Malformed)?),
         _ => NoteBody::Unknown { tag, bytes: reader.rest().to_vec() },
     })
+}
+
+fn stopped_bytes(turns: &[StoppedTurn]) -> Vec<u8> {
+    let bytes =
+        |it: &StoppedTurn| [&it.token.0.to_be_bytes()[..], &it.secret.0, it.role.as_bytes(), &[0]].concat();
+    turns.iter().flat_map(bytes).collect()
+}
+
+fn read_stopped(mut unread: &[u8]) -> Option<Vec<StoppedTurn>> {
+    let mut turns = Vec::new();
+    while !unread.is_empty() {
+        let (token, rest) = unread.split_first_chunk()?;
+        let (secret, rest) = rest.split_first_chunk()?;
+        let end = rest.iter().position(|byte| *byte == 0)?;
+        let role = str::from_utf8(&rest[..end]).ok()?;
+        turns.push(StoppedTurn::new(role, Token(u64::from_be_bytes(*token)), TurnSecret(*secret)));
+        unread = &rest[end + 1..];
+    }
+    Some(turns)
 }
 
 #[cfg(test)]
@@ -58,6 +82,17 @@ mod tests {
     use crate::codec::{DecodeError, decode_datagram, decode_frame, decode_message, encode_note};
     use crate::message::{Head, Message, Note, NoteBody};
     use crate::wire::WireVersion;
+
+    #[test]
+    fn stopped_turns_have_their_golden_bytes() {
+        let turn = super::StoppedTurn::new("a", super::Token(258), super::TurnSecret([9; 16]));
+        let (turns, mut bytes) = (vec![turn; 2], Vec::new());
+        super::write(&mut bytes, &NoteBody::Stopped(turns.clone()));
+        let one = [&[0, 0, 0, 0, 0, 0, 1, 2][..], &[9; 16], &[b'a', 0]].concat();
+        assert_eq!(bytes, [&[32][..], &one, &one].concat());
+        assert_eq!(super::read_stopped(&bytes[1..]), Some(turns));
+        assert!((1..one.len()).all(|cut| super::read_stopped(&one[..cut]).is_none()));
+    }
 
     #[test]
     //= docs/protocol.md#wr-12

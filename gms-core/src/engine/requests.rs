@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::clients::{ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId};
+use crate::clients::{
+    ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId, StoppedTurn,
+};
 use crate::event::State;
 use crate::io::{Command, CommandError, ForgetError, Input, MoveError, OrderError, SeedsError};
 use crate::member::MemberId;
@@ -200,6 +202,11 @@ impl Engine {
     /// Takes a session that may have got news.
     pub fn poll_woken_session(&mut self) -> Option<SessionId> {
         self.clients.poll_woken_session()
+    }
+
+    /// Takes the word of any member's client that these turns have stopped. `false` if too many such words wait here.
+    pub fn release_by_secret(&mut self, now: Timestamp, turns: Vec<StoppedTurn>) -> bool {
+        self.clients.release_by_secret(now, &mut self.node, turns)
     }
 
     /// Takes the end of a client's work, and returns the turns that can pass on at once.

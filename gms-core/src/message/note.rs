@@ -3,6 +3,7 @@
 //! The released enums of datagrams and frames can't gain variants. Notes can, without another wire version.
 
 use super::Head;
+use crate::model::secret::StoppedTurn;
 
 /// A message between two members of one view. It is no contact, and its head has no number and no echo.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -50,6 +51,8 @@ pub enum NoteBody {
     NoDatagrams,
     /// Owner to holders: no view takes the record that has news of this role.
     Stuck(String),
+    /// Any member to holders and owners: clients say that these turns have stopped.
+    Stopped(Vec<StoppedTurn>),
     /// A note of a later build. It is ignored.
     Unknown {
         /// Its kind.

@@ -8,6 +8,7 @@ use super::job::Progress;
 use super::options::RoleOptions;
 use super::refusals::ClaimError;
 use super::request::Kind;
+use super::secret::TurnSecret;
 
 /// Names a claim. The caller of [`Clients::open`](crate::clients::Clients::open) picks it, and uses it once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -104,4 +105,6 @@ pub struct ClientTurn {
     pub progress: Option<Progress>,
     /// The [time by which the schedule is due](crate::protocol::Node::cluster_time_ms), as of this answer.
     pub cluster_time_ms: Option<u64>,
+    /// Lets the client release the turn at any member. `None` below wire version 4.
+    pub secret: Option<TurnSecret>,
 }

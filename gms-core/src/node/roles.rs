@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::event::{Event, Warning};
 use crate::io::{Output, RoleCommand};
 use crate::member::MemberId;
+use crate::model::secret::{StoppedTurn, TurnKey};
 use crate::roles::{self, MoveRefusal, Turns};
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -101,6 +102,20 @@ impl Node {
             self.settle();
         }
         is_due
+    }
+
+    /// Lets clients' turns have secrets. Call it before any client claims.
+    pub(crate) const fn set_turn_key(&mut self, key: TurnKey) {
+        self.turns.key = Some(key);
+    }
+
+    /// Passes clients' words on to the cluster.
+    pub(crate) fn tell_stopped(&mut self, now: Timestamp, turns: &[StoppedTurn]) {
+        self.begin(now);
+        if let Phase::InView(member) = &mut self.phase {
+            member.tell_stopped(turns, &mut self.out);
+        }
+        self.settle();
     }
 
     /// Asks for a view that is decided after this call. It will have a newer version of this member's record than the one returned.

@@ -227,9 +227,14 @@ impl<'a> Next<'a> {
 
     /// Whether the work of a turn has stopped for certain.
     fn is_over(&self, name: &str, (owner, turn): (MemberId, Token)) -> bool {
+        //= docs/protocol.md#ro-16
+        let is_released = self.tracker.is_released(self.facts, name, turn);
         match self.facts.view.member_after(self.change, &owner) {
-            Some(record) => record.has_given_up(name, turn),
-            None => has_stopped(self.facts, self.change, (owner, name, turn)),
+            // An owner that keeps the role gets the word too, and gives the turn up itself.
+            Some(record) => {
+                record.has_given_up(name, turn) || is_released && self.tracker.deposed(name).is_some()
+            }
+            None => is_released || has_stopped(self.facts, self.change, (owner, name, turn)),
         }
     }
 

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
+use crate::model::secret::{StoppedTurn, TurnKey};
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::table::{Owner, Role};
 use crate::view::{View, ViewId};
+use crate::wire::Feature;
 
 use super::absence::{Absences, is_heard};
 use super::jobs::next_slot_due;
@@ -25,7 +27,9 @@ pub(crate) struct RoleTracker {
     /// The newest view that was installed R ago or earlier.
     settled: ViewId,
     /// For blocked roles: the last owner and its turn, if this member saw the change.
-    deposed: BTreeMap<String, (MemberId, Token)>,
+    deposed: BTreeMap<String, LastTurn>,
+    /// For each role, the newest turn whose client has said that it has stopped.
+    released: BTreeMap<String, Token>,
     /// For members that were isolated: the newest view whose turns that has ended. They stay ended when contact comes back.
     lapsed: BTreeMap<MemberId, ViewId>,
     /// Since when each role has waited for a change.
@@ -35,6 +39,25 @@ pub(crate) struct RoleTracker {
     /// When to look again, if the next heartbeat may be too late.
     look_at: Option<Timestamp>,
     is_due: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LastTurn {
+    owner: MemberId,
+    token: Token,
+    /// From the owner's record, which leaves the view with it.
+    key: Option<TurnKey>,
+}
+
+impl LastTurn {
+    fn of(view: &View, role: &Role) -> Option<Self> {
+        let owner = role.member()?;
+        Some(Self {
+            owner,
+            token: view.turn_token(role),
+            key: view.member(&owner).and_then(Member::extension),
+        })
+    }
 }
 
 impl RoleTracker {
@@ -50,11 +73,11 @@ impl RoleTracker {
         // A view that this member skipped may have named another owner.
         if let Some(old) = old.filter(|old| old.id().next() == view.id()) {
             for role in view.blocked_roles().filter_map(|role| old.role(&role.name)) {
-                let last = role.member().map(|owner| (owner, old.turn_token(role)));
-                let last = last.or_else(|| known.get(&role.name).copied());
+                let last = LastTurn::of(old, role).or_else(|| known.get(&role.name).copied());
                 self.deposed.extend(last.map(|last| (role.name.clone(), last)));
             }
         }
+        self.released.retain(|role, _| view.role(role).is_some());
         self.lapsed.retain(|id, _| view.contains(id));
         // A view that leaves a role as it is does not start its time anew: other roles and locks may cause many.
         //= docs/protocol.md#st-8
@@ -63,6 +86,27 @@ impl RoleTracker {
         self.waiting_since = None;
         self.is_due = view.has_roles();
         self.look_at = (self.is_due && view.is_holder(&facts.me.id)).then_some(facts.now);
+    }
+
+    /// Keeps those words of clients that have the secret of a role's last turn.
+    //= docs/protocol.md#ro-16
+    pub(crate) fn handle_stopped(&mut self, facts: &Facts, turns: &[StoppedTurn]) {
+        for turn in turns {
+            let owned = facts.view.role(&turn.role).and_then(|role| LastTurn::of(&facts.view, role));
+            let Some(last) = owned.or_else(|| self.deposed.get(&turn.role).copied()) else { continue };
+            if last.token == turn.token
+                && last.key.is_some_and(|key| key.verifies(turn))
+                && self.released.insert(turn.role.clone(), turn.token) != Some(turn.token)
+            {
+                self.look_now(facts);
+            }
+        }
+    }
+
+    /// Whether the client of this turn has said that it has stopped.
+    pub(super) fn is_released(&self, facts: &Facts, role: &str, turn: Token) -> bool {
+        planted!(WordOutlivesTurn => return self.released.contains_key(role));
+        self.released.get(role) == Some(&turn) && facts.view.has(Feature::HoldersWord)
     }
 
     /// A member that holds the view `shown` says that it is isolated.
@@ -133,7 +177,7 @@ impl RoleTracker {
 
     /// Who had a blocked role last, and in which turn.
     pub(super) fn deposed(&self, role: &str) -> Option<(MemberId, Token)> {
-        self.deposed.get(role).copied()
+        self.deposed.get(role).map(|last| (last.owner, last.token))
     }
 
     /// Whether the owner of `role` can't be working on it.

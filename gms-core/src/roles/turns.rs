@@ -10,6 +10,7 @@ use crate::model::candidacy::{Candidacy, Report};
 use crate::model::job::{Cause, Entry, JobUpdate, Order, Progress};
 use crate::model::options::RoleOptions;
 use crate::model::request::{Kind, shard_names, shard_of};
+use crate::model::secret::TurnKey;
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::table::Owner;
@@ -60,6 +61,8 @@ pub struct Turns {
     updates: BTreeMap<String, JobUpdate>,
     /// How many orders operators have given here.
     orders: u32,
+    /// Makes the secrets of clients' turns. A node without an engine has none.
+    pub(crate) key: Option<TurnKey>,
 }
 
 /// A group that the application wants a share of.
@@ -332,6 +335,17 @@ impl Turns {
         if is_awaited(view, role, &entry) && self.held(role).is_none_or(|(turn, _)| turn != entry.turn) {
             self.update(role).entry = Some(entry);
         }
+    }
+
+    /// Whether this member has the result of a turn's run, and no view has taken it yet.
+    pub(crate) fn has_late_result(&self, view: &View, role: &str, turn: Token) -> bool {
+        let entry = self.updates.get(role).and_then(|update| update.entry);
+        entry.is_some_and(|entry| entry.turn == turn && is_awaited(view, role, &entry))
+    }
+
+    /// The key for the secrets of clients' turns, if every member of the view would accept those.
+    pub(crate) fn key_in(&self, view: &View) -> Option<TurnKey> {
+        if view.has(Feature::HoldersWord) { self.key } else { None }
     }
 
     /// Says why a turn is given up, if the proposer can't see that.

@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::watch;
 
-use crate::clients::{ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId};
+use crate::clients::{
+    ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId, StoppedTurn,
+};
 use crate::engine::{ClaimCall, ClaimRelease};
 use crate::roles::{Entry, Report};
 use crate::runtime::handle::Gms;
@@ -34,6 +36,19 @@ impl Gms {
                 return Ok(ClientClaim { ticket, update });
             }
         }
+    }
+
+    /// Passes on a client's word that these turns have stopped, whichever member lent them.
+    ///
+    /// Their roles then need not wait for a member that has died. A word with a wrong secret does nothing.
+    /// Returns `false` if too many words wait here, so that the client should try again.
+    ///
+    /// # Errors
+    ///
+    /// The member has stopped.
+    pub async fn release_by_secret(&self, turns: Vec<StoppedTurn>) -> Result<bool, ClaimError> {
+        let call = self.parts().1.call(turns.len(), |reply| ClientCall::ReleaseBySecret { turns, reply });
+        call.await.ok_or(ClaimError::Stopped)
     }
 
     /// Begins a session, in which a client renews many claims at once.

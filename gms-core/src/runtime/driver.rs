@@ -109,7 +109,7 @@ pub(super) struct Driver {
 impl Driver {
     /// The loop of a member, and what its application holds of it.
     pub(super) fn new(
-        setup: Setup,
+        mut setup: Setup,
         transport: Arc<dyn Transport>,
         resolver: Resolver,
         token_file: Option<TokenFile>,
@@ -120,6 +120,7 @@ impl Driver {
         let cluster = setup.config.cluster_name.clone();
         let mut rng = fastrand::Rng::with_seed(u64::from_le_bytes(random()?));
         let id = MemberId::from_bytes(random()?);
+        setup.turn_key.0 = random()?;
         let engine = Engine::new(now, setup, id, rng.u64(..)).map_err(StartError::of)?;
         let me = engine.record().clone();
         transport.identify(me.id);

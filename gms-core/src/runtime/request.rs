@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
-use crate::clients::{ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId};
+use crate::clients::{
+    ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId, StoppedTurn,
+};
 use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError, SeedsError};
 use crate::event::{Status, Warning};
 use crate::evidence::Verdict;
@@ -104,6 +106,7 @@ pub(super) enum ClientCall {
     OpenSession { id: SessionId, has_news: watch::Sender<bool> },
     RenewSession { id: SessionId, renewal: Renewal, reply: Reply<Option<Renewed>> },
     CloseSession(SessionId),
+    ReleaseBySecret { turns: Vec<StoppedTurn>, reply: Reply<bool> },
 }
 
 /// Keeps a claim open until it is dropped. Each of the application's turns has a share in it.

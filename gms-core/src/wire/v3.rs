@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::model::job::{JobUpdate, Notice, Outcome, Progress, RoleMark, Run};
+use crate::model::secret::TurnKey;
 
 use super::decode::{read_value, value_bytes};
 
@@ -50,6 +51,10 @@ pub(crate) struct ClockError {
 
 impl Extension for ClockError {
     const NUMBER: u8 = 5;
+}
+
+impl Extension for TurnKey {
+    const NUMBER: u8 = 7;
 }
 
 pub(crate) fn read_extension<T: Extension>(extensions: &[(u8, Vec<u8>)]) -> Option<T> {

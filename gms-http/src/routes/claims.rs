@@ -6,10 +6,10 @@ use axum::Json;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use gms_api::{
-    Claim, ClaimQuery, ClaimRequest, Entry, Proof, Released, Renewal, RenewalRequest, Report, TurnsRequest,
-    Woken, convert,
+    Claim, ClaimQuery, ClaimRequest, Entry, Proof, ReleaseRequest, Released, Renewal, RenewalRequest, Report,
+    TurnsRequest, Woken, convert,
 };
-use gms_core::clients::{self, ClaimState};
+use gms_core::clients::{self, CLAIMS_MAX, ClaimState, StoppedTurn, TurnSecret};
 use gms_core::member::is_name;
 use gms_core::{ClaimError, ClientClaim, RoleOptions, Token, roles};
 
@@ -155,8 +155,31 @@ pub(super) async fn wake(call: Call) -> Result<Woken, Problem> {
 
 pub(super) async fn release(call: Call<TurnsRequest>) -> Result<Released, Problem> {
     let turns = turns(&call)?;
-    if let Some(claim) = call.app.claims.find(&call.name) {
-        claim.release(turns).await;
+    let Some(claim) = call.app.claims.find(&call.name) else { return Ok(unknown_claim()) };
+    claim.release(turns).await;
+    Ok(Released::default())
+}
+
+fn unknown_claim() -> Released {
+    let mut answer = Released::default();
+    answer.unknown_claim = Some(true);
+    answer
+}
+
+pub(super) async fn release_by_secret(call: Call<ReleaseRequest>) -> Result<Released, Problem> {
+    let mut turns = Vec::new();
+    for turn in call.body(r#"send {"turns": [{"role": "NAME", "token": NUMBER, "secret": "SECRET"}]}"#)?.turns
+    {
+        let secret = TurnSecret::from_hex(&turn.secret).ok_or_else(|| {
+            let detail = "a secret has 32 hexadecimal digits: send the one that came with the turn";
+            Problem::new(StatusCode::UNPROCESSABLE_ENTITY, detail)
+        })?;
+        turns.push(StoppedTurn::new(turn.role, Token(turn.token), secret));
+    }
+    if !call.app.control.release_by_secret(turns).await? {
+        let detail =
+            format!("a member passes on at most {CLAIMS_MAX} releases at a time: try again, or use another");
+        return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, detail).with_code("too_many_requests"));
     }
     Ok(Released::default())
 }
@@ -167,9 +190,8 @@ fn turns(call: &Call<TurnsRequest>) -> Result<Vec<(String, Token)>, Problem> {
 }
 
 pub(super) async fn close(call: Call) -> Result<Released, Problem> {
-    if let Some(claim) = call.app.claims.find(&call.name) {
-        claim.close().await;
-    }
+    let Some(claim) = call.app.claims.find(&call.name) else { return Ok(unknown_claim()) };
+    claim.close().await;
     Ok(Released::default())
 }
 

@@ -44,6 +44,8 @@ const OPEN: &[Spec] = &[
     r::PUBLISH.spec,
     r::RELEASE.spec,
     r::CLOSE_CLAIM.spec,
+    // This needs the secret of a turn, and acts only on that turn.
+    r::RELEASE_BY_SECRET.spec,
 ];
 const CLAIMANT: &[Spec] = &[r::OPEN_CLAIM.spec, r::KEEP_RUN.spec, r::RUN_OUTPUT.spec];
 

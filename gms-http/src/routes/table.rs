@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
 use axum::{Json, Router};
-use gms_api::routes::{KEEP_RUN, Method, RELEASE, RENEW, RENEW_ALL, Route, Spec};
+use gms_api::routes::{KEEP_RUN, Method, RELEASE, RELEASE_BY_SECRET, RENEW, RENEW_ALL, Route, Spec};
 use serde::Serialize;
 
 use super::auth;
@@ -119,8 +119,14 @@ impl Gate {
 
 /// Waits for the whole body.
 async fn read_body(spec: Spec, body: Body, takes: Duration) -> Result<Bytes, Problem> {
-    let is_large =
-        [RENEW.spec.path, RENEW_ALL.spec.path, RELEASE.spec.path, KEEP_RUN.spec.path].contains(&spec.path);
+    let is_large = [
+        RENEW.spec.path,
+        RENEW_ALL.spec.path,
+        RELEASE.spec.path,
+        RELEASE_BY_SECRET.spec.path,
+        KEEP_RUN.spec.path,
+    ]
+    .contains(&spec.path);
     let max = if is_large { TURNS_BYTES_MAX } else { BODY_BYTES_MAX };
     let problem = match tokio::time::timeout(takes, axum::body::to_bytes(body, max)).await {
         Ok(Ok(bytes)) => return Ok(bytes),

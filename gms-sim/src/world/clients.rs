@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use gms_core::clients::{ClaimId, ClaimState};
+use gms_core::clients::{ClaimId, ClaimState, StoppedTurn, TurnSecret};
 use gms_core::engine::{ClaimCall, ClaimRelease};
-use gms_core::roles::Step;
+use gms_core::roles::{Owner, Step};
 use gms_core::{ClaimError, Timestamp, Token};
 
 use crate::client::{Client, Takes};
@@ -27,6 +27,8 @@ pub(super) enum ClientItem {
     Finish,
     /// Its member reads a call.
     Call(ClaimId, Call),
+    /// The member on this host reads its word that turns have stopped.
+    Stopped(Host, Vec<StoppedTurn>),
     /// It reads news, which it asked for at that time on its clock.
     News(ClaimId, Timestamp, Result<ClaimState, ClaimError>),
 }
@@ -97,6 +99,7 @@ impl World {
         let (mut asks, done_at) = (false, client.done_at());
         match item {
             ClientItem::Call(id, call) => return self.serve_call(number, id, call),
+            ClientItem::Stopped(host, turns) => return self.serve_stopped(host, turns),
             _ if !client.is_alive => return,
             _ if self.now < client.frozen_until => {
                 let wakes = client.frozen_until;
@@ -116,6 +119,7 @@ impl World {
             ClientItem::Tick => {
                 self.plan(self.now + t / 4, number, ClientItem::Tick);
                 self.check_health(number);
+                self.forge_word(number);
                 asks = true;
             }
         }
@@ -134,12 +138,48 @@ impl World {
             }
             self.transmit(number, ClientItem::Call(id, call));
         }
+        self.say_stopped(number);
         let next = self.truth.clients[number].done_at();
         if next != done_at && next < Timestamp::FAR_FUTURE {
             self.plan(next, number, ClientItem::Finish);
         }
         if asks {
             self.open_or_renew(number);
+        }
+    }
+
+    /// Tells its own member, or the next if that is down. Some other member gets a copy much later.
+    fn say_stopped(&mut self, number: usize) {
+        let client = &mut self.truth.clients[number];
+        let (own, turns, hosts) = (client.host, std::mem::take(&mut client.stopped), self.scenario.members);
+        if turns.is_empty() {
+            return;
+        }
+        let host = if self.resident(own).is_some() { own } else { (own + 1) % hosts };
+        self.transmit(number, ClientItem::Stopped(host, turns.clone()));
+        let later = self.now + self.scenario.member_timeout.mul_f64(self.rng.f64() * 4.0);
+        let other = self.rng.usize(0..hosts);
+        self.plan(later, number, ClientItem::Stopped(other, turns));
+    }
+
+    /// A client that finds its role blocked says that the last turn has stopped. It knows the token, but not the secret.
+    fn forge_word(&mut self, number: usize) {
+        let (host, name) = (self.truth.clients[number].host, self.truth.clients[number].name());
+        let role = self.resident(host).and_then(|index| self.processes[index].view()?.role(name));
+        if role.is_some_and(|role| role.owner == Owner::Blocked)
+            && let Some(last) = self.truth.work.iter().rfind(|work| work.role == name)
+        {
+            let guess = TurnSecret::from_hex(&format!("{number:032x}")).expect("it has 32 digits");
+            self.serve_stopped(host, vec![StoppedTurn::new(name, last.token, guess)]);
+        }
+    }
+
+    fn serve_stopped(&mut self, host: Host, turns: Vec<StoppedTurn>) {
+        let Some(index) = self.resident(host) else { return };
+        let process = &mut self.processes[index];
+        if !process.is_held(self.now) {
+            process.engine.release_by_secret(process.clock.local(self.now), turns);
+            self.timeout(index);
         }
     }
 

@@ -25,6 +25,7 @@ mod seeds;
 mod sick;
 mod signs;
 mod smoke;
+mod stopped;
 mod sweep;
 mod upgrades;
 

@@ -1,12 +1,31 @@
-//! Notes that reach a member.
+//! Notes that reach a member, and those that carry its clients' words.
+
+use std::collections::BTreeSet;
 
 use crate::member::MemberId;
 use crate::message::{Message, Note, NoteBody};
+use crate::model::secret::StoppedTurn;
 use crate::outbox::Outbox;
 
 use super::InView;
 
+/// So many fit the pieces of one note.
+const STOPPED_PER_NOTE: usize = 128;
+
 impl InView {
+    /// Passes clients' words on to all who may propose, and to the owners, which may be alive after all.
+    //= docs/protocol.md#cl-10
+    pub(in crate::node) fn tell_stopped(&mut self, turns: &[StoppedTurn], out: &mut Outbox) {
+        self.roles.handle_stopped(&self.facts, turns);
+        let view = &self.facts.view;
+        for turns in turns.chunks(STOPPED_PER_NOTE) {
+            let owners = turns.iter().filter_map(|turn| view.role(&turn.role)?.member());
+            for to in view.office().map(|holder| holder.id).chain(owners).collect::<BTreeSet<_>>() {
+                out.note(to, NoteBody::Stopped(turns.to_vec()));
+            }
+        }
+    }
+
     /// Takes one note, if a member of the view sent it.
     pub(super) fn receive_note(&mut self, Note { head, body }: Note, out: &mut Outbox) {
         if let Some(cause) = self.reason_to_drop(&head) {
@@ -43,6 +62,7 @@ impl InView {
             NoteBody::Ask { .. } | NoteBody::Answer { .. } => out.told(from, body),
             NoteBody::NoDatagrams => self.channels.handle_no_datagrams(&self.facts, from),
             NoteBody::Stuck(role) => self.roles.absences.handle_report(&self.facts, from, from, Some(role)),
+            NoteBody::Stopped(turns) => self.roles.handle_stopped(&self.facts, &turns),
             NoteBody::Piece { .. } | NoteBody::Unknown { .. } => {}
         }
     }

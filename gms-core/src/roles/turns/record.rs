@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::member::Member;
 use crate::model::candidacy::Candidacy;
 use crate::model::request::{Kind, Requests, RoleWish, ShardsWish, WISHES_MAX, shard_names, shard_of};
+use crate::model::secret::TurnKey;
 use crate::roles::limits::next_wishes_max;
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -18,11 +19,13 @@ pub(crate) struct Wishes {
     pub(super) list: Vec<RoleWish>,
     kinds: Vec<Kind>,
     requests: Requests,
+    key: Option<TurnKey>,
 }
 
 impl Wishes {
     /// Puts them into `record`.
     pub(crate) fn write(self, record: &mut Member) {
+        record.set_extension(self.key.as_ref());
         record.set_requests(self.list, &self.kinds, &self.requests);
     }
 }
@@ -59,10 +62,13 @@ impl Turns {
             self.add_candidates(&mut requests, &list);
             requests.updates.clone_from(&self.updates);
         }
+        // The key travels with the wish, so that secrets cost no view.
+        let key = if kinds.iter().any(|kind| kind.is_client) { self.key_in(facts.view) } else { None };
         let is_told = list.len() == told.roles.len()
             && list.iter().zip(&told.roles).all(|(wish, told)| wish.is_said_by(told))
+            && told.extension::<TurnKey>() == key
             && told.has_requests(&kinds, &requests);
-        (!is_told).then_some(Wishes { list, kinds, requests })
+        (!is_told).then_some(Wishes { list, kinds, requests, key })
     }
 
     /// What the record of a joiner is to say, so that the view which lets it in seldom needs a correction. It may meet an old build, so

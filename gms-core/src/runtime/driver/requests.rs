@@ -120,6 +120,9 @@ impl Driver {
             ClientCall::Active { role, reply } => {
                 reply.send(self.engine.clients().active_turn(now, self.engine.node(), &role));
             }
+            ClientCall::ReleaseBySecret { turns, reply } => {
+                reply.send(self.engine.release_by_secret(now, turns))
+            }
             ClientCall::OpenSession { id, has_news } => {
                 self.engine.open_session(id);
                 self.sessions.insert(id, has_news);

@@ -165,6 +165,13 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ClientsStopAtOnce], &plain("a client's member leaves", clients::member_leaves), 8, ONE_OWNER),
     case(&[HangUpIsDeath], &plain("a client's connection breaks", clients::connection_breaks), 8, ONE_OWNER),
     case(&[ClientsDieWithMember], &plain("a client's member crashes", clients::member_crashes), 8, ONE_OWNER),
+    case(&[AnySecretReleases], &plain("a client's member crashes", clients::member_crashes), 8, ONE_OWNER),
+    case(
+        &[WordOutlivesTurn],
+        &plain("two clients lose their members in turn", clients::member_restarts_and_the_next_crashes),
+        8,
+        ONE_OWNER,
+    ),
     case(&[ReleaseIgnoresToken], &plain("clients' turns are short", clients::turns_are_short), 8, ONE_OWNER),
     case(&[PrioritiesIgnored], &JOB, 8, "a role goes to its best fit candidate"),
     case(&[OwnersClockDecides], &JOB, 16, "a slot starts before it is due"),

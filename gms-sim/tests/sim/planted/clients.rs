@@ -20,6 +20,17 @@ pub(crate) fn member_crashes(seed: u64) -> Scenario {
     rivals(seed, None, &[(0, Fault::Crash { host: 3 })])
 }
 
+/// The first client releases its turn by its secret. Then the next one loses its member, and works on.
+pub(crate) fn member_restarts_and_the_next_crashes(seed: u64) -> Scenario {
+    let third = Fault::Client { host: 1, takes: Takes::Role, hold: None };
+    let crashes = [3, 4].map(|host| (2_500, Fault::Crash { host }));
+    rivals(
+        seed,
+        None,
+        &[[(0, Fault::Restart { host: 3, elsewhere: false }), (2_000, third)], crashes].concat(),
+    )
+}
+
 pub(crate) fn member_leaves(seed: u64) -> Scenario {
     rivals(seed, None, &[(0, Fault::Leave { host: 3 })])
 }

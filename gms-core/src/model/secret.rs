@@ -1,0 +1,96 @@
+//! The secret of a turn, with which its client can tell any member that it has stopped.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::token::Token;
+
+/// What a member makes the secrets of its turns from. Other members know it from its record, and clients never do.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TurnKey(pub(crate) [u8; 32]);
+
+impl TurnKey {
+    //= docs/protocol.md#cl-10
+    pub(crate) fn secret(&self, role: &str, token: Token) -> TurnSecret {
+        let (mut hasher, mut secret) = (blake3::Hasher::new_keyed(&self.0), [0; 16]);
+        hasher.update(&token.0.to_be_bytes()).update(role.as_bytes()).finalize_xof().fill(&mut secret);
+        TurnSecret(secret)
+    }
+
+    /// Whether the turn has the secret that this key gives it.
+    pub(crate) fn verifies(&self, turn: &StoppedTurn) -> bool {
+        planted!(AnySecretReleases => return true);
+        // Hashes compare in constant time.
+        blake3::hash(&self.secret(&turn.role, turn.token).0) == blake3::hash(&turn.secret.0)
+    }
+}
+
+/// Shows that a client was lent a turn. The token can't, because it is public.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TurnSecret(pub(crate) [u8; 16]);
+
+impl TurnSecret {
+    /// Reads exactly 32 hexadecimal digits.
+    pub fn from_hex(text: &str) -> Option<Self> {
+        if text.len() != 32 || text.starts_with('+') {
+            return None;
+        }
+        Some(Self(u128::from_str_radix(text, 16).ok()?.to_be_bytes()))
+    }
+
+    /// Returns its 32 hexadecimal digits.
+    pub fn to_hex(self) -> String {
+        format!("{:032x}", u128::from_be_bytes(self.0))
+    }
+}
+
+/// A client's word that its work in a turn has stopped for good.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
+pub struct StoppedTurn {
+    /// The role, lock or shard.
+    pub role: String,
+    /// The fencing token.
+    pub token: Token,
+    /// The secret that came with the turn.
+    pub secret: TurnSecret,
+}
+
+impl StoppedTurn {
+    /// Names the turn in `role` that has this token.
+    pub fn new(role: impl Into<String>, token: Token, secret: TurnSecret) -> Self {
+        Self { role: role.into(), token, secret }
+    }
+}
+
+// Neither must reach a log.
+impl fmt::Debug for TurnKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TurnKey").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for TurnSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TurnSecret").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    //= docs/protocol.md#cl-10
+    fn a_secret_fits_one_turn_of_one_member() {
+        let secret = TurnKey([1; 32]).secret("job", Token(7));
+        // Members of other builds must come to the same one.
+        let documented = blake3::keyed_hash(&[1; 32], b"\x00\x00\x00\x00\x00\x00\x00\x07job");
+        assert_eq!(TurnSecret::from_hex(&documented.to_hex()[..32]), Some(secret));
+        let fits =
+            |(key, role, token)| TurnKey([key; 32]).verifies(&StoppedTurn::new(role, Token(token), secret));
+        let cases = [(1, "job", 7), (2, "job", 7), (1, "other", 7), (1, "job", 8)];
+        assert_eq!(cases.map(fits), [true, false, false, false]);
+    }
+}

@@ -1,0 +1,73 @@
+//! Clients that lose their member, and release their turns by their secrets.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use gms_sim::{Fault, Scenario, Step, Takes};
+
+use crate::clients::{keeps, work};
+use crate::sweep::{in_parallel, short_or_full};
+use crate::{T, at, run, scenario, seconds};
+
+const fn restart(host: usize) -> Fault {
+    Fault::Restart { host, elsewhere: false }
+}
+
+/// The longest time for which nobody works on a role that a client of `host` had at second 20.
+fn gap(host: usize, takes: Takes, faults: &[Step]) -> Duration {
+    let mut faults = [&[keeps(0, host, takes), keeps(10, 2, takes)], faults].concat();
+    faults.sort_by_key(|step| step.at);
+    let outcome = run(scenario(4, 30, faults));
+    let (all, then) = (outcome.world.look().truth.client_work(), outcome.world.look().began + seconds(20));
+    let gaps = work(&outcome, 0).into_iter().filter(|it| it.began < then && then < it.ends).map(|last| {
+        let next = all.iter().find(|next| next.role == last.role && next.token > last.token);
+        next.expect("the role passes on").began.since(last.ends)
+    });
+    gaps.max().expect("the client had a turn")
+}
+
+#[test]
+//= docs/protocol.md#cl-10
+//= docs/protocol.md#ro-16
+fn a_role_passes_on_when_the_client_of_a_killed_member_has_stopped() {
+    // The coordinator, another seed, and a member without a seat.
+    for host in [0, 1, 3] {
+        for takes in [Takes::Role, Takes::Lock, Takes::Shards] {
+            let took = gap(host, takes, &[at(20, restart(host))]);
+            assert!(took < T / 50, "{takes:?} on m{host}: {took:?}");
+        }
+    }
+}
+
+#[test]
+fn a_mixed_cluster_waits() {
+    let took = gap(3, Takes::Role, &[at(5, Fault::LimitWire { host: 1, version: 3 }), at(20, restart(3))]);
+    assert!(took > T / 5, "{took:?}");
+}
+
+/// Members die and return while words are late, repeated and forged. The invariants look for two owners.
+#[test]
+fn no_word_gives_a_role_two_owners() {
+    let t = seconds(1);
+    in_parallel(&Vec::from_iter(0..short_or_full(12_u64, 300)), |&seed| {
+        let mut rng = Rng::with_seed(seed);
+        let takes = [Takes::Role, Takes::Lock, Takes::Shards, Takes::Job][seed as usize % 4];
+        let mut faults = Vec::from([0, 1, 3, 3].map(|host| keeps(0, host, takes)));
+        for round in 2..10 {
+            let (host, span) = ([0, 1, 3][rng.usize(0..3)], t.mul_f64(0.1 + rng.f64() * 1.5));
+            let (first, then) = match rng.u32(0..7) {
+                0 => (Fault::Crash { host }, restart(host)),
+                1 => (Fault::Stop { host }, Fault::Continue { host }),
+                2 => (Fault::Down { host }, Fault::Up { host }),
+                3 => (Fault::FreezeClients { host, span: span * 2 }, restart(host)),
+                4 => (Fault::CutClients { host, span }, restart(host)),
+                5 => (Fault::DelayClients { host, by: span / 4 }, restart(host)),
+                _ => (restart(host), restart(host)),
+            };
+            faults.extend([at(round, first), Step { at: t * round as u32 + span, fault: then }]);
+        }
+        faults.sort_by_key(|step| step.at);
+        let outcome = run(Scenario { seed, member_timeout: t, ..scenario(4, 14, faults) });
+        assert!(!outcome.world.look().truth.client_work().is_empty(), "seed {seed}");
+    });
+}
