@@ -6,7 +6,7 @@
 //! - `gms-bench nemesis` ([`nemesis`]) hits such members with overlapping faults, and judges what their programs write.
 //! - `gms-bench late-writes` freezes an owner or kills its supervisor, and looks for writes after the next owner's.
 //! - `gms-bench clients` measures roles and locks that programs take through a member, beside etcd.
-//! - `gms-bench cron` measures what idle jobs of a crontab cost, and how soon due ones start, beside cron.
+//! - `gms-bench cron` measures what idle jobs of a crontab cost, how soon due ones start, and what a run sends.
 //! - `gms-bench floating-ip` measures the outage of a floating address, beside keepalived.
 //! - `gms-bench scale` ([`scale`]) measures clusters of up to a thousand processes.
 //! - `gms-bench kills` measures how soon ten members know of a kill, in two builds.
@@ -92,7 +92,7 @@ enum Command {
     Relay(nemesis::relay::RelayArgs),
     /// How fast clients take over and lock, beside etcd, and what they cost their member
     Clients(clients::ClientsArgs),
-    /// What the idle jobs of a crontab cost, and how soon due ones start, beside cron
+    /// What the idle jobs of a crontab cost, how soon due ones start beside cron, and what a run sends
     Cron(cron::CronArgs),
     /// How long a floating address gives no answer when nginx stops, beside keepalived
     FloatingIp(floating_ip::FloatingIpArgs),
