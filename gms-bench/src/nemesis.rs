@@ -120,10 +120,13 @@ pub(crate) struct NemesisArgs {
     #[arg(long)]
     schedule: bool,
     /// Run this many durable schedules on three hosts, under restarts, power cuts, full and lost disks, wrong clocks,
-    /// different timing flags, manual runs, pauses and edits of the crontab. Also needs e2fsprogs and loop devices
+    /// failing and hung runs, an operator's commands and edits of the crontab. Also needs e2fsprogs and loop devices
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["clients", "schedule"])]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     durable_schedules: Option<u16>,
+    /// An older build of gms, from 0.1.3 on. One host changes between the two builds
+    #[arg(long, value_name = "PATH", value_parser = program, requires = "durable_schedules")]
+    older_gms: Option<PathBuf>,
     /// What carries the messages; here UDP has a key and QUIC has certificates
     #[arg(long, value_enum, default_value = "udp", hide_possible_values = true, value_name = "udp|quic")]
     transport: Carrier,
@@ -204,7 +207,7 @@ fn play_outages(
     jobs: u16,
     interrupt: Interrupt,
 ) -> Result<Played, Failure> {
-    let mut outages = Outages::start(options, jobs, interrupt)?;
+    let mut outages = Outages::start(options, jobs, args.older_gms.clone(), interrupt)?;
     let ended = each_round(args, |number, progress| {
         outages.play(options.seed, number).inspect(|()| outages.note_progress(&progress()))
     });

@@ -1,5 +1,6 @@
 //! The real program measures a small cluster of real processes, and says what is wrong with bad usage.
 
+use std::io::Write as _;
 use std::process::{Command, Output};
 
 use serde_json::Value;
@@ -161,6 +162,30 @@ fn followers_get_events_while_heartbeats_are_measured() {
 }
 
 #[test]
+#[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
+fn a_crontab_is_measured_beside_a_baseline() {
+    // The number in this column of each row.
+    let measure = |flags: &str, more: &[&str], column: usize| -> Vec<f64> {
+        let common = ["cron", "--runners=client", "--member-timeout=2s"];
+        let run = gms_bench(&[&common[..], &flags.split(' ').collect::<Vec<_>>(), more].concat());
+        assert!(run.status.success(), "{run:?}");
+        let said = String::from_utf8(run.stdout).unwrap();
+        let cells =
+            said.lines().filter_map(|row| row.strip_prefix("| gms cron --at")?.split(" | ").nth(column));
+        cells.map(|cell| cell.split(' ').next().unwrap().parse().unwrap()).collect()
+    };
+    let mib =
+        measure("--only=idle --idle=3 --idle-for=200ms --baseline", &[env!("CARGO_BIN_EXE_gms-bench")], 2);
+    assert!(mib.len() == 2 && mib.iter().all(|mib| *mib > 0.0), "{mib:?}");
+    if let Some(why) = gms_lab::Lab::obstacle() {
+        // The test runner swallows what a passing test prints with the macros.
+        return writeln!(std::io::stderr(), "\nskipped the bytes of a run: {why}").unwrap();
+    }
+    let kb = measure("--only=bytes --among=3 --runs=1", &[], 2);
+    assert!(kb.len() == 1 && kb[0] > 0.0, "{kb:?}");
+}
+
+#[test]
 fn bad_usage_ends_with_2_and_says_what_to_do() {
     for (words, hint) in [
         (&["compare", "--members", "10", "--victims", "5"][..], "is not less than half of 10 members"),
@@ -174,6 +199,8 @@ fn bad_usage_ends_with_2_and_says_what_to_do() {
         (&["takeover", "--peers", "--faults", "kill"], "cannot be used with"),
         (&["takeover", "--busy", "2"], "--soak"),
         (&["nemesis", "--gms", "/"], "not an executable file: name a build of gms"),
+        (&["nemesis", "--older-gms", "/bin/true"], "--durable-schedules"),
+        (&["cron", "--runners", "cron"], "add --only due"),
         (&["render", "/nowhere/report.json", "--out", "/tmp"], "/nowhere/report.json is no report"),
     ] {
         let run = gms_bench(words);

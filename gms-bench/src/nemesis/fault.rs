@@ -109,6 +109,25 @@ impl Links {
 }
 
 impl Fault {
+    /// The kinds that every run can draw.
+    pub(super) const KINDS: [&str; 13] = [
+        "freeze",
+        "kill",
+        "restart",
+        "leave",
+        "remove",
+        "drain",
+        "move",
+        "cut",
+        "loss",
+        "firewall",
+        "proxy kill",
+        "key rotation step",
+        "seed change",
+    ];
+    /// Those that need clients.
+    pub(super) const CLIENT_KINDS: [&str; 4] = ["client freeze", "client kill", "path delay", "path cut"];
+
     /// What the report counts it as.
     pub(super) fn kind(&self) -> &'static str {
         match self {

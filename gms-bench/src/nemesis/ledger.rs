@@ -79,6 +79,8 @@ impl Ledger {
                 let next = number(&before)?;
                 (next.checked_sub(count)?..next).for_each(|slot| close(slot, End::Missed));
             }
+            // This job has neither option.
+            Logged::Retry { .. } | Logged::Skipped { .. } => {}
             Logged::Unknown { until } => _ = self.foundings.insert(number(&until)?),
         }
         Some(())

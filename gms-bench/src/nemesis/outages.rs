@@ -1,20 +1,22 @@
 //! `gms-bench nemesis --durable-schedules`: outages of a whole site, against schedules that must survive them.
 //!
-//! Three seeds run `gms cron` with the same jobs, and have a disk and a wall clock each. A round sets its hardships,
+//! Three seeds run `gms cron`, with or without `--at`, and have a disk and a wall clock each. A round sets its hardships,
 //! gives an operator's orders, goes through one outage, and waits until every job has caught up. The [`Calendar`] says
 //! what should have run.
 
 mod calendar;
+mod crontab;
 mod disk;
 mod operator;
 mod plan;
 mod site;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use self::calendar::{Calendar, Span};
-use self::plan::{Outage, Round};
-use self::site::{ALL, Site};
+use self::plan::{ALL, Outage, Round};
+use self::site::Site;
 use super::Options;
 use super::report::{Check, Report, Verdict};
 use super::stalls::Stalls;
@@ -32,6 +34,8 @@ const CATCHING_UP: u32 = 12;
 const WITHOUT_A_FLAG: Duration = Duration::from_secs(15);
 /// Each job adds so much to that limit, because all may have to start at once.
 const START_OF_A_JOB: Duration = Duration::from_millis(200);
+/// With a shorter member timeout, a busy machine may end a turn.
+const CALM_TIMEOUT: Duration = Duration::from_secs(3);
 const TICK: Duration = Duration::from_millis(200);
 
 /// A running site and its judge. Dropping it ends all processes.
@@ -48,18 +52,29 @@ pub(super) struct Outages {
 
 impl Outages {
     /// Starts the site with so many jobs, and waits until each has an owner.
-    pub(super) fn start(options: &Options, jobs: u16, interrupt: Interrupt) -> Result<Self, Failure> {
+    pub(super) fn start(
+        options: &Options,
+        jobs: u16,
+        older: Option<PathBuf>,
+        interrupt: Interrupt,
+    ) -> Result<Self, Failure> {
         let _ = rustix::process::setpriority_process(None, super::play::NICENESS);
         let t = options.member_timeout;
         let mut report = Report::default();
         report.has_calendar = true;
         let (seed, transport) = (options.seed, options.transport.text());
         report.title = format!("Seed {seed}, {transport}, T = {t:?}, {jobs} durable schedules");
-        let site = Site::new(options, jobs.into(), interrupt)?;
+        let site = Site::new(options, jobs.into(), older, interrupt)?;
+        report.drawable =
+            [&plan::KINDS[..], &["resume", "forget"], &site::KINDS, &crontab::OPTIONS, &calendar::KINDS]
+                .concat();
+        let policies = &site.crontab.policies;
+        policies.iter().flat_map(|policy| policy.options()).for_each(|(option, _)| report.count(option));
         site.note(&format!("{}, in {}", report.title, site.cluster.folder.path().display()));
         let wall = Duration::from_micros(gms_core::clock::unix_us());
-        let calendar = Calendar::new(jobs.into(), nanos(wall).saturating_sub(now()), nanos(t * 3));
-        let limit = t * CATCHING_UP + WITHOUT_A_FLAG + START_OF_A_JOB * jobs.into() + calendar::LONGEST_RUN;
+        let mut calendar = Calendar::new(policies, nanos(wall).saturating_sub(now()), nanos(t * 3));
+        calendar.is_hurried = t < CALM_TIMEOUT;
+        let limit = t * CATCHING_UP + WITHOUT_A_FLAG + START_OF_A_JOB * jobs.into() + crontab::LONGEST_RUN;
         let mut this = Self { site, calendar, report, stalls: Stalls::watch()?, t, limit, noted_findings: 0 };
         this.until_whole()?;
         // A new schedule begins 1.25 T after it got its owner.
@@ -70,20 +85,32 @@ impl Outages {
 
     /// Plays the round with this number.
     pub(super) fn play(&mut self, seed: u64, number: u64) -> Result<(), Failure> {
-        let round = plan::draw(seed, number);
+        let round = plan::draw(seed, number, self.site.crontab.jobs(), self.site.older.is_some());
         self.report.round = number;
         self.site.note(&format!("round {number}: {round:?}"));
         round.kinds().iter().for_each(|kind| self.report.count(kind));
+        self.install(round.versions)?;
         self.set_hardships(&round)?;
-        self.operate(&round.orders, round.pause)?;
+        self.admit_older_member()?;
+        self.operate(&round)?;
+        if let Some(change) = round.change {
+            self.prepare(change);
+            if !change.is_at_restart {
+                self.roll_out(change.stale)?;
+                self.wait(round.pause / 2.0)?;
+            }
+        }
 
         let start = now();
         self.inflict(&round)?;
         self.catch_up("the outage")?;
-        self.site.heal()?;
+        self.heal(&round)?;
         self.until_whole()?;
-        self.calendar.add_outage(Span { round: number, time: start..now() });
-        self.resume_all()?;
+        self.calendar.add_outage(Span { round: number, time: start..now(), cause: round.outage.cause() });
+        if let Some(place) = round.lost_directory.filter(|_| round.is_diskless) {
+            self.restart(place, "a new state directory")?;
+        }
+        self.tidy_up(&round)?;
         // A host that has lost its directory is to have a new one before the next outage.
         self.wait(2.0)
     }
@@ -91,8 +118,7 @@ impl Outages {
     /// Ends the run, and accounts for every scheduled time.
     pub(super) fn finish(mut self, has_broken_off: bool) -> Report {
         let end = now();
-        if !has_broken_off && self.catch_up("the last round").and_then(|()| self.wait(1.0)).is_ok() {
-            self.site.logs().lines().for_each(|line| _ = self.calendar.add_logged(line));
+        if !has_broken_off && self.catch_up("the last round").and_then(|()| self.settle(end)).is_ok() {
             self.calendar.judge(end, &mut self.report);
         }
         self.note_findings();
@@ -101,19 +127,46 @@ impl Outages {
         self.report
     }
 
+    /// Waits for the retries and notices of the times up to `end`, and reads the logs.
+    fn settle(&mut self, end: u64) -> Result<(), Failure> {
+        let since = now();
+        loop {
+            let (logs, mut trial) = (self.site.logs(), Report::default());
+            // The lines come after the logs, so that each run that they call finished is there.
+            self.wait(1.0)?;
+            logs.lines().for_each(|line| _ = self.calendar.add_logged(line));
+            self.calendar.judge(end, &mut trial);
+            if trial.findings().is_empty() || now() > self.deadline(since) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// When a wait that began at `since` has lasted too long. A hung run rightly holds its job up.
+    fn deadline(&self, since: u64) -> u64 {
+        since.max(self.calendar.hung_at) + nanos(self.limit)
+    }
+
     pub(super) fn note_progress(&self, progress: &str) {
         self.site.note(&format!("{progress}, findings: {}", self.report.findings().len()));
     }
 
     /// Hardships alone are no outage, so the calendar excuses nothing for them.
     fn set_hardships(&self, round: &Round) -> Result<(), Failure> {
+        round.troubles.iter().try_for_each(|(job, trouble)| self.cause_trouble(*job, *trouble))?;
         round.full_disks.iter().try_for_each(|place| self.site.fill_disk(*place))?;
         round.wrong_clock.map_or(Ok(()), |(place, hours)| self.site.set_clock(place, hours))
     }
 
     fn inflict(&mut self, round: &Round) -> Result<(), Failure> {
+        self.site.note(&format!("  {:?}", round.outage));
+        if round.drained().is_some_and(|host| round.outage.victims().contains(&host)) {
+            self.calendar.undrain(now());
+        }
         match round.outage {
-            Outage::Restart => self.site.stop_all()?,
+            Outage::Restart | Outage::Stop(_) => self.site.stop(round.outage.victims())?,
+            Outage::KillMembers(ref places) => places.iter().for_each(|place| self.site.kill_member(*place)),
+            Outage::KillClients(ref places) => places.iter().for_each(|place| self.site.kill_client(*place)),
             Outage::Kill(ref places) => places.iter().for_each(|place| self.site.kill(*place)),
             Outage::PowerCut(ref places) => self.site.cut_power(places)?,
             Outage::Cuts(first, second) => {
@@ -122,10 +175,13 @@ impl Outages {
                 self.site.cut_off(Some(second))?;
             }
         }
+        if let Some(change) = round.change.filter(|change| change.is_at_restart) {
+            self.roll_out(change.stale)?;
+        }
         round.lost_directory.iter().try_for_each(|place| self.site.lose_directory(*place))?;
         self.wait(round.length)?;
         self.site.cut_off(None)?;
-        self.site.set_timing(round.timing);
+        self.site.set_up(round);
         ALL.into_iter()
             .filter(|place| Some(*place) != round.stays_down)
             .for_each(|place| self.site.boot(place));
@@ -140,22 +196,26 @@ impl Outages {
             }
         }
         // The limit counts from when the processes are started.
-        self.wait(0.0)
+        self.wait(0.0)?;
+        self.admit_older_member()
     }
 
     /// Waits until every job has run the newest time that is due now, and what the operator asked for.
     fn catch_up(&mut self, after: &str) -> Result<(), Failure> {
         let since = now();
-        while self.calendar.behind(since).next().is_some() && now() < since + nanos(self.limit) {
+        while self.calendar.behind(since).next().is_some() && now() < self.deadline(since) {
             self.tick()?;
         }
-        let waited = (now() - since) as f64 / nanos(self.t) as f64;
+        let waited = now().saturating_sub(since.max(self.calendar.hung_at)) as f64 / nanos(self.t) as f64;
         let late: Vec<String> = self.calendar.behind(since).collect();
         let verdict = late.first().map_or(Verdict::Held(waited), |first| {
             let (jobs, limit) = (late.len(), self.limit);
             Verdict::Broken(format!("{jobs} jobs were behind {limit:?} after {after}, such as {first}"))
         });
         self.report.add(Check::CatchUp, verdict);
+        if self.calendar.hung_at > since {
+            self.report.add(Check::CatchUp, Verdict::Exempt("the part of a wait in which a run hung"));
+        }
         self.site.note(&format!("  {} jobs behind after {waited:.1} T", late.len()));
         Ok(())
     }
@@ -169,7 +229,8 @@ impl Outages {
                 return Ok(());
             };
             if now() > deadline {
-                let complaint = format!("{} misses a member, a candidate or an owner", name(place));
+                let complaint =
+                    format!("{} misses a member, a candidate, an owner or a new schedule", name(place));
                 self.report.add(Check::Whole, Verdict::Broken(complaint.clone()));
                 return Err(self.site.cluster.give_up(&complaint));
             }

@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn an_era_has_every_kind_of_fault() {
         let kinds = (0..ERA).flat_map(|number| draw(1, number).steps).map(|step| step.fault.kind());
-        assert_eq!(kinds.collect::<BTreeSet<_>>().len(), 13);
+        assert_eq!(kinds.collect::<BTreeSet<_>>(), Fault::KINDS.into());
     }
 
     #[test]

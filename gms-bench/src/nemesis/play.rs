@@ -55,6 +55,10 @@ impl Nemesis {
         let (hosts, t) = (Hosts::new(options, interrupt)?, options.member_timeout);
         let mut report = Report::default();
         (report.has_clients, report.has_schedule) = (hosts.has_clients, hosts.has_schedule);
+        report.drawable = Fault::KINDS.into();
+        if hosts.has_clients {
+            report.drawable.extend(Fault::CLIENT_KINDS);
+        }
         let clients = if hosts.has_clients { ", with clients" } else { "" };
         report.title = format!("Seed {}, {}, T = {t:?}{clients}", options.seed, options.transport.text());
         hosts.note(&format!("{}, in {}", report.title, hosts.cluster.folder.path().display()));

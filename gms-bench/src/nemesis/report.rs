@@ -39,7 +39,7 @@ pub enum Check {
     Schedule,
     /// After an outage, each job runs its newest due time.
     CatchUp,
-    /// The cluster confirms each request for a run, a pause or the end of a pause.
+    /// The cluster confirms each command of the operator.
     Orders,
     /// A member's memory levels off.
     Memory,
@@ -65,6 +65,27 @@ struct Tally {
     exempt: BTreeMap<&'static str, u64>,
 }
 
+impl Tally {
+    /// Returns the finding, if it is one.
+    fn add(&mut self, verdict: Verdict) -> Option<String> {
+        match verdict {
+            Verdict::Held(value) => (self.held, self.worst) = (self.held + 1, self.worst.max(value)),
+            Verdict::Exempt(why) => *self.exempt.entry(why).or_default() += 1,
+            Verdict::Broken(finding) => {
+                self.broken += 1;
+                return Some(finding);
+            }
+        }
+        None
+    }
+
+    fn write(&self, f: &mut fmt::Formatter<'_>, title: &str, worst: &str) -> fmt::Result {
+        let Self { held, broken, exempt, .. } = self;
+        writeln!(f, "{title}\n  {held} held, {broken} broken{}", if *held > 0 { worst } else { "" })?;
+        exempt.iter().try_for_each(|(why, count)| writeln!(f, "  {count} not judged: {why}"))
+    }
+}
+
 /// The result of a run.
 #[derive(Debug, Default)]
 pub struct Report {
@@ -77,6 +98,8 @@ pub struct Report {
     pub(super) round: u64,
     /// How often each kind of thing was done.
     done: BTreeMap<String, u64>,
+    /// The kinds that a run of this sort can draw.
+    pub(super) drawable: Vec<&'static str>,
     /// How many turns the clients in each language had.
     pub(super) turns: BTreeMap<&'static str, u64>,
     /// A line for each language that is not installed.
@@ -86,6 +109,8 @@ pub struct Report {
     pub(super) stalled: u64,
     pub(super) kept: Option<PathBuf>,
     tallies: BTreeMap<Check, Tally>,
+    /// The check of hooks. [`Check`] is released, and can't grow.
+    notices: Tally,
     findings: Vec<String>,
 }
 
@@ -126,15 +151,23 @@ impl Report {
     }
 
     pub(super) fn add(&mut self, check: Check, verdict: Verdict) {
-        let tally = self.tallies.entry(check).or_default();
-        match verdict {
-            Verdict::Held(value) => (tally.held, tally.worst) = (tally.held + 1, tally.worst.max(value)),
-            Verdict::Exempt(why) => *tally.exempt.entry(why).or_default() += 1,
-            Verdict::Broken(finding) => {
-                tally.broken += 1;
-                self.add_finding(&finding);
-            }
+        if let Some(finding) = self.tallies.entry(check).or_default().add(verdict) {
+            self.add_finding(&finding);
         }
+    }
+
+    pub(super) fn add_notice(&mut self, verdict: Verdict) {
+        if let Some(finding) = self.notices.add(verdict) {
+            self.add_finding(&finding);
+        }
+    }
+
+    fn never_drawn(&self) -> String {
+        let is_done = |kind: &str| {
+            self.done.contains_key(kind) || self.done.contains_key(&format!("{kind} (unconfirmed)"))
+        };
+        let kinds: Vec<&str> = self.drawable.iter().copied().filter(|kind| !is_done(kind)).collect();
+        if kinds.is_empty() { "nothing".into() } else { kinds.join(", ") }
     }
 
     pub(super) fn add_finding(&mut self, finding: &str) {
@@ -175,6 +208,7 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let done: Vec<String> = self.done.iter().map(|(what, count)| format!("{what} {count}")).collect();
         writeln!(f, "{}\nDone: {}", self.title, done.join(", "))?;
+        writeln!(f, "Never drawn: {}", self.never_drawn())?;
         writeln!(f, "The machine stalled for {} ms in all.\n", self.stalled / 1_000_000)?;
         let Writes { in_turn, excused, wrong, refused } = self.writes;
         writeln!(f, "One program at a time, and tokens only grow\n  {in_turn} writes held, {wrong} broken")?;
@@ -191,12 +225,19 @@ impl fmt::Display for Report {
             writeln!(f, "  a store that checks tokens refused {refused} of {} late writes", excused + wrong)?;
         }
         for check in Check::iter().filter(|check| self.applies(*check)) {
-            let Tally { held, worst, broken, exempt } = self.tallies.get(&check).cloned().unwrap_or_default();
-            let (title, worst) = check.describe(worst, if self.has_clients { CLIENTS } else { 0 });
-            writeln!(f, "{title}\n  {held} held, {broken} broken{}", if held > 0 { &worst } else { "" })?;
-            exempt.iter().try_for_each(|(why, count)| writeln!(f, "  {count} not judged: {why}"))?;
+            let tally = self.tallies.get(&check).cloned().unwrap_or_default();
+            let (title, worst) = check.describe(tally.worst, if self.has_clients { CLIENTS } else { 0 });
+            tally.write(f, &title, &worst)?;
         }
-        if self.has_schedule {
+        if self.has_calendar {
+            let worst = format!("; longest wait {:.1} s", self.notices.worst);
+            self.notices.write(f, "A hook hears of each failure, and of nothing else", &worst)?;
+            writeln!(
+                f,
+                "Not judged: gms status, the effect of ack, move and priority, a start by its own host's clock"
+            )?;
+            writeln!(f, "Not tried: mail, users, time zones, and an outage while a host has no directory")?;
+        } else if self.has_schedule {
             writeln!(f, "Not judged with a schedule: how soon an owner comes, and whether it is disturbed")?;
         } else if self.has_clients {
             writeln!(f, "Not tried: shards, locks that don't wait, HTTPS, and clients that fork")?;

@@ -22,6 +22,8 @@ pub(super) struct Fields {
 pub(super) enum Logged {
     Finished { scheduled_at: String, attempt: u32, code: Option<i32> },
     Interrupted { scheduled_at: String, attempt: u32 },
+    Retry { scheduled_at: String, attempt: u32 },
+    Skipped { scheduled_at: String },
     Missed { before: String, count: u64 },
     Unknown { until: String },
 }

@@ -1,105 +1,132 @@
-//! Judges scheduled runs. What was due follows from the periods and this machine's clock, and what ran from the programs' lines.
+//! Judges scheduled runs. What was due follows from the periods and this machine's clock, and what ran from the lines of
+//! programs and hooks.
 //!
-//! The logs of the hosts excuse nothing. They only have to name each time that did not run. All times are in nanoseconds: slots
+//! The logs of the hosts excuse nothing. They or a hook have to name each time that did not run. All times are in nanoseconds: slots
 //! since 1970, and everything else on the boot clock.
 
+mod accounts;
+mod notices;
 mod orders;
+mod timetable;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
+use self::notices::Notice;
 use self::orders::Orders;
+use self::timetable::{Edit, Timetable};
+use super::crontab::{LONGEST_RUN, Policy, RUN_TIMEOUT, START_WITHIN, STOP_TIMEOUT, period, role};
 use crate::cluster::nanos;
 use crate::job::Writes;
 use crate::nemesis::report::{Check, Report, Verdict};
 use crate::nemesis::run_log::{self, Fields, Logged};
 
-/// The program of every job. Its argument is how many seconds it works. No wrong clock changes `/proc/uptime`.
-pub(super) const PROGRAM: &str = r#"note() {
-    read -r up _ </proc/uptime
-    echo "$up $1 $GMS_ROLE $GMS_SCHEDULED_AT $GMS_TOKEN $GMS_ATTEMPT $GMS_MANUAL $EDITION" >>lines
-}
-note begin
-left=$1
-while [ "$left" -gt 0 ]; do
-    sleep 1 || exit
-    note work
-    left=$((left - 1))
-done
-note end
-"#;
-pub(super) const LONGEST_RUN: Duration = Duration::from_secs(3);
-/// GMS gives a time up after so many attempts.
-const ATTEMPTS: u32 = 3;
 const SECOND: u64 = 1_000_000_000;
 /// How exactly a line says when it was written, with room for a clock that is being adjusted.
 const PRECISION: u64 = SECOND / 10;
-
-pub(super) fn role(job: usize) -> String {
-    format!("job{job}")
-}
-
-/// The seconds between two runs of a job. Jobs are due in pairs, and any number of them makes less than one run a second.
-pub(super) const fn period(job: usize, jobs: usize) -> u64 {
-    (jobs / 2 + 6 + job / 2 * 6) as u64
-}
-
-pub(super) const fn seconds_of_a_run(job: usize) -> u64 {
-    job as u64 % (LONGEST_RUN.as_secs() + 1)
-}
+/// What the report counts once a program or a hook has written of it.
+pub(super) const KINDS: [&str; 7] = [
+    "failed run",
+    "hung run",
+    "failed hook",
+    "notice exited",
+    "notice timed_out",
+    "notice interrupted",
+    "notice missed",
+];
 
 /// An outage, from its first fault until the site was whole again.
 #[derive(Clone, Debug)]
 pub(super) struct Span {
     pub(super) round: u64,
     pub(super) time: Range<u64>,
+    pub(super) cause: Cause,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Cause {
+    Fault,
+    StopOfAll,
+    StopOfOne,
+}
+
+#[derive(Debug, Default)]
 pub(super) struct Calendar {
     jobs: BTreeMap<String, Job>,
     /// The wall clock when the boot clock was 0.
     booted: u64,
     /// How long before an outage a run may have been due, or have ended, and still be hit by it.
     slack: u64,
+    /// Whether the member timeout is so short that a busy machine may end a turn.
+    pub(super) is_hurried: bool,
     /// Earlier times need not run.
     begins: u64,
     outages: Vec<Span>,
     /// Each edition of the crontab, and from when on no run may begin with an older one.
     editions: Vec<(u64, u64)>,
+    /// When no run may begin on a host.
+    drains: Vec<(String, Range<u64>)>,
+    /// When a hung run last wrote.
+    pub(super) hung_at: u64,
     pub(super) writes: Writes,
 }
 
 #[derive(Debug, Default)]
 struct Job {
-    period: u64,
+    policy: Policy,
+    timetable: Timetable,
     slots: BTreeMap<u64, Slot>,
     /// The token, slot and attempt of the run that began last.
     newest: (u64, u64, u32),
     began_at: u64,
     orders: Orders,
+    notices: Vec<Notice>,
 }
 
 #[derive(Debug, Default)]
 struct Slot {
     is_manual: bool,
-    /// The highest attempt that began, or 0.
-    attempt: u32,
-    /// The first attempt that came to its end, and when.
-    ended: Option<(u32, u64)>,
+    attempts: Vec<Attempt>,
+    /// When a hook first heard of it.
+    noticed_at: Option<u64>,
+    /// The attempt that a notice names, or 0. Its program may never have begun.
+    noticed_attempt: u32,
     /// The lowest attempt that was logged as finished.
     logged_finished: Option<u32>,
+    /// The attempts that were logged as failed, with a retry to come.
+    logged_retries: Vec<u32>,
+    is_logged_success: bool,
     is_logged_interrupted: bool,
     is_logged_missed: bool,
 }
 
+#[derive(Debug)]
+struct Attempt {
+    number: u32,
+    began: u64,
+    last_line: u64,
+    hangs: bool,
+    end: Option<End>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum End {
+    Success,
+    Failure,
+}
+
+/// What is wrong with a line, if anything. `None` if it can't be read.
+type Followed = Option<Result<(), &'static str>>;
+
 impl Calendar {
-    pub(super) fn new(jobs: usize, booted: u64, slack: u64) -> Self {
-        let job = |job| Job { period: period(job, jobs) * SECOND, ..Job::default() };
-        let jobs = (0..jobs).map(|number| (role(number), job(number))).collect();
-        let (outages, editions) = (Vec::new(), Vec::new());
-        Self { jobs, booted, slack, begins: u64::MAX, outages, editions, writes: Writes::default() }
+    pub(super) fn new(policies: &[Policy], booted: u64, slack: u64) -> Self {
+        let job = |(number, policy): (usize, &Policy)| {
+            let timetable = Timetable { step: period(number, policies.len()) * SECOND, edits: Vec::new() };
+            (role(number), Job { policy: *policy, timetable, ..Job::default() })
+        };
+        let jobs = policies.iter().enumerate().map(job).collect();
+        Self { jobs, booted, slack, begins: u64::MAX, ..Self::default() }
     }
 
     /// Every time from this moment on has to be accounted for.
@@ -116,18 +143,69 @@ impl Calendar {
         self.editions.push((edition, at + self.patience()));
     }
 
-    pub(super) fn orders(&mut self, job: usize) -> &mut Orders {
-        &mut self.jobs.get_mut(&role(job)).expect("each number has a job").orders
+    /// Hosts begin to get a file in which the job has a period of so many seconds, or no line.
+    pub(super) fn begin_change(&mut self, job: usize, seconds: u64, removes: bool, at: u64) {
+        let edit = Edit { time: self.booted + at..u64::MAX, period: seconds * SECOND, removes };
+        self.job(job).timetable.edits.push(edit);
     }
 
-    /// How long a run may wait for its start while nothing is down.
+    /// The job has an owner with the newest line. A new schedule still leaves out its first times.
+    pub(super) fn end_change(&mut self, job: usize, at: u64) {
+        let end = self.booted + at + self.patience();
+        if let Some(edit) = self.job(job).timetable.edits.last_mut() {
+            edit.time.end = end;
+        }
+    }
+
+    pub(super) fn drain(&mut self, host: String, at: u64) {
+        self.drains.push((host, at + self.slack..u64::MAX));
+    }
+
+    pub(super) fn undrain(&mut self, at: u64) {
+        if let Some((_, time)) = self.drains.last_mut() {
+            time.end = time.end.min(at.saturating_sub(PRECISION));
+        }
+    }
+
+    pub(super) fn orders(&mut self, job: usize) -> &mut Orders {
+        &mut self.job(job).orders
+    }
+
+    fn job(&mut self, job: usize) -> &mut Job {
+        self.jobs.get_mut(&role(job)).expect("each number has a job")
+    }
+
+    /// How long a run may wait for its start while nothing is down or hangs.
     fn patience(&self) -> u64 {
         self.slack + nanos(LONGEST_RUN)
     }
 
-    /// Takes a program's line. The kernel has put the lines in the order in which they were written.
+    /// When this time was due and no hung run stood in its way any more.
+    fn ready_at(&self, job: &Job, time: u64) -> u64 {
+        let attempts = job.slots.range(..=time).flat_map(|(_, slot)| &slot.attempts);
+        let hung = attempts.rev().find(|attempt| attempt.hangs);
+        hung.map_or(0, |attempt| attempt.last_line).max(time.saturating_sub(self.booted))
+    }
+
+    /// How long this time may have waited for its start while nothing was down.
+    fn wait_of(&self, job: &Job, time: u64) -> u64 {
+        self.booted + self.ready_at(job, time) - time + self.patience()
+    }
+
+    /// The causes of the outages that lasted all that time.
+    fn outages_over(&self, from: u64, until: u64) -> impl Iterator<Item = Cause> {
+        let covers =
+            move |span: &&Span| span.time.start <= from + self.slack && until <= span.time.end + self.slack;
+        self.outages.iter().filter(covers).map(|span| span.cause)
+    }
+
+    fn is_in_outage(&self, from: u64, until: u64) -> bool {
+        self.outages_over(from, until).next().is_some()
+    }
+
+    /// Takes a line of a program or a hook. The kernel has put the lines in the order in which they were written.
     pub(super) fn add_line(&mut self, line: &str, report: &mut Report) {
-        match self.follow(line).unwrap_or(Err("makes no sense")) {
+        match self.follow(line, report).unwrap_or(Err("makes no sense")) {
             Ok(()) => self.writes.in_turn += 1,
             Err(fault) => {
                 self.writes.wrong += 1;
@@ -136,29 +214,56 @@ impl Calendar {
         }
     }
 
-    fn follow(&mut self, line: &str) -> Option<Result<(), &'static str>> {
-        let [up, what, role, time, token, attempt, manual, edition] =
-            line.split_whitespace().collect::<Vec<_>>()[..]
-        else {
-            return None;
-        };
-        let at = nanos(Duration::try_from_secs_f64(up.parse().ok()?).ok()?);
-        let (job, time, attempt) = (self.jobs.get_mut(role)?, slot_of(time)?, attempt.parse().ok()?);
-        let (run, before) = ((token.parse().ok()?, time, attempt), job.newest);
-        let slot = job.slots.entry(time).or_default();
-        if what != "begin" {
-            if what == "end" {
-                slot.ended.get_or_insert((attempt, at));
+    fn follow(&mut self, line: &str, report: &mut Report) -> Followed {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let at = nanos(Duration::try_from_secs_f64(words.first()?.parse().ok()?).ok()?);
+        match words[1..] {
+            ["refusal"] => report.count("failed hook"),
+            ["notice", role, time, attempt, outcome, code, count] => {
+                let (time, attempt, count) = (slot_of(time)?, attempt.parse().ok()?, count.parse().ok()?);
+                let notice = Notice { at, time, attempt, outcome: outcome.into(), code: code.into(), count };
+                self.jobs.get_mut(role)?.add_notice(notice);
+                report.count(&format!("notice {outcome}"));
             }
-            return Some(if run == before { Ok(()) } else { Err("overlaps with a later run") });
+            [what, role, time, token, attempt, manual, edition, host] => {
+                let run = (token.parse().ok()?, slot_of(time)?, attempt.parse().ok()?);
+                if what == "begin" {
+                    return self.follow_start(
+                        at,
+                        role,
+                        run,
+                        manual.parse().ok()?,
+                        (edition.parse().ok()?, host),
+                    );
+                }
+                if what == "hang" {
+                    self.hung_at = at;
+                }
+                return self.jobs.get_mut(role)?.follow_work(at, what, run, report);
+            }
+            _ => return None,
         }
-        let (is_manual, edition): (bool, u64) = (manual.parse().ok()?, edition.parse().ok()?);
-        (job.newest, job.began_at) = (run, at);
-        (slot.attempt, slot.is_manual) = (slot.attempt.max(attempt), is_manual);
+        Some(Ok(()))
+    }
+
+    fn follow_start(
+        &mut self,
+        at: u64,
+        role: &str,
+        run: (u64, u64, u32),
+        is_manual: bool,
+        (edition, host): (u64, &str),
+    ) -> Followed {
+        let (job, (token, time, attempt)) = (self.jobs.get_mut(role)?, run);
+        let (slot, before) = (job.slots.entry(time).or_default(), job.newest);
+        (job.newest, job.began_at, slot.is_manual) = (run, at, is_manual);
+        slot.attempts.push(Attempt { number: attempt, began: at, last_line: at, hangs: false, end: None });
         let manual_runs = job.slots.values().filter(|slot| slot.is_manual).count();
         let is_outdated = self.editions.iter().any(|(newer, since)| *newer > edition && *since < at);
+        let is_drained = self.drains.iter().any(|(drained, time)| drained == host && time.contains(&at));
+        let is_late = self.booted + at > time + nanos(START_WITHIN) + self.slack;
         let faults = [
-            (run.0 < before.0, "has a smaller token than the run before"),
+            (token < before.0, "has a smaller token than the run before"),
             (time < before.1, "goes back to an earlier time"),
             (time == before.1 && attempt <= before.2, "repeats a time without a higher attempt"),
             (is_manual && manual_runs > job.orders.requests, "is a manual run that nobody asked for"),
@@ -167,28 +272,36 @@ impl Calendar {
                 "ran although its job was paused",
             ),
             (is_outdated, "comes from an old crontab"),
-            (!is_manual && !time.is_multiple_of(job.period), "has a time that is not in the schedule"),
+            (is_drained, "comes from a drained host"),
+            (!is_manual && !job.timetable.has(time), "has a time that is not in the schedule"),
             (self.booted + at + PRECISION < time, "began before its time"),
+            (!is_manual && job.policy.has_start_within && is_late, "began later than start-within allows"),
         ];
         Some(faults.iter().find(|(is_there, _)| *is_there).map_or(Ok(()), |(_, fault)| Err(*fault)))
     }
 
-    /// Takes a line of the log of the hosts. Most are about other things.
+    /// Takes a line of the log of the hosts, any number of times. Most are about other things.
     pub(super) fn add_logged(&mut self, line: &str) -> Option<()> {
         let Fields { role, logged } = run_log::read(line)?;
         match logged {
-            Logged::Finished { scheduled_at, attempt, .. } => {
-                let logged = &mut self.slot(&role, &scheduled_at)?.logged_finished;
-                *logged = Some(logged.map_or(attempt, |lowest| lowest.min(attempt)));
+            Logged::Finished { scheduled_at, attempt, code } => {
+                let slot = self.slot(&role, &scheduled_at)?;
+                slot.logged_finished =
+                    Some(slot.logged_finished.map_or(attempt, |lowest| lowest.min(attempt)));
+                slot.is_logged_success |= code == Some(0);
+            }
+            Logged::Retry { scheduled_at, attempt } => {
+                self.slot(&role, &scheduled_at)?.logged_retries.push(attempt)
             }
             Logged::Interrupted { scheduled_at, .. } => {
                 self.slot(&role, &scheduled_at)?.is_logged_interrupted = true;
             }
+            Logged::Skipped { scheduled_at } => self.slot(&role, &scheduled_at)?.is_logged_missed = true,
             Logged::Missed { before, count } => {
-                let (job, next) = (self.jobs.get_mut(&role)?, slot_of(&before)?);
-                for back in 1..=count {
-                    job.slots.entry(next.checked_sub(back * job.period)?).or_default().is_logged_missed =
-                        true;
+                let (job, mut time) = (self.jobs.get_mut(&role)?, slot_of(&before)?);
+                for _ in 0..count {
+                    time = job.timetable.newest_at(time.checked_sub(1)?);
+                    job.slots.entry(time).or_default().is_logged_missed = true;
                 }
             }
             Logged::Unknown { .. } => {}
@@ -203,83 +316,146 @@ impl Calendar {
     /// The runs that were owed `at`, and are not over. A later time stands in for an earlier one.
     pub(super) fn behind(&self, at: u64) -> impl Iterator<Item = String> {
         self.jobs.iter().filter_map(move |(role, job)| {
-            let (due, newest) = ((self.booted + at) / job.period * job.period, job.newest.1);
+            let (due, newest) = (job.timetable.newest_at(self.booted + at), job.newest.1);
             let has_run = job.slots.range(due..).any(|(_, slot)| !slot.is_manual && slot.is_over());
-            if due >= self.begins && !has_run && !job.orders.excuse(due - self.booted, self.patience()) {
-                return Some(describe(role, due));
+            if due >= self.begins && !has_run {
+                // The account of this time will count the excuse.
+                let wait = self.wait_of(job, due);
+                if !job.orders.excuse(due - self.booted, wait) && job.timetable.edit_at(due, wait).is_none() {
+                    return Some(describe(role, due));
+                }
             }
             if job.orders.requested_at.is_some_and(|requested| job.began_at + PRECISION < requested) {
                 return Some(format!("the manual run of {role}"));
             }
             // A pause holds up the next attempt at a scheduled time.
             let open = job.slots.get(&newest).filter(|slot| !slot.is_over() && newest <= self.booted + at)?;
-            (open.is_manual || !job.orders.is_paused()).then(|| describe(role, newest))
+            let can_go_on =
+                (open.is_manual || !job.orders.is_paused()) && !self.met_a_removal(job, newest, open);
+            can_go_on.then(|| describe(role, newest))
         })
     }
 
-    /// Accounts for each time that was due by `end`, and for each manual run.
-    pub(super) fn judge(&self, end: u64, report: &mut Report) {
+    /// Accounts for each time that was due by `end`, for each manual run, and for each notice.
+    pub(super) fn judge(&mut self, end: u64, report: &mut Report) {
+        let times = self.begins..=self.booted + end;
+        for job in self.jobs.values_mut() {
+            let mut time = job.timetable.after(self.begins - 1);
+            // A notice may also count times after the end.
+            while time <= job.notices.iter().map(|notice| notice.time).fold(*times.end(), u64::max) {
+                job.slots.entry(time).or_default();
+                time = job.timetable.after(time);
+            }
+            job.match_notices();
+        }
         for (role, job) in &self.jobs {
-            let numbers = self.begins.div_ceil(job.period)..=(self.booted + end) / job.period;
-            let manual =
-                job.slots.iter().filter(|(_, slot)| slot.is_manual).map(|(time, _)| (*time, "manual run"));
-            for (time, what) in numbers.map(|number| (number * job.period, "time")).chain(manual) {
-                match self.account_for(job, time) {
-                    Ok(kind) => {
-                        report.count(&format!("{what} {kind}"));
-                        report.add(Check::Schedule, Verdict::Held(0.0));
-                    }
-                    Err(fault) => {
-                        let near = self.outages.iter().find(|outage| self.booted + outage.time.end >= time);
-                        report.round = near.or_else(|| self.outages.last()).map_or(0, |outage| outage.round);
-                        report.add(
-                            Check::Schedule,
-                            Verdict::Broken(format!("{} {fault}", describe(role, time))),
-                        );
-                    }
+            for (time, slot) in &job.slots {
+                if times.contains(time) && (slot.is_manual || job.timetable.has(*time)) {
+                    self.judge_time(role, job, (*time, slot), report);
                 }
+            }
+            for notice in job.notices.iter().filter(|it| times.contains(&it.time) && !self.is_true(job, it)) {
+                let fault = format!("got a false notice: {} at attempt {}", notice.outcome, notice.attempt);
+                report.round = self.round_of(notice.time);
+                report.add_notice(Verdict::Broken(format!("{} {fault}", describe(role, notice.time))));
             }
         }
     }
 
-    fn account_for(&self, job: &Job, time: u64) -> Result<&'static str, &'static str> {
-        let nothing = Slot::default();
-        let slot = job.slots.get(&time).unwrap_or(&nothing);
-        let is_in_outage = |from: u64, until: u64| {
-            let mut outages = self.outages.iter();
-            outages.any(|Span { time, .. }| time.start <= from + self.slack && until <= time.end + self.slack)
-        };
-        if slot.logged_finished.is_some_and(|attempt| attempt < slot.attempt) {
-            return Err("ran again after it was reported as finished");
-        }
-        if slot.is_logged_missed && slot.attempt > 0 {
-            return Err("was reported as missed, but began");
-        }
-        let (due, next) = (time - self.booted, (time / job.period + 1) * job.period - self.booted);
-        let met_a_pause = !slot.is_manual && job.orders.excuse(due, self.patience());
-        match slot.ended {
-            Some((attempt, _)) if attempt == slot.attempt => {
-                Ok(if attempt == 1 { "finished" } else { "retried" })
+    fn judge_time(&self, role: &str, job: &Job, (time, slot): (u64, &Slot), report: &mut Report) {
+        let broken = |fault| Verdict::Broken(format!("{} {fault}", describe(role, time)));
+        report.round = self.round_of(time);
+        match self.account_for(job, time, slot) {
+            Ok((kind, excuse)) => {
+                report.count(&format!("{} {kind}", if slot.is_manual { "manual run" } else { "time" }));
+                report.add(Check::Schedule, excuse.map_or(Verdict::Held(0.0), Verdict::Exempt));
             }
-            // Its host may have died before anybody knew of the end.
-            Some((_, at)) if is_in_outage(at, at) => Ok("retried after an end that was lost"),
-            Some(_) => Err("ran again after it had finished"),
-            None if slot.logged_finished.is_some() => Err("was reported as finished, but did not finish"),
-            None if met_a_pause && slot.attempt == 0 => Ok("paused"),
-            None if !slot.is_logged_missed && !slot.is_logged_interrupted => {
-                Err("is unknown: it never finished")
-            }
-            None if slot.attempt >= ATTEMPTS || met_a_pause => Ok("interrupted"),
-            // Only the next time may take the place of one.
-            None if !is_in_outage(due + nanos(LONGEST_RUN), next) => Err("was left out needlessly"),
-            None => Ok(if slot.is_logged_missed { "missed" } else { "interrupted" }),
+            Err(fault) => report.add(Check::Schedule, broken(fault)),
         }
+        // The account has judged the times that left no trace at all.
+        if job.policy.has_hook && !slot.has_succeeded() && (slot.attempt() > 0 || slot.is_named()) {
+            report.add_notice(self.judge_silence(job, time, slot).unwrap_or_else(broken));
+        }
+    }
+
+    fn round_of(&self, time: u64) -> u64 {
+        let near = self.outages.iter().find(|outage| self.booted + outage.time.end >= time);
+        near.or_else(|| self.outages.last()).map_or(0, |outage| outage.round)
+    }
+}
+
+impl Job {
+    fn follow_work(&mut self, at: u64, what: &str, run: (u64, u64, u32), report: &mut Report) -> Followed {
+        let attempt = self.slots.get_mut(&run.1)?.attempts.iter_mut().rfind(|it| it.number == run.2)?;
+        attempt.last_line = at;
+        match what {
+            "end" => attempt.end = Some(End::Success),
+            "fail" => {
+                attempt.end = Some(End::Failure);
+                report.count("failed run");
+            }
+            "hang" if !attempt.hangs => {
+                attempt.hangs = true;
+                report.count("hung run");
+            }
+            _ => {}
+        }
+        if run != self.newest {
+            return Some(Err("overlaps with a later run"));
+        }
+        // SIGKILL is due after one stop timeout. The second is room for a busy machine.
+        if self.policy.has_run_timeout && at > attempt.began + nanos(RUN_TIMEOUT + 2 * STOP_TIMEOUT) {
+            return Some(Err("comes long after the run-timeout"));
+        }
+        Some(Ok(()))
+    }
+
+    fn add_notice(&mut self, notice: Notice) {
+        let slot = self.slots.entry(notice.time).or_default();
+        if notice.attempt > slot.attempt() {
+            // The cluster granted an attempt whose program never began. That has served a request.
+            self.began_at = notice.at;
+            slot.is_manual = !self.timetable.has(notice.time);
+        }
+        slot.noticed_attempt = slot.noticed_attempt.max(notice.attempt);
+        self.notices.push(notice);
+        self.match_notices();
     }
 }
 
 impl Slot {
-    const fn is_over(&self) -> bool {
-        self.ended.is_some() || self.attempt >= ATTEMPTS
+    /// The highest attempt that began, or 0.
+    fn attempt(&self) -> u32 {
+        self.attempts.iter().map(|attempt| attempt.number).max().unwrap_or(0)
+    }
+
+    fn success(&self) -> Option<&Attempt> {
+        self.attempts.iter().find(|attempt| attempt.end == Some(End::Success))
+    }
+
+    fn has_succeeded(&self) -> bool {
+        self.success().is_some()
+    }
+
+    /// Whether GMS has said that it did not finish.
+    const fn is_named(&self) -> bool {
+        self.is_logged_missed || self.is_logged_interrupted || self.noticed_at.is_some()
+    }
+
+    fn is_over(&self) -> bool {
+        let has_ended = self.attempts.iter().any(|attempt| attempt.end.is_some());
+        has_ended || self.noticed_at.is_some() || self.attempt() >= Policy::default().attempts()
+    }
+}
+
+impl Attempt {
+    /// The timeout counts from before the first line, and a program writes only once a second.
+    fn has_timed_out(&self, policy: Policy) -> bool {
+        policy.has_run_timeout && self.last_line + 3 * SECOND >= self.began + nanos(RUN_TIMEOUT)
+    }
+
+    fn has_failed(&self, policy: Policy) -> bool {
+        self.end.map_or_else(|| self.has_timed_out(policy), |end| end == End::Failure)
     }
 }
 

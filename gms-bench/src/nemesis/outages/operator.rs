@@ -1,68 +1,199 @@
-//! The operator, who runs and pauses jobs and edits the crontab just before an outage.
+//! The operator, who gives commands, edits the crontab and changes a host's version around an outage.
 
 use std::ops::Range;
 
 use super::Outages;
-use super::calendar::role;
-use super::plan::Order;
-use super::site::ALL;
+use super::calendar::{Cause, Span};
+use super::crontab::role;
+use super::plan::{ALL, Change, Order, PACKAGED, Round, Trouble, Versions};
 use crate::cluster::nanos;
 use crate::failure::Failure;
+use crate::job::name;
 use crate::line::now;
 use crate::nemesis::report::{Check, Verdict};
 
 impl Outages {
-    /// Spreads the orders over so many T. The outage follows the last one at once.
-    pub(super) fn operate(&mut self, orders: &[Order], timeouts: f64) -> Result<(), Failure> {
-        let edition = self.report.round;
-        for order in orders {
-            self.wait(timeouts / orders.len() as f64)?;
+    /// Spreads the orders over the round's pause. The outage follows the last one at once.
+    pub(super) fn operate(&mut self, round: &Round) -> Result<(), Failure> {
+        let has_edit = round.orders.iter().any(|order| matches!(order, Order::Edit(_)));
+        self.site.crontab.edition += u64::from(has_edit);
+        for order in &round.orders {
+            self.wait(round.pause / round.orders.len() as f64)?;
             match *order {
                 Order::Run { job, host } => {
-                    let job = job % self.site.jobs;
-                    let asked = self.order("run", job, host)?;
+                    let asked = self.until_confirmed(|this| {
+                        this.calendar.orders(job).requests += 1;
+                        this.command(host, &["roles", "run", &role(job)])
+                    })?;
                     self.calendar.orders(job).requested_at = Some(asked.start);
                 }
                 Order::Pause { job, host } => {
-                    let job = job % self.site.jobs;
-                    let asked = self.order("pause", job, host)?;
+                    let asked = self.order(host, &["roles", "pause", &role(job)])?;
                     self.calendar.orders(job).pause(asked);
                 }
-                Order::Spoil(host) => self.site.write_crontab(host, edition, "61 * * * * true\n")?,
-                Order::Edit(host) => self.site.write_crontab(host, edition, "")?,
+                Order::Ack { job, host } => _ = self.order(host, &["roles", "ack", &role(job)])?,
+                Order::Move { job, to } => self.move_job(job, to, round.drained())?,
+                Order::Drain(host) => {
+                    let asked = self.order(host, &["drain"])?;
+                    self.calendar.drain(name(host), asked.end);
+                }
+                Order::Spoil(host) => self.site.write_crontab(host, "61 * * * * true\n")?,
+                Order::Edit(host) => self.site.write_crontab(host, "")?,
             }
         }
-        if orders.iter().any(|order| matches!(order, Order::Edit(_))) {
-            self.calendar.add_edition(edition, now());
+        if has_edit {
+            self.calendar.add_edition(self.site.crontab.edition, now());
         }
         Ok(())
     }
 
-    pub(super) fn resume_all(&mut self) -> Result<(), Failure> {
-        for job in 0..self.site.jobs {
+    /// Moves a job to the first host from `to` on that neither has it nor drains.
+    fn move_job(&mut self, job: usize, to: usize, drained: Option<usize>) -> Result<(), Failure> {
+        let confirmed = self.until_confirmed(|this| {
+            let unfit = [this.site.owner_of(job), drained];
+            let mut places = ALL.into_iter().map(|step| (to + step) % ALL.len());
+            let target = name(places.find(|place| !unfit.contains(&Some(*place))).unwrap_or(to));
+            this.command(to, &["roles", "move", &role(job), "--to", &target])
+        });
+        confirmed.map(drop)
+    }
+
+    /// Leaves a file that the job's next run or hook takes.
+    pub(super) fn cause_trouble(&self, job: usize, trouble: Trouble) -> Result<(), Failure> {
+        let ending = if trouble == Trouble::HookFails { ".hook" } else { "" };
+        self.site.replace(&format!("troubles/{}{ending}", role(job)), &format!("{trouble:?}\n"))
+    }
+
+    /// Makes the edition with this change. No host has it yet.
+    pub(super) fn prepare(&mut self, change: Change) {
+        let crontab = &mut self.site.crontab;
+        crontab.edition += 1;
+        if change.removes {
+            crontab.removed = Some(change.job);
+        } else {
+            crontab.reschedule(change.job);
+        }
+        self.calendar.begin_change(change.job, crontab.periods[change.job], change.removes, now());
+    }
+
+    /// Gives all hosts but one the newest edition.
+    pub(super) fn roll_out(&mut self, stale: Option<usize>) -> Result<(), Failure> {
+        for place in ALL.into_iter().filter(|place| Some(*place) != stale) {
+            self.site.write_crontab(place, "")?;
+        }
+        if stale.is_none() {
+            self.calendar.add_edition(self.site.crontab.edition, now());
+        }
+        Ok(())
+    }
+
+    /// Ends what keeps the site from being whole.
+    pub(super) fn heal(&mut self, round: &Round) -> Result<(), Failure> {
+        if round.change.is_some_and(|change| change.stale.is_some()) {
+            self.roll_out(None)?;
+        }
+        self.site.heal()?;
+        if let Some(host) = round.drained() {
+            self.calendar.undrain(now());
+            self.order(host, &["undrain"])?;
+        }
+        Ok(())
+    }
+
+    /// Puts a removed line back, and ends the pauses.
+    pub(super) fn tidy_up(&mut self, round: &Round) -> Result<(), Failure> {
+        if let Some(job) = self.site.crontab.removed {
+            self.forget(job)?;
+            self.site.crontab.removed = None;
+            self.site.crontab.edition += 1;
+            self.roll_out(None)?;
+            self.until_whole()?;
+        }
+        if let Some(change) = round.change {
+            self.calendar.end_change(change.job, now());
+        }
+        for job in 0..self.site.crontab.jobs() {
             if self.calendar.orders(job).is_paused() {
-                let asked = self.order("resume", job, job % ALL.len())?;
+                let asked = self.order(job % ALL.len(), &["roles", "resume", &role(job)])?;
                 self.calendar.orders(job).resume(asked);
+                self.report.count("resume");
             }
         }
         Ok(())
+    }
+
+    /// Hosts that saw the line go may have made the cluster forget the job already.
+    fn forget(&mut self, job: usize) -> Result<(), Failure> {
+        let confirmed = self.until_confirmed(|this| {
+            let answer = this.command(PACKAGED, &["roles", "forget", &role(job)]);
+            if answer.is_ok() {
+                this.report.count("forget");
+            }
+            if this.site.has_forgotten(job) {
+                return Ok(());
+            }
+            answer?;
+            Err(Failure::fault(format!("{} is still there after gms roles forget", role(job))))
+        });
+        confirmed.map(drop)
+    }
+
+    /// Upgrades or downgrades one host as the manual says.
+    pub(super) fn install(&mut self, versions: Versions) -> Result<(), Failure> {
+        if std::mem::replace(&mut self.site.versions, versions) == versions {
+            return Ok(());
+        }
+        self.until_confirmed(|this| this.site.limit_wire_version())?;
+        self.wait(1.0)?;
+        self.restart(PACKAGED, "a change of version")
+    }
+
+    pub(super) fn admit_older_member(&mut self) -> Result<(), Failure> {
+        if self.site.versions.has_older_member {
+            self.until_confirmed(|this| this.site.limit_wire_version())?;
+        }
+        Ok(())
+    }
+
+    /// A planned restart of one host of a whole site.
+    pub(super) fn restart(&mut self, place: usize, reason: &str) -> Result<(), Failure> {
+        self.site.note(&format!("  {} restarts for {reason}", name(place)));
+        let start = now();
+        self.site.restart(place)?;
+        self.until_whole()?;
+        self.catch_up(reason)?;
+        self.calendar.add_outage(Span {
+            round: self.report.round,
+            time: start..now(),
+            cause: Cause::StopOfOne,
+        });
+        Ok(())
+    }
+
+    fn order(&mut self, host: usize, words: &[&str]) -> Result<Range<u64>, Failure> {
+        self.until_confirmed(|this| this.command(host, words))
+    }
+
+    fn command(&self, host: usize, words: &[&str]) -> Result<(), Failure> {
+        self.site.note(&format!("  {}: gms {}", name(host), words.join(" ")));
+        self.site.cluster.gms(host, words).map(drop)
     }
 
     /// Repeats an order until the cluster confirms it. Returns the time that this took.
-    fn order(&mut self, verb: &str, job: usize, host: usize) -> Result<Range<u64>, Failure> {
+    fn until_confirmed(
+        &mut self,
+        give: impl Fn(&mut Self) -> Result<(), Failure>,
+    ) -> Result<Range<u64>, Failure> {
         let start = now();
-        loop {
-            self.calendar.orders(job).requests += usize::from(verb == "run");
-            let Err(refusal) = self.site.cluster.gms(host, &["roles", verb, &role(job)]) else {
-                self.report.add(Check::Orders, Verdict::Held((now() - start) as f64 / nanos(self.t) as f64));
-                return Ok(start..now());
-            };
+        while let Err(refusal) = give(self) {
             self.site.note(&format!("  {refusal}"));
-            if now() > start + nanos(self.limit) {
+            if now() > self.deadline(start) {
                 self.report.add(Check::Orders, Verdict::Broken(refusal.to_string()));
                 return Err(self.site.cluster.give_up(&refusal.to_string()));
             }
             self.wait(0.5)?;
         }
+        self.report.add(Check::Orders, Verdict::Held((now() - start) as f64 / nanos(self.t) as f64));
+        Ok(start..now())
     }
 }

@@ -2,17 +2,117 @@
 
 use fastrand::Rng;
 
+use super::calendar::Cause;
+
+/// The places of all hosts.
+pub(super) const ALL: [usize; 3] = [0, 1, 2];
+/// This host always runs `gms run` and `gms cron --at`, as the package does.
+pub(super) const PACKAGED: usize = 0;
+/// All that [`Round::kinds`] can name.
+pub(super) const KINDS: [&str; 30] = [
+    "restart of all hosts",
+    "restart of one host",
+    "kill of 1 of 3 hosts",
+    "kill of 2 of 3 hosts",
+    "kill of 3 of 3 hosts",
+    "power cut of 1 of 3 hosts",
+    "power cut of 2 of 3 hosts",
+    "power cut of 3 of 3 hosts",
+    "two cuts in a row",
+    "kill of members alone",
+    "kill of clients alone",
+    "full disks",
+    "wrong clock",
+    "lost directory",
+    "host without a directory",
+    "different timing flags",
+    "host that stays down",
+    "older member",
+    "older client",
+    "changed schedule",
+    "removed line",
+    "restart with another file",
+    "host with a stale file",
+    "manual run",
+    "pause",
+    "ack",
+    "move",
+    "drain",
+    "spoiled crontab",
+    "reload",
+];
+
 /// What takes hosts away. Hosts are given by their places.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Outage {
-    /// All processes of all hosts get SIGTERM.
+    /// All hosts get SIGTERM.
     Restart,
+    /// One host does.
+    Stop(usize),
+    /// Only the member of these hosts gets SIGKILL. Clients, guardians and programs live on.
+    KillMembers(Vec<usize>),
+    /// Only `gms cron` does.
+    KillClients(Vec<usize>),
     /// All processes of these hosts get SIGKILL. What they wrote reaches the disk.
     Kill(Vec<usize>),
     /// The same, but their disks lose what was not synced.
     PowerCut(Vec<usize>),
     /// One host is cut off, and returns as another is cut off.
     Cuts(usize, usize),
+}
+
+impl Outage {
+    pub(super) const fn cause(&self) -> Cause {
+        match self {
+            Self::Restart => Cause::StopOfAll,
+            Self::Stop(_) => Cause::StopOfOne,
+            _ => Cause::Fault,
+        }
+    }
+
+    /// The hosts on which it ends a process.
+    pub(super) fn victims(&self) -> &[usize] {
+        match self {
+            Self::Restart => &ALL,
+            Self::Stop(place) => std::slice::from_ref(place),
+            Self::Kill(places)
+            | Self::PowerCut(places)
+            | Self::KillMembers(places)
+            | Self::KillClients(places) => places,
+            Self::Cuts(..) => &[],
+        }
+    }
+}
+
+/// What befalls the next time of a job. `job.sh` knows these names.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Trouble {
+    /// Each attempt fails.
+    Fail,
+    FailOnce,
+    /// The first attempt hangs.
+    Hang,
+    /// The next call of its hook fails.
+    HookFails,
+}
+
+/// An edit of one job's line.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Change {
+    pub(super) job: usize,
+    /// The line is gone until the end of the round. Otherwise it gets other times.
+    pub(super) removes: bool,
+    /// The hosts get the file during the outage, and not before it.
+    pub(super) is_at_restart: bool,
+    /// This host gets it only after the outage.
+    pub(super) stale: Option<usize>,
+}
+
+/// Which programs the host [`PACKAGED`] runs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct Versions {
+    pub(super) has_older_member: bool,
+    pub(super) has_older_client: bool,
 }
 
 /// What the operator does on a host.
@@ -27,6 +127,16 @@ pub(super) enum Order {
         job: usize,
         host: usize,
     },
+    Ack {
+        job: usize,
+        host: usize,
+    },
+    Move {
+        job: usize,
+        to: usize,
+    },
+    /// The drain lasts until all hosts are back, or the member ends.
+    Drain(usize),
     /// Puts a wrong line into the crontab. An edit follows.
     Spoil(usize),
     /// Brings the crontab to this round's edition. All hosts get it.
@@ -41,7 +151,7 @@ pub(super) struct Round {
     pub(super) wrong_clock: Option<(usize, i32)>,
     /// How long those two last before the outage. They end with the round.
     pub(super) pause: f64,
-    /// At least one. They are spread over that time.
+    /// They are spread over that time.
     pub(super) orders: Vec<Order>,
     pub(super) outage: Outage,
     pub(super) length: f64,
@@ -51,9 +161,23 @@ pub(super) struct Round {
     pub(super) timing: [Option<f64>; 3],
     /// The other two have to catch up without this host.
     pub(super) stays_down: Option<usize>,
+    /// Whether the host that has lost its directory first comes back without `--state-dir`.
+    pub(super) is_diskless: bool,
+    /// Which hosts come back with `gms run` and `gms cron --at`, if all their processes have ended.
+    pub(super) has_client: [bool; 3],
+    /// This host comes back with a higher `--priority`.
+    pub(super) favourite: Option<usize>,
+    /// Each with its job.
+    pub(super) troubles: Vec<(usize, Trouble)>,
+    pub(super) change: Option<Change>,
+    pub(super) versions: Versions,
 }
 
 impl Round {
+    pub(super) fn drained(&self) -> Option<usize> {
+        ALL.into_iter().find(|host| self.orders.contains(&Order::Drain(*host)))
+    }
+
     /// One of the two hosts that come back, if they have different timeouts.
     pub(super) fn insists_in_vain(&self) -> Option<usize> {
         let down = self.stays_down?;
@@ -65,6 +189,9 @@ impl Round {
     pub(super) fn kinds(&self) -> Vec<String> {
         let outage = match &self.outage {
             Outage::Restart => "restart of all hosts".into(),
+            Outage::Stop(_) => "restart of one host".into(),
+            Outage::KillMembers(_) => "kill of members alone".into(),
+            Outage::KillClients(_) => "kill of clients alone".into(),
             Outage::Kill(places) => format!("kill of {} of 3 hosts", places.len()),
             Outage::PowerCut(places) => format!("power cut of {} of 3 hosts", places.len()),
             Outage::Cuts(..) => "two cuts in a row".into(),
@@ -76,10 +203,20 @@ impl Round {
             ("lost directory", self.lost_directory.is_some()),
             ("different timing flags", self.timing.iter().any(Option::is_some)),
             ("host that stays down", self.stays_down.is_some()),
+            ("host without a directory", self.is_diskless),
+            ("older member", self.versions.has_older_member),
+            ("older client", self.versions.has_older_client),
+            ("changed schedule", self.change.is_some_and(|change| !change.removes)),
+            ("removed line", self.change.is_some_and(|change| change.removes)),
+            ("restart with another file", self.change.is_some_and(|change| change.is_at_restart)),
+            ("host with a stale file", self.change.is_some_and(|change| change.stale.is_some())),
         ];
         let orders = self.orders.iter().map(|order| match order {
             Order::Run { .. } => "manual run",
             Order::Pause { .. } => "pause",
+            Order::Ack { .. } => "ack",
+            Order::Move { .. } => "move",
+            Order::Drain(_) => "drain",
             Order::Spoil(_) => "spoiled crontab",
             Order::Edit(_) => "reload",
         });
@@ -88,12 +225,10 @@ impl Round {
     }
 }
 
-/// The round with this number. It depends on no other round.
-pub(super) fn draw(seed: u64, number: u64) -> Round {
-    let mut rng = Rng::with_seed(seed.rotate_left(32) ^ number);
-    let mut places = [0, 1, 2];
-    rng.shuffle(&mut places);
-    let (outage, down) = match rng.u8(..10) {
+/// An outage that hits the first of these places, and how many hosts it takes down as a whole.
+fn draw_outage(rng: &mut Rng, places: [usize; 3]) -> (Outage, usize) {
+    let some = ALL.into_iter().filter(|place| *place == PACKAGED || rng.u8(..3) == 0).collect();
+    match rng.u8(..16) {
         0..2 => (Outage::Restart, 3),
         2..5 => (Outage::PowerCut(places.into()), 3),
         5..7 => {
@@ -104,8 +239,20 @@ pub(super) fn draw(seed: u64, number: u64) -> Round {
             let down = rng.usize(1..=3);
             (Outage::Kill(places[..down].into()), down)
         }
+        9..11 => (Outage::Stop(places[0]), 1),
+        11..13 => (Outage::KillMembers(some), 0),
+        13..15 => (Outage::KillClients(some), 0),
         _ => (Outage::Cuts(places[0], places[1]), 0),
-    };
+    }
+}
+
+/// The round with this number, for so many jobs. It depends on no other round.
+pub(super) fn draw(seed: u64, number: u64, jobs: usize, has_older: bool) -> Round {
+    // Seeds that differ in few bits give related numbers. Without the fork, some rounds would never follow others.
+    let mut rng = Rng::with_seed(seed.rotate_left(32) ^ number).fork();
+    let mut places = ALL;
+    rng.shuffle(&mut places);
+    let (outage, down) = draw_outage(&mut rng, places);
     let hours = [-9, -1, 2, 9][rng.usize(..4)];
     let wrong_clock = (rng.u8(..3) == 0).then(|| (rng.usize(..3), hours));
     let lost_directory = (down > 0 && rng.u8(..3) == 0).then(|| places[rng.usize(..down)]);
@@ -122,17 +269,66 @@ pub(super) fn draw(seed: u64, number: u64) -> Round {
     let full_disks = if rng.u8(..3) == 0 { (0..3).filter(|_| rng.u8(..4) > 0).collect() } else { Vec::new() };
     let (pause, length) = (rng.f64() * 4.0, rng.f64() * 4.0);
     let [pause, length] = [pause, length].map(|time| (time * 10.0).round() / 10.0);
-    let orders = draw_orders(&mut rng);
-    Round { full_disks, wrong_clock, pause, orders, outage, length, lost_directory, timing, stays_down }
+    // The first jobs are due most often, and few jobs make orders, troubles and edits meet.
+    let mut chosen: Vec<usize> = (0..3).map(|_| rng.usize(..16) % jobs).collect();
+    let troubles = draw_troubles(&mut rng, &chosen);
+    let restarts_cron = down > 0 || matches!(outage, Outage::KillClients(_));
+    let change = rng.bool().then(|| Change {
+        job: chosen[0],
+        removes: rng.bool() && chosen[0] != chosen[1],
+        // Only a line that no host saw go is left for `gms roles forget`.
+        is_at_restart: rng.u8(..3) > 0 && restarts_cron,
+        stale: (rng.u8(..3) == 0).then(|| rng.usize(..3)),
+    });
+    // The cluster would forget the orders with their job.
+    chosen.retain(|job| !change.is_some_and(|change| change.removes && change.job == *job));
+    Round {
+        orders: draw_orders(&mut rng, &chosen),
+        is_diskless: rng.bool() && lost_directory.is_some() && stays_down.is_none(),
+        has_client: ALL.map(|place| rng.bool() || place == PACKAGED),
+        favourite: rng.bool().then(|| rng.usize(..3)),
+        versions: Versions {
+            has_older_member: rng.bool() && has_older,
+            has_older_client: rng.bool() && has_older,
+        },
+        full_disks,
+        wrong_clock,
+        pause,
+        outage,
+        length,
+        lost_directory,
+        timing,
+        stays_down,
+        troubles,
+        change,
+    }
 }
 
-fn draw_orders(rng: &mut Rng) -> Vec<Order> {
-    // The first jobs are due most often, and few jobs make orders meet.
-    let jobs = [(); 3].map(|()| rng.usize(..16));
-    let mut orders = Vec::new();
+fn draw_troubles(rng: &mut Rng, jobs: &[usize]) -> Vec<(usize, Trouble)> {
+    let mut troubles = Vec::new();
+    for &job in jobs {
+        match rng.u8(..6) {
+            0 => troubles.push((job, Trouble::Fail)),
+            1 => troubles.extend([(job, Trouble::Fail), (job, Trouble::HookFails)]),
+            2 => troubles.push((job, Trouble::FailOnce)),
+            3 => troubles.push((job, Trouble::Hang)),
+            _ => {}
+        }
+    }
+    troubles
+}
+
+fn draw_orders(rng: &mut Rng, jobs: &[usize]) -> Vec<Order> {
+    let drained = (rng.u8(..4) == 0).then(|| rng.usize(..3));
+    let mut orders = Vec::from_iter(drained.map(Order::Drain));
     for _ in 0..rng.usize(1..=6) {
         let (job, host) = (jobs[rng.usize(..jobs.len())], rng.usize(..3));
-        orders.push(if rng.bool() { Order::Run { job, host } } else { Order::Pause { job, host } });
+        orders.push(match rng.u8(..8) {
+            0..3 => Order::Run { job, host },
+            3..5 => Order::Pause { job, host },
+            5..7 => Order::Move { job, to: host },
+            _ => Order::Ack { job, host },
+        });
     }
     let has_edit = rng.bool();
     orders.extend((0..3).map(Order::Edit).filter(|_| has_edit));
@@ -150,18 +346,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sixty_rounds_have_every_kind_of_fault() {
-        let kinds: BTreeSet<String> = (1..=60).flat_map(|number| draw(1, number).kinds()).collect();
-        let faults =
-            ["restart", "power cut of 3", "kill", "two cuts", "full", "wrong", "lost", "different", "host"];
-        for kind in faults.into_iter().chain(["manual run", "pause", "spoiled", "reload"]) {
-            assert!(kinds.iter().any(|drawn| drawn.starts_with(kind)), "{kind} in {kinds:?}");
-        }
+    fn the_rounds_have_just_the_kinds_that_the_report_knows() {
+        let kinds: BTreeSet<String> = (1..=200).flat_map(|number| draw(1, number, 8, true).kinds()).collect();
+        assert_eq!(kinds, KINDS.into_iter().chain(["round"]).map(String::from).collect());
     }
 
     #[test]
     fn two_sound_hosts_always_come_back() {
-        for round in (1..1000).map(|number| draw(2, number)) {
+        for round in (1..1000).map(|number| draw(2, number, 1, false)) {
             let Some(down) = round.stays_down else { continue };
             assert!(round.lost_directory.is_none_or(|place| place == down), "{round:?}");
             assert!(round.wrong_clock.is_none_or(|(place, _)| place == down), "{round:?}");

@@ -1,13 +1,15 @@
-//! Three hosts that run `gms cron` as their member, with a disk and a wall clock each.
+//! Three hosts that run `gms cron`, as their member or as its client, with a disk and a wall clock each.
 
 use std::fs::File;
 use std::io::{self, Write as _};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::calendar;
+use super::crontab::{Crontab, PROGRAM, role};
 use super::disk::Disk;
+use super::plan::{ALL, PACKAGED, Round, Versions};
 use crate::cluster::nanos;
 use crate::failure::Failure;
 use crate::interrupt::Interrupt;
@@ -18,8 +20,10 @@ use crate::nemesis::secrets::Secrets;
 use crate::nemesis::{Options, wall_clock};
 use crate::tell;
 
-/// The places of all hosts.
-pub(super) const ALL: [usize; 3] = [0, 1, 2];
+/// What the report counts at the start of a process.
+pub(super) const KINDS: [&str; 3] = ["start of gms cron --at", "start of gms cron as a member", "priority"];
+/// The oldest wire version that has durable schedules.
+const OLDER_WIRE_VERSION: &str = "3";
 /// The exit code of a member that a cluster has refused.
 const REFUSED: i32 = 3;
 /// A member that has ended by itself is started again after this time.
@@ -31,16 +35,22 @@ pub(super) struct Site {
     hosts: Vec<Host>,
     pub(super) cluster: Cluster,
     secrets: Secrets,
-    pub(super) jobs: usize,
+    pub(super) crontab: Crontab,
+    pub(super) older: Option<PathBuf>,
+    pub(super) versions: Versions,
+    favourite: Option<usize>,
     options: Options,
     journal: File,
 }
 
 #[derive(Debug)]
 struct Host {
-    member: Option<Member>,
+    client: Option<Daemon>,
+    member: Option<Daemon>,
+    has_client: bool,
+    has_state_dir: bool,
     disk: Disk,
-    /// From when on its member is to run. `None` while the host is down.
+    /// From when on its processes are to run. `None` while the host is down.
     start_at: Option<u64>,
     /// The `--member-timeout` of its member's next start.
     timeout: Option<Duration>,
@@ -48,23 +58,37 @@ struct Host {
 
 /// Dropping it kills all its processes.
 #[derive(Debug)]
-struct Member {
+struct Daemon {
     service: Service,
     pid: u32,
-    /// Whether it was started with a timeout, which the cluster need not have.
-    may_be_refused: bool,
+    /// Why the cluster may refuse it.
+    excuse: Option<&'static str>,
 }
 
 impl Site {
-    pub(super) fn new(options: &Options, jobs: usize, interrupt: Interrupt) -> Result<Self, Failure> {
+    pub(super) fn new(
+        options: &Options,
+        jobs: usize,
+        older: Option<PathBuf>,
+        interrupt: Interrupt,
+    ) -> Result<Self, Failure> {
         let Options { bench, gms, out, transport, member_timeout: timeout, .. } = options.clone();
         let setup =
             Setup { bench, gms, out, hosts: ALL.len(), in_lab: true, has_clients: false, transport, timeout };
         let cluster = Cluster::new(setup, interrupt)?;
-        cluster.write("job.sh", calendar::PROGRAM)?;
+        cluster.write("job.sh", PROGRAM)?;
+        std::fs::create_dir(cluster.folder.path().join("troubles")).map_err(failed)?;
         let host = |place| {
             let disk = Disk::format(&cluster.folder.path().join(format!("disk-{}", name(place))))?;
-            Ok(Host { member: None, disk, start_at: Some(0), timeout: Some(timeout) })
+            Ok(Host {
+                client: None,
+                member: None,
+                has_client: place < 2,
+                has_state_dir: true,
+                disk,
+                start_at: Some(0),
+                timeout: Some(timeout),
+            })
         };
         let hosts = ALL.into_iter().map(host).collect::<io::Result<_>>().map_err(failed)?;
         let (secrets, journal) = (Secrets::create(&cluster, transport)?, cluster.folder.log("journal"));
@@ -72,13 +96,16 @@ impl Site {
             hosts,
             cluster,
             secrets,
-            jobs,
+            crontab: Crontab::draw(options.seed, jobs),
+            older: older.map(std::path::absolute).transpose().map_err(failed)?,
+            versions: Versions::default(),
+            favourite: None,
             options: options.clone(),
             journal: journal.map_err(failed)?,
         };
         for place in ALL {
             site.set_clock(place, 0)?;
-            site.write_crontab(place, 0, "")?;
+            site.write_crontab(place, "")?;
         }
         Ok(site)
     }
@@ -95,20 +122,45 @@ impl Site {
 
     /// What the hosts have logged.
     pub(super) fn logs(&self) -> String {
-        ALL.map(|place| self.cluster.text_of(&format!("{}.log", name(place)))).join("\n")
+        let logs = ALL.into_iter().flat_map(|place| [name(place), client_log(place)]);
+        logs.map(|log| self.cluster.text_of(&format!("{log}.log")) + "\n").collect()
     }
 
-    /// Whether a member sees all members, and each job with an owner and all candidates.
+    /// Whether a member sees all members, and each job with its newest schedule, an owner and all candidates.
     pub(super) fn is_whole_at(&self, place: usize) -> bool {
         let count = |list: &serde_json::Value| list.as_array().map_or(0, Vec::len);
-        let is_whole = |role: &&serde_json::Value| {
-            role["job"]["schedule"].is_string()
-                && role["owner"].is_string()
-                && count(&role["candidates"]) == ALL.len()
-        };
         let roles = self.cluster.json(place, "roles");
-        roles["roles"].as_array().is_some_and(|roles| roles.iter().filter(is_whole).count() == self.jobs)
+        let is_whole = |job: usize| {
+            let role = find(&roles, job)?;
+            let period =
+                humantime::parse_duration(role["job"]["schedule"].as_str()?.strip_prefix("@every ")?).ok()?;
+            let is_served = role["owner"].is_string() && count(&role["candidates"]) == ALL.len();
+            Some(is_served && period.as_secs() == self.crontab.periods[job])
+        };
+        (0..self.crontab.jobs()).all(|job| Some(job) == self.crontab.removed || is_whole(job) == Some(true))
             && count(&self.cluster.json(place, "view")["members"]) == ALL.len()
+    }
+
+    pub(super) fn owner_of(&self, job: usize) -> Option<usize> {
+        let roles = self.cluster.json(PACKAGED, "roles");
+        let owner = find(&roles, job)?["owner"].as_str()?;
+        ALL.into_iter().find(|place| name(*place) == owner)
+    }
+
+    pub(super) fn has_forgotten(&self, job: usize) -> bool {
+        let roles = self.cluster.json(PACKAGED, "roles");
+        roles["roles"].is_array() && find(&roles, job).is_none()
+    }
+
+    /// Keeps the cluster open to an older member while there is one. A limit ends with the member that has it.
+    pub(super) fn limit_wire_version(&self) -> Result<(), Failure> {
+        let limit = if self.versions.has_older_member { OLDER_WIRE_VERSION } else { "newest" };
+        for place in
+            ALL.into_iter().filter(|place| *place != PACKAGED && self.hosts[*place].start_at.is_some())
+        {
+            self.cluster.gms(place, &["versions", "limit", limit])?;
+        }
+        Ok(())
     }
 
     /// Sets a host's clock wrong by so many hours. Its processes notice within a second.
@@ -116,23 +168,12 @@ impl Site {
         self.replace(&clock(place), &format!("{:+}\n", hours * 3600))
     }
 
-    /// Each edition has another variable and another order, and other options for a quarter of the jobs.
-    pub(super) fn write_crontab(&self, place: usize, edition: u64, last_line: &str) -> Result<(), Failure> {
-        let line = |job| {
-            let (role, period) = (calendar::role(job), calendar::period(job, self.jobs));
-            let (hours, seconds) = (1 + (job as u64 + edition) / 4, calendar::seconds_of_a_run(job));
-            format!("# gms: name={role} run-timeout={hours}h\n@every {period}s exec sh job.sh {seconds}\n")
-        };
-        let lines: String = (0..self.jobs).map(|n| line((n + edition as usize) % self.jobs)).collect();
-        let home = self.cluster.folder.path().display();
-        self.replace(
-            &crontab(place),
-            &format!("HOME={home}\nMAILTO=\"\"\nEDITION={edition}\n{lines}{last_line}"),
-        )
+    pub(super) fn write_crontab(&self, place: usize, last_line: &str) -> Result<(), Failure> {
+        self.replace(&crontab(place), &(self.crontab.text(self.cluster.folder.path()) + last_line))
     }
 
     /// Nobody may read half a file.
-    fn replace(&self, file: &str, text: &str) -> Result<(), Failure> {
+    pub(super) fn replace(&self, file: &str, text: &str) -> Result<(), Failure> {
         self.cluster.write("new", text)?;
         let folder = self.cluster.folder.path();
         std::fs::rename(folder.join("new"), folder.join(file)).map_err(failed)
@@ -142,6 +183,18 @@ impl Site {
     pub(super) fn set_timing(&mut self, timing: [Option<f64>; 3]) {
         for (host, factor) in self.hosts.iter_mut().zip(timing) {
             host.timeout = factor.map(|factor| self.options.member_timeout.mul_f64(factor));
+        }
+    }
+
+    /// Sets how the hosts that are down come back.
+    pub(super) fn set_up(&mut self, round: &Round) {
+        self.set_timing(round.timing);
+        self.favourite = round.favourite;
+        for (place, host) in self.hosts.iter_mut().enumerate() {
+            if host.member.is_none() && host.client.is_none() {
+                host.has_client = round.has_client[place];
+                host.has_state_dir = !round.is_diskless || round.lost_directory != Some(place);
+            }
         }
     }
 
@@ -165,12 +218,29 @@ impl Site {
 
     /// Kills all processes of a host. It stays down until [`Self::boot`].
     pub(super) fn kill(&mut self, place: usize) {
-        (self.hosts[place].member, self.hosts[place].start_at) = (None, None);
+        // Neither process may have the time to react to the end of the other.
+        self.freeze(&[place]);
+        let host = &mut self.hosts[place];
+        (host.client, host.member, host.start_at) = (None, None, None);
+    }
+
+    /// Kills a host's member, and no other process. It stays down until [`Self::boot`].
+    pub(super) fn kill_member(&mut self, place: usize) {
+        let host = &mut self.hosts[place];
+        host.member.take().into_iter().for_each(Daemon::kill_alone);
+        host.start_at = None;
+    }
+
+    /// The same for its `gms cron`.
+    pub(super) fn kill_client(&mut self, place: usize) {
+        let host = &mut self.hosts[place];
+        host.client.take().or_else(|| host.member.take()).into_iter().for_each(Daemon::kill_alone);
+        host.start_at = None;
     }
 
     pub(super) fn cut_power(&mut self, places: &[usize]) -> Result<(), Failure> {
         // No host may have the time to react to the end of another.
-        self.signal(places, Signal::STOP);
+        self.freeze(places);
         places.iter().for_each(|place| self.kill(*place));
         for &place in places {
             let disk = &mut self.hosts[place].disk;
@@ -179,25 +249,38 @@ impl Site {
         Ok(())
     }
 
-    /// Stops all hosts as a service manager would.
-    pub(super) fn stop_all(&mut self) -> Result<(), Failure> {
-        self.signal(&ALL, Signal::TERM);
-        self.cluster.wait_for("members did not end after SIGTERM", SELDOM, |_| {
-            for host in &mut self.hosts {
+    /// Stops hosts as a service manager would: first the client, and then its member.
+    pub(super) fn stop(&mut self, places: &[usize]) -> Result<(), Failure> {
+        let stop_next = |host: &Host| host.daemons().take(1).for_each(|daemon| daemon.signal(Signal::TERM));
+        places.iter().for_each(|place| stop_next(&self.hosts[*place]));
+        self.cluster.wait_for("gms did not end after SIGTERM", SELDOM, |_| {
+            for &place in places {
+                let host = &mut self.hosts[place];
+                if host.client.take_if(|client| client.service.reap().is_some()).is_some() {
+                    stop_next(host);
+                }
                 host.member.take_if(|member| member.service.reap().is_some());
             }
-            Ok(self.hosts.iter().all(|host| host.member.is_none()).then_some(()))
+            Ok(places.iter().all(|place| self.hosts[*place].daemons().next().is_none()).then_some(()))
         })?;
-        ALL.into_iter().for_each(|place| self.kill(place));
+        places.iter().for_each(|place| self.kill(*place));
         Ok(())
     }
 
-    fn signal(&self, places: &[usize], signal: Signal) {
-        let members = places.iter().filter_map(|place| self.hosts[*place].member.as_ref()?.service.main());
-        members.for_each(|member| _ = member.signal(signal));
+    fn freeze(&self, places: &[usize]) {
+        let daemons = places.iter().flat_map(|place| self.hosts[*place].daemons());
+        daemons.for_each(|daemon| daemon.signal(Signal::STOP));
     }
 
-    /// Lets [`Self::revive`] start a host's member.
+    /// Restarts a host, with a state directory.
+    pub(super) fn restart(&mut self, place: usize) -> Result<(), Failure> {
+        self.stop(&[place])?;
+        self.hosts[place].has_state_dir = true;
+        self.boot(place);
+        Ok(())
+    }
+
+    /// Lets [`Self::revive`] start a host's processes.
     pub(super) fn boot(&mut self, place: usize) {
         self.hosts[place].start_at.get_or_insert(0);
     }
@@ -212,58 +295,136 @@ impl Site {
         Ok(())
     }
 
-    /// Notices members that have ended, and starts those of the hosts that are up.
+    /// Notices processes that have ended, and starts those of the hosts that are up.
     pub(super) fn revive(&mut self, report: &mut Report) -> Result<(), Failure> {
+        let [as_client, as_member, _] = KINDS;
         for place in ALL {
-            let host = &mut self.hosts[place];
-            if let Some(member) = &mut host.member
-                && let Some(status) = member.service.reap()
-            {
-                let is_refused = member.may_be_refused && status.code() == Some(REFUSED);
-                (host.member, host.start_at) = (None, Some(now() + nanos(RESTART_AFTER)));
-                let ended = format!("{} ended by itself ({status})", name(place));
-                self.note(&format!("  {ended}"));
-                let exempt = Verdict::Exempt("a member with another timeout was refused, and started again");
-                report.add(Check::Whole, if is_refused { exempt } else { Verdict::Broken(ended) });
+            self.reap(place, report);
+            let Host { start_at, has_client, .. } = self.hosts[place];
+            if start_at.is_none_or(|at| now() < at) {
+                continue;
             }
-            let host = &self.hosts[place];
-            if host.member.is_none() && host.start_at.is_some_and(|at| at <= now()) {
-                self.hosts[place].member = Some(self.launch(place)?);
+            if self.hosts[place].member.is_none() {
+                let command = if has_client {
+                    vec!["run".into(), format!("--socket={}.sock", name(place))]
+                } else {
+                    report.count(as_member);
+                    self.cron(place, report)
+                };
+                self.hosts[place].member = Some(self.launch_member(place, command)?);
+            }
+            if has_client && self.hosts[place].client.is_none() {
+                report.count(as_client);
+                let mut command = self.cron(place, report);
+                command.push(format!("--at=unix:{}.sock", name(place)));
+                let is_older = place == PACKAGED && self.versions.has_older_client;
+                self.hosts[place].client = Some(self.launch(place, is_older, command, &client_log(place))?);
             }
         }
         Ok(())
     }
 
-    fn launch(&self, place: usize) -> Result<Member, Failure> {
-        let (host, folder) = (&self.hosts[place], self.cluster.folder.path());
-        let mut words = host.disk.enter(folder).to_vec();
-        words.push("env".into());
-        words.extend(wall_clock::set_by(&folder.join(clock(place))));
-        words.push(format!("./{}", crate::GMS));
-        words.extend(["cron".into(), crontab(place)]);
-        words.extend(["--crontab-name=jobs", "--durable-schedules", "--log-format=json"].map(Into::into));
-        words.extend([
-            format!("--transport={}", self.options.transport.name()),
-            format!("--http={}", self.cluster.http(place)),
-            format!("--state-dir={}/state", host.disk.point.display()),
-        ]);
+    fn reap(&mut self, place: usize, report: &mut Report) {
+        let (host, mut notes) = (&mut self.hosts[place], Vec::new());
+        for (daemon, name) in [(&mut host.member, name(place)), (&mut host.client, client_log(place))] {
+            let Some(status) = daemon.as_mut().and_then(|daemon| daemon.service.reap()) else { continue };
+            let excuse = daemon.take().and_then(|it| it.excuse).filter(|_| status.code() == Some(REFUSED));
+            host.start_at = host.start_at.map(|_| now() + nanos(RESTART_AFTER));
+            let ended = format!("{name} ended by itself ({status})");
+            notes.push(format!("  {ended}"));
+            report.add(Check::Whole, excuse.map_or(Verdict::Broken(ended), Verdict::Exempt));
+        }
+        notes.iter().for_each(|note| self.note(note));
+    }
+
+    fn cron(&self, place: usize, report: &mut Report) -> Vec<String> {
+        let mut words = vec!["cron".into(), crontab(place), "--crontab-name=jobs".into()];
+        if self.favourite == Some(place) {
+            report.count("priority");
+            words.push("--priority=1".into());
+        }
+        words
+    }
+
+    fn launch_member(&self, place: usize, mut words: Vec<String>) -> Result<Daemon, Failure> {
+        let (host, is_older) = (&self.hosts[place], place == PACKAGED && self.versions.has_older_member);
+        words.push(format!("--transport={}", self.options.transport.name()));
+        words.push(format!("--http={}", self.cluster.http(place)));
+        if host.has_state_dir {
+            words.extend([
+                format!("--state-dir={}/state", host.disk.point.display()),
+                "--durable-schedules".into(),
+            ]);
+        }
         words.extend(host.timeout.map(|timeout| format!("--member-timeout={}ms", timeout.as_millis())));
         words.extend(self.cluster.member_flags(place, ALL.len()));
         words.extend(self.secrets.flags(place));
-        let running = self.cluster.spawn(place, &words, &name(place))?;
-        Ok(Member {
-            pid: running.0.id(),
-            service: Service::new(running),
-            may_be_refused: host.timeout.is_some(),
-        })
+        let mut member = self.launch(place, is_older, words, &name(place))?;
+        if host.timeout.is_some() {
+            member.excuse = Some("a member with another timeout was refused, and started again");
+        } else if is_older {
+            member.excuse = Some("an older member was refused, and started again");
+        }
+        Ok(member)
+    }
+
+    fn launch(
+        &self,
+        place: usize,
+        is_older: bool,
+        command: Vec<String>,
+        log: &str,
+    ) -> Result<Daemon, Failure> {
+        let folder = self.cluster.folder.path();
+        let mut words = self.hosts[place].disk.enter(folder).to_vec();
+        words.push("env".into());
+        words.extend(wall_clock::set_by(&folder.join(clock(place))));
+        words.push(match &self.older {
+            Some(older) if is_older => older.display().to_string(),
+            _ => format!("./{}", crate::GMS),
+        });
+        words.extend(command);
+        words.push("--log-format=json".into());
+        let running = self.cluster.spawn(place, &words, log)?;
+        Ok(Daemon { pid: running.0.id(), service: Service::new(running), excuse: None })
     }
 }
 
-impl Drop for Member {
+impl Host {
+    /// The client comes first.
+    fn daemons(&self) -> impl Iterator<Item = &Daemon> {
+        self.client.iter().chain(&self.member)
+    }
+}
+
+impl Daemon {
+    fn signal(&self, signal: Signal) {
+        if let Some(process) = self.service.main() {
+            process.signal(signal);
+        }
+    }
+
+    /// Leaves it to GMS to end the descendants.
+    fn kill_alone(mut self) {
+        drop(self.service.running.take());
+    }
+}
+
+impl Drop for Daemon {
     fn drop(&mut self) {
         self.service = Service::default();
         wall_clock::clean_up_after(self.pid);
     }
+}
+
+/// A job in the answer of `gms roles`.
+fn find(roles: &serde_json::Value, job: usize) -> Option<&serde_json::Value> {
+    let name = role(job);
+    roles["roles"].as_array()?.iter().find(|role| role["role"] == name)
+}
+
+fn client_log(place: usize) -> String {
+    format!("{}-cron", name(place))
 }
 
 fn crontab(place: usize) -> String {

@@ -17,13 +17,13 @@ fn calendar(lines: &[&[Line]], report: &mut Report) -> Calendar {
 
 /// A slot that is not in the schedule and is even stands for a manual run. All lines come from the edition 0.
 fn operated(operate: impl Fn(&mut Calendar), lines: &[&[Line]], report: &mut Report) -> Calendar {
-    let mut calendar = Calendar::new(1, 0, SECOND / 2);
+    let mut calendar = Calendar::new(&[Policy::default()], 0, SECOND / 2);
     calendar.begin(SECOND);
     operate(&mut calendar);
     for (at, what, slot, token, attempt) in lines.concat() {
         let manual = slot % 6 != 0 && slot % 2 == 0;
         calendar.add_line(
-            &format!("{at}.00 {what} job0 1970-01-01T00:00:{slot:02}Z {token} {attempt} {manual} 0\n"),
+            &format!("{at}.00 {what} job0 1970-01-01T00:00:{slot:02}Z {token} {attempt} {manual} 0 m1\n"),
             report,
         );
     }
@@ -33,7 +33,7 @@ fn operated(operate: impl Fn(&mut Calendar), lines: &[&[Line]], report: &mut Rep
 /// The findings up to the second 14, and what is behind then.
 fn after_orders(operate: impl Fn(&mut Calendar), lines: &[&[Line]]) -> String {
     let mut report = Report::default();
-    let calendar = operated(operate, lines, &mut report);
+    let mut calendar = operated(operate, lines, &mut report);
     calendar.judge(14 * SECOND, &mut report);
     report.findings().iter().cloned().chain(calendar.behind(14 * SECOND)).collect()
 }
@@ -45,7 +45,11 @@ fn findings(lines: &[&[Line]], logged: &[&str], outage: Range<u64>) -> String {
     for fields in logged {
         calendar.add_logged(&format!(r#"{{"fields":{{"role":"job0","run":{fields}}}}}"#)).unwrap();
     }
-    calendar.add_outage(Span { round: 1, time: outage.start * SECOND..outage.end * SECOND });
+    calendar.add_outage(Span {
+        round: 1,
+        time: outage.start * SECOND..outage.end * SECOND,
+        cause: Cause::Fault,
+    });
     calendar.judge(14 * SECOND, &mut report);
     report.findings().join("\n")
 }
@@ -135,4 +139,191 @@ fn a_run_from_an_old_crontab_is_found() {
     let edit = |second: u64| move |calendar: &mut Calendar| calendar.add_edition(1, second * SECOND);
     assert_eq!(after_orders(edit(10), &[&FIRST, &SECOND_RUN]), "");
     assert_found(&after_orders(edit(8), &[&FIRST, &SECOND_RUN]), "comes from an old crontab");
+}
+
+/// What happens to a job with options. The times up to the second `until` are judged.
+#[derive(Clone, Copy, Default)]
+struct Story<'a> {
+    policy: Policy,
+    lines: &'a [&'a [Line]],
+    /// The second of each call of the hook, that of its slot, and its attempt, outcome, code and count.
+    notices: &'a [(u64, u64, &'a str)],
+    outage: Option<(u64, u64, Cause)>,
+    operate: Option<fn(&mut Calendar)>,
+    until: u64,
+}
+
+const FAILED: [Line; 2] = [(6, "begin", 6, 7, 1), (6, "fail", 6, 7, 1)];
+const EXITED: (u64, u64, &str) = (7, 6, "1 exited 3 1");
+
+impl Story<'_> {
+    /// Of the second 6, for a job with a hook and these options.
+    fn with(set: fn(&mut Policy)) -> Self {
+        let mut policy = Policy { has_hook: true, ..Policy::default() };
+        set(&mut policy);
+        Self { policy, until: 6, ..Self::default() }
+    }
+
+    fn report(self) -> String {
+        let mut report = Report::default();
+        report.has_calendar = true;
+        let set_up = |calendar: &mut Calendar| {
+            calendar.job(0).policy = self.policy;
+            self.operate.iter().for_each(|operate| operate(calendar));
+        };
+        let mut calendar = operated(set_up, self.lines, &mut report);
+        for (at, slot, rest) in self.notices {
+            calendar.add_line(&format!("{at} notice job0 1970-01-01T00:00:{slot:02}Z {rest}"), &mut report);
+        }
+        if let Some((from, until, cause)) = self.outage {
+            calendar.add_outage(Span { round: 1, time: from * SECOND..until * SECOND, cause });
+        }
+        calendar.judge(self.until * SECOND, &mut report);
+        report.to_string()
+    }
+
+    #[track_caller]
+    fn holds(self) {
+        let report = self.report();
+        assert!(report.contains("Findings: 0") && !report.contains("not judged"), "{report}");
+    }
+
+    #[track_caller]
+    fn breaks(self, fault: &str) {
+        assert_found(self.report().split_once("Findings: ").unwrap().1, fault);
+    }
+
+    #[track_caller]
+    fn is_excused(self, why: &str) {
+        assert_found(&self.report(), "Findings: 0");
+        assert_found(&self.report(), &format!("  1 not judged: {why}"));
+    }
+}
+
+#[test]
+fn a_failure_needs_its_notice() {
+    let failed = Story { lines: &[&FAILED], ..Story::with(|_| {}) };
+    failed.breaks("neither a success nor a notice");
+    Story { notices: &[EXITED, EXITED], ..failed }.holds();
+    let twice = Story { lines: &[&FAILED, &[SECOND_RUN[0], (12, "fail", 12, 9, 1)]], until: 12, ..failed };
+    Story { notices: &[(13, 12, "1 exited 3 1"); 2], ..twice }.breaks("06Z had neither");
+    Story { notices: &[(13, 12, "1 exited 3 2")], ..twice }.holds();
+}
+
+#[test]
+fn a_log_does_not_stand_in_for_a_notice() {
+    let log: fn(&mut Calendar) =
+        |it| it.add_logged(&format!(r#"{{"fields":{{"role":"job0","run":{MISSED}}}}}"#)).unwrap();
+    let missed = Story {
+        lines: &[&SECOND_RUN],
+        outage: Some((5, 12, Cause::Fault)),
+        operate: Some(log),
+        ..Story::with(|_| {})
+    };
+    missed.breaks("neither a success nor a notice");
+    Story { notices: &[(12, 12, "0 missed - 1")], ..missed }.holds();
+}
+
+#[test]
+fn a_false_notice_or_success_is_found() {
+    let good = Story { lines: &[&FIRST, &SECOND_RUN], until: 12, ..Story::with(|_| {}) };
+    for notice in [EXITED, (7, 6, "1 timed_out - 1"), (7, 6, "1 interrupted - 1"), (12, 12, "0 missed - 1")] {
+        Story { notices: &[notice], ..good }.breaks("false notice");
+    }
+    Story { lines: &[&FAILED], notices: &[(7, 6, "1 exited 1 1")], ..good }.breaks("false notice");
+    assert_found(&findings(&[&FAILED], &[&format!(r#"{FINISHED},"code":0"#)], 0..0), "reported as a success");
+}
+
+#[test]
+fn retries_follow_their_options() {
+    let retried = Story { lines: &[&FAILED, &RETRY], ..Story::with(|it| it.retries = 1) };
+    retried.holds();
+    Story { policy: Policy::default(), ..retried }.breaks("retried more often");
+    Story { notices: &[EXITED], ..retried }.breaks("false notice");
+    Story { lines: &[&FAILED, &[(6, "begin", 6, 8, 2)]], ..retried }.breaks("before its delay");
+    let dropped = Story { lines: &[&FAILED], notices: &[EXITED], ..retried };
+    dropped.breaks("was not retried");
+    Story { outage: Some((7, 12, Cause::Fault)), ..dropped }.holds();
+}
+
+#[test]
+fn no_retry_repeats_only_after_a_planned_stop() {
+    let repeated = Story { lines: &[&[FIRST[0]], &RETRY], ..Story::with(|it| it.has_no_retry = true) };
+    Story { outage: Some((6, 9, Cause::StopOfAll)), ..repeated }.holds();
+    let killed = Story { outage: Some((6, 9, Cause::Fault)), ..repeated };
+    killed.breaks("repeated more often");
+    let given_up = Story { lines: &[&[FIRST[0]]], notices: &[(9, 6, "1 interrupted - 1")], ..killed };
+    given_up.holds();
+    Story { policy: Policy::default(), ..given_up }.breaks("left out needlessly");
+}
+
+#[test]
+fn only_an_outage_cuts_a_run_short() {
+    let cut = Story { lines: &[&[FIRST[0]], &RETRY], ..Story::with(|it| it.has_finish_timeout = true) };
+    cut.breaks("cut short needlessly");
+    Story { operate: Some(|it| it.is_hurried = true), ..cut }.is_excused("a run that was cut short");
+    let stopped = Story { outage: Some((6, 9, Cause::StopOfOne)), ..cut };
+    stopped.breaks("cut short needlessly");
+    Story { policy: Policy::default(), ..stopped }.holds();
+}
+
+#[test]
+fn start_within_skips_just_the_late_times() {
+    let story = Story::with(|it| it.has_start_within = true);
+    Story { lines: &[&[(12, "begin", 6, 7, 1)]], ..story }.breaks("later than start-within");
+    let skipped = Story { notices: &[(11, 6, "0 missed - 1")], ..story };
+    skipped.breaks("skipped needlessly");
+    Story { outage: Some((5, 11, Cause::Fault)), ..skipped }.holds();
+}
+
+#[test]
+fn a_run_timeout_ends_a_hang() {
+    let story =
+        Story { notices: &[(14, 6, "1 timed_out - 1")], ..Story::with(|it| it.has_run_timeout = true) };
+    Story { lines: &[&[FIRST[0], (13, "hang", 6, 7, 1)]], ..story }.holds();
+    Story { lines: &[&[FIRST[0], (25, "hang", 6, 7, 1)]], ..story }.breaks("after the run-timeout");
+    Story { lines: &[&[FIRST[0], (8, "hang", 6, 7, 1)]], ..story }.breaks("false notice");
+}
+
+#[test]
+fn a_drained_host_starts_nothing() {
+    let story = Story { lines: &[&FIRST], ..Story::with(|_| {}) };
+    Story { operate: Some(|it| it.drain("m1".into(), SECOND)), ..story }.breaks("drained host");
+    Story { operate: Some(|it| it.drain("m2".into(), SECOND)), ..story }.holds();
+}
+
+#[test]
+fn a_new_schedule_holds_after_its_edit() {
+    let edit: fn(&mut Calendar) = |calendar| {
+        calendar.begin_change(0, 12, false, 0);
+        calendar.end_change(0, SECOND);
+    };
+    let story = Story { operate: Some(edit), until: 18, ..Story::with(|_| {}) };
+    Story { lines: &[&SECOND_RUN], ..story }.holds();
+    Story { lines: &[&FIRST, &SECOND_RUN], ..story }.breaks("not in the schedule");
+    story.breaks("12Z is unknown");
+}
+
+#[test]
+fn each_excuse_is_counted() {
+    let story = Story::with(|_| {});
+    Story { operate: Some(|it| it.begin_change(0, 12, false, 0)), until: 12, ..story }
+        .is_excused("a time of both");
+    Story { operate: Some(|it| it.begin_change(0, 6, true, 0)), ..story }
+        .is_excused("a time of a job whose line");
+    Story { operate: Some(|it| it.orders(0).pause(7 * SECOND..8 * SECOND)), ..story }
+        .is_excused("a time that was due shortly");
+    Story { lines: &[&FIRST, &RETRY], outage: Some((7, 9, Cause::StopOfAll)), ..story }
+        .is_excused("a run that ended near");
+    let hung = [FIRST[0], (20, "hang", 6, 7, 1), (20, "end", 6, 7, 1)];
+    Story { lines: &[&hung], notices: &[(21, 18, "0 missed - 1")], until: 12, ..story }
+        .is_excused("a missed time");
+}
+
+#[test]
+fn the_report_lists_what_never_happened() {
+    let mut report = Report::default();
+    report.drawable = KINDS[..3].into();
+    calendar(&[&FAILED], &mut report);
+    assert_found(&report.to_string(), "\nNever drawn: hung run, failed hook\n");
 }

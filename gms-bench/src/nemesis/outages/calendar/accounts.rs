@@ -1,0 +1,168 @@
+//! Says what became of one time, and whether the job's options and the outages allowed that.
+
+use super::{Attempt, Calendar, Cause, End, Job, PRECISION, Slot};
+use crate::cluster::nanos;
+use crate::nemesis::outages::crontab::{LONGEST_RUN, RETRY_DELAY, START_WITHIN};
+
+// Every excuse has its own line in the report.
+const BEFORE_A_PAUSE: &str = "a time that was due shortly before a pause, and never ran";
+const LOST_IN_AN_EDIT: &str = "a time of both the old and the new schedule, which an edit dropped";
+const REPEATED_AFTER_A_STOP: &str = "a run that ended near a planned stop, and ran again";
+pub(super) const REMOVED: &str = "a time of a job whose line was being removed or put back";
+const SHORT_TIMEOUT: &str =
+    "a run that was cut short or late without an outage, with a member timeout below 3 s";
+
+/// What a time is counted as, and the excuse that it needs. Or else what is wrong with it.
+pub(super) type Account = Result<(&'static str, Option<&'static str>), &'static str>;
+
+impl Calendar {
+    pub(super) fn account_for(&self, job: &Job, time: u64, slot: &Slot) -> Account {
+        if slot.logged_finished.is_some_and(|attempt| attempt < slot.attempt()) {
+            return Err("ran again after it was reported as finished");
+        }
+        if slot.is_logged_missed && slot.attempt() > 0 {
+            return Err("was reported as missed, but began");
+        }
+        if slot.is_logged_success && !slot.has_succeeded() {
+            return Err("was reported as a success, but did not finish");
+        }
+        let excuse = self.check_attempts(job, slot)?;
+        let (kind, other) = match slot.attempts.last() {
+            Some(last) if slot.success().is_some_and(|first| first.number < last.number) => {
+                ("retried after an end that was lost", None)
+            }
+            Some(last) if slot.has_succeeded() => {
+                (if last.number == 1 { "finished" } else { "retried" }, None)
+            }
+            Some(last) if last.has_failed(job.policy) => self.account_for_failure(job, time, slot, last)?,
+            _ if slot.logged_finished.is_some() => {
+                return Err("was reported as finished, but did not finish");
+            }
+            _ => self.account_for_loss(job, time, slot)?,
+        };
+        Ok((kind, other.or(excuse)))
+    }
+
+    /// Whether each attempt could end as it did, and be followed by another.
+    fn check_attempts(&self, job: &Job, slot: &Slot) -> Result<Option<&'static str>, &'static str> {
+        let (policy, mut excuse, mut failures, mut cuts) = (job.policy, None, 0, 0);
+        for (index, attempt) in slot.attempts.iter().enumerate() {
+            let (at, next) = (attempt.last_line, slot.attempts.get(index + 1));
+            let causes: Vec<Cause> = self.outages_over(at, at).collect();
+            let is_planned = causes.iter().any(|cause| *cause != Cause::Fault);
+            if attempt.end == Some(End::Success) {
+                // Its host may have died before anybody knew of the end.
+                if next.is_some() && causes.is_empty() {
+                    return Err("ran again after it had finished");
+                }
+                if next.is_some() && is_planned {
+                    excuse = Some(REPEATED_AFTER_A_STOP);
+                }
+            } else if attempt.has_failed(policy) {
+                let Some(next) = next.filter(|_| !self.may_be_lost(slot, attempt)) else { continue };
+                if failures >= policy.retries {
+                    return Err("was retried more often than its job allows");
+                }
+                if next.began + PRECISION < at + (nanos(RETRY_DELAY) << failures) {
+                    return Err("was retried before its delay was over");
+                }
+                failures += 1;
+            } else {
+                let outlasts_a_stop =
+                    (policy.has_finish_timeout || policy.trusts_exit_code) && !attempt.hangs;
+                let is_needless = causes.iter().all(|cause| *cause == Cause::StopOfOne && outlasts_a_stop);
+                // A run that nobody speaks of again is a worse fault.
+                if is_needless && (next.is_some() || slot.is_named()) {
+                    excuse = self.unless_hurried("was cut short needlessly")?;
+                }
+                cuts += u32::from(!is_planned);
+                if next.is_some() && cuts >= policy.attempts() {
+                    return Err("was cut short, and repeated more often than its job allows");
+                }
+            }
+        }
+        Ok(excuse)
+    }
+
+    /// Whether an outage may have kept this failure from the cluster.
+    fn may_be_lost(&self, slot: &Slot, attempt: &Attempt) -> bool {
+        self.is_in_outage(attempt.last_line, attempt.last_line)
+            && !slot.logged_retries.contains(&attempt.number)
+    }
+
+    fn account_for_failure(&self, job: &Job, time: u64, slot: &Slot, last: &Attempt) -> Account {
+        let failures = slot.attempts.iter().filter(|attempt| attempt.has_failed(job.policy)).count();
+        if failures > job.policy.retries as usize {
+            return Ok((if last.end.is_some() { "failed" } else { "timed out" }, None));
+        }
+        let retry_at = last.last_line + (nanos(RETRY_DELAY) << (failures - 1));
+        // The retry may have had to wait until then.
+        let outages = self.outages.iter().filter(|outage| outage.time.start <= retry_at + self.slack);
+        let latest = outages.map(|outage| outage.time.end).fold(retry_at, u64::max) + self.slack;
+        let newer = job.slots.range(time + 1..).next().map_or(u64::MAX, |(newer, _)| *newer);
+        let mut over_at = job.timetable.after(time).min(newer);
+        if job.policy.has_start_within && !slot.is_manual {
+            over_at = over_at.min(time + nanos(START_WITHIN));
+        }
+        let was_last_chance = job.policy.has_no_retry && self.is_in_outage(last.last_line, retry_at);
+        if over_at <= self.booted + latest
+            || was_last_chance
+            || job.orders.excuse(last.last_line, latest - last.last_line)
+        {
+            return Ok(("failed with no time for a retry", None));
+        }
+        if self.met_a_removal(job, time, slot) {
+            return Ok(("failed", Some(REMOVED)));
+        }
+        Err("failed, and was not retried")
+    }
+
+    /// A time that never began, or whose last attempt was cut short.
+    fn account_for_loss(&self, job: &Job, time: u64, slot: &Slot) -> Account {
+        let (due, next) = (time - self.booted, job.timetable.after(time) - self.booted);
+        let ready = self.ready_at(job, time);
+        let wait = self.wait_of(job, time);
+        let met_a_pause = !slot.is_manual && job.orders.excuse(due, wait);
+        let edit = job.timetable.edit_at(time, wait);
+        if !slot.is_named() {
+            return match edit {
+                _ if self.met_a_removal(job, time, slot) => Ok(("removed", Some(REMOVED))),
+                _ if slot.attempt() > 0 => Err("is unknown: it never finished"),
+                _ if job.orders.excuse(due, 0) => Ok(("paused", None)),
+                _ if met_a_pause => Ok(("paused", Some(BEFORE_A_PAUSE))),
+                Some(_) => Ok(("edited away", job.timetable.always_has(time).then_some(LOST_IN_AN_EDIT))),
+                None => Err("is unknown: it never finished"),
+            };
+        }
+        let granted = slot.attempt().max(slot.noticed_attempt);
+        let kind = if granted > 0 || slot.is_logged_interrupted { "interrupted" } else { "missed" };
+        let is_held_up_until = |limit: u64| {
+            (ready > due && limit <= ready + self.slack)
+                || self.is_in_outage(ready + nanos(LONGEST_RUN), limit)
+        };
+        // Only the next time may take the place of one.
+        if granted >= job.policy.attempts() || met_a_pause || is_held_up_until(next) {
+            return Ok((kind, None));
+        }
+        if !job.policy.has_start_within || slot.is_manual {
+            return Err("was left out needlessly");
+        }
+        if granted > 0 || is_held_up_until(due + nanos(START_WITHIN)) {
+            return Ok((kind, None));
+        }
+        Ok((kind, self.unless_hurried("was skipped needlessly")?))
+    }
+
+    /// A job that the cluster forgets loses its open run and its notices.
+    pub(super) fn met_a_removal(&self, job: &Job, time: u64, slot: &Slot) -> bool {
+        let lasted =
+            slot.attempts.last().map_or(0, |last| (self.booted + last.last_line).saturating_sub(time));
+        let wait = self.wait_of(job, time).max(lasted + self.patience());
+        job.timetable.edit_at(time, wait).is_some_and(|edit| edit.removes)
+    }
+
+    /// With a short member timeout, a busy machine is enough to end a turn.
+    const fn unless_hurried(&self, fault: &'static str) -> Result<Option<&'static str>, &'static str> {
+        if self.is_hurried { Ok(Some(SHORT_TIMEOUT)) } else { Err(fault) }
+    }
+}

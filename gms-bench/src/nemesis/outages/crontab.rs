@@ -1,0 +1,130 @@
+//! The jobs of the site: their times, their options, and the text of their file.
+
+use std::path::Path;
+use std::time::Duration;
+
+use fastrand::Rng;
+
+pub(super) const PROGRAM: &str = include_str!("job.sh");
+/// What the program exits with when it fails.
+pub(super) const FAILURE_CODE: &str = "3";
+/// Of those that don't hang.
+pub(super) const LONGEST_RUN: Duration = Duration::from_secs(3);
+/// Longer than two of the shortest periods of eight jobs, so a hang can make a job miss a time.
+const HANG: Duration = Duration::from_secs(24);
+pub(super) const RUN_TIMEOUT: Duration = Duration::from_secs(8);
+/// Also the `finish-timeout`. Each run that doesn't hang can finish in this time.
+pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
+pub(super) const START_WITHIN: Duration = Duration::from_secs(5);
+/// The options that only some jobs have.
+pub(super) const OPTIONS: [&str; 7] =
+    ["retries", "start-within", "run-timeout", "no-retry", "finish-timeout", "trust-exit-code", "on-failure"];
+
+/// The options of a job. They last for the whole run of the nemesis.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Policy {
+    pub(super) retries: u32,
+    pub(super) has_start_within: bool,
+    pub(super) has_run_timeout: bool,
+    pub(super) has_no_retry: bool,
+    pub(super) has_finish_timeout: bool,
+    /// Its program then ignores SIGTERM.
+    pub(super) trusts_exit_code: bool,
+    pub(super) has_hook: bool,
+}
+
+impl Policy {
+    /// Any eight jobs in a row have each option, and one job without any.
+    pub(super) fn draw(seed: u64, job: usize) -> Self {
+        let mut rng = Rng::with_seed(!seed.rotate_left(32) ^ job as u64).fork();
+        let sure = (seed.wrapping_add(job as u64) % 8) as usize;
+        let [retries, has_start_within, has_run_timeout, has_no_retry, has_finish_timeout, trusts_exit_code] =
+            std::array::from_fn(|option| option == sure || (sure < 6 && rng.u8(..4) == 0));
+        Self {
+            retries: if retries { rng.u32(1..=2) } else { 0 },
+            has_start_within,
+            has_run_timeout,
+            has_no_retry,
+            has_finish_timeout,
+            trusts_exit_code,
+            has_hook: sure < 7,
+        }
+    }
+
+    /// Its options, each with the text that follows the name.
+    pub(super) fn options(self) -> impl Iterator<Item = (&'static str, String)> {
+        let values = [
+            (self.retries > 0).then(|| format!("={} retry-delay={RETRY_DELAY:?}", self.retries)),
+            self.has_start_within.then(|| format!("={START_WITHIN:?}")),
+            self.has_run_timeout.then(|| format!("={RUN_TIMEOUT:?}")),
+            self.has_no_retry.then(String::new),
+            self.has_finish_timeout.then(|| format!("={STOP_TIMEOUT:?}")),
+            self.trusts_exit_code.then(String::new),
+            self.has_hook.then(|| "=\"sh job.sh notice\"".into()),
+        ];
+        OPTIONS.into_iter().zip(values).filter_map(|(name, value)| Some((name, value?)))
+    }
+
+    /// GMS gives a time up once so many attempts were cut short.
+    pub(super) const fn attempts(self) -> u32 {
+        if self.has_no_retry { 1 } else { 3 }
+    }
+}
+
+pub(super) fn role(job: usize) -> String {
+    format!("job{job}")
+}
+
+/// The seconds between two runs of a job. Jobs are due in pairs, and any number of them makes less than one run a second.
+pub(super) const fn period(job: usize, jobs: usize) -> u64 {
+    (jobs / 2 + 6 + job / 2 * 6) as u64
+}
+
+/// The newest edition of the file.
+#[derive(Debug)]
+pub(super) struct Crontab {
+    pub(super) edition: u64,
+    pub(super) policies: Vec<Policy>,
+    /// In seconds. An edit doubles a job's [`period`], or takes that back.
+    pub(super) periods: Vec<u64>,
+    pub(super) removed: Option<usize>,
+}
+
+impl Crontab {
+    pub(super) fn draw(seed: u64, jobs: usize) -> Self {
+        let policies = (0..jobs).map(|job| Policy::draw(seed, job)).collect();
+        Self {
+            edition: 0,
+            policies,
+            periods: (0..jobs).map(|job| period(job, jobs)).collect(),
+            removed: None,
+        }
+    }
+
+    pub(super) const fn jobs(&self) -> usize {
+        self.policies.len()
+    }
+
+    pub(super) fn reschedule(&mut self, job: usize) {
+        let first = period(job, self.jobs());
+        self.periods[job] = if self.periods[job] == first { 2 * first } else { first };
+    }
+
+    /// Each edition has another variable and another order, and another `stop-timeout` for a quarter of the jobs.
+    pub(super) fn text(&self, home: &Path) -> String {
+        let edition = self.edition;
+        let mut text = format!("HOME={}\nMAILTO=\"\"\nEDITION={edition}\n", home.display());
+        let order = (0..self.jobs()).map(|n| (n + edition as usize) % self.jobs());
+        for job in order.filter(|job| Some(*job) != self.removed) {
+            let (policy, period) = (self.policies[job], self.periods[job]);
+            let stop_ms = STOP_TIMEOUT.as_secs() * 1000 + (job as u64 + edition) / 4 % 100;
+            let options: String = policy.options().map(|(name, value)| format!(" {name}{value}")).collect();
+            let seconds = job as u64 % (LONGEST_RUN.as_secs() + 1);
+            let deaf = if policy.trusts_exit_code { " deaf" } else { "" };
+            text += &format!("# gms: name={} stop-timeout={stop_ms}ms{options}\n", role(job));
+            text += &format!("@every {period}s exec sh job.sh {seconds} {}{deaf}\n", HANG.as_secs());
+        }
+        text
+    }
+}
