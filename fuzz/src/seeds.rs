@@ -16,7 +16,10 @@ pub static GOLDEN: LazyLock<String> = LazyLock::new(|| {
 pub fn of(target: &str) -> Vec<(String, Vec<u8>)> {
     let mut seeds: Vec<_> = match target {
         "datagram" => golden("datagram").chain(golden("check")).collect(),
-        "frame" => golden("frame").map(|(name, bytes)| (name, framed(&bytes))).collect(),
+        "frame" => golden("frame")
+            .chain(golden("note Segment"))
+            .map(|(name, bytes)| (name, framed(&bytes)))
+            .collect(),
         "node" => lives(),
         other => panic!("there is no target {other:?}"),
     };
@@ -142,8 +145,8 @@ fn stories() -> Vec<(String, Vec<u8>)> {
     .into()
 }
 
-/// Lives of a coordinator whose members send records with extensions: requests for roles, job state and stored seeds.
-fn stories_of_records() -> [(String, Vec<u8>); 2] {
+/// Lives of a coordinator whose members send records with extensions: requests for roles, job state, stored seeds and deltas.
+fn stories_of_records() -> [(String, Vec<u8>); 3] {
     const RAW: u8 = 192;
     const WITH_NOTES: u8 = 193;
     const PROCESS: u8 = 193;
@@ -183,6 +186,12 @@ fn stories_of_records() -> [(String, Vec<u8>); 2] {
         &[PROCESS, 3, 4, 0],
         &settled,
     ];
-    [("jobs", jobs.concat()), ("stored-seeds", stored.concat())]
+    // The base, the wire versions, the checksum, a patch that copies so many bytes of the wishes, and no extensions.
+    let delta = |n, base, length| {
+        update(n, &[&[RAW, 9, 16, base, 1, 4], b"\x2d\x3a\xde\xdf\xf1\x1b\x61\xf1", &[1, 0, 0, length, 0]])
+    };
+    // Only the first fits.
+    let deltas = [&[2, 3, 0, 0][..], &settled, &delta(1, 0, 1), &delta(2, 7, 1), &delta(3, 0, 2)];
+    [("deltas", deltas.concat()), ("jobs", jobs.concat()), ("stored-seeds", stored.concat())]
         .map(|(name, life)| (format!("seed-story-{name}"), life))
 }

@@ -4,9 +4,11 @@
 //! datagrams follows from the age of the member's echo. Nothing is kept for members whose channels both work.
 
 pub(crate) mod pieces;
+mod segments;
 
 use std::collections::BTreeMap;
 
+use crate::codec;
 use crate::event::Warning;
 use crate::facts::Facts;
 use crate::member::MemberId;
@@ -14,9 +16,11 @@ use crate::message::{Asked, FrameBody, Message, NoteBody};
 use crate::outbox::Outbox;
 use crate::reach;
 use crate::time::Timestamp;
+use crate::view::View;
 use crate::wire::Feature;
 
 use pieces::Assembly;
+use segments::{Receiver, Sender};
 
 /// Most members that warnings name.
 const WARNINGS_MAX: usize = 16;
@@ -31,6 +35,8 @@ struct Trouble {
     /// When it first and last said that it gets this member's datagrams only on streams.
     unreached: Option<(Timestamp, Timestamp)>,
     assembly: Option<Assembly>,
+    sender: Option<Sender>,
+    receiver: Option<Receiver>,
 }
 
 /// The members with a channel in doubt.
@@ -53,7 +59,7 @@ impl Channels {
     /// `member` has answered a question on the stream that brought it.
     pub(crate) fn trust_streams(&mut self, member: &MemberId) {
         if let Some(trouble) = self.0.get_mut(member) {
-            trouble.streams = None;
+            (trouble.streams, trouble.sender) = (None, None);
         }
     }
 
@@ -108,6 +114,45 @@ impl Channels {
         pieces::add(&mut self.0.entry(member).or_default().assembly, facts.now, piece)
     }
 
+    /// Sends `member` a message that [needs segments](needs_segments).
+    pub(crate) fn send_segments(
+        &mut self,
+        facts: &Facts,
+        member: MemberId,
+        id: u64,
+        message: Vec<u8>,
+        out: &mut Outbox,
+    ) {
+        let sender = self.0.entry(member).or_default().sender.get_or_insert_with(|| Sender::new(facts.now));
+        sender.push(id, message).into_iter().for_each(|segment| out.note(member, segment));
+    }
+
+    /// Takes a segment from `member`. Returns the message that it completes.
+    pub(crate) fn handle_segment(
+        &mut self,
+        facts: &Facts,
+        member: MemberId,
+        segment: NoteBody,
+    ) -> Option<Message> {
+        let whole = segments::add(&mut self.0.entry(member).or_default().receiver, facts.now, segment)?;
+        codec::decode_message(&whole).ok()
+    }
+
+    /// `member` has got a segment.
+    pub(crate) fn handle_segment_ack(
+        &mut self,
+        facts: &Facts,
+        member: MemberId,
+        id: u64,
+        index: u16,
+        out: &mut Outbox,
+    ) {
+        let Some(trouble) = self.0.get_mut(&member) else { return };
+        let Some(sender) = &mut trouble.sender else { return };
+        sender.handle_ack(facts.now, id, index).into_iter().for_each(|segment| out.note(member, segment));
+        trouble.sender.take_if(|sender| sender.is_done());
+    }
+
     /// Tests and reports what is in doubt, and forgets what is over. Called once a heartbeat interval.
     pub(crate) fn tick(&mut self, facts: &Facts, out: &mut Outbox) {
         let (timing, age) = (facts.timing(), |at| facts.now.since(at));
@@ -118,12 +163,26 @@ impl Channels {
                 .unreached
                 .take_if(|(_, last)| age(*last) > timing.short_silence() + timing.heartbeat_interval);
             trouble.assembly.take_if(|assembly| age(assembly.began) > timing.member_timeout);
-            let is_over =
-                matches!(trouble, Trouble { streams: None, unheard: None, unreached: None, assembly: None });
+            trouble.sender.take_if(|sender| age(sender.advanced_at) > timing.member_timeout);
+            trouble.receiver.take_if(|receiver| age(receiver.advanced_at) > timing.member_timeout);
+            let is_over = matches!(
+                trouble,
+                Trouble {
+                    streams: None,
+                    unheard: None,
+                    unreached: None,
+                    assembly: None,
+                    sender: None,
+                    receiver: None
+                }
+            );
             // The health monitor sees to members that have no channel at all.
             !is_over && is_heard(facts, member) && facts.view.has(Feature::Notes)
         });
-        for (member, trouble) in &self.0 {
+        for (member, trouble) in &mut self.0 {
+            if let Some(sender) = trouble.sender.as_mut().filter(|sender| lasts(Some(sender.advanced_at))) {
+                sender.window().into_iter().for_each(|segment| out.note(*member, segment));
+            }
             if lasts(trouble.streams) {
                 out.frame(*member, stream_test(facts));
             }
@@ -148,6 +207,12 @@ impl Channels {
         });
         warnings.take(WARNINGS_MAX).collect()
     }
+}
+
+/// Whether an encoded message goes in segments, if it has to go in datagrams.
+pub(crate) fn needs_segments(view: &View, message: &[u8]) -> bool {
+    // In a large view, a seed that is only slow would send everything twice to a thousand members.
+    message.len() > pieces::MESSAGE_BYTES_MAX && view.has(Feature::Segments) && !reach::is_large(view)
 }
 
 fn is_heard(facts: &Facts, member: &MemberId) -> bool {

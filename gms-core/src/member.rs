@@ -1,5 +1,6 @@
 //! A member's record: its id, name, addresses and tags.
 
+mod delta;
 mod requests;
 
 use std::net::SocketAddr;

@@ -2,6 +2,7 @@
 
 mod change;
 pub(crate) mod decoded;
+mod deltas;
 mod index;
 pub(crate) mod inherited;
 mod members;

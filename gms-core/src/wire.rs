@@ -5,6 +5,7 @@
 pub(crate) mod decode;
 pub(crate) mod v2;
 pub(crate) mod v3;
+pub(crate) mod v4;
 
 use std::fmt;
 
@@ -28,7 +29,7 @@ impl WireVersion {
         self >= match feature {
             ProofOfDeath | FramesInDatagrams | Clients | Requests | Jobs | LargeRecords => Self::V2,
             Notes | Memos => Self::V3,
-            Deltas | HoldersWord => Self::V4,
+            Deltas | Segments | HoldersWord => Self::V4,
         }
     }
 }
@@ -53,10 +54,10 @@ pub(crate) enum Feature {
     /// Seeds keep memos, from which a new cluster restores its schedules.
     Memos,
     /// A frame can carry a large record as its difference from the one in the view.
-    #[allow(dead_code, reason = "no rule asks for it yet")]
     Deltas,
+    /// A message of any length can go in datagrams.
+    Segments,
     /// Any member takes a client's word that its turn has stopped.
-    #[allow(dead_code, reason = "no rule asks for it yet")]
     HoldersWord,
 }
 

@@ -181,4 +181,5 @@ fn stories_come_to_their_end() {
     let stories = ["joins", "dies", "coordinator-dies", "joins-then-dies", "follows", "expels", "founds"];
     assert_eq!(stories.map(views_of), [2, 2, 2, 3, 5, 2, 1]);
     assert_eq!(["jobs", "stored-seeds"].map(views_of), [8, 4]);
+    assert_eq!(views_of("deltas"), 2);
 }

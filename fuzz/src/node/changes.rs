@@ -114,7 +114,14 @@ pub fn record(stage: &mut Stage<'_>) -> Member {
         _ => {}
     }
     match stage.draw.rarely(3) {
-        Some(0) => member.extensions = vec![(stage.draw.byte() % 4, any_bytes(stage))],
+        Some(0) => match stage.draw.byte() {
+            // A delta.
+            9 => {
+                (member.wire.oldest.0, member.wire.newest.0) = (4, 0);
+                member.extensions = vec![(9, any_bytes(stage))];
+            }
+            number => member.extensions = vec![(number % 4, any_bytes(stage))],
+        },
         Some(_) => with_notes(stage, &mut member),
         None => {}
     }

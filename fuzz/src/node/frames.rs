@@ -47,7 +47,11 @@ pub fn deliver(stage: &mut Stage<'_>, in_datagram: bool) {
 fn deliver_in_pieces(stage: &mut Stage<'_>, head: &Head, message: &[u8]) {
     let (front, back) = message.split_at(message.len() / 2);
     for (index, bytes) in [(1, back), (0, front)] {
-        let body = NoteBody::Piece { id: message.len() as u64, index, count: 2, bytes: bytes.to_vec() };
+        let (id, bytes) = (message.len() as u64, bytes.to_vec());
+        let body = match id % 4 {
+            1 => NoteBody::Piece { id, index, count: 2, bytes },
+            _ => NoteBody::Segment { id, index: index.into(), count: 2, bytes },
+        };
         stage.feed(Input::Note(Note { head: head.clone(), body }));
     }
 }

@@ -8,6 +8,8 @@ use crate::time::Timestamp;
 const PIECES_MAX: u8 = 16;
 /// What a datagram has left beside the longest head of a note, and a piece's numbers.
 const PIECE_BYTES: usize = 1140;
+/// The longest message that pieces carry.
+pub(crate) const MESSAGE_BYTES_MAX: usize = PIECES_MAX as usize * PIECE_BYTES;
 
 /// The pieces of the message `id`, or none if it needs too many.
 //= docs/protocol.md#wr-13

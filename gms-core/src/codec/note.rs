@@ -13,6 +13,8 @@ const ANSWER: u8 = 3;
 const PIECE: u8 = 16;
 const NO_DATAGRAMS: u8 = 17;
 const STUCK: u8 = 18;
+const SEGMENT: u8 = 19;
+const SEGMENT_ACK: u8 = 20;
 const STOPPED: u8 = 32;
 
 pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
@@ -24,6 +26,10 @@ pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
         NoteBody::Piece { id, index, count, bytes } => {
             (PIECE, &[*id, (*index).into(), (*count).into()], bytes)
         }
+        NoteBody::Segment { id, index, count, bytes } => {
+            (SEGMENT, &[*id, (*index).into(), (*count).into()], bytes)
+        }
+        NoteBody::SegmentAck { id, index } => (SEGMENT_ACK, &[*id, (*index).into()], &[]),
         NoteBody::NoDatagrams => (NO_DATAGRAMS, &[], &[]),
         NoteBody::Stuck(role) => (STUCK, &[], role.as_bytes()),
         NoteBody::Stopped(turns) => (STOPPED, &[], &stopped_bytes(turns)),
@@ -45,9 +51,19 @@ pub(super) fn read(mut reader: Reader<'_>) -> Result<NoteBody, DecodeError> {
         ASK => NoteBody::Ask { id: reader.number()?, bytes: reader.rest().to_vec() },
         ANSWER => NoteBody::Answer { id: reader.number()?, bytes: reader.rest().to_vec() },
         PIECE => {
-            let small = |number| u8::try_from(number).map_err(|_| DecodeError::Malformed);
             let (id, index, count) = (reader.number()?, small(reader.number()?)?, small(reader.number()?)?);
             NoteBody::Piece { id, index, count, bytes: reader.rest().to_vec() }
+        }
+        SEGMENT => {
+            let (id, index, count) = (reader.number()?, small(reader.number()?)?, small(reader.number()?)?);
+            NoteBody::Segment { id, index, count, bytes: reader.rest().to_vec() }
+        }
+        SEGMENT_ACK => {
+            let (id, index) = (reader.number()?, small(reader.number()?)?);
+            if !reader.rest().is_empty() {
+                return Err(DecodeError::Trailing(reader.rest().len()));
+            }
+            NoteBody::SegmentAck { id, index }
         }
         NO_DATAGRAMS if reader.rest().is_empty() => NoteBody::NoDatagrams,
         STUCK => {
@@ -75,6 +91,10 @@ fn read_stopped(mut unread: &[u8]) -> Option<Vec<StoppedTurn>> {
         unread = &rest[end + 1..];
     }
     Some(turns)
+}
+
+fn small<T: TryFrom<u64>>(number: u64) -> Result<T, DecodeError> {
+    T::try_from(number).map_err(|_| DecodeError::Malformed)
 }
 
 #[cfg(test)]

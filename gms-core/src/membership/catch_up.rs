@@ -128,9 +128,16 @@ impl CatchUp {
             FrameBody::Prepare { change, .. } => change.base,
             _ => return,
         };
+        if base == installed.next() {
+            self.keep_for_next_view(installed, from, question.clone());
+        }
+    }
+
+    /// Keeps a frame that makes sense only in the next view, if there is room.
+    pub(crate) fn keep_for_next_view(&mut self, installed: ViewId, from: MemberId, frame: FrameBody) {
         self.early.retain(|(base, ..)| *base > installed);
-        if base == installed.next() && self.early.len() < EARLY_MAX {
-            self.early.push((base, from, question.clone()));
+        if self.early.len() < EARLY_MAX {
+            self.early.push((installed.next(), from, frame));
         }
     }
 

@@ -17,7 +17,7 @@ pub(super) const CHANGES_PER_ANSWER: usize = 16;
 /// fit one frame.
 const ROLE_BYTES_MAX: usize = 2 << 20;
 
-/// The newest changes that this member has installed one by one, oldest first.
+/// The newest changes that this member has installed one by one, oldest first. Their records may be deltas.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     changes: VecDeque<Decided>,

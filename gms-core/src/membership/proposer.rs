@@ -299,8 +299,10 @@ impl Proposer {
                 }
             }
             Stage::Accepting { ballot, change, accepted } => {
+                let short = facts.view.shorten(change);
                 for to in ids.filter(|id| !accepted.contains(id)) {
-                    out.frame(to, FrameBody::Prepare { ballot: *ballot, change: Change::clone(change) });
+                    let change = if facts.is_me(&to) { Change::clone(change) } else { short.clone() };
+                    out.frame(to, FrameBody::Prepare { ballot: *ballot, change });
                 }
             }
         }

@@ -241,7 +241,13 @@ impl OwnRequests {
                 out.repeat_to(to);
             }
             if !(has_news && is_early && matches!(request, ChangeRequest::Leave(_))) {
-                out.frame(to, FrameBody::Request(request.clone()));
+                let request = match request {
+                    ChangeRequest::Update(record) if !facts.is_me(&to) => {
+                        ChangeRequest::Update(facts.view.shorten_record(record))
+                    }
+                    _ => request.clone(),
+                };
+                out.frame(to, FrameBody::Request(request));
             }
         }
     }

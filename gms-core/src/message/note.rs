@@ -47,6 +47,24 @@ pub enum NoteBody {
         /// Its part of the message.
         bytes: Vec<u8>,
     },
+    /// Part of a message that is too long for pieces, in a datagram. Answered by `SegmentAck`.
+    Segment {
+        /// Names the message. Later ones have larger ids.
+        id: u64,
+        /// The place of this segment, from 0.
+        index: u16,
+        /// How many segments the message has.
+        count: u16,
+        /// Its part of the message.
+        bytes: Vec<u8>,
+    },
+    /// A segment has arrived.
+    SegmentAck {
+        /// The id of its message.
+        id: u64,
+        /// Its place.
+        index: u16,
+    },
     /// The sender gets the recipient's datagrams only on streams.
     NoDatagrams,
     /// Owner to holders: no view takes the record that has news of this role.

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::channels::pieces;
+use crate::channels::{needs_segments, pieces};
 use crate::codec;
 use crate::config::AUTO_RECIPIENTS_VIEW_MAX;
 use crate::io::{Destination, FrameToken, Output};
@@ -83,13 +83,20 @@ impl Node {
                     }
                     self.stream(to, frame, token)
                 }
+                Action::Note {
+                    to,
+                    body: body @ (NoteBody::Segment { .. } | NoteBody::SegmentAck { .. }),
+                } => {
+                    let Some((to, note)) = self.note_for(&to, body) else { continue };
+                    Output::SendNoteInDatagram { to: to.addr, note }
+                }
                 Action::Note { to, body } => {
                     let Some((to, note)) = self.note_for(&to, body) else { continue };
                     let mut bytes = Vec::new();
                     if let Some((member, _)) = self.without_streams(&note.head)
                         && codec::encode_note(&note, &mut bytes).is_ok()
                     {
-                        self.send_pieces(&member, &bytes);
+                        self.send_in_parts(&member, bytes);
                     }
                     Output::SendNote { to: to.check_addr, note, deadline: self.member_timeout() }
                 }
@@ -171,24 +178,37 @@ impl Node {
         if codec::encode_frame(frame, &mut bytes).is_err() {
             return;
         }
+        // Short changes would overtake a long one, and be of no use without it.
+        let may_split = !self.view_in_place().is_some_and(|view| needs_segments(view, &bytes));
         match &frame.body {
             // Whole, because released drivers take no pieces.
             _ if bytes.len() <= DATAGRAM_BYTES_MAX => {
                 self.outputs.push_back(Output::SendFrameInDatagram { to, frame: Box::new(frame.clone()) });
             }
-            FrameBody::Install(Installation::Changes(changes)) if changes.len() > 1 => {
+            FrameBody::Install(Installation::Changes(changes)) if changes.len() > 1 && may_split => {
                 for half in changes.chunks(changes.len().div_ceil(2)) {
                     let body = FrameBody::Install(Installation::Changes(half.to_vec()));
                     self.also_in_datagrams(&Frame { head: frame.head.clone(), body });
                 }
             }
-            _ => self.send_pieces(&member, &bytes),
+            _ => self.send_in_parts(&member, bytes),
         }
     }
 
-    fn send_pieces(&mut self, member: &MemberId, message: &[u8]) {
+    fn send_in_parts(&mut self, member: &MemberId, message: Vec<u8>) {
         self.last_in_pieces += 1;
-        for piece in pieces::cut(self.last_in_pieces, message) {
+        if let Phase::InView(me) = &mut self.phase
+            && needs_segments(&me.facts.view, &message)
+        {
+            return me.channels.send_segments(
+                &me.facts,
+                *member,
+                self.last_in_pieces,
+                message,
+                &mut self.out,
+            );
+        }
+        for piece in pieces::cut(self.last_in_pieces, &message) {
             let Some((to, note)) = self.note_for(member, piece) else { return };
             self.outputs.push_back(Output::SendNoteInDatagram { to: to.addr, note });
         }

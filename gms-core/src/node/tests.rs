@@ -1,3 +1,4 @@
+mod deltas;
 mod leases;
 mod sharing;
 mod strangers;

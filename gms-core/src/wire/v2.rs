@@ -37,7 +37,7 @@ const NO_WISH: usize = 0xFFFF;
 
 type Extension = (u8, Vec<u8>);
 
-fn find(extensions: &[Extension], wanted: u8) -> Option<&[u8]> {
+pub(crate) fn find(extensions: &[Extension], wanted: u8) -> Option<&[u8]> {
     extensions.iter().find(|(number, _)| *number == wanted).map(|(_, bytes)| &bytes[..])
 }
 

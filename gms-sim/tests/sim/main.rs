@@ -6,6 +6,7 @@ mod clocks;
 mod cluster;
 mod coverage;
 mod cuts;
+mod deltas;
 mod files;
 mod founding;
 mod joining;

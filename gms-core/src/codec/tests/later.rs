@@ -1,30 +1,61 @@
-//! Examples of what wire versions 2 and 3 add: notes, and the values that records and rows carry as opaque bytes.
+//! Examples of what wire versions 2 to 4 add: notes, and the values that records and rows carry as opaque bytes.
 //!
 //! Each field has a value of its own, so two fields can't change places unnoticed.
 
 use std::time::Duration;
 
 use super::arbitrary::message_of_seed;
-use super::{head, hex, seed_list};
-use crate::codec::encode_note;
+use super::{encoded_frame, head, hex, seed_list};
+use crate::codec::{decode_message, encode_note};
+use crate::member::Member;
 use crate::memo::durable::Storage;
 use crate::memo::{Memo, Summary};
-use crate::message::{Head, Note, NoteBody};
+use crate::message::{ChangeRequest, Frame, FrameBody, Head, Message, Note, NoteBody};
 use crate::model::candidacy::{Candidacy, Report, Unfit};
 use crate::model::job::{
     Action, Cause, Class, Entry, Gap, JobUpdate, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
     Terms,
 };
-use crate::model::request::{Kind, Requests, RoleRequest};
+use crate::model::request::{Kind, Requests, RoleRequest, RoleWish};
+use crate::testing::member;
 use crate::token::Token;
 use crate::wire::decode::value_bytes;
 use crate::wire::v3::{ClockError, write_extension};
-use crate::wire::{WireVersion, v2};
+use crate::wire::{WireVersion, WireVersions, v2};
 
 pub(super) fn lines() -> String {
     let notes = notes().map(|(name, bytes)| format!("note {name} {}\n", hex(&bytes)));
     let values = [rows(), extensions(), updates(), memos()].concat();
-    notes.chain(values.iter().map(|(name, bytes)| format!("value {name} {}\n", hex(bytes)))).collect()
+    let values = values.iter().map(|(name, bytes)| format!("value {name} {}\n", hex(bytes)));
+    // These come first, because the names of their seeds for the fuzzer have their line numbers.
+    version_4().into_iter().chain(notes).chain(values).collect()
+}
+
+fn version_4() -> Vec<String> {
+    let head = Head { wire: WireVersion(4), ..head() };
+    let base = Member {
+        roles: (10..40).map(|n| RoleWish::new(format!("job-{n}"))).collect(),
+        extensions: vec![(200, vec![1; 40])],
+        version: 5,
+        build: "build".into(),
+        wire: WireVersions { oldest: WireVersion(1), newest: WireVersion(4) },
+        ..member(1)
+    };
+    let mut record = Member { version: 6, ..base.clone() };
+    record.roles[3].done = Token(300);
+    record.roles.remove(20);
+    record.extensions.push((201, vec![7, 8]));
+    let body = FrameBody::Request(ChangeRequest::Update(record.delta_of(&base).unwrap().into()));
+    let mut lines =
+        vec![format!("frame Update {}\n", hex(&encoded_frame(&Frame { head: head.clone(), body })))];
+    let segment = NoteBody::Segment { id: 5, index: 1, count: 300, bytes: vec![7] };
+    for body in [segment, NoteBody::SegmentAck { id: 5, index: 299 }] {
+        let (note, mut bytes) = (Note { head: head.clone(), body }, Vec::new());
+        encode_note(&note, &mut bytes).unwrap();
+        lines.push(format!("note {} {}\n", note.body.name(), hex(&bytes)));
+        assert_eq!(decode_message(&bytes), Ok(Message::Note(note)));
+    }
+    lines
 }
 
 type Example = (String, Vec<u8>);

@@ -1,10 +1,11 @@
 //! Frames that reach a member, and frames that it sends to itself as one of those who vote.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use crate::facts::Facts;
 use crate::io::ReplyHandle;
-use crate::member::MemberId;
+use crate::member::{Member, MemberId};
 use crate::message::{Asked, ChangeRequest, Frame, FrameBody, Refusal};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
@@ -102,6 +103,9 @@ impl InView {
             FrameBody::Heard { base, member, .. } if base == installed => {
                 self.health.handle_heard(&self.facts, member, from, out);
             }
+            FrameBody::Request(ChangeRequest::Update(delta)) if delta.is_delta() && delta.id == from => {
+                self.handle_delta(delta);
+            }
             FrameBody::Request(request) if request.may_come_from(&from) => {
                 //= docs/protocol.md#vw-23
                 if let ChangeRequest::Unfinished { base, .. } = request {
@@ -131,6 +135,21 @@ impl InView {
         }
     }
 
+    /// Takes a member's new record. If its base is outdated, the member sends another delta with its next view.
+    //= docs/protocol.md#wr-21
+    fn handle_delta(&mut self, delta: Arc<Member>) {
+        let view = &self.facts.view;
+        if let Some(record) = view.expand_record(&delta) {
+            self.requests.add(&self.facts, ChangeRequest::Update(record));
+        } else if view.member(&delta.id).is_some_and(|known| delta.is_delta_beyond(known)) {
+            self.catch_up.keep_for_next_view(
+                view.id(),
+                delta.id,
+                FrameBody::Request(ChangeRequest::Update(delta)),
+            );
+        }
+    }
+
     /// Questions of proposers, and answers to this member's own. What is left is over: answers about another base, and requests that make no sense.
     fn handle_ballot_frame(
         &mut self,
@@ -157,6 +176,7 @@ impl InView {
                     return;
                 }
                 let Facts { now, view, .. } = &self.facts;
+                let Some(change) = view.expand(change) else { return };
                 let answer = self.agreement.acceptor.handle_accept(*now, view, &from, ballot, change);
                 if matches!(answer, Some(FrameBody::Accepted { .. })) {
                     // Whoever accepts its own removal stops acting before that counts.

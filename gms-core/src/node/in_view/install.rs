@@ -59,14 +59,24 @@ impl InView {
             self.end = Some(End::Excluded(view, cause));
             return;
         }
-        let Ok(next) = self.facts.view.apply(change) else { return };
+        let Some(change) = self.facts.view.expand(change.clone()) else {
+            //= docs/protocol.md#wr-21
+            // Whoever is asked for this change has the same delta, so only a whole view helps.
+            if let Some(from) = from {
+                self.catch_up.ask_now(&self.facts, change.makes(), from, out);
+                out.frame(from, FrameBody::ViewRequest { held: ViewId::NONE });
+            }
+            return;
+        };
+        let Ok(next) = self.facts.view.apply(&change) else { return };
         let lets_go = !change.left.is_empty();
         let makes = change.makes();
         // Whoever decided may be among the leavers, so that the new view has no record of it.
         let teller = from
             .and_then(|from| self.facts.view.member(&from))
             .map(|m| (m.endpoint.check_addr, m.id.short()));
-        self.install(Arc::new(next), Some(decided), out);
+        self.views.history.push(Some(decided));
+        self.install(Arc::new(next), Some(&change), out);
         if let Some((address, short)) = teller.filter(|_| lets_go) {
             out.frame_to(address, short, FrameBody::Installed { view: makes });
         }
@@ -85,34 +95,32 @@ impl InView {
             self.end = Some(End::Excluded(view.id(), ExclusionCause::Unknown));
             return;
         }
+        self.views.history.push(None);
         self.install(Arc::new(view), None, out);
     }
 
     /// Puts `next` in place: all that belonged to the old base begins anew.
-    pub(super) fn install(&mut self, next: Arc<View>, decided: Option<Decided>, out: &mut Outbox) {
+    fn install(&mut self, next: Arc<View>, change: Option<&Change>, out: &mut Outbox) {
         assert!(next.contains(&self.facts.me.id), "a member installs only views that contain it");
         assert!(next.id() > self.facts.view.id(), "views never go back");
-        let changes_nobody = decided.as_ref().is_some_and(|d| d.change.is_empty());
-        if decided.as_ref().is_some_and(|d| !d.change.updated.is_empty()) {
+        let changes_nobody = change.is_some_and(Change::is_empty);
+        if change.is_some_and(|change| !change.updated.is_empty()) {
             self.agreement.fence_votes.linger(&self.facts);
         }
         self.agreement.end_view(&self.facts, changes_nobody);
         let old = std::mem::replace(&mut self.facts.view, next);
-        self.views.history.push(decided.clone());
-        match &decided {
-            Some(decided) => {
-                self.facts.contacts.install_next(&self.facts.view, &decided.change, self.facts.now)
-            }
+        match change {
+            Some(change) => self.facts.contacts.install_next(&self.facts.view, change, self.facts.now),
             None => self.facts.contacts.install(&self.facts.view, self.facts.now),
         }
         self.heartbeats.settle_recipients(&mut self.facts);
         self.take_over_seats(&old);
         self.catch_up.handle_view_installed(self.facts.view.id());
         if self.has_joined() {
-            let change = ViewChange::between(&old, &self.facts.view, decided.as_ref().map(|d| &d.change));
-            out.event(Event::ViewInstalled(Arc::new(change)));
-            if let Some(decided) = &decided {
-                roles::explain_waits(&old, &decided.change, |owner| self.health.missing_proof(owner), out);
+            let news = ViewChange::between(&old, &self.facts.view, change);
+            out.event(Event::ViewInstalled(Arc::new(news)));
+            if let Some(change) = change {
+                roles::explain_waits(&old, change, |owner| self.health.missing_proof(owner), out);
             }
             if old.coordinator().id != self.facts.view.coordinator().id {
                 let (from, to) =
@@ -135,7 +143,7 @@ impl InView {
         self.follow_schedules();
         self.standing.handle_view_installed(&self.facts);
         self.stop_if_needed(out);
-        self.heartbeats.show_view(&self.facts, decided.as_ref().map(|d| &d.change));
+        self.heartbeats.show_view(&self.facts, change);
     }
 
     /// Takes over what the view says about seats: this member's own record, the seed list, and from when on it may grant fences.
@@ -238,7 +246,7 @@ impl InView {
             debug_assert!(false, "a change was decided that does not apply to its base");
             return;
         };
-        let decided = Decided { change: Change::clone(change), digest: next.digest() };
+        let decided = Decided { change: self.facts.view.shorten(change), digest: next.digest() };
         let old = Arc::clone(&self.facts.view);
         let next = Arc::new(next);
         let me = self.facts.me.id;
@@ -251,7 +259,8 @@ impl InView {
         self.leaving.release_others(out);
         let departures = Departures::new(Arc::clone(&next), decided.clone(), leavers);
         if next.contains(&me) {
-            self.install(Arc::clone(&next), Some(decided.clone()), out);
+            self.views.history.push(Some(decided.clone()));
+            self.install(Arc::clone(&next), Some(change), out);
             self.tell_decision(&old, &next, &decided, out);
             if !change.left.is_empty() {
                 self.leaving.await_departures(departures);

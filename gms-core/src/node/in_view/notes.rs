@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::member::MemberId;
-use crate::message::{Message, Note, NoteBody};
+use crate::message::{FrameBody, Message, Note, NoteBody};
 use crate::model::secret::StoppedTurn;
 use crate::outbox::Outbox;
 
@@ -33,20 +33,40 @@ impl InView {
         }
         let Some(from) = self.facts.view.by_short(head.sender).map(|member| member.id) else { return };
         match body {
-            NoteBody::Piece { .. } => self.handle_piece(from, body, out),
+            NoteBody::Piece { .. } => {
+                let whole = self.channels.handle_piece(&self.facts, from, body);
+                self.handle_assembled(from, whole, out);
+            }
+            NoteBody::Segment { id, index, .. } => {
+                out.note(from, NoteBody::SegmentAck { id, index });
+                self.handle_segment(from, body, out);
+            }
             // One from another view may speak of a record that has been replaced since.
             NoteBody::Stuck(_) if head.view != self.facts.view.id() => {}
             body => self.handle_note(from, body, out),
         }
     }
 
-    fn handle_piece(&mut self, from: MemberId, piece: NoteBody, out: &mut Outbox) {
-        match self.channels.handle_piece(&self.facts, from, piece) {
+    //= docs/protocol.md#wr-22
+    fn handle_segment(&mut self, from: MemberId, segment: NoteBody, out: &mut Outbox) {
+        let before = self.facts.view.id();
+        let whole = self.channels.handle_segment(&self.facts, from, segment);
+        self.handle_assembled(from, whole, out);
+        let held = self.facts.view.id();
+        if held > before && self.catch_up.is_asked() {
+            // Later changes have overtaken this one. By the next retry, they could be too many for one answer.
+            out.frame(from, FrameBody::ViewRequest { held });
+        }
+    }
+
+    fn handle_assembled(&mut self, from: MemberId, whole: Option<Message>, out: &mut Outbox) {
+        match whole {
             Some(Message::Frame(frame)) if frame.head.sender == from.short() => {
                 self.handle_frame_in_datagram(frame, out)
             }
             Some(Message::Note(note))
-                if note.head.sender == from.short() && !matches!(note.body, NoteBody::Piece { .. }) =>
+                if note.head.sender == from.short()
+                    && !matches!(note.body, NoteBody::Piece { .. } | NoteBody::Segment { .. }) =>
             {
                 self.channels.doubt_streams(&self.facts, from, out);
                 self.receive_note(note, out);
@@ -63,7 +83,10 @@ impl InView {
             NoteBody::NoDatagrams => self.channels.handle_no_datagrams(&self.facts, from),
             NoteBody::Stuck(role) => self.roles.absences.handle_report(&self.facts, from, from, Some(role)),
             NoteBody::Stopped(turns) => self.roles.handle_stopped(&self.facts, &turns),
-            NoteBody::Piece { .. } | NoteBody::Unknown { .. } => {}
+            NoteBody::SegmentAck { id, index } => {
+                self.channels.handle_segment_ack(&self.facts, from, id, index, out)
+            }
+            NoteBody::Piece { .. } | NoteBody::Segment { .. } | NoteBody::Unknown { .. } => {}
         }
     }
 }

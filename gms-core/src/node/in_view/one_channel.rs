@@ -1,5 +1,5 @@
 //! The last resorts where a member has no streams, and its frames can't go in datagrams: the cluster uses a wire version
-//! without notes, or a frame needs too many pieces. All serve progress only.
+//! without notes, or a frame needs too many pieces and can't go in segments. All serve progress only.
 
 use crate::event::ExclusionCause;
 use crate::member::MemberId;

@@ -1,0 +1,83 @@
+//! A record as its difference from an earlier one.
+//!
+//! The released frames can't gain variants, so a delta travels as a record that has no wishes and one extension.
+
+use crate::wire::decode::{read_large_value, value_bytes};
+use crate::wire::v2;
+use crate::wire::v4::{self, Delta, Patch};
+
+use super::Member;
+
+/// With fewer bytes of wishes and extensions, a delta would save too little to be worth its time.
+const WHOLE_BYTES_MAX: usize = 128;
+
+impl Member {
+    /// This record as a delta of `base`, if that is shorter.
+    pub(crate) fn delta_of(&self, base: &Self) -> Option<Self> {
+        let wishes = value_bytes(&self.roles);
+        let whole_bytes = wishes.len() + self.extension_bytes();
+        if whole_bytes <= WHOLE_BYTES_MAX {
+            return None;
+        }
+        let patch = |(number, new): &(u8, Vec<u8>)| (*number, Patch::between(base.bytes_of(*number), new));
+        let delta = value_bytes(&Delta {
+            base: base.version,
+            wire: self.wire,
+            checksum: v4::checksum(&wishes, &self.extensions),
+            wishes: Patch::between(&value_bytes(&base.roles), &wishes),
+            extensions: self.extensions.iter().map(patch).collect(),
+        });
+        (delta.len() < whole_bytes)
+            .then(|| Self { extensions: vec![(v4::DELTA, delta)], ..self.unpatched_fields() })
+    }
+
+    pub(crate) fn is_delta(&self) -> bool {
+        self.wire == v4::NO_VERSIONS
+    }
+
+    /// Whether this is a delta of a newer record than `known`.
+    pub(crate) fn is_delta_beyond(&self, known: &Self) -> bool {
+        self.delta().is_some_and(|delta| delta.base != known.version && !known.is_newer_than(delta.base))
+    }
+
+    /// The record that this delta makes of `base`, if that is its base. It takes its bytes from `room`.
+    pub(crate) fn expand(&self, base: &Self, room: &mut usize) -> Option<Self> {
+        let delta = self.delta().filter(|delta| delta.base == base.version)?;
+        let wishes = delta.wishes.apply(&value_bytes(&base.roles), room)?;
+        let mut extensions = Vec::new();
+        for (number, patch) in &delta.extensions {
+            extensions.push((*number, patch.apply(base.bytes_of(*number), room)?));
+        }
+        if v4::checksum(&wishes, &extensions) != delta.checksum {
+            return None;
+        }
+        let record = Self {
+            roles: read_large_value(&wishes)?,
+            wire: delta.wire,
+            extensions,
+            ..self.unpatched_fields()
+        };
+        record.fault().is_none().then_some(record)
+    }
+
+    fn delta(&self) -> Option<Delta> {
+        read_large_value(self.bytes_of(v4::DELTA))
+    }
+
+    fn bytes_of(&self, extension: u8) -> &[u8] {
+        v2::find(&self.extensions, extension).unwrap_or_default()
+    }
+
+    fn unpatched_fields(&self) -> Self {
+        Self {
+            name: self.name.clone(),
+            seat: self.seat.clone(),
+            tags: self.tags.clone(),
+            build: self.build.clone(),
+            roles: Vec::new(),
+            wire: v4::NO_VERSIONS,
+            extensions: Vec::new(),
+            ..*self
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! New records as deltas of those in a view. Only frames and the history hold deltas: the rules see whole records.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::View;
+use super::change::Change;
+use crate::member::Member;
+use crate::wire::Feature;
+
+/// Most bytes that the deltas of one change or request make. A frame could not carry more as whole records.
+const EXPANDED_BYTES_MAX: usize = 4 << 20;
+
+impl View {
+    /// The shortest form of a member's new record, for those who hold this view.
+    //= docs/protocol.md#wr-21
+    pub(crate) fn shorten_record(&self, record: &Arc<Member>) -> Arc<Member> {
+        let base = self.member(&record.id).filter(|_| self.has(Feature::Deltas));
+        base.and_then(|base| record.delta_of(base)).map_or_else(|| Arc::clone(record), Arc::new)
+    }
+
+    /// The same for a change of this view. Its digest stays.
+    pub(crate) fn shorten(&self, change: &Change) -> Change {
+        let (mut change, mut seen) = (change.clone(), BTreeSet::new());
+        for record in change.updated.iter_mut().filter(|record| seen.insert(record.id)) {
+            *record = self.shorten_record(record);
+        }
+        change
+    }
+
+    /// The whole record; `None` for a delta that does not fit this view.
+    pub(crate) fn expand_record(&self, record: &Arc<Member>) -> Option<Arc<Member>> {
+        if !record.is_delta() {
+            return Some(Arc::clone(record));
+        }
+        let mut room = EXPANDED_BYTES_MAX;
+        record.expand(self.member(&record.id)?, &mut room).map(Arc::new)
+    }
+
+    /// The change with whole records; `None` if a delta does not fit this view.
+    //= docs/protocol.md#wr-21
+    pub(crate) fn expand(&self, mut change: Change) -> Option<Change> {
+        let (mut room, mut seen) = (EXPANDED_BYTES_MAX, BTreeSet::new());
+        for record in change.updated.iter_mut().filter(|record| record.is_delta()) {
+            // Each delta costs a pass over its base, however short it is.
+            let base = self.member(&record.id).filter(|base| seen.insert(base.id))?;
+            *record = Arc::new(record.expand(base, &mut room)?);
+        }
+        Some(change)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::request::RoleWish;
+    use crate::testing::{id, view_of};
+    use crate::token::Token;
+    use crate::wire::WireVersion;
+    use crate::wire::decode::value_bytes;
+
+    /// A change that edits the records of the first members.
+    fn edit(view: &View, members: usize, how: impl Fn(&mut Member)) -> Change {
+        let updated = view.records().take(members).map(|old| {
+            let mut new = Member { version: old.version + 1, ..old.clone() };
+            how(&mut new);
+            Arc::new(new)
+        });
+        Change { updated: updated.collect(), ..Change::empty(view, id(0)) }
+    }
+
+    fn view_with(how: impl Fn(&mut Member)) -> View {
+        let view = view_of(3);
+        let change = edit(&view, 3, |record| {
+            record.roles = (10..70).map(|n| RoleWish::new(format!("job-{n}"))).collect();
+            record.extensions = vec![(9, vec![1; 64]), (200, vec![2; 64])];
+            how(record);
+        });
+        view.apply(&change).unwrap()
+    }
+
+    fn give_up(record: &mut Member) {
+        record.roles[30].done = Token(7);
+    }
+
+    #[test]
+    //= docs/protocol.md#wr-21
+    fn a_delta_fits_only_its_base() {
+        let view = view_with(|_| {});
+        let change = edit(&view, 2, give_up);
+        let short = view.shorten(&change);
+        assert!(value_bytes(&short).len() * 4 < value_bytes(&change).len());
+        assert!(short.digest() == change.digest() && view.apply(&short).is_err());
+        let other_wish = view_with(|record| record.roles[0].done = Token(1));
+        let other_extension = view_with(|record| record.extensions[1].1[5] = 0);
+        for other in [view_of(1), view_of(3), view.apply(&change).unwrap(), other_wish, other_extension] {
+            assert_eq!(other.expand(short.clone()), None);
+        }
+        assert_eq!(view.expand(short), Some(change));
+    }
+
+    #[test]
+    fn a_view_of_version_3_has_no_deltas() {
+        let view = view_with(|record| record.wire.newest = WireVersion(3));
+        let raise = edit(&view, 3, |record| record.wire.newest = WireVersion(4));
+        assert_eq!(view.shorten(&raise), raise);
+    }
+
+    #[test]
+    fn a_damaged_delta_makes_no_other_wishes() {
+        let view = view_with(|_| {});
+        let whole = edit(&view, 1, give_up).updated.remove(0);
+        let good = view.shorten_record(&whole);
+        for place in 0..good.extensions[0].1.len() {
+            for byte in [0, 1, 127, 250, 251, 252, 253, 255] {
+                let mut bad = Member::clone(&good);
+                bad.extensions[0].1[place] = byte;
+                let made = view.expand_record(&bad.clone().into());
+                assert!(made.is_none_or(|it| it.roles == whole.roles && it.extensions == whole.extensions));
+                bad.extensions[0].1.truncate(place);
+                assert_eq!(view.expand_record(&bad.into()), None);
+            }
+        }
+    }
+
+    #[test]
+    fn short_deltas_make_no_more_than_a_frame_holds() {
+        let view = view_with(|record| {
+            (record.wire.oldest, record.extensions) = (WireVersion(2), vec![(1, vec![255; 3 << 19])]);
+        });
+        let [one, two, three] = [1, 2, 3].map(|members| view.shorten(&edit(&view, members, give_up)));
+        let repeated = Change { updated: [&one.updated[..], &one.updated].concat(), ..one.clone() };
+        assert_eq!(
+            [one, two, three, repeated].map(|it| view.expand(it).is_some()),
+            [true, true, false, false]
+        );
+    }
+}
