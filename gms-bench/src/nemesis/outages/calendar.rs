@@ -145,8 +145,11 @@ impl Calendar {
 
     /// Hosts begin to get a file in which the job has a period of so many seconds, or no line.
     pub(super) fn begin_change(&mut self, job: usize, seconds: u64, removes: bool, at: u64) {
-        let edit = Edit { time: self.booted + at..u64::MAX, period: seconds * SECOND, removes };
-        self.job(job).timetable.edits.push(edit);
+        let (now, job) = (self.booted + at, self.job(job));
+        // The new schedule also gets the times that wait for an open run.
+        let is_open = job.slots.get(&job.newest.1).is_some_and(|slot| !slot.is_over());
+        let start = if is_open { now.min(job.timetable.after(job.newest.1)) } else { now };
+        job.timetable.edits.push(Edit { time: start..u64::MAX, period: seconds * SECOND, removes });
     }
 
     /// The job has an owner with the newest line. A new schedule still leaves out its first times.
@@ -258,6 +261,8 @@ impl Calendar {
         let (slot, before) = (job.slots.entry(time).or_default(), job.newest);
         (job.newest, job.began_at, slot.is_manual) = (run, at, is_manual);
         slot.attempts.push(Attempt { number: attempt, began: at, last_line: at, hangs: false, end: None });
+        // A notice of missed times may have named this run before it began.
+        job.match_notices();
         let manual_runs = job.slots.values().filter(|slot| slot.is_manual).count();
         let is_outdated = self.editions.iter().any(|(newer, since)| *newer > edition && *since < at);
         let is_drained = self.drains.iter().any(|(drained, time)| drained == host && time.contains(&at));
@@ -373,7 +378,8 @@ impl Calendar {
             Err(fault) => report.add(Check::Schedule, broken(fault)),
         }
         // The account has judged the times that left no trace at all.
-        if job.policy.has_hook && !slot.has_succeeded() && (slot.attempt() > 0 || slot.is_named()) {
+        let was_owed = slot.attempt() > 0 || (slot.is_named() && !self.is_edited_away(job, time, slot));
+        if job.policy.has_hook && !slot.has_succeeded() && was_owed {
             report.add_notice(self.judge_silence(job, time, slot).unwrap_or_else(broken));
         }
     }

@@ -124,13 +124,16 @@ impl Calendar {
         let wait = self.wait_of(job, time);
         let met_a_pause = !slot.is_manual && job.orders.excuse(due, wait);
         let edit = job.timetable.edit_at(time, wait);
+        if self.is_edited_away(job, time, slot) {
+            return Ok(("edited away", None));
+        }
         if !slot.is_named() {
             return match edit {
                 _ if self.met_a_removal(job, time, slot) => Ok(("removed", Some(REMOVED))),
                 _ if slot.attempt() > 0 => Err("is unknown: it never finished"),
                 _ if job.orders.excuse(due, 0) => Ok(("paused", None)),
                 _ if met_a_pause => Ok(("paused", Some(BEFORE_A_PAUSE))),
-                Some(_) => Ok(("edited away", job.timetable.always_has(time).then_some(LOST_IN_AN_EDIT))),
+                Some(_) => Ok(("edited away", Some(LOST_IN_AN_EDIT))),
                 None => Err("is unknown: it never finished"),
             };
         }
@@ -151,6 +154,10 @@ impl Calendar {
             return Ok((kind, None));
         }
         Ok((kind, self.unless_hurried("was skipped needlessly")?))
+    }
+
+    pub(super) fn is_edited_away(&self, job: &Job, time: u64, slot: &Slot) -> bool {
+        slot.attempt() == 0 && !slot.is_manual && job.timetable.is_optional(time, self.wait_of(job, time))
     }
 
     /// A job that the cluster forgets loses its open run and its notices.

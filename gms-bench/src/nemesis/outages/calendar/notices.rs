@@ -19,19 +19,11 @@ pub(super) struct Notice {
     pub(super) count: usize,
 }
 
-impl Notice {
-    fn is_of_a_miss(&self) -> bool {
-        self.outcome == "missed"
-    }
-}
-
 impl Job {
     /// The newest time that a notice is about. One of missed times names the last of them, or the run after them.
     fn subject_of(&self, notice: &Notice) -> u64 {
         let was_granted = |slot: &Slot| slot.attempt() > 0 || slot.noticed_attempt > 0;
-        let names_a_run =
-            !self.policy.has_start_within || self.slots.get(&notice.time).is_some_and(was_granted);
-        if notice.is_of_a_miss() && names_a_run {
+        if notice.outcome == "missed" && self.slots.get(&notice.time).is_some_and(was_granted) {
             return self.timetable.newest_at(notice.time.saturating_sub(1));
         }
         notice.time
@@ -91,6 +83,8 @@ impl Calendar {
             "missed" => notice.attempt == 0,
             "exited" => notice.code == FAILURE_CODE && attempt.is_some_and(|it| it.end == Some(End::Failure)),
             "timed_out" => attempt.is_some_and(|it| it.has_timed_out(job.policy)),
+            // That is a gap, and two intact directories leave none.
+            "interrupted" if notice.attempt == 0 => false,
             // An end may be lost with its host.
             "interrupted" => {
                 attempt.is_none_or(|it| it.end.is_none() || self.is_in_outage(it.last_line, it.last_line))

@@ -316,7 +316,7 @@ fn each_excuse_is_counted() {
     Story { lines: &[&FIRST, &RETRY], outage: Some((7, 9, Cause::StopOfAll)), ..story }
         .is_excused("a run that ended near");
     let hung = [FIRST[0], (20, "hang", 6, 7, 1), (20, "end", 6, 7, 1)];
-    Story { lines: &[&hung], notices: &[(21, 18, "0 missed - 1")], until: 12, ..story }
+    Story { lines: &[&hung], notices: &[(21, 12, "0 missed - 1")], until: 12, ..story }
         .is_excused("a missed time");
 }
 
@@ -326,4 +326,16 @@ fn the_report_lists_what_never_happened() {
     report.drawable = KINDS[..3].into();
     calendar(&[&FAILED], &mut report);
     assert_found(&report.to_string(), "\nNever drawn: hung run, failed hook\n");
+}
+
+#[test]
+fn a_notice_during_a_hang_needs_no_excuse() {
+    let hung = [FIRST[0], (20, "hang", 6, 7, 1), (20, "end", 6, 7, 1)];
+    Story { lines: &[&hung], notices: &[(18, 12, "0 missed - 1")], until: 12, ..Story::with(|_| {}) }.holds();
+}
+
+#[test]
+fn a_gap_is_found_although_a_hook_hears_of_it() {
+    let outage = Some((5, 12, Cause::Fault));
+    Story { notices: &[(12, 6, "0 interrupted - 1")], outage, ..Story::with(|_| {}) }.breaks("false notice");
 }

@@ -37,9 +37,9 @@ impl Timetable {
         time.is_multiple_of(self.period_at(time))
     }
 
-    /// Whether it is a time of the job before and after any edit.
-    pub(super) const fn always_has(&self, time: u64) -> bool {
-        time.is_multiple_of(2 * self.step)
+    /// Whether only one of the two schedules of an edit has this time, so that nobody owes it.
+    pub(super) fn is_optional(&self, time: u64, wait: u64) -> bool {
+        self.edit_at(time, wait).is_some_and(|edit| !edit.removes) && !time.is_multiple_of(2 * self.step)
     }
 
     pub(super) fn after(&self, time: u64) -> u64 {
