@@ -2,8 +2,10 @@
 
 pub(crate) mod cron;
 pub(crate) mod executable;
+pub(crate) mod guard;
+mod hook;
 mod inherited;
-pub(crate) mod lead;
+pub(crate) mod jobs;
 mod logging;
 pub(crate) mod operators;
 pub(crate) mod outside;

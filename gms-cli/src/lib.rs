@@ -27,13 +27,13 @@ mod trace;
 use std::process::ExitCode;
 
 use crate::args::{Cli, Command, Misread};
-use crate::daemon::{cron, lead, run};
+use crate::daemon::{cron, guard, jobs, run};
 use crate::tools::{demo, diagram, simulate};
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
-    if let Some(args) = lead::guard_args() {
-        return lead::guard(&args).map_or_else(|failure| output::failure(&failure), ExitCode::from);
+    if let Some(args) = guard::own_args() {
+        return guard::command(&args).map_or_else(|failure| output::failure(&failure), ExitCode::from);
     }
     let cli = match Cli::read() {
         Ok(cli) => cli,
@@ -55,12 +55,12 @@ pub fn main() -> ExitCode {
         Command::Seeds(args) => commands::seeds::command(&args),
         Command::Recover(args) => commands::recover::command(&args),
         Command::Lead(args) => match &args.at {
-            Some(at) => lead::client::lead(&args, at),
+            Some(at) => jobs::client::lead(&args, at),
             None => run::lead(*args),
         },
         Command::Cron(args) => cron::command(*args),
-        Command::Lock(args) => lead::client::lock(&args),
-        Command::Guard(args) => lead::guard(&args),
+        Command::Lock(args) => jobs::client::lock(&args),
+        Command::Guard(args) => guard::command(&args),
         Command::Roles(args) => commands::roles::command(&args),
         Command::Tag(args) => commands::orders::tag(&args),
         Command::Drain(args) => commands::drain::command(&args),

@@ -1,4 +1,4 @@
-//! `gms cron`: turns a crontab into the tasks of one supervisor, and again whenever the file changes.
+//! `gms cron`: turns a crontab into the tasks of one worker, and again whenever the file changes.
 
 mod accounts;
 mod check;
@@ -9,7 +9,7 @@ use gms_api::CRONTAB_PREFIX;
 use gms_core::member::NAME_BYTES_MAX;
 use gms_text::escape;
 
-use super::lead::{self, Job};
+use super::jobs::{self, Job};
 use super::run;
 use crate::args::CronArgs;
 use crate::exit::{Code, Failure};
@@ -25,11 +25,11 @@ pub(crate) fn command(args: CronArgs) -> Result<Code, Failure> {
              or add --alone if there is only this host",
         ));
     }
-    let job = Job::of_fleet(&role(&args), reload::start(&args)?, &args)?;
+    let job = Job::of_crontab(&role(&args), reload::start(&args)?, &args)?;
     // Each run takes about ten descriptors.
     run::raise_open_files();
     match &args.at {
-        Some(at) => lead::client::serve(&job, at, args.http_ca.clone(), &args.run.outside),
+        Some(at) => jobs::client::serve(job, at, args.http_ca.clone(), &args.run.outside),
         None => run::start(args.run, Some(job)),
     }
 }

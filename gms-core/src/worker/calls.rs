@@ -181,7 +181,7 @@ impl From<ClaimState> for Status {
             handover_asked: turn.handover_asked,
             progress: turn.progress,
             cluster_time_ms: turn.cluster_time_ms,
-            secret: None,
+            secret: turn.secret.map(|secret| secret.to_hex()),
         });
         Self {
             version: state.version,

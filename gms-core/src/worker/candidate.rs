@@ -18,6 +18,8 @@ use crate::token::Token;
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 /// The same for the jobs of a crontab, which may be a thousand.
 const CRONTAB_PAUSE: Duration = Duration::from_secs(1);
+/// How long a job that ends looks for a member that takes the release of a lost turn.
+const LEAVE_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct Candidate {
@@ -46,8 +48,7 @@ struct LostTurn {
     token: Token,
     secret: String,
     member_timeout: Duration,
-    /// From then on, the cluster no longer waits for it.
-    until: Timestamp,
+    since: Timestamp,
     first_member: usize,
     tries: usize,
     again_at: Timestamp,
@@ -81,10 +82,11 @@ impl Candidate {
     /// Closes its claim. Returns whether the members have heard all that they will.
     pub(super) fn leave(&mut self, cx: &mut Context, spec: &JobSpec) -> bool {
         self.close(cx);
-        // It tries each member once, and opens no claim that could deliver a result.
-        self.lost_turn.take_if(|turn| turn.tries >= cx.members.len() || self.outbox.has_undelivered_result());
+        let has_tried = |turn: &LostTurn| turn.tries >= cx.members.len() && cx.now >= turn.since + LEAVE_MAX;
+        // It opens no claim that could deliver a result.
+        self.lost_turn.take_if(|turn| has_tried(turn) || self.outbox.has_undelivered_result());
         self.release_lost_turn(cx, spec);
-        self.closing.is_empty() && !self.is_releasing
+        self.closing.is_empty() && self.lost_turn.is_none() && !self.is_releasing
     }
 
     /// Closes its claim, and begins again with the first member.
@@ -107,7 +109,7 @@ impl Candidate {
             token,
             secret,
             member_timeout: t,
-            until: cx.now + t * 5 / 4,
+            since: cx.now,
             first_member: claim.member,
             tries: 0,
             again_at: cx.now,
@@ -177,7 +179,8 @@ impl Candidate {
 
     /// Spares the cluster the wait for a turn whose member has died.
     fn release_lost_turn(&mut self, cx: &mut Context, spec: &JobSpec) {
-        self.lost_turn.take_if(|turn| cx.now >= turn.until);
+        // By then the cluster no longer waits for it.
+        self.lost_turn.take_if(|turn| cx.now >= turn.since + turn.member_timeout * 5 / 4);
         let Some(turn) = &mut self.lost_turn else { return };
         // The next owner would repeat the run. The member that has the result passes it on first.
         if self.is_releasing || self.outbox.has_undelivered_result() || !cx.is_due(turn.again_at) {

@@ -4,7 +4,8 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{getegid, geteuid};
 
-use crate::daemon::lead::{Account, Identity};
+use crate::daemon::guard::Identity;
+use crate::daemon::jobs::Account;
 
 /// The user of this process. In a container, it may have no name.
 pub(super) fn own() -> Account {

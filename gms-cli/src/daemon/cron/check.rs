@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::load::load;
 use crate::args::CronArgs;
-use crate::daemon::lead::Task;
+use crate::daemon::jobs::Task;
 use crate::exit::{Code, Failure};
 use crate::schedule::timestamp;
 use crate::{output, render};

@@ -14,7 +14,7 @@ use rustix::process::geteuid;
 use super::accounts;
 use crate::args::CronArgs;
 use crate::crontab::{Crontab, Entry, Format, Remark};
-use crate::daemon::lead::{Account, Task};
+use crate::daemon::jobs::{Account, Task};
 use crate::daemon::{executable, outside};
 use crate::exit::Failure;
 use crate::schedule;

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::load::{Loaded, Refusal, load};
 use crate::args::CronArgs;
-use crate::daemon::lead::{Roster, Task, no_thread};
+use crate::daemon::jobs::{Roster, Task, no_thread};
 use crate::exit::Failure;
 
 /// A change counts once two looks agree, so that a file which is being written is not taken for a shorter one.

@@ -29,7 +29,8 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Mutex;
 
 use crate::args::{LeadArgs, RunArgs};
-use crate::daemon::lead::{Job, Lead, Watches};
+use crate::daemon::guard::Watches;
+use crate::daemon::jobs::{Job, Lead};
 use crate::daemon::{logging, operators};
 use crate::exit::{Code, Failure};
 use crate::trace::JsonTrace;
@@ -201,7 +202,7 @@ async fn unless_told<T: Send + 'static>(
 
 async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Signal) -> Result<Code, Failure> {
     let opening = args.clone();
-    let watches = job.as_ref().map(|job| Arc::clone(&job.watches));
+    let watches = job.as_ref().map(|job| Arc::clone(&job.program.watches));
     let prepare = async move { prepare(&opening, watches).await };
     let Prepared { http, socket, bind, mut transport, builder, trace, options, files, operators } =
         unless_told(prepare, signals.next()).await?;
@@ -224,7 +225,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     if operators.is_some() {
         tokio::spawn(recorder.runs().compare_owners());
     }
-    crate::daemon::lead::keep_runs_in(recorder.runs());
+    let keeper = recorder.runs();
     let started =
         recorder.started(started_at, http.as_ref().map(|port| port.addr), args.outside.socket.as_deref());
     let config = http::config(&args, bind, &gms.me());
@@ -237,7 +238,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     }
     service::keep_awake(gms.clone());
     let job = job.map(|job| job.holding(sockets));
-    let lead = job.map(|job| Lead::start(&gms, job)).transpose()?.flatten();
+    let lead = job.map(|job| Lead::start(&gms, keeper, job)).transpose()?.flatten();
     let lead = lead.map(|lead| Arc::new(Mutex::new(lead)));
     let ended = follow(&gms, events, pump, &mut signals, lead.as_ref()).await;
     drop(socket_file);

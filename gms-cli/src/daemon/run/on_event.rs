@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::daemon::lead::reap_after_hooks;
+use crate::daemon::guard::reap_own_group;
+use crate::daemon::hook::{Failed, Hook};
 
 /// Events that wait for the program.
 const QUEUE_EVENTS: usize = 256;
@@ -32,16 +32,10 @@ impl OnEvent {
         let (queue, mut events) = mpsc::channel::<String>(QUEUE_EVENTS);
         let runner = tokio::spawn(async move {
             while let Some(event) = events.recv().await {
-                match tokio::time::timeout(RUN_TAKES_MAX, run(&program, &event)).await {
-                    Ok(Ok(())) => {}
-                    Ok(Err(error)) => {
-                        tracing::warn!(program = %program.display(), %error, "on-event program failed")
-                    }
-                    Err(_) => {
-                        tracing::warn!(program = %program.display(), "on-event program killed after 30 s")
-                    }
+                if let Err(Failed { why, .. }) = run(&program, &event).await {
+                    tracing::warn!(program = %program.display(), error = %why, "on-event program failed");
                 }
-                reap_after_hooks();
+                reap_own_group();
             }
         });
         Self { queue, lost: 0, runner }
@@ -77,18 +71,12 @@ impl OnEvent {
     }
 }
 
-async fn run(program: &Path, event: &str) -> std::io::Result<()> {
+async fn run(program: &Path, event: &str) -> Result<(), Failed> {
     let mut command = Command::new(program);
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::inherit()).kill_on_drop(true);
+    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::inherit());
     command.envs(crate::daemon::inherited::lost_variables());
     if event.len() <= VARIABLE_BYTES_MAX {
         command.env("GMS_EVENT", event);
     }
-    let mut child = command.spawn()?;
-    if let Some(mut stdin) = child.stdin.take() {
-        // A program that reads only the variable closes stdin early, which is its right.
-        drop(stdin.write_all(event.as_bytes()).await);
-    }
-    let status = child.wait().await?;
-    if status.success() { Ok(()) } else { Err(std::io::Error::other(status.to_string())) }
+    Hook { timeout: RUN_TAKES_MAX, input: Some(event), kills_leftovers: false }.run(&mut command).await
 }

@@ -11,7 +11,7 @@ use gms_udp::{Keys, Protection, UdpTransport};
 
 use super::access;
 use crate::args::{RunArgs, TransportName};
-use crate::daemon::lead::Watches;
+use crate::daemon::guard::Watches;
 use crate::exit::Failure;
 
 /// A transport that is open.

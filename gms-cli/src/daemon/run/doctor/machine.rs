@@ -8,7 +8,7 @@ use gms_core::config::MEMBERS_MAX;
 use super::{Finding, Grade};
 use crate::args::RunArgs;
 use crate::daemon::run::open_files::{self, PER_MEMBER, WANTED};
-use crate::daemon::{lead, realtime};
+use crate::daemon::{guard, realtime};
 
 /// What a member asks for, so that it loses nothing while it is paused.
 const BUFFER_BYTES: u64 = 4 << 20;
@@ -30,12 +30,12 @@ pub(super) fn look(args: &RunArgs) -> Vec<Finding> {
 fn deadline() -> Vec<Finding> {
     const ABOUT: &str = "deadline";
     const TOKENS: &str = "have your storage check the fencing token";
-    if let Err(why) = lead::try_backstop() {
+    if let Err(why) = guard::try_backstop() {
         let what = format!("{why}, so a program that freezes together with gms can write after its turn");
         let next = format!("allow timer_create and F_SETSIG in the sandbox, raise `ulimit -i`, or {TOKENS}");
         return vec![Finding::new(Grade::Note, ABOUT, what, next)];
     }
-    let reach = if lead::is_global_root() { "" } else { ", unless it changes its user" };
+    let reach = if guard::is_global_root() { "" } else { ", unless it changes its user" };
     let what = format!("the kernel kills a program whose turn has run out{reach}");
     let cgroups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let old_freezer = cgroups.lines().any(|line| line.split(':').nth(1) == Some("freezer")).then(|| {

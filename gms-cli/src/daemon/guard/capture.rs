@@ -1,0 +1,169 @@
+//! Passes a scheduled run's output on to that of `gms`, and keeps its end.
+//!
+//! A thread of its own does the writing, which may block. The program then waits, as it would without `gms`.
+
+use std::collections::VecDeque;
+use std::io::{self, PipeReader, PipeWriter};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use gms_api::RunOutput;
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::fs::{Mode, fchmod, fstat};
+use rustix::io::{Errno, ioctl_fionbio, ioctl_fionread};
+use tokio::sync::oneshot;
+
+const CHUNK_BYTES: usize = 64 << 10;
+/// `--realtime` locks the whole stack.
+const STACK_BYTES: usize = 128 << 10;
+/// How long the last lines may take to be written.
+const FLUSH: Duration = Duration::from_millis(500);
+/// Each run that has ended may leave a thread behind if nobody reads the output of `gms`.
+const STUCK_MAX: usize = 16;
+
+/// How many such threads there are.
+static STUCK: AtomicUsize = AtomicUsize::new(0);
+
+/// The ends at which `gms` reads stdout and stderr. If both go to the same place, one pipe keeps their order.
+#[derive(Debug)]
+pub(super) struct Pipes(Vec<PipeReader>);
+
+impl Pipes {
+    /// Also returns the program's ends.
+    pub(super) fn new() -> io::Result<(Self, Vec<PipeWriter>)> {
+        let place = |stream: BorrowedFd<'_>| fstat(stream).map(|it| (it.st_dev, it.st_ino));
+        let count = if place(io::stdout().as_fd()) == place(io::stderr().as_fd()) { 1 } else { 2 };
+        let pipe = |_| {
+            let (reader, writer) = io::pipe()?;
+            ioctl_fionbio(&reader, true)?;
+            // A program that has changed its user must still be able to open `/dev/stderr`.
+            let _ = fchmod(&writer, Mode::from_raw_mode(0o622));
+            Ok((reader, writer))
+        };
+        let (readers, writers) = (0..count).map(pipe).collect::<io::Result<(Vec<_>, Vec<_>)>>()?;
+        Ok((Self(readers), writers))
+    }
+
+    /// The guardians hold these too. Otherwise SIGPIPE would kill a program that cleans up after `gms` has died.
+    pub(super) fn ends(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+        self.0.iter().map(AsFd::as_fd)
+    }
+}
+
+/// The output of one run.
+pub(crate) struct Capture {
+    shared: Arc<Shared>,
+    /// Closes when all is passed on.
+    is_done: oneshot::Receiver<()>,
+}
+
+struct Shared {
+    pipes: Pipes,
+    /// Never held during a call that blocks.
+    read: Mutex<Read>,
+}
+
+#[derive(Default)]
+struct Read {
+    end: VecDeque<u8>,
+    bytes: u64,
+    /// What is not passed on yet, each with the place of its pipe.
+    unsent: Vec<(usize, Vec<u8>)>,
+    is_writing: bool,
+    /// Whether it counts in [`STUCK`].
+    is_stuck: bool,
+}
+
+impl Capture {
+    pub(super) fn start(pipes: Pipes) -> io::Result<Self> {
+        let (shared, (done, is_done)) =
+            (Arc::new(Shared { pipes, read: Mutex::default() }), oneshot::channel());
+        let (theirs, passes_on) = (Arc::clone(&shared), STUCK.load(SeqCst) < STUCK_MAX);
+        if !passes_on {
+            tracing::warn!("nobody reads the output of gms, so this run's is only kept for gms roles logs");
+        }
+        std::thread::Builder::new().name("gms-output".into()).stack_size(STACK_BYTES).spawn(move || {
+            theirs.relay(passes_on);
+            drop(done);
+        })?;
+        Ok(Self { shared, is_done })
+    }
+
+    /// Returns the end of the output, and the length of all of it. Call it when the program has ended.
+    pub(crate) fn end(&self) -> (Vec<u8>, u64) {
+        let mut read = self.shared.lock();
+        for (place, pipe) in self.shared.pipes.0.iter().enumerate() {
+            let waiting = ioctl_fionread(pipe).ok().and_then(|bytes| bytes.try_into().ok());
+            waiting.filter(|bytes| *bytes > 0).map(|bytes| read.take(place, pipe, bytes));
+        }
+        (read.end.iter().copied().collect(), read.bytes)
+    }
+
+    /// Waits until the last lines are passed on, unless that takes long.
+    pub(crate) async fn flush(self) {
+        let _ = tokio::time::timeout(FLUSH, self.is_done).await;
+        let mut read = self.shared.lock();
+        read.is_stuck = read.is_writing;
+        STUCK.fetch_add(read.is_stuck.into(), SeqCst);
+    }
+}
+
+impl Shared {
+    /// Works until no process has the program's ends any more.
+    fn relay(&self, passes_on: bool) {
+        let mut open: Vec<_> = self.pipes.0.iter().enumerate().collect();
+        while !open.is_empty() {
+            // `Capture::end` may have emptied a pipe that some daemon keeps open.
+            if self.lock().unsent.is_empty() {
+                let mut watched: Vec<_> =
+                    open.iter().map(|(_, pipe)| PollFd::new(pipe, PollFlags::IN)).collect();
+                let _ = poll(&mut watched, None);
+            }
+            let mut read = self.lock();
+            open.retain(|(place, pipe)| read.take(*place, pipe, CHUNK_BYTES));
+            let unsent = std::mem::take(&mut read.unsent);
+            read.is_writing = true;
+            drop(read);
+            for (place, bytes) in unsent.iter().filter(|_| passes_on) {
+                if *place == 0 { write(io::stdout(), bytes) } else { write(io::stderr(), bytes) }
+            }
+            let mut read = self.lock();
+            read.is_writing = false;
+            STUCK.fetch_sub(std::mem::take(&mut read.is_stuck).into(), SeqCst);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Read> {
+        self.read.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Read {
+    /// Reads at most so many bytes. Returns whether more may come.
+    fn take(&mut self, place: usize, pipe: &PipeReader, bytes_max: usize) -> bool {
+        let mut chunk = Vec::with_capacity(bytes_max);
+        match rustix::io::read(pipe, rustix::buffer::spare_capacity(&mut chunk)) {
+            Ok(1..) => {
+                self.bytes += chunk.len() as u64;
+                self.end.extend(&chunk);
+                self.end.drain(..self.end.len().saturating_sub(RunOutput::BYTES_MAX));
+                self.unsent.push((place, chunk));
+                true
+            }
+            other => matches!(other, Err(Errno::AGAIN | Errno::INTR)),
+        }
+    }
+}
+
+/// Takes none of the locks of `std`, which the log needs. What can't be written is lost.
+fn write(stream: impl AsFd, mut bytes: &[u8]) {
+    while !bytes.is_empty() {
+        match rustix::io::write(&stream, bytes) {
+            Ok(count @ 1..) => bytes = &bytes[count..],
+            Err(Errno::AGAIN | Errno::INTR) => _ = poll(&mut [PollFd::new(&stream, PollFlags::OUT)], None),
+            Ok(_) | Err(_) => return,
+        }
+    }
+}

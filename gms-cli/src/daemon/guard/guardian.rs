@@ -1,0 +1,337 @@
+//! A guardian: ends the program when its time is over, when the member says so, or when the member is gone.
+
+use std::ffi::OsString;
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+
+use gms_core::{Timestamp, clock};
+use rustix::io::Errno;
+use rustix::process::{
+    Pid, Signal, WaitOptions, getpid, getppid, kill_process, kill_process_group,
+    set_parent_process_death_signal, setpgid, test_kill_process, test_kill_process_group, wait,
+};
+use signal_hook::consts::{SIGINT, SIGKILL, SIGTERM};
+use tokio::signal::unix::{self, SignalKind, signal};
+use tokio::time::{sleep, timeout};
+
+use super::backstop::Backstop;
+use super::descriptors::Shelf;
+use super::exit_notice::ExitNotice;
+use super::gate::Waiting;
+use super::link::{self, Notice, Permission, ToMember};
+use super::procfs::{self, Stat};
+use super::tree::{self, Roots, Tree};
+use super::{caller, descriptors, gate};
+use crate::args::GuardArgs;
+use crate::daemon::{executable, realtime};
+use crate::exit::{Code, Failure};
+
+/// How long a program may take to end after its member is gone, unless the lease ends first. If the member was a majority by itself, its
+/// lease has no end, but the next start needs the port.
+const LEFT_ALONE: Duration = Duration::from_secs(10);
+/// The variable that tells guardians to ask for real-time priority.
+pub(super) const REALTIME: &str = "GMS_GUARD_REALTIME";
+/// The variable that tells them how many milliseconds descendants may outlive the program.
+pub(super) const LINGER: &str = "GMS_GUARD_LINGER";
+/// The variable that tells them that the member supervises other programs too.
+pub(super) const SHARED: &str = "GMS_GUARD_SHARED";
+/// Exit code of a program that can't be run, as shells have it.
+pub(crate) const NOT_RUN: i32 = 127;
+/// Exit code after SIGKILL.
+const KILLED: i32 = 128 + SIGKILL;
+/// How long a killed process group may take to end, before `/proc` is searched for processes that have left it.
+const GROUP_ENDS: Duration = Duration::from_millis(1);
+
+/// The arguments of this process, if [`next_in_line`] wrote them. Each run starts three such processes in a row, and
+/// most of their time would go into building the parser for all commands.
+pub(crate) fn own_args() -> Option<GuardArgs> {
+    let words: Vec<_> = std::env::args_os().skip(1).collect();
+    let dashes = words.iter().position(|word| word == "--")?;
+    let child_of = match &words[..dashes] {
+        [verb] if verb == "guard" => None,
+        [verb, flag, pid] if verb == "guard" && flag == "--child-of" => Some(pid.to_str()?.parse().ok()?),
+        _ => return None,
+    };
+    let program = words[dashes + 1..].to_vec();
+    (!program.is_empty()).then_some(GuardArgs { child_of, program })
+}
+
+/// `gms guard`, which `gms lead` starts.
+pub(crate) fn command(args: &GuardArgs) -> Result<Code, Failure> {
+    let fault = |error: io::Error| {
+        Failure::fault(format!("{error}: this command is a part of gms lead, which starts it itself"))
+    };
+    if let Some(parent) = args.child_of {
+        return Err(become_program(args, parent));
+    }
+    if std::env::var_os(REALTIME).is_some() {
+        // The member has warned already if the system refuses.
+        let _ = (realtime::lock_used_memory(), realtime::raise_this_thread(realtime::Priority::Guardian));
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(fault)?;
+    let code = runtime.block_on(watch_over(args)).map_err(fault)?;
+    std::process::exit(code)
+}
+
+/// Turns this process into the program once the gate opens. The kernel kills it when the guardian is gone.
+fn become_program(args: &GuardArgs, guardian: i32) -> Failure {
+    #[cfg(target_os = "linux")]
+    let _ = set_parent_process_death_signal(Some(Signal::KILL));
+    if getppid() != Pid::from_raw(guardian) {
+        return Failure::fault("the guardian is gone already");
+    }
+    let [program, rest @ ..] = args.program.as_slice() else { return Failure::usage("no program is named") };
+    let gate = io::stdin().as_fd().try_clone_to_owned().ok();
+    let Some(mut command) = gate.and_then(|gate| gate::wait(gate, Command::new(program))) else {
+        std::process::exit(NOT_RUN)
+    };
+    let error = command.args(rest).exec();
+    let why = executable::check(program.as_ref()).err();
+    crate::output::complain(&why.unwrap_or_else(|| {
+        format!("{} can't be run ({error}): name a program that was built for this system", program.display())
+    }));
+    std::process::exit(NOT_RUN)
+}
+
+async fn watch_over(args: &GuardArgs) -> io::Result<i32> {
+    // A service manager signals this process as well. The member decides what follows from it.
+    let _caught: Vec<_> =
+        procfs::not_ignored(&caller::SIGNALS).into_iter().map(SignalKind::from_raw).map(signal).collect();
+    let deaths = signal(SignalKind::child())?;
+    let mut links = descriptors::receive(io::stdin())?;
+    let held = Shelf::from_ends(descriptors::receive(io::stdin())?)?;
+    let exit_notice = ExitNotice::from_descriptor(links.pop().ok_or(io::ErrorKind::UnexpectedEof)?)?;
+    let member = ToMember::new(links.pop().ok_or(io::ErrorKind::UnexpectedEof)?)?;
+    tree::adopt_orphans();
+    // Nothing runs unless it is allowed.
+    let (now, mut permission) = (clock::now(), Permission::NONE);
+    if member.update(|newer| permission = newer).is_err() || now >= permission.term_at {
+        member.notify(Notice::Stop);
+        return Ok(0);
+    }
+    let next_links: Vec<_> = links.iter().map(AsFd::as_fd).collect();
+    let child = Pid::from_child(&next_in_line(&args.program, &next_links, &exit_notice, &held)?.spawn()?);
+    let (inner, program, groups) = if links.len() > 1 {
+        (links.pop().map(|link| Inner { pid: child, link, code: None }), None, vec![child])
+    } else {
+        // The program keeps this group without being its leader, because a leader can't call `setsid`.
+        setpgid(None, getppid())?;
+        (None, Some(child), vec![getpid(), child])
+    };
+    let mut guardian = Guardian { backstop: Backstop::new(held), inner, program, groups, deaths, code: None };
+    guardian.let_run(&member, permission).await;
+    guardian.end_all().await;
+    // Only now may the others learn that the member is gone.
+    guardian.backstop.release(std::env::var_os(SHARED).is_some());
+    match (guardian.inner, guardian.code) {
+        (Some(inner), _) => Ok(inner.code.unwrap_or(-1)),
+        (None, Some(code)) => {
+            exit_notice.give(code);
+            Ok(code)
+        }
+        // The inner guardian took the code with it.
+        (None, None) => Ok(KILLED),
+    }
+}
+
+struct Guardian {
+    backstop: Backstop,
+    /// The guardian between this one and the program, if there is one.
+    inner: Option<Inner>,
+    program: Option<Pid>,
+    /// The program's first process group, and the one that it gets if it makes its own. Only groups whose number
+    /// can't go to another process are listed.
+    groups: Vec<Pid>,
+    deaths: unix::Signal,
+    /// The program's exit code, once this guardian has seen it.
+    code: Option<i32>,
+}
+
+struct Inner {
+    pid: Pid,
+    /// Its end of its link.
+    link: OwnedFd,
+    code: Option<i32>,
+}
+
+impl Guardian {
+    /// Waits until the run has ended or its time is over, and sends SIGTERM on the way.
+    async fn let_run(&mut self, member: &ToMember, mut permission: Permission) {
+        let (mut has_sent_term, mut is_alone) = (false, false);
+        let linger = std::env::var(LINGER)
+            .ok()
+            .and_then(|ms| ms.parse().ok())
+            .map_or(Duration::ZERO, Duration::from_millis);
+        let mut lingers_until = Timestamp::FAR_FUTURE;
+        loop {
+            // The clock comes first: after a freeze, what has happened meanwhile counts before the time does.
+            let now = clock::now();
+            if !is_alone && member.update(|newer| permission = self.follow(newer, member)).is_err() {
+                is_alone = true;
+                permission.term_at = Timestamp::ZERO;
+                permission.kill_at = permission.kill_at.min(now + LEFT_ALONE);
+            }
+            let has_children = self.reap();
+            if !self.survives_inner() || !has_children {
+                return;
+            }
+            let owes_term = self.inner.is_none() && !has_sent_term;
+            // After SIGTERM the whole tree gets its time: a script may end long before its worker.
+            if let Some(code) = self.code.filter(|_| owes_term) {
+                // A service manager may have signalled all processes at once. Then the member's stop is on its way.
+                // A script may trap the signal and exit with any code, so only another signal rules that out.
+                let may_stop = code <= 128 || matches!(code - 128, SIGINT | SIGTERM);
+                let linger = if may_stop { linger.max(caller::SIGNAL_LAG) } else { linger };
+                lingers_until = lingers_until.min(now + linger);
+                if now >= lingers_until {
+                    return member.notify(Notice::Leftovers);
+                }
+            }
+            if now >= permission.kill_at {
+                return member.notify(Notice::Stop);
+            }
+            if owes_term && now >= permission.term_at {
+                has_sent_term = true;
+                member.notify(Notice::Stop);
+                self.terminate();
+            }
+            let mut next = permission.kill_at;
+            if self.inner.is_none() {
+                next = next.min(self.backstop.look_for_strays(now, member));
+                if !has_sent_term {
+                    next = next.min(permission.term_at).min(lingers_until);
+                }
+            }
+            tokio::select! {
+                () = member.news(), if !is_alone => {}
+                _ = self.deaths.recv() => {}
+                () = sleep(next.since(clock::now())) => {}
+            }
+        }
+    }
+
+    /// Moves the kernel's deadline, and sets it up when the turn begins.
+    fn follow(&mut self, permission: Permission, member: &ToMember) -> Permission {
+        let Some(program) = permission.program else { return permission };
+        self.program = Some(program);
+        if self.backstop.is_armed() {
+            self.backstop.set(permission.deadline);
+        } else {
+            let inner = self.inner.as_ref().map_or_else(getpid, |inner| inner.pid);
+            self.backstop.arm(Waiting { program, guardian: inner }, permission.deadline, member);
+            member.notify(Notice::Ready);
+        }
+        permission
+    }
+
+    /// Whether the run goes on. It ends with the inner guardian, unless that was frozen and its timer killed it.
+    fn survives_inner(&mut self) -> bool {
+        let Some(Inner { code: Some(code), link, .. }) = &self.inner else { return true };
+        let stands_in = *code == KILLED && link::has_missed_renewal(link);
+        if stands_in {
+            (self.inner, self.groups) = (None, Vec::new());
+            self.backstop.stand_in();
+        }
+        stands_in
+    }
+
+    /// Sends SIGTERM to each process once. What this does not reach is killed when the time is over.
+    fn terminate(&self) {
+        // Before any signal: a process whose parent ends during the search would be missed.
+        let mut others = Roots::All.processes().unwrap_or_default();
+        for group in &self.groups {
+            // A suspended process could not handle SIGTERM.
+            let _ = kill_process_group(*group, Signal::TERM)
+                .and_then(|()| kill_process_group(*group, Signal::CONT));
+        }
+        others.retain(|pid| {
+            Stat::of(*pid).is_some_and(|its| !self.groups.iter().any(|group| its.is_in(*group)))
+        });
+        for pid in others {
+            let _ = kill_process(pid, Signal::TERM).and_then(|()| kill_process(pid, Signal::CONT));
+        }
+    }
+
+    /// Kills all that is left, and waits until it has ended, however long that takes.
+    async fn end_all(&mut self) {
+        if self.reap() {
+            // This needs no `/proc`, and no fork gets away from it.
+            self.groups.iter().for_each(|group| _ = kill_process_group(*group, Signal::KILL));
+            let group_ends = async {
+                while self.reap() {
+                    self.deaths.recv().await;
+                }
+            };
+            let _ = timeout(GROUP_ENDS, group_ends).await;
+        }
+        let mut tree = Tree::of_guardian();
+        while self.reap() {
+            let pause = tree.kill();
+            // A large program takes long to end, and this guardian must live to see that.
+            self.backstop.stop_timer();
+            tokio::select! {
+                _ = self.deaths.recv() => {}
+                () = sleep(pause) => {}
+            }
+        }
+    }
+
+    /// Takes note of the children that have ended, and says whether any is left. A guardian adopts all orphans, so
+    /// without a child it has no descendant, whatever `/proc` shows or hides.
+    fn reap(&mut self) -> bool {
+        loop {
+            match wait(WaitOptions::NOHANG) {
+                Ok(Some((pid, status))) => {
+                    let code = code_of(ExitStatus::from_raw(status.as_raw()));
+                    match &mut self.inner {
+                        Some(inner) if inner.pid == pid => _ = inner.code.get_or_insert(code),
+                        _ if self.program == Some(pid) => _ = self.code.get_or_insert(code),
+                        _ => {}
+                    }
+                    // Without a process or a group to hold it, a number can go to a stranger.
+                    let is_held = |group: &Pid| {
+                        test_kill_process(*group) != Err(Errno::SRCH)
+                            || test_kill_process_group(*group) != Err(Errno::SRCH)
+                    };
+                    self.groups.retain(is_held);
+                }
+                Err(Errno::CHILD) => return false,
+                Ok(None) | Err(_) => return true,
+            }
+        }
+    }
+}
+
+/// The exit code, or 128 and the signal that killed it, as shells have it.
+pub(crate) fn code_of(status: ExitStatus) -> i32 {
+    status.code().or_else(|| Some(128 + status.signal()?)).unwrap_or(-1)
+}
+
+/// The command for a guardian or, if only the gate is left of the `links`, for the program. Each guardian takes
+/// the last link, and keeps `held` open until the program has ended.
+pub(super) fn next_in_line(
+    program: &[OsString],
+    links: &[BorrowedFd<'_>],
+    exit_notice: &ExitNotice,
+    held: &Shelf,
+) -> io::Result<Command> {
+    // This program again, also where its file was replaced since it started.
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("gms").arg("guard");
+    if let [gate] = links {
+        command.args(["--child-of", &std::process::id().to_string()]).stdin(gate.try_clone_to_owned()?);
+        command.env_remove(REALTIME).env_remove(LINGER);
+    } else {
+        let (ours, its) = UnixStream::pair()?;
+        descriptors::send(&ours, &[links, &[exit_notice.as_fd()]].concat())?;
+        descriptors::send(&ours, &held.ends())?;
+        // In a group of its own, Ctrl-Z does not freeze it together with the member.
+        command.stdin(OwnedFd::from(its)).process_group(0);
+    }
+    command.arg("--").args(program);
+    Ok(command)
+}

@@ -1,0 +1,49 @@
+//! What guardians run, and on which terms.
+
+use std::ffi::OsString;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gms_core::worker::JobInput;
+
+use super::caller::Caller;
+use super::launch::Launch;
+use super::watches::Watches;
+
+/// The program of a job, and on whose behalf it runs.
+#[derive(Clone, Debug)]
+pub(crate) struct Program {
+    pub(crate) role: String,
+    pub(crate) words: Vec<OsString>,
+    /// The variables that it does not inherit.
+    pub(crate) withheld: &'static [&'static str],
+    pub(crate) run_timeout: Option<Duration>,
+    /// How long it may take to end after SIGTERM.
+    pub(crate) stop_timeout: Duration,
+    /// How long its descendants may run on after it has ended by itself.
+    pub(crate) linger: Duration,
+    /// Whether those who stop it ask for real-time priority.
+    pub(crate) realtime: bool,
+    pub(crate) captures_output: bool,
+    /// Whether this process runs other programs beside it.
+    pub(crate) is_one_of_many: bool,
+    pub(crate) caller: Arc<Caller>,
+    /// Duplicates of the sockets that show others that the member lives.
+    pub(crate) sockets: Arc<Vec<OwnedFd>>,
+    pub(crate) watches: Arc<Watches>,
+}
+
+/// Reads how long a turn lasts from now on.
+pub(crate) type Remaining = Box<dyn Fn() -> Duration + Send + Sync>;
+
+/// What one run needs to know of its turn.
+pub(crate) struct Terms {
+    pub(crate) token: u64,
+    pub(crate) member_timeout: Duration,
+    pub(crate) remaining: Remaining,
+    pub(crate) variables: Vec<(&'static str, String)>,
+    pub(crate) launch: Option<Launch>,
+    /// Tells the worker what the guard has seen.
+    pub(crate) tell: Box<dyn Fn(JobInput) + Send + Sync>,
+}

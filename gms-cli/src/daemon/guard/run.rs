@@ -1,0 +1,277 @@
+//! One run of the program, as the member sees it: it opens the gate and renews the guardians' permission.
+
+use std::io;
+use std::os::unix::process::ExitStatusExt as _;
+use std::pin::pin;
+use std::process::ExitStatus;
+use std::sync::Once;
+use std::time::Duration;
+
+use gms_core::worker::{Ended, JobInput};
+use gms_core::{Timestamp, clock};
+use signal_hook::consts::SIGKILL;
+use tokio::time::sleep;
+
+use super::backstop::STRAYS_MAX;
+use super::gate::Waiting;
+use super::link::{Notice, Permission, ToGuardian};
+use super::program::{Program, Terms};
+use super::standby::{Guardians, Standby};
+use super::watches::Meaning;
+use super::{guardian, reach};
+
+/// Shortest pause between two permissions.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+/// Guardians get at least so long to answer their first permission: new ones would be no faster on a busy host.
+const READY_MIN: Duration = Duration::from_millis(100);
+
+/// Each warning is the same in every run.
+static NO_BACKSTOP: Once = Once::new();
+static OUT_OF_REACH: Once = Once::new();
+
+/// Runs the program once: until it ends, the lease runs short, or it is `told` to stop. No process of it is left then.
+pub(crate) async fn once(
+    job: &Program,
+    standby: &mut Standby,
+    turn: &Terms,
+    told: impl Future<Output = ()>,
+) -> io::Result<Ended> {
+    let (t, mut told) = (turn.member_timeout, pin!(told));
+    let (mut run, permission) = loop {
+        let waiting = tokio::select! {
+            biased;
+            () = &mut told => return Ok(Ended::NotStarted),
+            prepared = standby.prepare(job) => prepared?,
+        };
+        // With less, the program would get SIGTERM as soon as it has started.
+        while (turn.remaining)() <= t / 4 {
+            tokio::select! {
+                () = &mut told => return Ok(Ended::NotStarted),
+                () = sleep(t / 100) => {}
+            }
+        }
+        let mut run = Run::new(job, turn, waiting);
+        let (_, permission) = run.permission();
+        // The permission of the standby never runs out, so both guardians must have this one first.
+        if let Some(notices) = standby.permit(permission, (t / 10).max(READY_MIN)).await? {
+            notices.into_iter().for_each(|notice| run.note(notice));
+            break (run, permission);
+        }
+    };
+    let (guardians, mut gate) = standby.take()?;
+    if job.caller.group.is_some() {
+        // In the caller's group, the kernel knows only the processes that a guardian has seen.
+        job.watches.mean(Meaning::NoProof);
+    }
+    job.watches.begin_run();
+    gate.launch = turn.launch.clone();
+    job.caller.set_program(Some(run.started));
+    let own = [("GMS_TOKEN", turn.token.to_string()), ("GMS_MEMBER_TIMEOUT_MS", t.as_millis().to_string())];
+    // After an error the program may or may not run. The guardians report its end in both cases.
+    let gate = gate
+        .open(permission, run.has_tripwire, &[&own[..], &turn.variables].concat())
+        .await
+        .ok()
+        .map(|()| gate);
+    let ended = run.follow(guardians, permission, told).await;
+    job.caller.set_program(None);
+    job.watches.end_run();
+    if run.had_leftovers && matches!(ended, Ok(Ended::ByItself(0))) {
+        (turn.tell)(JobInput::Daemonized);
+        tracing::warn!(
+            "the program left processes in the background, which gms killed: keep it in the foreground"
+        );
+    }
+    if gate.is_some_and(|gate| gate.was_missed()) { Ok(Ended::NotStarted) } else { ended }
+}
+
+struct Run<'a> {
+    job: &'a Program,
+    turn: &'a Terms,
+    t: Duration,
+    started: Waiting,
+    has_tripwire: bool,
+    /// The deadline in the last permission.
+    deadline: Timestamp,
+    has_missed_deadline: bool,
+    /// Since when the program is to end, however long the turn lasts.
+    stop_began: Option<Timestamp>,
+    timed_out: bool,
+    had_leftovers: bool,
+}
+
+impl<'a> Run<'a> {
+    fn new(job: &'a Program, turn: &'a Terms, started: Waiting) -> Self {
+        let t = turn.member_timeout;
+        Self {
+            job,
+            turn,
+            t,
+            started,
+            has_tripwire: true,
+            deadline: Timestamp::FAR_FUTURE,
+            has_missed_deadline: false,
+            stop_began: None,
+            timed_out: false,
+            had_leftovers: false,
+        }
+    }
+
+    /// Renews the `first` permission until the program has ended.
+    async fn follow(
+        &mut self,
+        guardians: &mut Guardians,
+        first: Permission,
+        mut told: impl Future<Output = ()> + Unpin,
+    ) -> io::Result<Ended> {
+        let (job, t, inner) = (self.job, self.t, self.started.guardian);
+        let mut check = pin!(reach::check(guardians.tree.roots(), t, self.turn));
+        let mut time_is_up = pin!(sleep(job.run_timeout.unwrap_or(Duration::MAX)));
+        let (mut overdue_at, mut sent) = (None, (clock::now(), first));
+        let (mut outer_status, mut outer_was_frozen) = (None, false);
+        let (code, is_own_code) = loop {
+            let (now, permission) = sent;
+            if now >= permission.kill_at {
+                overdue_at.get_or_insert(now + t / 20);
+            }
+            if overdue_at.is_some_and(|at| now >= at) {
+                // The guardians had their time: both are frozen.
+                guardians.tree.kill();
+            }
+            tokio::select! {
+                biased;
+                code = guardians.exit_notice.take() => break (code, true),
+                status = guardians.outer.wait(), if outer_status.is_none() => {
+                    (outer_status, outer_was_frozen) = (Some(status), guardians.missed_renewals()[1]);
+                }
+                () = &mut told, if self.stop_began.is_none() => self.stop_began = Some(clock::now()),
+                () = &mut time_is_up, if self.stop_began.is_none() => {
+                    tracing::warn!(role = job.role, "the run has reached --run-timeout: gms stops the program");
+                    (self.stop_began, self.timed_out) = (Some(clock::now()), true);
+                }
+                never = &mut check => match never {},
+                () = guardians.links[0].news() => {}
+                () = guardians.links[1].news() => {}
+                // Only after a whole pause has a guardian had the time to read.
+                () = sleep(pause(permission, now, t)) => guardians.resume(inner),
+            }
+            // If its timer has killed a frozen outer guardian, the inner one goes on alone.
+            if let Some(status) = outer_status.take_if(|_| !(outer_was_frozen && Guardians::is_left(inner))) {
+                break self.end_without_guardians(guardians, status).await?;
+            }
+            self.take_notices(&guardians.links);
+            sent = self.permission();
+            // After an error, the last one runs out.
+            guardians.links.iter().for_each(|link| drop(link.permit(sent.1)));
+        };
+        self.take_notices(&guardians.links);
+        Ok(match self.stop_began {
+            Some(_) if self.timed_out => Ended::TimedOut,
+            Some(_) => Ended::Told(code),
+            None if is_own_code => Ended::ByItself(code),
+            None => Ended::WithGuardian(code),
+        })
+    }
+
+    /// Kills what the guardians have left. Returns the exit code, and whether it is the program's own.
+    async fn end_without_guardians(
+        &mut self,
+        guardians: &mut Guardians,
+        status: io::Result<ExitStatus>,
+    ) -> io::Result<(i32, bool)> {
+        let (now, own_code) = (clock::now(), guardians.exit_notice.try_take());
+        guardians.clean_up(&status).await;
+        let status = status?;
+        let were_frozen =
+            self.has_missed_deadline || now >= self.deadline || guardians.missed_renewals() == [true; 2];
+        if own_code.is_none() && were_frozen && status.signal() == Some(SIGKILL) {
+            tracing::warn!(
+                role = self.job.role,
+                "gms was frozen or starved until the program's time ran out, so the kernel killed the program"
+            );
+            // That is not the program's failure.
+            self.stop_began.get_or_insert(now);
+        }
+        Ok((own_code.unwrap_or_else(|| guardian::code_of(status)), own_code.is_some()))
+    }
+
+    /// Makes a permission: SIGTERM T/5 before the turn ends, SIGKILL T/10 before, and the kernel's deadline T/20 before.
+    /// Returns it, and when it was made.
+    fn permission(&mut self) -> (Timestamp, Permission) {
+        // The clock comes first: a member that is frozen between these two lines must not add that time to the lease.
+        let now = clock::now();
+        let remaining = (self.turn.remaining)();
+        let [term_at, kill_at] = [5, 10].map(|part| now + remaining.saturating_sub(self.t / part));
+        // A turn can end without warning. Even then the guardians get their time before the kernel kills them.
+        let deadline = kill_at + self.t / 20;
+        let old_deadline = std::mem::replace(&mut self.deadline, deadline);
+        self.has_missed_deadline |= now >= old_deadline;
+        let whole =
+            Permission { program: Some(self.started.program), term_at, kill_at, deadline, old_deadline };
+        let permission = self.stop_began.map_or(whole, |began| Permission {
+            term_at: began,
+            kill_at: kill_at.min(began + self.job.stop_timeout),
+            ..whole
+        });
+        if now >= kill_at {
+            // Frozen guardians report nothing.
+            self.stop_began.get_or_insert(now);
+        }
+        (now, permission)
+    }
+
+    fn take_notices(&mut self, links: &[ToGuardian]) {
+        for link in links {
+            std::iter::from_fn(|| link.take_notice()).for_each(|notice| self.note(notice));
+        }
+    }
+
+    fn note(&mut self, notice: Notice) {
+        if matches!(notice, Notice::NoTripwire | Notice::Stray | Notice::OutOfReach) {
+            self.job.watches.mean(Meaning::NoProof);
+        }
+        self.has_tripwire &= notice != Notice::NoTripwire;
+        self.had_leftovers |= notice == Notice::Leftovers;
+        match notice {
+            Notice::NoTimer | Notice::NoTripwire => NO_BACKSTOP.call_once(|| {
+                tracing::warn!("this system sets no deadline for the program, so a frozen gms can't stop it: see gms doctor");
+            }),
+            Notice::OutOfReach => OUT_OF_REACH.call_once(|| {
+                tracing::warn!(
+                    "the kernel's deadline misses a process of the program, so a frozen gms can't stop it: \
+                     run gms as that process's user, and start at most {STRAYS_MAX} process groups"
+                );
+            }),
+            // A stop that a guardian has begun is finished, even if the lease comes back.
+            Notice::Stop if self.stop_began.is_none() => {
+                tracing::warn!(role = self.job.role, "the lease was not renewed in time: gms stops the program");
+                self.stop_began = Some(clock::now());
+            }
+            Notice::Ready | Notice::Stray | Notice::Stop | Notice::Leftovers => {}
+        }
+    }
+}
+
+/// How long the member waits until the next permission. The closer a signal is, the sooner the guardians must learn of
+/// a renewed lease.
+fn pause(permission: Permission, now: Timestamp, t: Duration) -> Duration {
+    let next_signal = [permission.term_at, permission.kill_at].into_iter().find(|at| *at > now);
+    next_signal.map_or(Duration::MAX, |at| at.since(now) / 4).min(t / 20).max(PAUSE_MIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_renewal_comes_before_the_signal() {
+        let (t, at) = (Duration::from_secs(5), Timestamp::from_millis);
+        let permission = Permission { term_at: at(4000), kill_at: at(4500), ..Permission::NONE };
+        for (times, signal) in [(0..3999, permission.term_at), (4000..4499, permission.kill_at)] {
+            for now in times.map(at) {
+                assert!(now + pause(permission, now, t) < signal, "{now:?}");
+            }
+        }
+        assert_eq!(pause(permission, at(2500), t), t / 20, "a healthy member is in no hurry");
+    }
+}

@@ -1,0 +1,230 @@
+//! Starts the guardians before the turn begins, so that a takeover costs one `exec` instead of four.
+
+use std::convert::Infallible;
+use std::io;
+use std::os::fd::AsFd;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+use tokio::process::{Child, Command};
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+use super::capture::{Capture, Pipes};
+use super::descriptors::Shelf;
+use super::exit_notice::ExitNotice;
+use super::gate::{Gate, Waiting};
+use super::guardian;
+use super::link::{self, Notice, Permission, ToGuardian};
+use super::program::Program;
+use super::tree::{self, Tree};
+
+/// Exit code of a Rust program that panicked.
+const PANICKED: i32 = 101;
+/// Guardians start so long after the last run. Its handover needs the processor first.
+const START_AFTER: Duration = Duration::from_millis(20);
+/// Pause before guardians are replaced that ended without a run.
+const RESTART_AFTER: Duration = Duration::from_secs(1);
+/// Guardians that take longer to end are frozen, and would keep the member's port.
+const EXIT_MAX: Duration = Duration::from_secs(1);
+
+/// How long guardians that are slow to start keep others waiting.
+const START_MAX: Duration = Duration::from_secs(1);
+
+/// So many runs of a crontab start their guardians at once. Each start blocks the thread that renews all permissions.
+static STARTS: Semaphore = Semaphore::const_new(4);
+
+/// Both guardians of one run, and below them the process that becomes the program.
+pub(super) struct Guardians {
+    pub(super) outer: Child,
+    pub(super) tree: Tree,
+    /// For the inner guardian, and for the outer one.
+    pub(super) links: [ToGuardian; 2],
+    pub(super) exit_notice: ExitNotice,
+    /// Those of a scheduled run, until it takes them.
+    pub(super) pipes: Option<Pipes>,
+}
+
+impl Guardians {
+    fn start(job: &Program) -> io::Result<(Self, Gate)> {
+        let (links, exit_notice) = ([ToGuardian::new()?, ToGuardian::new()?], ExitNotice::new()?);
+        links.iter().try_for_each(|link| link.permit(Permission::STANDBY))?;
+        let (pipes, outputs) = job.captures_output.then(Pipes::new).transpose()?.unzip();
+        let (gate, far_gate) =
+            Gate::new(job.caller.passes_input, &outputs.unwrap_or_default(), job.caller.group)?;
+        let [inner, outer] = links.each_ref().map(ToGuardian::far_end);
+        // The watches lie one shelf deeper, so they close last. A watcher that sees its connection end must find the
+        // port closed.
+        let held = pipes.iter().flat_map(Pipes::ends).chain(job.sockets.iter().map(AsFd::as_fd));
+        let held: Vec<_> = held.chain([job.watches.as_fd()]).collect();
+        let held = Shelf::new(&held)?;
+        let mut tree = if job.caller.is_client || job.caller.group.is_some() {
+            Tree::of_any_group()
+        } else {
+            Tree::of_member()
+        };
+        let mut command =
+            guardian::next_in_line(&job.words, &[far_gate.as_fd(), inner, outer], &exit_notice, &held)?;
+        for variable in job.withheld {
+            command.env_remove(variable);
+        }
+        let realtime = job.realtime.then_some((guardian::REALTIME, "1"));
+        let linger = (!job.linger.is_zero()).then(|| (guardian::LINGER, job.linger.as_millis().to_string()));
+        let shared = job.is_one_of_many.then_some((guardian::SHARED, "1"));
+        let outer = Command::from(command)
+            .env("GMS_ROLE", &job.role)
+            .envs(realtime)
+            .envs(linger)
+            .envs(shared)
+            .spawn()?;
+        if let Some(pid) =
+            outer.id().and_then(|id| Pid::from_raw(id.cast_signed())).filter(|_| shared.is_some())
+        {
+            tree.set_apart(pid);
+        }
+        Ok((Self { outer, tree, links, exit_notice, pipes }, gate))
+    }
+
+    /// Waits until both have said that they are ready. Returns what they said before that.
+    async fn ready(&self) -> Vec<Notice> {
+        let mut notices = Vec::new();
+        for link in &self.links {
+            loop {
+                match link.take_notice() {
+                    Some(Notice::Ready) => break,
+                    Some(notice) => notices.push(notice),
+                    None => link.news().await,
+                }
+            }
+        }
+        notices
+    }
+
+    /// For the inner one and the outer one: whether it was frozen until its timer ran out.
+    pub(super) fn missed_renewals(&self) -> [bool; 2] {
+        self.links.each_ref().map(|link| link::has_missed_renewal(link.far_end()))
+    }
+
+    /// Resumes a guardian that a signal has stopped, before its timer kills it.
+    pub(super) fn resume(&self, inner: Pid) {
+        let outer = self.outer.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+        for (pid, link) in [Some(inner), outer].into_iter().zip(&self.links) {
+            // The number of a dead guardian may be another process's by now.
+            if let Some(pid) = pid.filter(|pid| link.has_unread() && tree::is_guardian(*pid)) {
+                let _ = kill_process(pid, Signal::CONT);
+            }
+        }
+    }
+
+    /// Whether the inner guardian has outlived the outer one, which makes it a child of this process.
+    pub(super) fn is_left(inner: Pid) -> bool {
+        let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        matches!(waitid(WaitId::Pid(inner), look), Ok(None))
+    }
+
+    /// Kills what is left, if the outer guardian ended with `status` before it saw the end of the others.
+    pub(super) async fn clean_up(&mut self, status: &io::Result<ExitStatus>) {
+        if !status.as_ref().is_ok_and(|status| status.code().is_some_and(|code| code != PANICKED)) {
+            self.tree.end().await;
+        }
+    }
+}
+
+/// The guardians of the next run, or those of the last one until they have ended.
+#[derive(Default)]
+pub(crate) struct Standby {
+    guardians: Option<Guardians>,
+    /// `None` once a run has taken it.
+    gate: Option<Gate>,
+    /// The output of the last run, if that was a scheduled one.
+    pub(crate) capture: Option<Capture>,
+}
+
+impl Standby {
+    /// Keeps guardians ready for as long as it is polled.
+    pub(crate) async fn keep_ready(&mut self, job: &Program) -> Infallible {
+        sleep(START_AFTER).await;
+        loop {
+            // The run tries again, and reports the error.
+            if self.prepare(job).await.is_ok()
+                && let Some(guardians) = &mut self.guardians
+            {
+                let _ = guardians.outer.wait().await;
+            }
+            self.dismiss().await;
+            sleep(RESTART_AFTER).await;
+        }
+    }
+
+    /// Has no guardians for as long as it is polled.
+    pub(crate) async fn rest(&mut self) -> Infallible {
+        self.dismiss().await;
+        std::future::pending().await
+    }
+
+    /// Starts guardians now, so that no lock is held while they start.
+    pub(crate) async fn ready(job: &Program) -> io::Result<Self> {
+        let mut standby = Self::default();
+        standby.prepare(job).await?;
+        Ok(standby)
+    }
+
+    /// Waits until only the gate holds the program back. Starts guardians unless unused ones are alive.
+    pub(super) async fn prepare(&mut self, job: &Program) -> io::Result<Waiting> {
+        let is_alive = self.guardians.as_mut().is_some_and(|all| matches!(all.outer.try_wait(), Ok(None)));
+        let gate = match &mut self.gate {
+            Some(gate) if is_alive => gate,
+            _ => {
+                self.dismiss().await;
+                let _seat = STARTS.acquire().await;
+                let (guardians, gate) = Guardians::start(job)?;
+                self.guardians = Some(guardians);
+                let gate = self.gate.insert(gate);
+                // The next call has the same result.
+                let _ = timeout(START_MAX, gate.reached()).await;
+                gate
+            }
+        };
+        let waiting = gate.reached().await?;
+        self.guardians.iter().for_each(|guardians| guardians.tree.add_guardian(waiting.guardian));
+        Ok(waiting)
+    }
+
+    /// Gives the prepared guardians their first permission, and returns their notices once they have set their timers.
+    /// A guardian that froze without a timer would keep the kernel from stepping in, so it is replaced.
+    pub(super) async fn permit(
+        &mut self,
+        permission: Permission,
+        patience: Duration,
+    ) -> io::Result<Option<Vec<Notice>>> {
+        let guardians = self.guardians.as_mut().expect("they are prepared");
+        guardians.links.iter().try_for_each(|link| link.permit(permission))?;
+        if let Ok(notices) = timeout(patience, guardians.ready()).await {
+            return Ok(Some(notices));
+        }
+        let _ = guardians.outer.start_kill();
+        self.dismiss().await;
+        Ok(None)
+    }
+
+    /// Hands what [`Self::prepare`] has started to one run.
+    pub(super) fn take(&mut self) -> io::Result<(&mut Guardians, Gate)> {
+        let (guardians, gate) = self.guardians.as_mut().zip(self.gate.take()).expect("they are prepared");
+        self.capture = guardians.pipes.take().map(Capture::start).transpose()?;
+        Ok((guardians, gate))
+    }
+
+    /// Ends guardians whose program has ended or never started.
+    pub(crate) async fn dismiss(&mut self) {
+        let is_unused = self.gate.take().is_some();
+        if let Some(guardians) = &mut self.guardians {
+            if is_unused {
+                guardians.tree.limit_to_standby();
+            }
+            let status = timeout(EXIT_MAX, guardians.outer.wait()).await;
+            guardians.clean_up(&status.unwrap_or_else(|elapsed| Err(elapsed.into()))).await;
+        }
+        self.guardians = None;
+    }
+}

@@ -1,0 +1,130 @@
+//! The one way to run a hook: a health check, `--on-failure`, `sendmail` or `--on-event`.
+//!
+//! A hook that takes too long, or that nobody waits for any more, is killed with all that it has started.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use rustix::process::{Signal, WaitOptions, kill_process, kill_process_group, waitpgid, waitpid};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, ChildStderr, ChildStdin, Command};
+use tokio::time::sleep;
+
+use super::guard::{self, Awaited};
+
+/// How much of a hook's error output is kept.
+const STDERR_BYTES_MAX: u64 = 500;
+const REAP_KILLED_AGAIN: Duration = Duration::from_millis(20);
+const REAP_LEFTOVERS_AGAIN: Duration = Duration::from_secs(1);
+
+pub(super) struct Hook<'a> {
+    pub(super) timeout: Duration,
+    /// What a piped stdin gets. Without it, the pipe stays open until the hook has ended.
+    pub(super) input: Option<&'a str>,
+    /// Whether its process group ends with it. Others may go on, as `sendmail` delivers in the background.
+    pub(super) kills_leftovers: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Failed {
+    /// Continues a sentence that begins with the hook's name.
+    pub(super) why: String,
+    pub(super) has_exited: bool,
+    /// The start of a piped stderr.
+    pub(super) stderr: Option<String>,
+}
+
+impl Hook<'_> {
+    pub(super) async fn run(self, command: &mut Command) -> Result<(), Failed> {
+        let mut stderr = Vec::new();
+        let code = self.exit_code(command, &mut stderr).await;
+        let why = match &code {
+            Ok(Some(0)) => return Ok(()),
+            Ok(Some(code)) => format!("exited with code {code}"),
+            Ok(None) => format!("did not finish within {}", humantime::format_duration(self.timeout)),
+            Err(error) => format!("can't be run ({error})"),
+        };
+        let stderr = Some(String::from_utf8_lossy(&stderr).trim().to_owned()).filter(|text| !text.is_empty());
+        Err(Failed { why, has_exited: matches!(code, Ok(Some(_))), stderr })
+    }
+
+    /// Returns `None` after the timeout.
+    async fn exit_code(&self, command: &mut Command, stderr: &mut Vec<u8>) -> std::io::Result<Option<i32>> {
+        // What an earlier hook has detached was neither below it nor in its group.
+        guard::reap_detached();
+        let mut running = Running { process: None, stdin: None, kills_leftovers: self.kills_leftovers };
+        let (child, _) = running.process.insert(Awaited::spawn(command)?);
+        let pipe = child.stderr.take();
+        running.stdin = child.stdin.take();
+        tokio::select! {
+            biased;
+            never = feed(&mut running.stdin, self.input) => match never {},
+            never = read_start(pipe, stderr) => match never {},
+            status = child.wait() => Ok(Some(guard::code_of(status?))),
+            () = sleep(self.timeout) => Ok(None),
+        }
+    }
+}
+
+async fn feed(stdin: &mut Option<ChildStdin>, input: Option<&str>) -> Infallible {
+    if let Some(input) = input
+        && let Some(mut stdin) = stdin.take()
+    {
+        // The hook need not read it.
+        let _ = stdin.write_all(input.as_bytes()).await;
+    }
+    std::future::pending().await
+}
+
+async fn read_start(pipe: Option<ChildStderr>, start: &mut Vec<u8>) -> Infallible {
+    if let Some(mut pipe) = pipe {
+        let _ = (&mut pipe).take(STDERR_BYTES_MAX).read_to_end(start).await;
+        // Yielding lets the timeout end a hook that writes without end.
+        while pipe.read(&mut [0; 4096]).await.is_ok_and(|count| count > 0) {
+            tokio::task::yield_now().await;
+        }
+    }
+    std::future::pending().await
+}
+
+struct Running {
+    process: Option<(Child, Awaited)>,
+    /// Its end may end the hook, whose descendants must be found first.
+    stdin: Option<ChildStdin>,
+    kills_leftovers: bool,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let Some((mut child, awaited)) = self.process.take() else { return };
+        let (pid, is_alive) = (awaited.0, child.id().is_some());
+        // Some descendants leave its group, as `timeout` does.
+        let below = if is_alive { guard::descendants(pid).unwrap_or_default() } else { Vec::new() };
+        let kills = is_alive || self.kills_leftovers;
+        if kills {
+            let _ = kill_process_group(pid, Signal::KILL);
+            // It may have no group of its own.
+            let _ = child.start_kill();
+            for pid in &below {
+                let _ = kill_process(*pid, Signal::KILL);
+            }
+        }
+        // At the end of the process there is no runtime.
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+        // This process may adopt the orphans, so they would stay as zombies. One that hangs must hold up nothing.
+        runtime.spawn(async move {
+            let _ = child.wait().await;
+            drop(awaited);
+            for pid in below {
+                while matches!(waitpid(Some(pid), WaitOptions::NOHANG), Ok(None)) {
+                    sleep(REAP_KILLED_AGAIN).await;
+                }
+            }
+            while let Ok(reaped) = waitpgid(pid, WaitOptions::NOHANG) {
+                if reaped.is_none() {
+                    sleep(if kills { REAP_KILLED_AGAIN } else { REAP_LEFTOVERS_AGAIN }).await;
+                }
+            }
+        });
+    }
+}

@@ -1,0 +1,29 @@
+//! `gms lead`, `gms lock` and `gms cron`: the core's worker decides, and one [`driver`] acts for it.
+//!
+//! The only fork is the [`member`] that gives the turns: this process's own, or others over HTTP.
+
+pub(crate) mod client;
+mod crontab;
+mod driver;
+mod health;
+mod holder;
+mod http;
+mod job;
+mod journal;
+mod lead;
+mod local;
+mod mail;
+mod member;
+mod notices;
+mod runner;
+mod task;
+mod thread;
+
+pub(crate) use job::Job;
+pub(crate) use lead::Lead;
+pub(crate) use task::{Account, Roster, Task};
+pub(crate) use thread::no_thread;
+
+/// The way into the driver's loop. Each input is the end of something that the worker has asked for, or news of one
+/// job, so the number of jobs bounds the queue.
+type Inputs = tokio::sync::mpsc::UnboundedSender<gms_core::worker::Input>;

@@ -1,0 +1,134 @@
+//! `--health-cmd`: keeps this host from the role while a check fails.
+
+use std::convert::Infallible;
+use std::io;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use gms_core::worker::{Input, JobId, JobInput};
+use tokio::process::Command;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use super::Inputs;
+use super::job::Job;
+use super::thread::on_own_thread;
+use crate::args::HealthArgs;
+use crate::daemon::hook::{Failed, Hook};
+use crate::daemon::{executable, inherited};
+
+/// Becomes the check `$1`. A watcher kills the group when stdin closes, which also happens if `gms` is killed. The
+/// watcher is an orphan, because a check may wait for all its children.
+const WATCHED: &str =
+    r#"exec 3<&0 < /dev/null; ( (read -r line <&3; kill -KILL 0) & ); exec /bin/sh -c "$1" 3<&-"#;
+
+/// The thread that runs the checks, if the job has any.
+pub(super) struct Checker(Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>);
+
+impl Checker {
+    pub(super) fn start(id: JobId, job: &Job, inputs: &Inputs) -> io::Result<Self> {
+        let Some((command, args)) = job.health.clone() else { return Ok(Self(None)) };
+        let (role, inputs) = (job.spec.name.clone(), inputs.clone());
+        let tell = move |verdict| drop(inputs.send(Input::Job(id, JobInput::Health(verdict))));
+        let (stop, stopped) = oneshot::channel();
+        let ended = on_own_thread("gms-health", async move {
+            // A client's thread is real-time already, and such a thread passes no nice value on.
+            let _ = inherited::set_nice(inherited::nice());
+            tokio::select! {
+                never = keep_checking(&role, &command, &args, tell) => match never {},
+                _ = stopped => {}
+            }
+        })?;
+        Ok(Self(Some((stop, ended))))
+    }
+
+    /// Kills a check that still runs.
+    pub(super) async fn stop(&mut self) {
+        if let Some((stop, ended)) = self.0.take() {
+            drop(stop);
+            let _ = ended.await;
+        }
+    }
+}
+
+async fn keep_checking(
+    role: &str,
+    command: &str,
+    args: &HealthArgs,
+    tell: impl Fn(Result<(), String>),
+) -> Infallible {
+    let mut verdict = Verdict::default();
+    loop {
+        let next = sleep(args.health_interval);
+        let result = check(role, command, args.health_timeout).await;
+        if verdict.count(result.is_ok(), if result.is_ok() { args.health_rise } else { args.health_fall }) {
+            match &result {
+                Ok(()) => tracing::info!(role, "the health check passes: this host is a candidate"),
+                // Only the log gets the output, which may hold secrets.
+                Err(Failed { why, stderr, .. }) => {
+                    tracing::warn!(role, stderr, "{why}: this host is no candidate")
+                }
+            }
+            tell(result.map_err(|failed| failed.why));
+        }
+        next.await;
+    }
+}
+
+async fn check(role: &str, text: &str, timeout: Duration) -> Result<(), Failed> {
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", WATCHED, "gms-check", text]).envs(inherited::lost_variables());
+    // The guard tells checks from the program's orphans by these variables.
+    command.env("GMS_CHECK", role).env_remove("GMS_ROLE").process_group(0);
+    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    Hook { timeout, input: None, kills_leftovers: true }.run(&mut command).await.map_err(|failed| {
+        let why = if failed.has_exited
+            && let Some(mistake) = script_mistake(text)
+        {
+            format!("the health check can't be run: {mistake}")
+        } else {
+            format!("the health check {}", failed.why)
+        };
+        Failed { why, ..failed }
+    })
+}
+
+fn script_mistake(command: &str) -> Option<String> {
+    executable::script_mistake(&executable::find(Path::new(command.split_whitespace().next()?))?)
+}
+
+#[derive(Default)]
+struct Verdict {
+    /// The first check decides alone.
+    is_healthy: Option<bool>,
+    /// How many checks in a row have said otherwise.
+    dissent: u32,
+}
+
+impl Verdict {
+    /// Returns whether this check changes the verdict, for which `needed` such checks must come in a row.
+    fn count(&mut self, passed: bool, needed: u32) -> bool {
+        self.dissent = if self.is_healthy == Some(passed) { 0 } else { self.dissent + 1 };
+        let changes = self.is_healthy.is_none() || self.dissent >= needed;
+        if changes {
+            *self = Self { is_healthy: Some(passed), dissent: 0 };
+        }
+        changes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_checks_in_a_row_change_the_verdict() {
+        for (checks, expected) in [("+--+---+-++", "^     ^   ^"), ("--++", "^  ^")] {
+            let mut verdict = Verdict::default();
+            let changes =
+                checks.chars().map(|check| verdict.count(check == '+', if check == '+' { 2 } else { 3 }));
+            assert_eq!(changes.map(|changes| if changes { '^' } else { ' ' }).collect::<String>(), expected);
+        }
+    }
+}

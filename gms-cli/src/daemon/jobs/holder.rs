@@ -1,0 +1,58 @@
+//! Who holds a lock: `gms lock` says it about itself, and tells it to a person who waits.
+
+use std::convert::Infallible;
+use std::ffi::OsStr;
+use std::path::Path;
+use std::time::Duration;
+
+use gms_api::client::Client;
+use gms_core::clock;
+use gms_core::worker::Start;
+use tokio::time::sleep;
+
+use super::member::Member;
+use crate::output;
+use crate::schedule::timestamp;
+
+/// Publishing costs the cluster a view, which a short hold is not worth.
+const PUBLISH_AFTER: Duration = Duration::from_millis(500);
+/// How often a waiter looks who holds the lock.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// For the user, the host and the program each, so that the text fits a published address.
+const WORD_BYTES_MAX: usize = 24;
+
+/// Tells the cluster who has this turn.
+pub(super) async fn introduce(member: &Member, start: Start, program: &OsStr) -> Infallible {
+    let since = timestamp(clock::unix_us() / 1_000_000 * 1000);
+    sleep(PUBLISH_AFTER).await;
+    let user =
+        std::env::var("USER").unwrap_or_else(|_| format!("uid {}", rustix::process::getuid().as_raw()));
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    // Arguments may hold secrets, and anyone may read this.
+    let program = Path::new(program).file_name().unwrap_or_default().to_string_lossy();
+    let [user, host, program] = [&*user, &*host, &*program]
+        .map(|word| word[..word.floor_char_boundary(WORD_BYTES_MAX)].replace(char::is_control, " "));
+    if let Member::Remote(remote) = member {
+        let text = format!("{user} on {host}, pid {}, {program}, since {since}", std::process::id());
+        remote.publish(start.claim, text, start.member_timeout / 2).await;
+    }
+    std::future::pending().await
+}
+
+/// Names each new holder on stderr. Without a member to ask, it stays quiet.
+pub(super) async fn follow(member: Option<&Client>, lock: &str) -> Infallible {
+    let Some(member) = member else { return std::future::pending().await };
+    let mut told = None;
+    loop {
+        sleep(LOOK_EVERY).await;
+        if let Some(sentence) = sentence(member, lock).await.filter(|it| told.as_ref() != Some(it)) {
+            output::complain(&format!("still waiting: {sentence}"));
+            told = Some(sentence);
+        }
+    }
+}
+
+/// Says who holds the lock now.
+pub(super) async fn sentence(member: &Client, lock: &str) -> Option<String> {
+    Some(format!("{lock:?} is held at {}", member.role(lock).await.ok()?.holder()?))
+}

@@ -1,0 +1,316 @@
+//! Carries the worker's calls to a member of `--at`, and its answers back.
+
+mod answers;
+
+use std::collections::BTreeMap;
+use std::os::fd::AsFd as _;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::time::Duration;
+
+use gms_api::client::{Client, ErrorKind};
+use gms_api::{Claim, ClaimRequest, ClaimTurns, RenewalRequest, StoppedTurn, TurnId};
+use gms_core::clients::ClaimId;
+use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request};
+use gms_core::{ClaimError, Timestamp, Token, clock};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+
+use super::Inputs;
+use super::job::Job;
+use crate::args::{At, Secret};
+use crate::daemon::guard::Watches;
+use crate::exit::Failure;
+use crate::remote;
+use answers::{obstacle, released, status};
+
+/// So many calls of one kind go to a member at once. Each connection costs memory here and there.
+const CALLS_MAX: usize = 32;
+
+static NO_PROOF: Once = Once::new();
+
+/// One address of `--at`.
+pub(super) struct Remote {
+    address: String,
+    socket: remote::LocalSocket,
+    /// The guardians hold the connection of the proof through this.
+    watches: Arc<Watches>,
+    /// One for all claims of this process.
+    proof: tokio::sync::Mutex<Option<String>>,
+    /// Renewals have a queue of their own, so that nothing else delays them.
+    renewals: Semaphore,
+    other_calls: Semaphore,
+    state: Mutex<State>,
+}
+
+struct State {
+    client: Client,
+    is_local: bool,
+    answered_at: Timestamp,
+    claims: BTreeMap<ClaimId, Names>,
+    ids: BTreeMap<String, ClaimId>,
+    session: Session,
+}
+
+/// What the member calls a claim and its role.
+#[derive(Clone)]
+struct Names {
+    id: String,
+    role: String,
+}
+
+impl Names {
+    fn turns(&self, token: Option<Token>) -> Vec<TurnId> {
+        token.iter().map(|token| TurnId::new(&self.role, token.0)).collect()
+    }
+}
+
+#[derive(Default)]
+struct Session {
+    number: u64,
+    id: Option<String>,
+    version: u64,
+    /// A claim leaves the session after it was closed.
+    claims: BTreeMap<ClaimId, String>,
+}
+
+impl Remote {
+    /// Returns one for each address, and the time that each has to open a claim.
+    pub(super) fn all(
+        at: &At,
+        secret: &Secret,
+        watches: &Arc<Watches>,
+    ) -> Result<(Vec<Arc<Self>>, Duration), Failure> {
+        let at = &remote::located(at);
+        let clients = remote::client(at, secret)?.split();
+        // A frozen member must leave time for the others.
+        let share = at.timeout / u32::try_from(clients.len()).unwrap_or(u32::MAX);
+        let all = clients.into_iter().zip(at.at.split(',')).map(|(client, address)| Self {
+            address: address.into(),
+            socket: remote::LocalSocket::new(share, secret),
+            watches: Arc::clone(watches),
+            proof: tokio::sync::Mutex::default(),
+            renewals: Semaphore::new(CALLS_MAX),
+            other_calls: Semaphore::new(CALLS_MAX),
+            state: Mutex::new(State {
+                client,
+                is_local: address.starts_with("unix:"),
+                answered_at: Timestamp::ZERO,
+                claims: BTreeMap::new(),
+                ids: BTreeMap::new(),
+                session: Session::default(),
+            }),
+        });
+        Ok((all.map(Arc::new).collect(), share))
+    }
+
+    pub(super) fn client(&self, timeout: Duration) -> Client {
+        self.state().client.clone().with_timeout(timeout)
+    }
+
+    /// `job` is the one for which a claim is opened.
+    pub(super) fn send(self: &Arc<Self>, request: Request, job: Option<Arc<Job>>, inputs: &Inputs) {
+        let (member, inputs) = (Arc::clone(self), inputs.clone());
+        tokio::spawn(async move {
+            let Request { id, member: place, timeout, call } = request;
+            let closed = if let Call::Close(claim) = call { Some(claim) } else { None };
+            let answer = match member.admit(&call, timeout).await {
+                // A thousand calls may wait in the queue, and need no room for a request yet.
+                Ok(_permit) => Box::pin(member.call(call, job.as_deref(), timeout)).await,
+                Err(error) => Err(error),
+            };
+            let mut state = member.state();
+            if !answer.as_ref().is_err_and(|error| error.reason == Reason::Unavailable) {
+                state.answered_at = clock::now();
+            }
+            if let Some(names) = closed.and_then(|claim| state.claims.remove(&claim)) {
+                state.ids.remove(&names.id);
+            }
+            if job.is_some() && state.is_local {
+                let _ = inputs.send(Input::Local(place));
+            }
+            let _ = inputs.send(Input::Answer(id, answer));
+        });
+    }
+
+    /// Waits in the call's queue for as long as the member answers others.
+    async fn admit(&self, call: &Call, patience: Duration) -> Result<Option<SemaphorePermit<'_>>, Obstacle> {
+        let mut permit = pin!(match call {
+            // The worker bounds these.
+            Call::RenewAll(_) | Call::Wake(_) | Call::Watch(..) => return Ok(None),
+            Call::Renew(..) => self.renewals.acquire(),
+            _ => self.other_calls.acquire(),
+        });
+        loop {
+            if let Ok(permit) = timeout(patience, &mut permit).await {
+                return Ok(permit.ok());
+            }
+            // A newer renewal has taken the place of one that is so late.
+            if matches!(call, Call::Renew(..)) || clock::now().since(self.state().answered_at) >= patience {
+                return Err(self.silence());
+            }
+        }
+    }
+
+    fn silence(&self) -> Obstacle {
+        Obstacle::new(Reason::Unavailable, format!("no member at {} answered in time", self.address))
+    }
+
+    async fn call(&self, call: Call, job: Option<&Job>, timeout: Duration) -> Result<Answer, Obstacle> {
+        let (client, shown) = (self.client(timeout), |claim| Answer::Status(status(claim)));
+        let done = match call {
+            Call::Open(id, _, report) => {
+                let job = job.expect("a claim is opened for a job");
+                let claim = self.open(job.claim_request(report), timeout).await?;
+                let mut state = self.state();
+                state.ids.insert(claim.id.clone(), id);
+                state.claims.insert(id, Names { id: claim.id.clone(), role: job.spec.name.clone() });
+                return Ok(shown(claim));
+            }
+            Call::Renew(id, token) => {
+                let names = self.names(id)?;
+                return client.renew(&names.id, names.turns(token)).await.map(shown).map_err(obstacle);
+            }
+            Call::Watch(id, after, wait) => {
+                return client.claim(&self.names(id)?.id, after, wait).await.map(shown).map_err(obstacle);
+            }
+            Call::RenewAll(renewal) => return self.renew_all(&client, renewal).await.map(Answer::Renewed),
+            Call::Release(id, token) => {
+                let names = self.names(id)?;
+                return released(client.release(&names.id, names.turns(Some(token))).await);
+            }
+            Call::Close(id) => return released(client.close_claim(&self.names(id)?.id).await),
+            Call::Wake(_) => {
+                let session = self.state().session.id.clone().ok_or(ClaimError::Expired)?;
+                client.wake(&session).await.map(drop)
+            }
+            Call::Report(id, report) => client.report(&self.names(id)?.id, report.into()).await.map(drop),
+            Call::Propose(id, entry) => client.propose(&self.names(id)?.id, entry.into()).await.map(drop),
+            Call::ReleaseBySecret(role, token, secret) => {
+                client.release_by_secret(vec![StoppedTurn::new(role, token.0, secret)]).await.map(drop)
+            }
+            Call::Forget(role) => client.forget_role(&role).await.map(drop),
+        };
+        done.map(|()| Answer::Done).map_err(obstacle)
+    }
+
+    async fn renew_all(&self, client: &Client, renewal: Renewal) -> Result<Renewed, Obstacle> {
+        let request = self.state().renewal_request(&renewal);
+        let answer = client.renew_all(request).await.map_err(obstacle)?;
+        let mut state = self.state();
+        if state.session.number == renewal.session {
+            (state.session.id, state.session.version) = (Some(answer.session), answer.version);
+        }
+        let shown = answer
+            .claims
+            .into_iter()
+            .filter_map(|claim| Some((*state.ids.get(&claim.id)?, Ok(status(claim)))));
+        let ended = answer.ended.into_iter().filter_map(|claim| {
+            let why = format!("{}: {}", self.address, gms_text::escape(&claim.detail));
+            Some((
+                *state.ids.get(&claim.id)?,
+                Err(Obstacle::new(answers::reason(claim.status, Some(&claim.code)), why)),
+            ))
+        });
+        let (valid_for, claims) =
+            (answer.valid_for_ms.map(Duration::from_millis), shown.chain(ended).collect());
+        Ok(Renewed { valid_for, cluster_time_ms: answer.cluster_time_ms, claims })
+    }
+
+    async fn open(&self, mut request: ClaimRequest, patience: Duration) -> Result<Claim, Obstacle> {
+        // Only the answer tells how long the member may hold a request.
+        request.wait_ms = Some(0);
+        if !self.is_local()
+            && let Some(socket) = self.socket.preferred_to(&self.client(patience)).await
+        {
+            self.switch_to(socket);
+        }
+        let mut has_new_proof = false;
+        loop {
+            let (client, is_local) = (self.client(patience), self.is_local());
+            request.proof = if is_local { self.prove(&client, patience).await? } else { None };
+            let error = match client.open_claim(request.clone()).await {
+                Ok(claim) => return Ok(claim),
+                Err(error) => error,
+            };
+            if !is_local && let Some(socket) = self.socket.instead_of(&client, &error).await {
+                self.switch_to(socket);
+                continue;
+            }
+            let error = obstacle(error);
+            if error.reason != Reason::Lapsed || std::mem::replace(&mut has_new_proof, true) {
+                return Err(error);
+            }
+            // The member was restarted, and knows the proof no more.
+            self.proof.lock().await.take_if(|proof| Some(&*proof) == request.proof.as_ref());
+        }
+    }
+
+    /// Returns the id of this process's proof of death, if it can have one.
+    async fn prove(&self, client: &Client, patience: Duration) -> Result<Option<String>, Obstacle> {
+        let mut known = timeout(patience, self.proof.lock()).await.map_err(|_| self.silence())?;
+        if known.is_none() {
+            match client.open_proof().await {
+                // Without the guardians' copy, the death of this process alone would count as proof.
+                //= docs/protocol.md#cl-4
+                Ok((proof, connection)) => {
+                    *known = self.watches.keep(connection.as_fd()).ok().map(|()| proof.id)
+                }
+                // A member that is just starting would otherwise get a claim without a proof.
+                Err(error) if matches!(error.kind, ErrorKind::TimedOut(_) | ErrorKind::Unreachable(_)) => {
+                    return Err(obstacle(error));
+                }
+                Err(error) if matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 422) => {
+                    NO_PROOF.call_once(|| tracing::warn!(%error, "this client claims without a proof of death"));
+                }
+                Err(error) => tracing::debug!(%error, "this client claims without a proof"),
+            }
+        }
+        Ok(known.clone())
+    }
+
+    /// Shows a text to operators. An old member refuses it, which does no harm.
+    pub(super) async fn publish(&self, claim: ClaimId, text: String, timeout: Duration) {
+        let Ok(names) = self.names(claim) else { return };
+        if let Err(error) = self.client(timeout).publish(&names.id, text).await {
+            tracing::debug!(%error, "the holder was not published");
+        }
+    }
+
+    fn switch_to(&self, socket: &Client) {
+        let mut state = self.state();
+        (state.client, state.is_local) = (socket.clone(), true);
+    }
+
+    fn is_local(&self) -> bool {
+        self.state().is_local
+    }
+
+    /// Fails if the claim was closed while the call waited.
+    fn names(&self, claim: ClaimId) -> Result<Names, ClaimError> {
+        self.state().claims.get(&claim).cloned().ok_or(ClaimError::Closed)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn renewal_request(&mut self, renewal: &Renewal) -> RenewalRequest {
+        if self.session.number != renewal.session {
+            self.session = Session { number: renewal.session, ..Session::default() };
+        }
+        let mut request = RenewalRequest::default();
+        (request.session, request.after) = (self.session.id.clone(), self.session.version);
+        request.wait_ms = renewal.wait.as_millis().try_into().ok();
+        request.forget =
+            renewal.forget.iter().filter_map(|claim| self.session.claims.remove(claim)).collect();
+        for (claim, token) in &renewal.claims {
+            let Some(names) = self.claims.get(claim) else { continue };
+            self.session.claims.insert(*claim, names.id.clone());
+            request.claims.push(ClaimTurns::new(&names.id, names.turns(*token)));
+        }
+        request
+    }
+}

@@ -1,0 +1,69 @@
+//! Puts a member's answers into the worker's terms.
+
+use std::time::Duration;
+
+use gms_api::client::{Error, ErrorKind};
+use gms_api::{Claim, Released};
+use gms_core::worker::{Answer, Obstacle, Reason, Status, TurnStatus};
+use gms_core::{ClaimError, Token};
+
+use crate::exit::Failure;
+
+pub(super) fn status(claim: Claim) -> Status {
+    let obstacle = claim.obstacle.as_deref().map(|code| match code {
+        "undecided" => ClaimError::Undecided.into(),
+        "schedule_conflict" => {
+            Obstacle::new(Reason::Conflict, claim.obstacle_detail.as_deref().unwrap_or(code))
+        }
+        "starting" => ClaimError::Starting.into(),
+        "draining" => ClaimError::Draining.into(),
+        "no_majority" => ClaimError::NoMajority.into(),
+        newer => Obstacle::new(Reason::Unavailable, format!("the member reports {newer:?}")),
+    });
+    let turn = claim.turns.into_iter().next().map(|turn| TurnStatus {
+        token: Token(turn.token),
+        valid_for: turn.valid_for_ms.map(Duration::from_millis),
+        handover_asked: turn.handover_asked,
+        progress: turn.progress.map(Into::into),
+        cluster_time_ms: turn.cluster_time_ms,
+        secret: turn.secret,
+    });
+    // All pauses follow from it, so none may be zero, whatever the server says.
+    let member_timeout = Duration::from_millis(claim.renew_within_ms.max(1)) * 4;
+    Status { version: claim.version, member_timeout, turn: turn.map(Box::new), obstacle }
+}
+
+/// A member that was restarted has freed nothing.
+pub(super) fn released(answer: Result<Released, Error>) -> Result<Answer, Obstacle> {
+    match answer.map_err(obstacle)?.unknown_claim {
+        Some(true) => Err(ClaimError::Expired.into()),
+        _ => Ok(Answer::Done),
+    }
+}
+
+pub(super) fn obstacle(error: Error) -> Obstacle {
+    tracing::debug!(%error, "a request has failed");
+    let ErrorKind::Refused(problem) = &error.kind else {
+        return Obstacle::new(Reason::Unavailable, Failure::from(error));
+    };
+    match reason(problem.status, problem.code.as_deref()) {
+        Reason::Unsupported => Obstacle::new(
+            Reason::Unsupported,
+            format!("{} serves no clients: upgrade that member", error.address),
+        ),
+        reason => Obstacle::new(reason, error),
+    }
+}
+
+pub(super) fn reason(status: u16, code: Option<&str>) -> Reason {
+    match (status, code) {
+        (_, Some("held")) => Reason::Held,
+        (_, Some("starting")) => Reason::Starting,
+        (_, Some("draining")) => Reason::Draining,
+        (_, Some("too_many_claims" | "too_many_roles")) => Reason::Full,
+        (410, _) => Reason::Lapsed,
+        (408 | 500.., _) | (_, Some("too_many_requests")) => Reason::Unavailable,
+        (404, _) => Reason::Unsupported,
+        _ => Reason::Refused,
+    }
+}

@@ -1,0 +1,285 @@
+//! A job as the command line or a crontab describes it: for the worker, for the member and for the guard.
+
+use std::ffi::OsString;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gms_api::ClaimRequest;
+use gms_api::client::Client;
+use gms_core::RoleOptions;
+use gms_core::roles::{Progress, Report};
+use gms_core::worker::{Calendar, JobKind, JobSpec, ScheduleSpec};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+use tokio::sync::watch;
+
+use super::mail::Mailer;
+use super::task::{Roster, Task};
+use super::thread::no_thread;
+use crate::args::{AttemptArgs, CronArgs, HealthArgs, LeadArgs};
+use crate::daemon::guard::{Caller, Program, Stops, Watches};
+use crate::daemon::{executable, inherited, outside};
+use crate::exit::Failure;
+use crate::schedule::Schedule;
+
+/// The default of `--stop-timeout`.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The variables that describe one job. A `gms lead` that its program starts must not take them for its own.
+const JOB_VARIABLES: &[&str] = &[
+    "GMS_SCHEDULE",
+    "GMS_TIME_ZONE",
+    "GMS_RUN_TIMEOUT",
+    "GMS_NO_RETRY",
+    "GMS_RETRIES",
+    "GMS_RETRY_DELAY",
+    "GMS_START_WITHIN",
+    "GMS_ON_FAILURE",
+    "GMS_FINISH_TIMEOUT",
+    "GMS_TRUST_EXIT_CODE",
+    "GMS_HEALTH_CMD",
+    "GMS_HEALTH_INTERVAL",
+    "GMS_HEALTH_TIMEOUT",
+    "GMS_HEALTH_FALL",
+    "GMS_HEALTH_RISE",
+    "GMS_PRIORITY",
+    "GMS_PREEMPT_AFTER",
+    "GMS_PUBLISH",
+    "GMS_EXIT",
+    "GMS_FORWARD_HUP",
+];
+
+pub(crate) struct Job {
+    pub(super) spec: JobSpec,
+    pub(super) kind: Kind,
+    pub(crate) program: Program,
+    /// What to publish with each turn.
+    address: Option<String>,
+    priority: i32,
+    preempt_after: Option<Duration>,
+    /// The command of the health check, and its settings.
+    pub(super) health: Option<(String, HealthArgs)>,
+}
+
+/// What only the driver needs for each [`JobKind`].
+pub(super) enum Kind {
+    Service,
+    Scheduled(Scheduled),
+    /// With the member that tells a waiting person who holds it.
+    Lock(Option<Box<Client>>),
+    /// Its program never runs, and is the pattern for those of its lines.
+    Crontab(watch::Receiver<Roster>),
+}
+
+pub(super) struct Scheduled {
+    pub(super) schedule: Arc<Schedule>,
+    /// The shell command that sends a notice.
+    pub(super) on_failure: Option<String>,
+    pub(super) line: Option<Line>,
+}
+
+/// A line of a crontab. Each run takes the newest version.
+pub(super) struct Line {
+    pub(super) task: watch::Sender<Arc<Task>>,
+    pub(super) mailer: Mailer,
+}
+
+impl Calendar for Schedule {
+    fn slot_after(&self, progress: &Progress, ms: u64) -> Option<u64> {
+        self.slot_after_run(progress, ms)
+    }
+}
+
+impl Scheduled {
+    fn spec(&self, attempts: AttemptArgs, no_retry: bool) -> ScheduleSpec {
+        let defaults = ScheduleSpec::new(Arc::<Schedule>::clone(&self.schedule));
+        ScheduleSpec {
+            attempts: if no_retry { 1 } else { defaults.attempts },
+            retries: attempts.retries.unwrap_or(defaults.retries),
+            retry_delay: attempts.retry_delay.unwrap_or(defaults.retry_delay),
+            start_within: attempts.start_within,
+            has_notices: self.on_failure.is_some(),
+            ..defaults
+        }
+    }
+}
+
+impl Job {
+    /// A service without options.
+    pub(super) fn new(
+        role: &str,
+        program: &[OsString],
+        stop_timeout: Duration,
+        caller: Arc<Caller>,
+    ) -> Result<Self, Failure> {
+        inherited::capture();
+        let watches = Watches::new().map(Arc::new).map_err(|error| {
+            Failure::fault(format!("no socket can be opened ({error}): raise this process's limits"))
+        })?;
+        Ok(Self::of_program(Program {
+            role: role.into(),
+            words: program.into(),
+            withheld: &[],
+            run_timeout: None,
+            stop_timeout,
+            linger: Duration::ZERO,
+            realtime: false,
+            captures_output: false,
+            is_one_of_many: false,
+            caller,
+            sockets: Arc::default(),
+            watches,
+        }))
+    }
+
+    fn of_program(program: Program) -> Self {
+        let spec = JobSpec::new(&program.role, JobKind::Service);
+        Self {
+            spec,
+            kind: Kind::Service,
+            program,
+            address: None,
+            priority: 0,
+            preempt_after: None,
+            health: None,
+        }
+    }
+
+    fn set_schedule(&mut self, spec: ScheduleSpec, scheduled: Scheduled) {
+        (self.spec.kind, self.kind) = (JobKind::Scheduled(spec), Kind::Scheduled(scheduled));
+        // Scripts for cron often end before their `tee` or `sendmail`.
+        (self.program.linger, self.program.captures_output) = (self.program.stop_timeout, true);
+    }
+
+    pub(crate) fn of_lead(args: &LeadArgs) -> Result<Self, Failure> {
+        // A wrong name shows now, and not when the turn comes.
+        executable::check(args.program[0].as_ref()).map_err(Failure::usage)?;
+        let caller = match (&args.at, args.forward_hup) {
+            (Some(_), _) => {
+                Caller::of_client(Stops { waiting: &[SIGTERM, SIGINT], running: &[SIGTERM, SIGINT] })
+            }
+            (None, true) => Caller::of_member(&[SIGQUIT, SIGUSR1, SIGUSR2, SIGHUP]),
+            (None, false) => Caller::of_member(&[SIGQUIT, SIGUSR1, SIGUSR2]),
+        };
+        let mut job = Self::new(&args.role, &args.program, args.stop_timeout, caller.map_err(no_thread)?)?;
+        let (when, health) = (&args.when, &args.health);
+        (job.address, job.priority, job.preempt_after) =
+            (args.publish.clone(), args.priority, args.preempt_after);
+        job.health = health.health_cmd.clone().map(|command| (command, health.clone()));
+        (job.spec.exits, job.spec.has_health_check) = (args.exit, job.health.is_some());
+        (job.program.withheld, job.program.run_timeout) = (JOB_VARIABLES, when.run_timeout);
+        job.program.realtime = args.run.wants_realtime();
+        if let Some(expression) = when.schedule.clone() {
+            let schedule = Arc::new(Schedule { expression, zone: when.time_zone.clone() });
+            let scheduled = Scheduled { schedule, on_failure: when.on_failure.clone(), line: None };
+            let spec = ScheduleSpec {
+                finish_timeout: when.finish_timeout,
+                trusts_exit_code: when.trust_exit_code,
+                ..scheduled.spec(when.attempts, when.no_retry)
+            };
+            job.set_schedule(spec, scheduled);
+        }
+        Ok(job)
+    }
+
+    pub(crate) fn of_crontab(
+        role: &str,
+        rosters: watch::Receiver<Roster>,
+        args: &CronArgs,
+    ) -> Result<Self, Failure> {
+        let stops = Stops { waiting: &[SIGTERM, SIGINT], running: &[] };
+        let caller = if args.at.is_some() { Caller::of_client(stops) } else { Caller::of_member(&[]) };
+        let mut job = Self::new(role, &["sh".into()], STOP_TIMEOUT, caller.map_err(no_thread)?)?;
+        (job.spec.kind, job.kind) = (JobKind::Crontab, Kind::Crontab(rosters));
+        job.program.realtime = args.run.wants_realtime();
+        Ok(job)
+    }
+
+    /// The job for one line of this crontab.
+    pub(super) fn of_line(&self, task: &Arc<Task>, mailer: Mailer) -> Self {
+        let (entry, options) = (&task.entry, &task.entry.options);
+        let mut job = Self::of_program(Program {
+            role: entry.name.clone(),
+            run_timeout: options.run_timeout,
+            stop_timeout: options.stop_timeout.unwrap_or(STOP_TIMEOUT),
+            is_one_of_many: true,
+            // It gets neither the terminal nor the signals of this process.
+            caller: Arc::default(),
+            ..self.program.clone()
+        });
+        (job.priority, job.spec.is_in_crontab) = (options.priority.unwrap_or(0), true);
+        let line = Some(Line { task: watch::Sender::new(Arc::clone(task)), mailer });
+        let scheduled = Scheduled {
+            schedule: Arc::new(entry.schedule.clone()),
+            on_failure: options.on_failure.clone(),
+            line,
+        };
+        let spec = ScheduleSpec {
+            finish_timeout: options.finish_timeout.unwrap_or_default(),
+            trusts_exit_code: options.trust_exit_code == Some(true),
+            ..scheduled.spec(options.attempts, options.no_retry == Some(true))
+        };
+        job.set_schedule(spec, scheduled);
+        job
+    }
+
+    /// Whether it stands for all lines of a crontab.
+    pub(crate) const fn is_crontab(&self) -> bool {
+        matches!(self.kind, Kind::Crontab(_))
+    }
+
+    pub(super) const fn scheduled(&self) -> Option<&Scheduled> {
+        if let Kind::Scheduled(scheduled) = &self.kind { Some(scheduled) } else { None }
+    }
+
+    fn line(&self) -> Option<&Line> {
+        self.scheduled()?.line.as_ref()
+    }
+
+    pub(super) fn task(&self) -> Option<Arc<Task>> {
+        self.line().map(|line| Arc::clone(&line.task.borrow()))
+    }
+
+    /// Takes a new version of its line, unless that has other times or options. Returns whether it did.
+    pub(super) fn adopt(&self, new: &Arc<Task>) -> bool {
+        let terms = |task: &Task| (task.entry.schedule.text(), task.entry.options.clone());
+        let same = self.line().filter(|line| terms(&line.task.borrow()) == terms(new));
+        same.map(|line| line.task.send_replace(Arc::clone(new))).is_some()
+    }
+
+    pub(crate) fn holding(mut self, sockets: Vec<OwnedFd>) -> Self {
+        self.program.sockets = Arc::new(sockets);
+        self
+    }
+
+    /// How a member asks for the role.
+    pub(super) fn role_options(&self, report: Report) -> RoleOptions {
+        let options = RoleOptions::new().priority(self.priority).report(report);
+        let options = self.address.iter().fold(options, RoleOptions::address);
+        let options = self.preempt_after.into_iter().fold(options, RoleOptions::preempt_after);
+        self.scheduled().iter().map(|it| it.schedule.text()).fold(options, RoleOptions::schedule)
+    }
+
+    /// How a client does.
+    pub(super) fn claim_request(&self, report: Option<Report>) -> ClaimRequest {
+        let (mut request, name) = (ClaimRequest::default(), Some(self.spec.name.clone()));
+        if let JobKind::Lock(lock) = self.spec.kind {
+            (request.lock, request.is_try) = (name, lock.is_try);
+            return request;
+        }
+        (request.role, request.address) = (name, self.address.clone());
+        (request.priority, request.report) = (Some(self.priority), report.map(Into::into));
+        request.preempt_after_ms =
+            self.preempt_after.map(|time| time.as_millis().try_into().unwrap_or(u64::MAX));
+        request.schedule = self.scheduled().map(|it| it.schedule.text());
+        let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        request.label = Some(host).filter(|host| gms_core::member::is_name(host));
+        request
+    }
+
+    pub(super) fn warn_of_outside_work(&self) {
+        let words: Vec<_> = self.program.words.iter().map(|word| word.to_string_lossy()).collect();
+        if let Some(warning) = outside::warning(&words.join(" ")) {
+            tracing::warn!("{warning}");
+        }
+    }
+}

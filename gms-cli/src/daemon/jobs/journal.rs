@@ -1,0 +1,190 @@
+//! Logs the events of a job, and what became of each scheduled time, as the view has it.
+//!
+//! A new owner repeats what the view still holds, because the last one may have died before it wrote its lines.
+//! A log for people leaves out the lines that have the field `routine`.
+
+use std::sync::Arc;
+
+use gms_api::PastRun;
+use gms_core::roles::{Outcome, Progress, Run};
+use gms_core::worker::Event;
+use tracing::field::Empty;
+use tracing::{debug, error, info, warn};
+
+use super::job::Job;
+use crate::schedule::timestamp;
+
+const TARGET: &str = "gms::schedule";
+
+pub(super) struct Journal {
+    job: Arc<Job>,
+    is_member: bool,
+    seen: Option<Progress>,
+    announced: Option<u64>,
+}
+
+impl Journal {
+    pub(super) fn new(job: Arc<Job>, is_member: bool) -> Self {
+        if let Some(scheduled) = job.scheduled() {
+            // Only the cluster knows the next run: a new one leaves its first times out, and the job may be paused.
+            info!(target: TARGET, role = job.spec.name, schedule = scheduled.schedule.text(), "this host waits for the job; gms roles shows its next run");
+        }
+        Self { job, is_member, seen: None, announced: None }
+    }
+
+    pub(super) fn log(&mut self, event: Event) {
+        let role = self.role();
+        match event {
+            Event::Progress(progress) => self.note(&progress),
+            Event::TurnBegan(token) if self.is_member => {
+                info!(role, token = token.0, "this member runs the program")
+            }
+            Event::TurnBegan(token) => info!(role, token = token.0, "this client runs the program"),
+            Event::StillWaiting(why) => warn!("still waiting: {why}"),
+            Event::Refused(why) => error!(role, "this host can't take the job, and tries again: {why}"),
+            Event::NeedsUpgrade => warn!(
+                role,
+                "--retries and --start-within have no effect, and --on-failure hears only of runs that end here, \
+                 until all members are upgraded: see gms versions"
+            ),
+            Event::Backoff(code, pause) => {
+                warn!(
+                    code,
+                    "the program ended: it is started again in {pause:?}, unless another host takes over"
+                );
+            }
+            Event::Finishing(time) => {
+                info!(
+                    role,
+                    "the run gets {} to finish; another signal stops it",
+                    humantime::format_duration(time)
+                );
+            }
+            Event::NoticeSent => info!(role, "--on-failure has sent a notice"),
+            Event::NoticeFailed(why) => warn!(role, "--on-failure {why}: it is tried again"),
+            Event::NoticeDropped(why, tries) => {
+                error!(role, "--on-failure {why}: the notice is dropped after {tries} tries")
+            }
+            Event::Removed => info!(role, "the job is no longer in the crontab"),
+        }
+    }
+
+    fn role(&self) -> &str {
+        &self.job.spec.name
+    }
+
+    fn announce(&mut self, slot: Option<u64>) {
+        if slot != self.announced
+            && let Some((ms, scheduled)) = slot.zip(self.job.scheduled())
+        {
+            let local = scheduled.schedule.local(ms).strftime("%a %F %T %Z").to_string();
+            let (role, scheduled_at) = (self.role(), timestamp(ms));
+            if self.announced.is_none() {
+                info!(target: TARGET, role, run = "next", %scheduled_at, "the next run is on {local}");
+            } else {
+                info!(target: TARGET, role, run = "next", %scheduled_at, routine = Empty, "the next run is on {local}");
+            }
+        }
+        self.announced = slot;
+    }
+
+    fn note(&mut self, progress: &Progress) {
+        let before = self.seen.replace(*progress);
+        if before == Some(*progress) {
+            return;
+        }
+        let job = Arc::clone(&self.job);
+        let (role, since) = (job.spec.name.as_str(), timestamp(progress.from_ms));
+        let seen = before.unwrap_or_default();
+        if before.is_some() && seen.version == progress.version && progress.missed > seen.missed {
+            // These times have passed during a run.
+            let (before, count) =
+                (timestamp(progress.next_ms.unwrap_or(progress.from_ms)), progress.missed - seen.missed);
+            warn!(target: TARGET, role, run = "missed", %before, count, "scheduled times were missed");
+        } else if before.is_none_or(|seen| seen.from_ms != progress.from_ms) {
+            info!(target: TARGET, role, run = "unknown", until = %since, routine = Empty, "earlier times start no new run, and may be unknown here");
+        }
+        self.orders(&seen, progress);
+        if let Some((run, outcome)) = progress.last_result().filter(|last| Some(*last) != seen.last_result())
+        {
+            self.started(run, seen.running);
+            self.ended(run, outcome);
+        }
+        match progress.running {
+            Some(run) => self.started(run, seen.running),
+            None => self.announce(progress.next_ms.filter(|_| progress.paused_ms.is_none())),
+        }
+        if let Some((run, retry)) =
+            progress.running.zip(progress.retry).filter(|_| seen.retry != progress.retry)
+        {
+            let (scheduled_at, attempt, at) = (timestamp(run.slot_ms), run.attempt, timestamp(retry.at_ms));
+            let (outcome, code, manual) =
+                (retry.outcome.code(), retry.outcome.exit_code(), flag(run.is_manual));
+            warn!(target: TARGET, role, run = "retry", %scheduled_at, attempt, manual, outcome, code, %at, "a run failed, and will be tried again");
+        }
+        let Progress { finished, missed, interrupted, .. } = *progress;
+        debug!(target: TARGET, role, run = "totals", %since, finished, missed, interrupted, "scheduled times so far");
+    }
+
+    /// Logs why times were left out.
+    fn orders(&self, seen: &Progress, progress: &Progress) {
+        let role = self.role();
+        if let Some(gap) = progress.gap.filter(|_| seen.gap != progress.gap) {
+            let (from, until) = (timestamp(gap.from_ms), timestamp(gap.until_ms));
+            warn!(target: TARGET, role, run = "gap", %from, %until, "the cluster does not know whether these times ran, and won't run them");
+        }
+        match (seen.paused_ms, progress.paused_ms) {
+            (old, Some(ms)) if old != Some(ms) => {
+                info!(target: TARGET, role, run = "paused", since = %timestamp(ms), "the job is paused until gms roles resume");
+            }
+            (Some(_), None) => info!(target: TARGET, role, run = "resumed", "the job is resumed"),
+            _ => {}
+        }
+    }
+
+    fn started(&self, run: Run, seen: Option<Run>) {
+        let (role, scheduled_at, attempt, token) =
+            (self.role(), timestamp(run.slot_ms), run.attempt, run.turn.0);
+        if run.missed > 0 && seen.is_none_or(|seen| seen.slot_ms != run.slot_ms) {
+            warn!(target: TARGET, role, run = "missed", before = %scheduled_at, count = run.missed, "scheduled times were missed");
+        }
+        // A skipped time has no attempt, and a run that waits for the next has no turn.
+        let is_new = seen.is_none_or(|seen| (seen.slot_ms, seen.attempt) != (run.slot_ms, attempt));
+        if is_new && attempt > 0 && token > 0 {
+            info!(target: TARGET, role, run = "started", %scheduled_at, attempt, token, manual = flag(run.is_manual), routine = Empty, "a run started");
+        }
+    }
+
+    fn ended(&self, run: Run, ended: Outcome) {
+        let (role, scheduled_at, attempt, token) =
+            (self.role(), timestamp(run.slot_ms), run.attempt, run.turn.0);
+        let (outcome, code, manual) = (ended.code(), ended.exit_code(), flag(run.is_manual));
+        match ended {
+            Outcome::Missed => {
+                warn!(target: TARGET, role, run = "skipped", %scheduled_at, "a time was missed, because --start-within had passed");
+            }
+            Outcome::Interrupted => {
+                warn!(target: TARGET, role, run = "interrupted", %scheduled_at, attempt, token, manual, "a run was interrupted, and won't be repeated");
+            }
+            Outcome::Exited(0) => {
+                info!(target: TARGET, role, run = "finished", %scheduled_at, attempt, token, manual, outcome, code, routine = Empty, "a run succeeded");
+            }
+            _ => {
+                warn!(target: TARGET, role, run = "finished", %scheduled_at, attempt, token, manual, outcome, code, "a run failed");
+            }
+        }
+    }
+}
+
+/// Logs what this host knows, whether or not the cluster will hear of it.
+pub(super) fn ended_here(role: &str, run: &PastRun) {
+    let (scheduled_at, attempt, token) = (timestamp(run.slot_ms), run.attempt, run.token);
+    let (outcome, code) = (run.outcome.as_str(), run.exit_code);
+    let took_ms = run.ended_ms.saturating_sub(run.started_ms);
+    info!(target: TARGET, role, run = "ended", %scheduled_at, attempt, token, manual = flag(run.manual), outcome, code, took_ms, "a run ended here");
+}
+
+/// A field that shows only if it is true.
+fn flag(is_set: bool) -> Option<bool> {
+    is_set.then_some(true)
+}

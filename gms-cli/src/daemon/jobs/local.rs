@@ -1,0 +1,193 @@
+//! Carries the worker's calls to this process's own member, and its news back.
+//!
+//! The process is no client of itself: the cluster would then wait for its turns after its death.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use gms_core::clients::ClaimId;
+use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Request, Status, TurnStatus};
+use gms_core::{ClaimError, Gms, Role, Token, Turn};
+use gms_http::daemon::RunKeeper;
+use tokio::sync::{mpsc, watch};
+use tokio::time::sleep;
+
+use super::Inputs;
+use super::job::Job;
+use crate::daemon::guard::Remaining;
+
+/// A lower wire version changes a progress without a new revision, which wakes nobody.
+const LOOK_AGAIN: Duration = Duration::from_secs(5);
+
+pub(super) struct Local {
+    pub(super) gms: Gms,
+    pub(super) keeper: RunKeeper,
+    /// The role of the first job, which was asked for early to refuse a wrong name.
+    first: Option<Role>,
+    claims: BTreeMap<ClaimId, Handle>,
+}
+
+struct Handle {
+    requests: mpsc::UnboundedSender<Box<Request>>,
+    turn: watch::Receiver<Weak<Turn>>,
+}
+
+impl Local {
+    pub(super) const fn new(gms: Gms, keeper: RunKeeper, first: Role) -> Self {
+        Self { gms, keeper, first: Some(first), claims: BTreeMap::new() }
+    }
+
+    /// `job` is the one for which a claim is opened.
+    pub(super) fn send(&mut self, request: Request, job: Option<&Job>, inputs: &Inputs) {
+        match request.call {
+            Call::Open(id, _, report) => {
+                let job = job.expect("a claim is opened for a job");
+                let ask = || self.gms.role_with(&job.spec.name, job.role_options(report.unwrap_or_default()));
+                let answer = match self.first.take().map_or_else(ask, Ok) {
+                    Ok(role) => Ok(Answer::Status(self.open(id, role, job, inputs))),
+                    Err(error) => Err(Obstacle::new(Reason::Refused, error)),
+                };
+                let _ = inputs.send(Input::Answer(request.id, answer));
+            }
+            Call::Report(id, _) | Call::Propose(id, _) | Call::Release(id, _) => {
+                let _ = self.claims[&id].requests.send(Box::new(request));
+            }
+            Call::Close(id) => {
+                let _ =
+                    self.claims.remove(&id).expect("a claim is closed once").requests.send(Box::new(request));
+            }
+            Call::Forget(name) => {
+                let (gms, inputs) = (self.gms.clone(), inputs.clone());
+                tokio::spawn(async move {
+                    let answer =
+                        gms.forget_role(name).await.map_err(|error| Obstacle::new(Reason::Refused, error));
+                    let _ = inputs.send(Input::Answer(request.id, answer.map(|()| Answer::Done)));
+                });
+            }
+            Call::Renew(..)
+            | Call::Watch(..)
+            | Call::RenewAll(_)
+            | Call::Wake(_)
+            | Call::ReleaseBySecret(..) => {
+                unreachable!("only a client keeps its own time")
+            }
+        }
+    }
+
+    fn open(&mut self, id: ClaimId, role: Role, job: &Job, inputs: &Inputs) -> Status {
+        let ((requests, queue), (shared_turn, turn)) =
+            (mpsc::unbounded_channel(), watch::channel(Weak::new()));
+        self.claims.insert(id, Handle { requests, turn });
+        // Keeps others than operators from claiming the name.
+        let registration = self.keeper.own_role(role.name());
+        let (gms, inputs, is_scheduled) = (self.gms.clone(), inputs.clone(), job.scheduled().is_some());
+        let claim = OwnClaim { id, gms, inputs, is_scheduled, role, turn: None, shared_turn, shown: None };
+        tokio::spawn(async move {
+            claim.serve(queue).await;
+            drop(registration);
+        });
+        status(&self.gms, None)
+    }
+
+    /// The guard reads the member's lease itself.
+    pub(super) fn remaining(&self, claim: ClaimId) -> Remaining {
+        let turn = Weak::clone(&self.claims[&claim].turn.borrow());
+        Box::new(move || turn.upgrade().map_or(Duration::ZERO, |turn| turn.remaining()))
+    }
+}
+
+struct OwnClaim {
+    id: ClaimId,
+    gms: Gms,
+    inputs: Inputs,
+    is_scheduled: bool,
+    role: Role,
+    /// Held until the worker releases it, even if it has ended.
+    turn: Option<Arc<Turn>>,
+    shared_turn: watch::Sender<Weak<Turn>>,
+    /// What the worker was last told of it.
+    shown: Option<Box<TurnStatus>>,
+}
+
+impl OwnClaim {
+    async fn serve(mut self, mut requests: mpsc::UnboundedReceiver<Box<Request>>) {
+        let mut has_member = true;
+        let closing = loop {
+            tokio::select! {
+                biased;
+                request = requests.recv() => {
+                    let Some(request) = request else { return };
+                    match request.call {
+                        Call::Report(_, report) => self.role.reporter().report(report),
+                        Call::Propose(_, entry) => self.turn.iter().for_each(|turn| turn.propose(entry)),
+                        Call::Release(..) => (self.turn, self.shown) = (None, None),
+                        _ => break request.id,
+                    }
+                    let _ = self.inputs.send(Input::Answer(request.id, Ok(Answer::Done)));
+                }
+                turn = self.role.next(), if self.turn.is_none() && has_member => {
+                    has_member = turn.is_some();
+                    self.begin(turn);
+                }
+                () = news(self.turn.as_deref(), self.shown.as_deref()) => {
+                    self.show(self.turn.as_deref().filter(|turn| turn.is_valid()).map(describe));
+                }
+            }
+        };
+        drop(self.role);
+        if let Some(turn) = self.turn.and_then(Arc::into_inner)
+            && self.is_scheduled
+        {
+            // A member that left at once would take the last result with it.
+            turn.release().await;
+        }
+        let _ = self.inputs.send(Input::Answer(closing, Ok(Answer::Done)));
+    }
+
+    fn begin(&mut self, turn: Option<Turn>) {
+        let Some(turn) = turn.map(Arc::new) else {
+            let _ = self
+                .inputs
+                .send(Input::News(self.id, Err(Obstacle::new(Reason::Refused, ClaimError::Stopped))));
+            return;
+        };
+        self.shared_turn.send_replace(Arc::downgrade(&turn));
+        // Even one that has just ended, because the worker releases only what it has seen.
+        self.show(Some(describe(&turn)));
+        self.turn = Some(turn);
+    }
+
+    fn show(&mut self, turn: Option<TurnStatus>) {
+        if turn.as_ref() != self.shown.as_deref() {
+            self.shown = turn.map(Box::new);
+            let _ = self.inputs.send(Input::News(self.id, Ok(status(&self.gms, self.shown.clone()))));
+        }
+    }
+}
+
+/// Waits until a turn may differ from what was shown.
+async fn news(turn: Option<&Turn>, shown: Option<&TurnStatus>) {
+    let Some((turn, shown)) = turn.zip(shown) else { return std::future::pending().await };
+    let seen = shown.progress.map_or(Token::NONE, |progress| progress.revision.max(progress.version));
+    tokio::select! {
+        () = turn.progress_changed(seen) => {}
+        () = turn.handover_asked(), if !shown.handover_asked => {}
+        () = sleep(LOOK_AGAIN), if shown.progress.is_some() => {}
+    }
+}
+
+fn describe(turn: &Turn) -> TurnStatus {
+    TurnStatus {
+        token: turn.token(),
+        handover_asked: turn.should_stop(),
+        progress: turn.progress(),
+        ..TurnStatus::default()
+    }
+}
+
+fn status(gms: &Gms, turn: Option<Box<TurnStatus>>) -> Status {
+    let member_timeout = gms.view().map_or(Duration::from_secs(5), |view| view.timing().member_timeout);
+    // The news of one claim come in order, so they need no versions.
+    Status { version: 0, member_timeout, turn, obstacle: None }
+}

@@ -1,0 +1,119 @@
+//! Mails the output of a crontab's jobs through the host's `sendmail`, as cron does.
+
+use std::io;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use gms_api::RunOutput;
+use gms_text::escape;
+use tokio::process::Command;
+use tokio::sync::mpsc;
+
+use super::task::Task;
+use crate::crontab::JOBS_MAX;
+use crate::daemon::guard::in_memory;
+use crate::daemon::hook::Hook;
+use crate::schedule::timestamp;
+
+const SENDERS_MAX: usize = 4;
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Clone)]
+pub(super) struct Mailer(mpsc::Sender<Mail>);
+
+struct Mail {
+    task: Arc<Task>,
+    from: Option<String>,
+    text: String,
+}
+
+impl Mailer {
+    /// The future sends the mails, and ends after the last mailer is dropped.
+    pub(super) fn new() -> (Self, impl Future<Output = ()>) {
+        let (sender, mut queue) = mpsc::channel(JOBS_MAX);
+        let mails = stream::poll_fn(move |context| queue.poll_recv(context));
+        (Self(sender), mails.for_each_concurrent(SENDERS_MAX, Mail::deliver))
+    }
+
+    pub(super) fn post(&self, task: Arc<Task>, run: &RunOutput) {
+        if let Some(Err(refused)) = Mail::about(task, run).map(|mail| self.0.try_send(mail)) {
+            let task = refused.into_inner().task;
+            tracing::error!(
+                role = task.entry.name,
+                "too many mails wait for sendmail, so this run gets none"
+            );
+        }
+    }
+}
+
+impl Mail {
+    fn about(task: Arc<Task>, RunOutput { run, output, truncated, .. }: &RunOutput) -> Option<Self> {
+        let (entry, user) = (&task.entry, &task.account.name);
+        let setting = |name: &str| {
+            // cronie expands variables in addresses.
+            let expand = |text: String, name: &str| text.replace(name, user);
+            let value = entry.variables.get(name)?.clone();
+            Some(
+                escape(&["$USER", "${USER}", "$LOGNAME", "${LOGNAME}"].into_iter().fold(value, expand))
+                    .into_owned(),
+            )
+        };
+        let to = setting("MAILTO").or_else(|| task.sendmail.exists().then(|| user.clone()))?;
+        if to.is_empty() || output.is_empty() || entry.mails_only_failures && run.exit_code == Some(0) {
+            return None;
+        }
+        let from = setting("MAILFROM").filter(|from| !from.is_empty());
+        let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let result =
+            run.exit_code.map_or_else(|| run.outcome.replace('_', " "), |code| format!("exit {code}"));
+        let command = escape(&entry.command);
+        let headers = [
+            format!("From: {} (Cron Daemon)", from.as_ref().unwrap_or(user)),
+            format!("To: {to}"),
+            // People filter their mail by cron's subject.
+            format!("Subject: Cron <{user}@{host}> {}", &command[..command.floor_char_boundary(800)]),
+            "MIME-Version: 1.0".into(),
+            format!(
+                "Content-Type: {}",
+                setting("CONTENT_TYPE").as_deref().unwrap_or("text/plain; charset=UTF-8")
+            ),
+            format!(
+                "Content-Transfer-Encoding: {}",
+                setting("CONTENT_TRANSFER_ENCODING").as_deref().unwrap_or("8bit")
+            ),
+            "Auto-Submitted: auto-generated".into(),
+            format!(
+                "X-GMS-Run: {}; {:.0}; attempt {}; {result}",
+                entry.name,
+                timestamp(run.slot_ms),
+                run.attempt
+            ),
+        ];
+        let cut = truncated.then(|| format!("[This is the end of {} bytes of output.]\n", run.output_bytes));
+        let text = format!("{}\n\n{}{output}", headers.join("\n"), cut.unwrap_or_default());
+        Some(Self { task, from, text })
+    }
+
+    async fn deliver(self) {
+        if let Err(error) = self.send().await {
+            let (role, sendmail) = (&self.task.entry.name, self.task.sendmail.display());
+            tracing::error!(role, %error, "{sendmail} did not take the run's output: gms roles logs has it");
+        }
+    }
+
+    async fn send(&self) -> io::Result<()> {
+        let path = &self.task.sendmail;
+        // It starts in another folder.
+        let is_bare = path.components().count() == 1;
+        let mut sendmail = Command::new(if is_bare { path.clone() } else { std::path::absolute(path)? });
+        // The recipients are in the head, and a line with a dot does not end the text.
+        sendmail.args(["-i", "-t"]).args(self.from.iter().flat_map(|from| ["-f", from]));
+        self.task.surround(&mut sendmail);
+        sendmail.env("GMS_EVENT", "mail");
+        sendmail.stdin(in_memory(self.text.as_bytes())?).stdout(Stdio::null());
+        let hook = Hook { timeout: SEND_TIMEOUT, input: None, kills_leftovers: false };
+        hook.run(&mut sendmail).await.map_err(|failed| io::Error::other(failed.why))
+    }
+}

@@ -1,0 +1,64 @@
+//! Where turns come from and where runs are kept: this process's own member, or others.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use gms_api::client::ErrorKind;
+use gms_api::{PastRun, RunOutput};
+use gms_http::daemon::RunKeeper;
+
+use super::http::Remote;
+use super::local::Local;
+
+/// The member may have to ask others for a run.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) enum Source {
+    Own(Box<Local>),
+    /// With the time that each has to open a claim.
+    Remote(Vec<Arc<Remote>>, Duration),
+}
+
+/// The member that has given a turn.
+pub(super) enum Member {
+    Own(RunKeeper),
+    Remote(Arc<Remote>),
+}
+
+impl Source {
+    pub(super) fn member(&self, place: usize) -> Member {
+        match self {
+            Self::Own(local) => Member::Own(local.keeper.clone()),
+            Self::Remote(all, _) => Member::Remote(Arc::clone(&all[place])),
+        }
+    }
+}
+
+impl Member {
+    /// Has it keep a run, even if the turn has ended. The run gets its id and the member's name.
+    pub(super) async fn keep(&self, role: &str, kept: &mut RunOutput, timeout: Duration) {
+        match self {
+            Self::Own(keeper) => kept.run = keeper.keep(role, kept.clone()),
+            Self::Remote(remote) => match remote.client(timeout).keep_run(role, kept.clone()).await {
+                Ok(run) => kept.run = run,
+                // A member of 0.1.2 keeps no runs.
+                Err(error) if matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 404) => {
+                }
+                Err(error) => tracing::warn!(role, %error, "gms roles logs may lack this run"),
+            },
+        }
+    }
+
+    /// Finds a run of any host.
+    pub(super) async fn fetch(&self, role: &str, slot_ms: u64, attempt: u32) -> Option<RunOutput> {
+        let is_wanted = |run: &PastRun| (run.slot_ms, run.attempt) == (slot_ms, attempt);
+        match self {
+            Self::Own(keeper) => keeper.find(role, is_wanted).await,
+            Self::Remote(remote) => {
+                let client = remote.client(FETCH_TIMEOUT);
+                let run = client.runs(role).await.ok()?.runs.into_iter().find(is_wanted)?;
+                client.run_output(role, (&run).into()).await.ok()
+            }
+        }
+    }
+}

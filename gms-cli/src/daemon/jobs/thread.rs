@@ -1,0 +1,27 @@
+//! Threads that have a runtime of their own.
+
+use std::io;
+use std::sync::mpsc;
+
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::oneshot;
+
+use crate::exit::Failure;
+
+pub(crate) fn no_thread(error: io::Error) -> Failure {
+    Failure::fault(format!("no thread can be started ({error}): raise this process's limits"))
+}
+
+/// On a shared thread, the start of a hook or a health check could hold up a permission until the guardians stop the job.
+pub(super) fn on_own_thread<T: Send + 'static>(
+    name: &str,
+    task: impl Future<Output = T> + Send + 'static,
+) -> io::Result<oneshot::Receiver<T>> {
+    let (done, result) = oneshot::channel();
+    let (hand_over, handed) = mpsc::channel::<Runtime>();
+    let run = move || handed.recv().map(|runtime| drop(done.send(runtime.block_on(task))));
+    std::thread::Builder::new().name(name.into()).spawn(run)?;
+    // The thread comes first: dropping a runtime here, inside another one, would panic.
+    let _ = hand_over.send(Builder::new_current_thread().enable_all().build()?);
+    Ok(result)
+}
