@@ -280,3 +280,6 @@ fn arm(timers: &mut BTreeSet<(Timestamp, JobId)>, id: JobId, job: &mut Job) {
         job.timer = at;
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -35,7 +35,7 @@ pub(crate) use config::{ConfigArgs, ConfigCommand, ConfigFileArgs};
 pub(crate) use cron::{CronArgs, JobOptions};
 pub(crate) use demo::{DemoArgs, Fault};
 pub(crate) use diagram::DiagramArgs;
-pub(crate) use job::{AttemptArgs, HealthArgs, ScheduleArgs};
+pub(crate) use job::{AttemptArgs, HealthArgs};
 pub(crate) use keys::{KeyArgs, KeyCommand, KeygenArgs};
 pub(crate) use lead::{GuardArgs, LeadArgs};
 pub(crate) use lock::LockArgs;

@@ -13,6 +13,7 @@ mod lock;
 mod names;
 mod notices;
 mod realtime;
+mod renewals;
 mod runs;
 pub(crate) mod scene;
 mod schedules;

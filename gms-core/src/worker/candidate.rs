@@ -59,7 +59,9 @@ impl Candidate {
     pub(super) fn advance(&mut self, cx: &mut Context, spec: &JobSpec, report: Option<Report>) {
         if let Some(claim) = self.claim.as_ref().filter(|claim| claim.lease.is_none()) {
             let obstacle = claim.lost.clone().unwrap_or_else(|| claim.obstacle());
-            if obstacle.reason == Reason::Lapsed && claim.released != Token::NONE {
+            if claim.lost.is_some() && obstacle.reason != Reason::Unavailable && claim.released != Token::NONE
+            {
+                // This member has given turns before, so only a new claim tells whether it refuses.
                 self.start_over(cx);
             } else if claim.lost.is_some() || claim.is_queued() && !self.stays(cx, obstacle.reason) {
                 self.close(cx);
@@ -178,6 +180,7 @@ impl Candidate {
     }
 
     /// Spares the cluster the wait for a turn whose member has died.
+    //= docs/protocol.md#cl-10
     fn release_lost_turn(&mut self, cx: &mut Context, spec: &JobSpec) {
         // By then the cluster no longer waits for it.
         self.lost_turn.take_if(|turn| cx.now >= turn.since + turn.member_timeout * 5 / 4);

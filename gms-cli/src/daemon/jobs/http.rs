@@ -261,7 +261,8 @@ impl Remote {
                     return Err(obstacle(error));
                 }
                 Err(error) if matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 422) => {
-                    NO_PROOF.call_once(|| tracing::warn!(%error, "this client claims without a proof of death"));
+                    NO_PROOF
+                        .call_once(|| tracing::warn!(%error, "this client claims without a proof of death"));
                 }
                 Err(error) => tracing::debug!(%error, "this client claims without a proof"),
             }

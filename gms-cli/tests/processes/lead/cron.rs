@@ -12,7 +12,7 @@ use super::{is_running, only_child, pid, wait_until};
 use crate::support::Guard;
 
 /// Writes a crontab whose jobs start in the host's folder. Its own lines begin with the third.
-fn write(host: &Host, file: &str, lines: &str) {
+pub(super) fn write(host: &Host, file: &str, lines: &str) {
     let text = format!("HOME={}\nMAILTO=\"\"\n{lines}\n", host.dir().display());
     fs::write(host.dir().join(file), text).unwrap();
 }

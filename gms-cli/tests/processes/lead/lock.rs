@@ -1,16 +1,15 @@
 //! `gms lock` behaves as `flock` does, and stops its program when the lock is lost.
 
-use std::collections::BTreeSet;
-use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::io::Write as _;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::time::Instant;
 
 use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 
 use super::host::{Host, T, signal};
+use super::renewals::proxy;
 use super::scene::{Files as _, expect_end, works};
 use super::{is_running, only_child, wait_until};
 
@@ -77,13 +76,16 @@ fn a_suspended_waiter_queues_again() {
     let mut waiter = host.spawn("gms lock x --at unix:b.sock --timeout 2s true");
     host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1] == "b");
     // The cluster may list the waiter before it has read its member's answer. Stopped then, it would rightly give up
-    // after --timeout. Each request has its own connection, so a new one shows that it has the answer.
-    let open_files = || -> BTreeSet<PathBuf> {
-        let descriptors = std::fs::read_dir(format!("/proc/{}/fd", waiter.0.id())).unwrap().flatten();
-        descriptors.filter_map(|descriptor| descriptor.path().read_link().ok()).collect()
+    // after --timeout. It wakes for each renewal, so a few wakes show that it has the answer.
+    let wakes = || -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", waiter.0.id())).unwrap();
+        status
+            .lines()
+            .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse().ok())
+            .unwrap()
     };
-    let before = open_files();
-    wait_until("the waiter asks again", || !open_files().is_subset(&before));
+    let before = wakes();
+    wait_until("the waiter asks again", || wakes() > before + 4);
     signal(&waiter, Signal::STOP);
     host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1].is_null());
     signal(&waiter, Signal::CONT);
@@ -116,24 +118,10 @@ fn an_undecided_lock_is_not_a_held_one() {
 #[test]
 fn lost_renewals_do_not_cost_the_lock() {
     let host = Host::start();
-    let (proxy, member) = (TcpListener::bind("127.0.0.1:0").unwrap(), host.member.http.clone());
-    let at = proxy.local_addr().unwrap();
-    std::thread::spawn(move || {
-        let (mut renewals, mut swallowed) = (0, Vec::new());
-        for mut near in proxy.incoming().flatten() {
-            let mut request = vec![0; 4096];
-            let length = near.read(&mut request).unwrap();
-            request.truncate(length);
-            let is_renewal = String::from_utf8_lossy(&request).contains("token");
-            renewals += u32::from(is_renewal);
-            if is_renewal && matches!(renewals, 2 | 3) {
-                swallowed.push(near);
-                continue;
-            }
-            let mut far = TcpStream::connect(&member).unwrap();
-            far.write_all(&request).unwrap();
-            std::thread::spawn(move || std::io::copy(&mut far, &mut near));
-        }
+    static RENEWALS: AtomicU32 = AtomicU32::new(0);
+    let (at, _) = proxy(&host, |request| {
+        let is_lost = request.contains("token") && matches!(RENEWALS.fetch_add(1, SeqCst), 1 | 2);
+        if is_lost { String::new() } else { request.into() }
     });
     host.expect(&format!("gms lock x --at {at} sleep {}", T.as_secs()), 0, "");
 }

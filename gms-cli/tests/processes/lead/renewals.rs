@@ -1,0 +1,110 @@
+//! How `gms` keeps its turns as a client, and gives them up when it or its member dies.
+
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::sync::mpsc;
+use std::thread;
+use std::time::Instant;
+
+use gms_lab::send_signal;
+use rustix::process::{Pid, Signal};
+
+use super::cron::write;
+use super::host::{Host, T, signal};
+use super::scene::{Files as _, WORK};
+use super::watched::shelved;
+use super::{children, is_running, wait_until};
+
+/// Passes requests on to the host's member as `edit` returns them. Tells each, with the number of its connection.
+pub(super) fn proxy(host: &Host, edit: fn(&str) -> String) -> (String, mpsc::Receiver<(usize, String)>) {
+    let (listener, member) = (TcpListener::bind("127.0.0.1:0").unwrap(), host.member.http.clone());
+    let (at, (tell, requests)) = (listener.local_addr().unwrap().to_string(), mpsc::channel());
+    thread::spawn(move || {
+        for (number, mut near) in listener.incoming().flatten().enumerate() {
+            let Ok(mut far) = TcpStream::connect(&member) else { return };
+            let (mut from, mut to, tell) =
+                (far.try_clone().unwrap(), near.try_clone().unwrap(), tell.clone());
+            thread::spawn(move || std::io::copy(&mut from, &mut to));
+            thread::spawn(move || {
+                let mut bytes = vec![0; 1 << 16];
+                while let Ok(length @ 1..) = near.read(&mut bytes) {
+                    let request = edit(&String::from_utf8_lossy(&bytes[..length]));
+                    let _ = (far.write_all(request.as_bytes()), tell.send((number, request)));
+                }
+            });
+        }
+    });
+    (at, requests)
+}
+
+/// Runs a crontab through a proxy until one run has lasted longer than a lease. Returns the requests.
+fn requests_of_a_crontab(edit: fn(&str) -> String) -> Vec<(usize, String)> {
+    let host = Host::start();
+    let (at, requests) = proxy(&host, edit);
+    let long = format!("@every 1s sleep {}; echo attempt $GMS_ATTEMPT >> ends", 2 * T.as_secs());
+    write(&host, "jobs", &format!("{long}\n@every 1s echo short\n@yearly true"));
+    let _cron = host.spawn(&format!("gms cron jobs --at {at}"));
+    host.wait_for("ends", "attempt 1");
+    requests.try_iter().collect()
+}
+
+#[test]
+fn one_request_renews_a_crontab_even_while_its_output_hangs() {
+    let requests =
+        requests_of_a_crontab(|it| if it.contains("/runs HTTP") { String::new() } else { it.into() });
+    assert!(requests.iter().any(|(_, request)| request.is_empty()), "no output was held up");
+    assert!(!requests.iter().any(|(_, request)| request.contains("/renew HTTP")));
+    let renewals: Vec<_> =
+        requests.iter().filter(|(_, request)| request.contains("/renewals HTTP")).collect();
+    assert!(renewals.windows(2).any(|pair| pair[0].0 == pair[1].0), "no connection was kept");
+}
+
+#[test]
+fn a_crontab_renews_each_claim_at_an_older_member() {
+    let requests = requests_of_a_crontab(|it| it.replace("/v1/renewals", "/v1/unknown"));
+    assert!(
+        ["/v1/unknown", "/renew HTTP"].iter().all(|path| requests.iter().any(|(_, it)| it.contains(path)))
+    );
+}
+
+//= docs/protocol.md#cl-10
+#[test]
+fn a_killed_member_costs_only_the_stop_of_the_whole_program() {
+    // Only the clock tells a release from a lapse, so the two must be far apart.
+    let timeout = 5 * T;
+    let host = Host::with_timeout(timeout);
+    let mut other = host.join("b", &[]);
+    // The shell ends at once, but a process outside its group takes a second.
+    std::fs::write(host.dir().join("slow"), format!("trap 'sleep 1; exit' TERM; {WORK}")).unwrap();
+    let _owner = host.spawn("gms lead x --at unix:b.sock -- sh -c 'setsid sh slow & wait'");
+    let (stray, _) = host.program(0);
+    let _standby = host.spawn(r#"gms lead x --at unix:a.sock -- sh -c "$WORK""#);
+    other.signal(Signal::KILL);
+    let killed = Instant::now();
+    other.ended();
+    let _restarted = host.join("b", &[]);
+    host.program(1);
+    assert!(!is_running(stray));
+    assert!(killed.elapsed() < timeout * 3 / 4, "the role waited for its time to run out");
+}
+
+//= docs/protocol.md#cl-4
+#[test]
+fn a_job_that_has_left_its_group_does_not_pass_for_dead() {
+    let host = Host::start();
+    std::fs::write(host.dir().join("work"), WORK).unwrap();
+    write(&host, "jobs", "# gms: name=x\n@every 1s setsid sh work & wait\n# gms: name=other\n@yearly true");
+    let cron = host.spawn("gms cron jobs --at $GMS_AT");
+    host.program(0);
+    let outer = children(Pid::from_child(&cron.0))[0];
+    wait_until("the stray has a tripwire", || shelved(outer) > 2);
+    // All jobs share one proof, and the end of this run must not restore it.
+    host.expect("gms roles run other --wait", 0, "");
+    let (guardians, killed) = ([outer, children(outer)[0]], Instant::now());
+    for sent in [Signal::STOP, Signal::KILL] {
+        signal(&cron, sent);
+        guardians.iter().for_each(|guardian| _ = send_signal(*guardian, sent));
+    }
+    wait_until("the turn has ended", || host.member.http("GET /v1/roles/x/active", "").0 != 200);
+    assert!(killed.elapsed() > T / 5, "the member did not wait for the time that it had given");
+}

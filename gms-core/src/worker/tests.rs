@@ -1,0 +1,301 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use crate::clients::ClaimId;
+use crate::roles::{Action, Entry, Notice, Outcome, Progress, Run};
+use crate::worker::*;
+use crate::{Timestamp, Token};
+
+const T: Duration = Duration::from_secs(4);
+const JOB: JobId = JobId(0);
+const TURN: Token = Token(7);
+const HOUR_MS: u64 = 3_600_000;
+
+/// Each hour. It counts how often it is asked.
+#[derive(Debug, Default)]
+struct Hourly(AtomicUsize);
+
+impl Calendar for Hourly {
+    fn slot_after(&self, _: &Progress, ms: u64) -> Option<u64> {
+        self.0.fetch_add(1, Relaxed);
+        Some((ms / HOUR_MS + 1) * HOUR_MS)
+    }
+}
+
+/// A worker whose requests wait until the test answers them.
+struct Bench {
+    worker: Worker,
+    now: Timestamp,
+    requests: Vec<Request>,
+    /// All but the log.
+    outputs: Vec<JobOutput>,
+}
+
+/// Answers the oldest request that matches, and returns it.
+macro_rules! answer {
+    ($bench:expr, $call:pat, $answer:expr) => {{
+        let place = $bench.requests.iter().position(|request| matches!(request.call, $call));
+        let place = place.unwrap_or_else(|| panic!("it has asked only {:?}", $bench.requests));
+        let request = $bench.requests.remove(place);
+        $bench.handle(Input::Answer(request.id, $answer));
+        request
+    }};
+}
+
+macro_rules! asks {
+    ($bench:expr, $call:pat) => {
+        $bench.requests.iter().any(|request| matches!(request.call, $call))
+    };
+}
+
+impl Bench {
+    fn new(members: Members) -> Self {
+        Self { worker: Worker::new(members), now: Timestamp::ZERO, requests: Vec::new(), outputs: Vec::new() }
+    }
+
+    fn client(uses_sessions: bool) -> Self {
+        Self::new(Members::Remote { count: 2, open_timeout: T, uses_sessions })
+    }
+
+    /// A client whose program has just started.
+    fn running(kind: JobKind, progress: Option<Progress>) -> Self {
+        let mut bench = Self::client(false);
+        bench.open(JOB, kind, status(Some(turn(None, progress))));
+        assert_eq!(bench.take(), [], "an offer gives no time");
+        answer!(bench, Call::Renew(_, Some(TURN)), Ok(Answer::Status(status(Some(turn(Some(T), progress))))));
+        assert!(matches!(bench.outputs.pop(), Some(JobOutput::Start(Start { token: TURN, .. }))));
+        bench
+    }
+
+    fn open(&mut self, id: JobId, kind: JobKind, first: Status) -> ClaimId {
+        self.handle(Input::Add(id, JobSpec::new(id.0.to_string(), kind)));
+        let Call::Open(claim, ..) = answer!(self, Call::Open(..), Ok(Answer::Status(first))).call else {
+            unreachable!()
+        };
+        claim
+    }
+
+    fn handle(&mut self, input: Input) {
+        self.worker.handle(self.now, input);
+        while let Some(output) = self.worker.poll_output() {
+            match output {
+                Output::Request(request) => self.requests.push(request),
+                Output::Job(_, JobOutput::Log(_)) => {}
+                Output::Job(_, output) => self.outputs.push(output),
+            }
+        }
+    }
+
+    fn tell(&mut self, input: JobInput) {
+        self.handle(Input::Job(JOB, input));
+    }
+
+    fn pass(&mut self, time: Duration) {
+        let end = self.now + time;
+        while let Some(at) = self.worker.poll_timeout().filter(|at| *at <= end) {
+            self.now = at;
+            self.handle(Input::Timeout);
+        }
+        self.now = end;
+    }
+
+    fn take(&mut self) -> Vec<JobOutput> {
+        std::mem::take(&mut self.outputs)
+    }
+}
+
+fn status(turn: Option<TurnStatus>) -> Status {
+    Status { version: 1, member_timeout: T, turn: turn.map(Box::new), obstacle: None }
+}
+
+fn turn(valid_for: Option<Duration>, progress: Option<Progress>) -> TurnStatus {
+    TurnStatus { token: TURN, valid_for, progress, secret: Some("secret".into()), ..TurnStatus::default() }
+}
+
+fn fails(reason: Reason) -> Result<Answer, Obstacle> {
+    Err(Obstacle::new(reason, "no"))
+}
+
+fn renewed(valid_for: Option<Duration>, claims: &[ClaimId], shown: &Status) -> Result<Answer, Obstacle> {
+    let claims = claims.iter().map(|id| (*id, Ok(shown.clone()))).collect();
+    Ok(Answer::Renewed(Renewed { valid_for, cluster_time_ms: None, claims }))
+}
+
+fn hourly() -> ScheduleSpec {
+    ScheduleSpec::new(Arc::new(Hourly::default()))
+}
+
+fn idle() -> Progress {
+    let mut progress = Progress::default();
+    (progress.version, progress.has_orders, progress.next_ms) = (Token(8), true, Some(HOUR_MS));
+    progress
+}
+
+fn granted() -> Progress {
+    let (mut progress, mut run) = (idle(), Run::default());
+    (run.turn, run.attempt) = (TURN, 1);
+    progress.running = Some(run);
+    progress
+}
+
+//= docs/protocol.md#cl-2
+#[test]
+fn a_late_renewal_revives_no_turn() {
+    for (delay, expected) in
+        [(T / 2, JobOutput::Extend(Timestamp::ZERO + T * 5 / 4)), (T * 3 / 4, JobOutput::Stop)]
+    {
+        let mut bench = Bench::running(JobKind::Service, None);
+        bench.pass(T / 4);
+        // As in a freeze, no timer fires.
+        bench.now = bench.now + delay;
+        answer!(bench, Call::Renew(..), Ok(Answer::Status(status(Some(turn(Some(T), None))))));
+        assert_eq!(bench.take(), [expected]);
+    }
+}
+
+//= docs/protocol.md#cl-10
+#[test]
+fn a_lost_turn_is_released_anywhere_once_its_program_has_ended() {
+    let mut bench = Bench::running(JobKind::Service, None);
+    answer!(bench, Call::Watch(..), fails(Reason::Lapsed));
+    bench.pass(T / 2);
+    assert_eq!((bench.take(), &*bench.requests), (vec![JobOutput::Stop], &[][..]));
+    bench.tell(JobInput::Ended(Ended::Told(143)));
+    answer!(bench, Call::Close(_), fails(Reason::Lapsed));
+    assert_eq!(answer!(bench, Call::ReleaseBySecret(_, TURN, _), fails(Reason::Unavailable)).member, 0);
+    assert_eq!(answer!(bench, Call::ReleaseBySecret(_, TURN, _), Ok(Answer::Done)).member, 1);
+    bench.pass(T);
+    assert!(!asks!(bench, Call::ReleaseBySecret(..)));
+}
+
+//= docs/protocol.md#sc-2
+#[test]
+fn a_result_outlasts_its_claim_and_comes_before_the_release() {
+    let mut bench = Bench::running(JobKind::Scheduled(hourly()), Some(granted()));
+    bench.tell(JobInput::Ended(Ended::ByItself(0)));
+    bench.tell(JobInput::Recorded);
+    answer!(bench, Call::Propose(..), fails(Reason::Unavailable));
+    bench.pass(T / 20);
+    answer!(bench, Call::Propose(..), Ok(Answer::Done));
+    answer!(bench, Call::Watch(..), fails(Reason::Lapsed));
+    answer!(bench, Call::Close(_), fails(Reason::Lapsed));
+    answer!(bench, Call::Open(..), fails(Reason::Unavailable));
+    answer!(bench, Call::Open(..), Ok(Answer::Status(status(None))));
+    assert!(!asks!(bench, Call::ReleaseBySecret(..)));
+    answer!(
+        bench,
+        Call::Propose(_, Entry { turn: TURN, action: Action::End(Outcome::Exited(0)), .. }),
+        Ok(Answer::Done)
+    );
+    assert_eq!(answer!(bench, Call::ReleaseBySecret(..), Ok(Answer::Done)).member, 1);
+}
+
+#[test]
+fn a_failure_just_before_a_signal_is_a_stop() {
+    for (lag_ms, end) in [(199, RunEnd::Stopped), (200, RunEnd::Finished(Outcome::Exited(1)))] {
+        let mut bench = Bench::running(JobKind::Scheduled(hourly()), Some(granted()));
+        bench.tell(JobInput::Ended(Ended::ByItself(1)));
+        bench.pass(Duration::from_millis(lag_ms));
+        bench.handle(Input::Stop);
+        assert_eq!(bench.take(), [JobOutput::Record(granted().running.unwrap(), end)]);
+    }
+}
+
+//= docs/protocol.md#sc-11
+#[test]
+fn a_notice_is_repeated_until_its_hook_succeeds() {
+    let (mut progress, notice) = (granted(), Notice::new(1, 0, 1, Outcome::TimedOut, 1));
+    progress.notices[0] = Some(notice);
+    let mut bench =
+        Bench::running(JobKind::Scheduled(ScheduleSpec { has_notices: true, ..hourly() }), Some(progress));
+    for result in [Err("failed".into()), Ok(())] {
+        assert_eq!(bench.take(), [JobOutput::Notify(notice, 0)]);
+        bench.tell(JobInput::Notified(result));
+        bench.pass(Duration::from_secs(1));
+    }
+    assert_eq!(bench.take(), []);
+}
+
+#[test]
+fn an_edited_job_waits_for_the_run_of_its_old_version() {
+    let mut bench = Bench::running(JobKind::Scheduled(hourly()), Some(granted()));
+    bench.handle(Input::Add(JobId(1), JobSpec::new("0", JobKind::Scheduled(hourly()))));
+    assert_eq!(bench.take(), []);
+    bench.tell(JobInput::Ended(Ended::WithGuardian(137)));
+    bench.tell(JobInput::Recorded);
+    assert!(!asks!(bench, Call::Open(..)));
+    answer!(bench, Call::Close(_), Ok(Answer::Done));
+    assert!(asks!(bench, Call::Open(_, JobId(1), _)) && !asks!(bench, Call::Forget(_)));
+}
+
+#[test]
+fn a_long_wait_does_not_hide_failures() {
+    let mut bench = Bench::new(Members::Own);
+    let (claim, mut is_failing) = (bench.open(JOB, JobKind::Service, status(None)), false);
+    let mut settle = |bench: &mut Bench| {
+        while !bench.requests.is_empty() {
+            if let Call::Report(_, report) =
+                answer!(bench, Call::Report(..) | Call::Release(..), Ok(Answer::Done)).call
+            {
+                is_failing = report.failing;
+            }
+        }
+        is_failing
+    };
+    for failures in 0..=3 {
+        bench.handle(Input::News(
+            claim,
+            Ok(status(Some(TurnStatus { token: Token(failures + 1), ..TurnStatus::default() }))),
+        ));
+        assert_eq!(settle(&mut bench), failures == 3);
+        bench.tell(JobInput::Ended(Ended::ByItself(1)));
+        bench.pass(Duration::from_secs(100));
+        assert!(!settle(&mut bench));
+    }
+}
+
+//= docs/protocol.md#cl-9
+#[test]
+fn idle_jobs_cost_one_empty_renewal_and_no_planning() {
+    let (mut bench, calendar) = (Bench::client(true), Arc::new(Hourly::default()));
+    let kind = JobKind::Scheduled(ScheduleSpec::new(Arc::<Hourly>::clone(&calendar)));
+    let [offered, taken] = [None, Some(T)].map(|time| status(Some(turn(time, Some(idle())))));
+    let claims: Vec<_> = (0..100).map(|id| bench.open(JobId(id), kind.clone(), offered.clone())).collect();
+    for listed in [&claims[..1], &claims[1..]] {
+        answer!(bench, Call::RenewAll(_), renewed(None, listed, &taken));
+        bench.pass(T / 100);
+    }
+    assert_eq!(calendar.0.swap(0, Relaxed), 100);
+    for _ in 0..20 {
+        bench.pass(T / 8);
+        assert!(
+            matches!(&bench.requests[..], [Request { call: Call::RenewAll(renewal), .. }] if renewal.claims.is_empty())
+        );
+        answer!(bench, Call::RenewAll(_), renewed(Some(T), &[], &taken));
+    }
+    assert_eq!(calendar.0.load(Relaxed), 0);
+    bench.handle(Input::Clock(HOUR_MS));
+    assert_eq!(bench.requests.iter().filter(|it| matches!(it.call, Call::Propose(..))).count(), 100);
+}
+
+//= docs/protocol.md#cl-9
+#[test]
+fn the_time_of_a_session_takes_no_offer() {
+    let (mut bench, offered) = (Bench::client(true), status(Some(turn(None, None))));
+    let claim = bench.open(JOB, JobKind::Service, offered.clone());
+    for shown in [&[claim][..], &[]] {
+        answer!(bench, Call::RenewAll(_), renewed(Some(T), shown, &offered));
+        bench.pass(T / 100);
+    }
+    assert_eq!(bench.take(), []);
+}
+
+#[test]
+fn an_older_member_gets_a_renewal_for_each_claim() {
+    let mut bench = Bench::client(true);
+    bench.open(JOB, JobKind::Service, status(Some(turn(None, None))));
+    answer!(bench, Call::RenewAll(_), fails(Reason::Unsupported));
+    bench.pass(T / 4);
+    assert!(asks!(bench, Call::Renew(_, Some(TURN))) && !asks!(bench, Call::RenewAll(_)));
+}
