@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -42,10 +43,13 @@ type claimState struct {
 	Turns          []struct {
 		turnID
 		Shard         *int
+		Secret        string
 		ValidForMs    *int64 `json:"valid_for_ms"`
 		HandoverAsked bool   `json:"handover_asked"`
 	}
 }
+
+func (s claimState) isBlocked() bool { return s.Obstacle != "" && len(s.Turns) == 0 }
 
 type turnsRequest struct {
 	Turns []turnID `json:"turns"`
@@ -53,21 +57,30 @@ type turnsRequest struct {
 
 // claim follows docs/reference/clients.md at one member. One goroutine at a time calls step.
 type claim struct {
+	client   *Client
+	session  *session
 	at       *endpoint
 	request  claimRequest
-	path     string
+	id, path string
 	interval time.Duration
 	parent   context.Context // Of the turns.
+	opened   time.Duration   // When the claim was asked for.
+	silent   atomic.Bool     // Whether the last request timed out.
 
+	hasStepped, hasJoined bool          // Only step uses these.
+	news                  chan struct{} // The session has applied an answer.
+	dismissed             chan error    // The session renews this claim no more.
+
+	mu      sync.Mutex
 	state   claimState
-	turns   map[string]*Turn // Each role's last turn stays here, so that a late answer can't revive it.
+	turns   map[string]*Turn  // Each role's last turn stays here, so that a late answer can't revive it.
+	begun   []*Turn           // Those that step has yet to return.
+	secrets map[turnID]string // Of the turns and offers that were not given back.
 	renewAt time.Duration
-	opened  time.Duration // When the claim was asked for, until step has taken in that answer.
-	silent  atomic.Bool   // Whether the last request timed out.
 }
 
 // open makes a claim whose turns derive from parent. It gives up soon after ctx ends.
-func open(ctx, parent context.Context, e *endpoint, request claimRequest) (*claim, error) {
+func open(ctx, parent context.Context, client *Client, e *endpoint, request claimRequest) (*claim, error) {
 	wait := openWait
 	if request.Try {
 		memberTimeout, err := e.memberTimeout(ctx)
@@ -88,7 +101,11 @@ func open(ctx, parent context.Context, e *endpoint, request claimRequest) (*clai
 		}
 	}()
 	request.WaitMs = openWait.Milliseconds()
-	c := &claim{at: e, request: request, parent: parent, turns: map[string]*Turn{}}
+	c := &claim{
+		client: client, at: e, request: request, parent: parent,
+		turns: map[string]*Turn{}, secrets: map[turnID]string{},
+		news: make(chan struct{}, 1), dismissed: make(chan error, 1),
+	}
 	// Only the member that opens the claim knows it.
 	traced := httptrace.WithClientTrace(lingering, &httptrace.ClientTrace{
 		GotConn: func(info httptrace.GotConnInfo) { c.at = e.pinned(info.Conn.RemoteAddr()) },
@@ -116,7 +133,8 @@ func open(ctx, parent context.Context, e *endpoint, request claimRequest) (*clai
 			return nil, err
 		}
 		c.path, c.interval = "/v1/claims/"+url.PathEscape(c.state.ID), millis(c.state.RenewWithinMs)
-		c.opened = sent
+		c.id, c.opened, c.session = c.state.ID, sent, client.sessionAt(c.at)
+		c.session.add(c)
 		return c, nil
 	}
 	return nil, e.unavailable("", "the member dropped the new claim")
@@ -125,46 +143,106 @@ func open(ctx, parent context.Context, e *endpoint, request claimRequest) (*clai
 // step renews the claim or waits for news, and returns the turns that have begun.
 // After an error, the claim is of no more use.
 func (c *claim) step(ctx context.Context) ([]*Turn, error) {
-	if opened := c.opened; opened != 0 {
-		c.opened = 0
-		if begun := c.apply(c.state, opened, true); len(begun) > 0 {
+	if !c.hasStepped {
+		c.hasStepped = true
+		c.apply(c.current(), c.opened, true)
+		c.planRenewal(c.opened)
+		if begun := c.takeBegun(); len(begun) > 0 {
 			return begun, nil
 		}
 	}
-	named, offers := turnsRequest{Turns: []turnID{}}, 0
-	for _, listed := range c.state.Turns {
-		if c.isOffer(listed.turnID) {
-			named.Turns = append(named.Turns, listed.turnID)
-			offers++
-		} else if t := c.turns[listed.Role]; t != nil && t.id == listed.turnID && t.Remaining() > 0 {
-			named.Turns = append(named.Turns, t.id)
-		}
+	named, hasOffer, _ := c.named()
+	sent, wait, version := now(), c.untilRenewal(), c.current().Version
+	renews := hasOffer || wait < time.Millisecond
+	// Most locks are gone before joining would pay.
+	if !c.hasJoined && !renews && (c.request.Lock == nil || sent > c.opened+c.interval) {
+		c.hasJoined = c.session.join(c)
+	}
+	if c.hasJoined {
+		return c.follow(ctx)
 	}
 	var state claimState
 	var err error
-	sent, timeout := now(), longer(c.interval, timeoutMin)
-	wait := c.renewAt - sent
-	renews := offers > 0 || wait < time.Millisecond
 	if renews {
-		err = c.at.call(ctx, timeout, c.path+"/renew", named, &state)
+		err = c.at.call(ctx, c.timeout(), c.path+"/renew", turnsRequest{named}, &state)
 	} else {
-		query := fmt.Sprintf("?after=%d&wait_ms=%d", c.state.Version, wait.Milliseconds())
-		err = c.at.call(ctx, wait+timeout, c.path+query, nil, &state)
+		query := fmt.Sprintf("?after=%d&wait_ms=%d", version, wait.Milliseconds())
+		err = c.at.call(ctx, wait+c.timeout(), c.path+query, nil, &state)
 	}
-	if err == nil && state.ID != c.state.ID {
+	if err == nil && state.ID != c.id {
 		err = c.at.unavailable("", "the answer is not about this claim")
 	}
-	if err != nil {
-		return nil, c.survive(ctx, err)
+	if err != nil && ctx.Err() != nil {
+		return nil, err
+	} else if err != nil {
+		if err = c.survive(err); err == nil {
+			sleep(ctx, longer(pauseMin, c.interval/10))
+		}
+		return nil, err
 	}
 	c.silent.Store(false)
-	hasNews := state.Version > c.state.Version
-	begun := c.apply(state, sent, renews)
+	c.apply(state, sent, renews)
+	if renews {
+		c.planRenewal(sent)
+	}
+	begun := c.takeBegun()
 	// Neither an offer that gets no time nor a proxy that answers early may cause a busy loop.
-	if !hasNews && len(begun) == 0 && (offers > 0 || !renews && now()-sent < wait/2) {
+	if state.Version <= version && len(begun) == 0 && (hasOffer || !renews && now()-sent < wait/2) {
 		sleep(ctx, pauseMin)
 	}
 	return begun, nil
+}
+
+// follow waits while the session renews the claim.
+func (c *claim) follow(ctx context.Context) ([]*Turn, error) {
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-c.news:
+	case err := <-c.dismissed:
+		if c.hasJoined = false; err != nil {
+			return nil, err
+		}
+		c.renewNext()
+	}
+	return c.takeBegun(), nil
+}
+
+func (c *claim) announce() {
+	select {
+	case c.news <- struct{}{}:
+	default:
+	}
+}
+
+func (c *claim) timeout() time.Duration { return longer(c.interval, timeoutMin) }
+
+func (c *claim) current() claimState {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state
+}
+
+func (c *claim) takeBegun() (begun []*Turn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	begun, c.begun = c.begun, nil
+	return begun
+}
+
+// named returns the offers and running turns, and whether the last answer left one of them without time.
+func (c *claim) named() (named []turnID, hasOffer, lacksTime bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	named = []turnID{}
+	for _, listed := range c.state.Turns {
+		t, isOffer := c.turns[listed.Role], c.isOffer(listed.turnID)
+		if isOffer || t != nil && t.id == listed.turnID && t.Remaining() > 0 {
+			named = append(named, listed.turnID)
+			hasOffer, lacksTime = hasOffer || isOffer, lacksTime || listed.ValidForMs == nil
+		}
+	}
+	return named, hasOffer, lacksTime
 }
 
 func (c *claim) isOffer(id turnID) bool {
@@ -176,18 +254,22 @@ func (c *claim) isOffer(id turnID) bool {
 }
 
 // apply takes in the answer to a request. Time counts from sent, and only a renewal gives any (cl-1).
-func (c *claim) apply(state claimState, sent time.Duration, renewed bool) (begun []*Turn) {
+func (c *claim) apply(state claimState, sent time.Duration, renewed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.state = state
 	isListed := make(map[turnID]bool, len(state.Turns))
 	for _, listed := range state.Turns {
 		isListed[listed.turnID] = true
+		if listed.Secret != "" && c.isOffer(listed.turnID) {
+			c.secrets[listed.turnID] = listed.Secret
+		}
 	}
 	for _, t := range c.turns {
 		if !isListed[t.id] {
 			t.end()
 		}
 	}
-	pause := c.interval
 	for _, listed := range state.Turns {
 		var deadline time.Duration
 		if renewed && listed.ValidForMs != nil {
@@ -199,7 +281,7 @@ func (c *claim) apply(state claimState, sent time.Duration, renewed bool) (begun
 				shard = *listed.Shard
 			}
 			c.turns[listed.Role] = newTurn(c.parent, listed.turnID, shard, deadline, c.interval/2)
-			begun = append(begun, c.turns[listed.Role])
+			c.begun = append(c.begun, c.turns[listed.Role])
 		}
 		if t := c.turns[listed.Role]; t != nil && t.id == listed.turnID {
 			t.update(deadline, listed.HandoverAsked)
@@ -207,39 +289,74 @@ func (c *claim) apply(state claimState, sent time.Duration, renewed bool) (begun
 			if listed.HandoverAsked && c.request.Lock == nil {
 				t.askToStop()
 			}
-			if left := t.Remaining(); left > 0 {
-				pause = shorter(pause, (left-t.margin)/2)
-			}
 		}
 	}
-	if renewed {
-		c.renewAt = shorter(sent+c.interval, now()+longer(pause, pauseMin))
-		for _, t := range c.turns {
-			t.renewAt.Store(int64(c.renewAt))
+}
+
+// extend gives more time to the turns that got some when the session last showed this claim.
+func (c *claim) extend(deadline time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, listed := range c.state.Turns {
+		if t := c.turns[listed.Role]; t != nil && t.id == listed.turnID && listed.ValidForMs != nil {
+			t.update(deadline, false)
 		}
 	}
-	return begun
+}
+
+// planRenewal sets the time of the next renewal, given that of the last.
+func (c *claim) planRenewal(last time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	pause := c.interval
+	for _, t := range c.turns {
+		if left := t.Remaining(); left > 0 {
+			pause = shorter(pause, (left-t.margin)/2)
+		}
+	}
+	c.renewAt = shorter(last+c.interval, now()+longer(pause, pauseMin))
+	for _, t := range c.turns {
+		t.renewAt.Store(int64(c.renewAt))
+	}
+}
+
+func (c *claim) renewNext() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.renewAt = 0
+}
+
+func (c *claim) untilRenewal() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.renewAt - now()
 }
 
 // survive returns nil if the claim should go on after a failed request.
-func (c *claim) survive(ctx context.Context, err error) error {
+func (c *claim) survive(err error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	failure := asError(err)
 	if failure.timedOut {
 		c.silent.Store(true)
 		c.at.avoid(failure)
 	}
 	if failure.Status == http.StatusGone {
+		dropped := c.at.unavailable(failure.Code, "the member has dropped the claim")
+		// A lock's caller gets an error instead.
+		if c.hasTurn() && c.request.Lock == nil {
+			go c.client.warnOfOutage(dropped, true)
+		}
 		for _, t := range c.turns {
 			t.end()
 		}
-		return c.at.unavailable(failure.Code, "the member has dropped the claim")
+		return dropped
 	}
-	if ctx.Err() != nil || !c.hasTurn() || failure.Code != "" && !failure.temporary {
+	if !c.hasTurn() || failure.Code != "" && !failure.temporary {
 		return err
 	}
 	// Only this member can extend running turns, so stay until their time is up.
 	c.renewAt = 0
-	sleep(ctx, longer(pauseMin, c.interval/10))
 	return nil
 }
 
@@ -252,18 +369,59 @@ func (c *claim) hasTurn() bool {
 	return false
 }
 
-// giveBack sends a release or a close. The work must have stopped (cl-3).
-func (c *claim) giveBack(verb string, body any) {
-	// If this fails, the turns expire by themselves.
-	_ = c.at.call(context.Background(), c.interval+longer(c.interval, timeoutMin), c.path+verb, body, &struct{}{})
+// isSpent reports whether the one turn of a role's or lock's claim is over.
+func (c *claim) isSpent() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.request.Shards == nil && len(c.turns) > 0 && !c.hasTurn()
+}
+
+// giveBack releases a turn, or closes the claim if that is nil. The work must have stopped (cl-3).
+func (c *claim) giveBack(t *Turn) {
+	verb, body := "/close", any(struct{}{})
+	if t != nil {
+		verb, body = "/release", turnsRequest{[]turnID{t.id}}
+	}
+	var answer struct {
+		UnknownClaim bool `json:"unknown_claim"`
+	}
+	err := c.at.call(context.Background(), c.interval+c.timeout(), c.path+verb, body, &answer)
+	if stopped := c.takeSecrets(t); len(stopped) > 0 && (err != nil || answer.UnknownClaim) {
+		// The program may exit next.
+		<-c.client.releaseAnywhere(stopped)
+	}
+}
+
+// takeSecrets removes the secret of a turn, or all if that is nil.
+func (c *claim) takeSecrets(t *Turn) (stopped []stoppedTurn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, secret := range c.secrets {
+		if t == nil || t.id == id {
+			stopped = append(stopped, stoppedTurn{id, secret, now() + 5*c.interval})
+			delete(c.secrets, id)
+		}
+	}
+	return stopped
+}
+
+// abandon ends the turns and their renewals. Unless close follows, the claim expires.
+func (c *claim) abandon() {
+	c.session.remove(c)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range c.turns {
+		t.end()
+	}
 }
 
 // close ends the claim. All work must have stopped. It waits only for a member that has been answering.
 func (c *claim) close(patience time.Duration) {
+	c.abandon()
 	closed, done := context.WithCancel(context.Background())
 	go func() {
 		defer done()
-		c.giveBack("/close", struct{}{})
+		c.giveBack(nil)
 	}()
 	if c.silent.Load() {
 		patience = openWait

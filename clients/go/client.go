@@ -19,6 +19,7 @@ import (
 	"sort"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -30,6 +31,8 @@ const (
 	pauseMax = 500 * time.Millisecond
 	// A member that failed comes last for this long. Otherwise each call would wait for a frozen one.
 	avoidFor = 30 * time.Second
+	// Failures that are closer together than this belong to one outage.
+	outageGap = 5 * time.Second
 )
 
 // Config holds the settings of a client. The zero value takes them from the environment.
@@ -54,10 +57,13 @@ type Config struct {
 
 // Client talks to the members of one cluster. Goroutines may share it.
 type Client struct {
-	endpoints []*endpoint
-	config    Config
-	warnedOf  sync.Map // The addresses that have refused this client.
-	holders   sync.Map // The *Turn of each holder.
+	endpoints  []*endpoint
+	config     Config
+	warnedOf   sync.Map // The addresses that have refused this client.
+	holders    sync.Map // The *Turn of each holder.
+	sessions   sync.Map // The *session at each member.
+	releases   releases
+	quietUntil atomic.Int64 // Until then, a failure belongs to the last outage.
 }
 
 // New checks the settings. The client connects when it is first used.
@@ -197,6 +203,13 @@ func (c *Client) byHealth() []*endpoint {
 	rank := func(i int) time.Duration { return longer(present, time.Duration(sorted[i].avoidUntil.Load())) }
 	sort.SliceStable(sorted, func(i, j int) bool { return rank(i) < rank(j) })
 	return sorted
+}
+
+// warnOfOutage logs one line for an outage, however many claims meet it.
+func (c *Client) warnOfOutage(failure *Error, isNewToCaller bool) {
+	if quietUntil := c.quietUntil.Swap(int64(now() + outageGap)); isNewToCaller && int64(now()) > quietUntil {
+		c.config.Logf("gms: this client waits for a member: %s", escape(failure.Detail))
+	}
 }
 
 // retry repeats askAny through outages. It tells note of each one.

@@ -54,7 +54,7 @@ func (s *share) keep(turns []*Turn) (err error) {
 		s.calls.Wait()
 	}()
 	// With an obstacle and no shard left, another member may do better.
-	for err == nil && (s.claim.state.Obstacle == "" || len(s.claim.state.Turns) > 0) {
+	for err == nil && !s.claim.current().isBlocked() {
 		for _, t := range turns {
 			s.start(t)
 		}
@@ -62,9 +62,7 @@ func (s *share) keep(turns []*Turn) (err error) {
 	}
 	s.stop()
 	<-renewing.Done()
-	for _, t := range s.claim.turns {
-		t.end()
-	}
+	s.claim.abandon()
 	if !s.aborted.Load() {
 		s.claim.close(s.claim.interval + grace)
 	}
@@ -100,7 +98,7 @@ func (s *share) start(t *Turn) {
 			// While all shards stop, a released one would only be offered to this claim again.
 			if s.ctx.Err() == nil {
 				t.end()
-				s.claim.giveBack("/release", turnsRequest{[]turnID{t.id}})
+				s.claim.giveBack(t)
 			}
 		}()
 		// Work that has overrun its turn must not meet its successor in this process.

@@ -69,6 +69,29 @@ func TestACommandThatAMoveKillsEndsNoCandidacy(t *testing.T) {
 	}
 }
 
+// The module has no dependencies, so this spells out what errgroup.WithContext, Go and Wait do.
+func TestAnErrorGroupFinishesItsStepsAtAMove(t *testing.T) {
+	throughAMove(t, func(turn *Turn, move func()) error {
+		group, cancel := context.WithCancel(turn)
+		defer cancel()
+		steps := make(chan error, 3)
+		for n := 0; n < cap(steps); n++ {
+			go func() {
+				<-turn.Stopping()
+				sleep(group, 50*time.Millisecond)
+				steps <- group.Err()
+			}()
+		}
+		move()
+		for n := 0; n < cap(steps); n++ {
+			if err := <-steps; err != nil {
+				t.Errorf("a step was cut short: %v", err)
+			}
+		}
+		return errors.New("the group's own error")
+	}, Grace(patience))
+}
+
 func TestAServerFinishesItsRequestsAtAMove(t *testing.T) {
 	answer := make(chan string, 1)
 	throughAMove(t, func(turn *Turn, move func()) error {

@@ -9,9 +9,6 @@ import (
 	"time"
 )
 
-// Timers stand still while the machine is suspended, so a turn reads the clock at least this often.
-const recheckEvery = 100 * time.Millisecond
-
 // Turn is the sole right to do a job for a time. It is a context, and it ends in one of two ways:
 //
 //   - A planned stop: the cluster asks to hand over a role or shard, or the caller's context ends.
@@ -49,6 +46,7 @@ func newTurn(parent context.Context, id turnID, shard int, deadline, margin time
 	t := &Turn{id: id, shard: shard, deadline: deadline, margin: margin}
 	t.derive(parent)
 	t.watch()
+	recheck.add(t)
 	return t
 }
 
@@ -191,7 +189,7 @@ func (t *Turn) watch() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if left := t.check(); !t.ranShort {
-		t.timer = time.AfterFunc(shorter(left-t.margin, recheckEvery), t.watch)
+		t.timer = time.AfterFunc(left-t.margin, t.watch)
 	}
 }
 

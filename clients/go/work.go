@@ -188,7 +188,7 @@ func (c *candidacy) hold(ctx, wait context.Context, work func(*Turn) error) erro
 	t := turns[0]
 	// Renewals outlive ctx, because the work needs the turn until it has stopped.
 	renewing, stop := context.WithCancel(context.Background())
-	renewer := time.AfterFunc(shorter(firstPollDelay, held.renewAt-now()), func() {
+	renewer := time.AfterFunc(shorter(firstPollDelay, held.untilRenewal()), func() {
 		for t.Remaining() > 0 {
 			if _, err := held.step(renewing); err != nil {
 				return
@@ -197,7 +197,7 @@ func (c *candidacy) hold(ctx, wait context.Context, work func(*Turn) error) erro
 	})
 	returned := false
 	defer func() {
-		t.end()
+		held.abandon()
 		renewer.Stop()
 		// After a panic or Goexit, the work's goroutines may be in the middle of a step, so the turn expires.
 		if returned {
@@ -213,7 +213,7 @@ func (c *candidacy) hold(ctx, wait context.Context, work func(*Turn) error) erro
 // await returns a claim with its first turns, which derive from ctx. It gives up when wait ends.
 func (c *candidacy) await(ctx, wait context.Context) (held *claim, turns []*Turn, err error) {
 	ask := func(e *endpoint) (err error) {
-		if held, err = open(wait, graceful{ctx, c.grace}, e, c.request); err != nil {
+		if held, err = open(wait, graceful{ctx, c.grace}, c.client, e, c.request); err != nil {
 			return err
 		}
 		if turns, err = c.firstTurns(wait, held); err != nil {
@@ -241,8 +241,9 @@ func (c *candidacy) await(ctx, wait context.Context) (held *claim, turns []*Turn
 
 func (c *candidacy) firstTurns(wait context.Context, held *claim) ([]*Turn, error) {
 	for {
-		if code := held.state.Obstacle; code != "" && len(held.state.Turns) == 0 {
-			obstacle := held.at.unavailable(code, code+": "+held.state.ObstacleDetail)
+		state := held.current()
+		if code := state.Obstacle; state.isBlocked() {
+			obstacle := held.at.unavailable(code, code+": "+state.ObstacleDetail)
 			// Another member would say the same about these two, and moving costs the place in the queue.
 			if len(c.client.endpoints) > 1 && code != "undecided" && code != "schedule_conflict" {
 				return nil, obstacle
@@ -253,7 +254,7 @@ func (c *candidacy) firstTurns(wait context.Context, held *claim) ([]*Turn, erro
 		}
 		if wait.Err() != nil {
 			return nil, wait.Err()
-		} else if c.request.Try && len(held.state.Turns) == 0 {
+		} else if c.request.Try && len(state.Turns) == 0 {
 			return nil, held.at.unavailable("", "the member took its offer back")
 		}
 		turns, err := held.step(wait)
@@ -268,11 +269,17 @@ func (c *candidacy) firstTurns(wait context.Context, held *claim) ([]*Turn, erro
 
 // note warns once of each outage.
 func (c *candidacy) note(outage error) {
-	if c.outage = outage; outage == nil {
+	c.outage = outage
+	switch failure := asError(outage); {
+	case outage == nil:
 		c.warned = false
-	} else if code := asError(outage).Code; !c.warned && code != "starting" && code != "undecided" {
+	case failure.Code == "starting" || failure.Code == "undecided":
 		// Every member is starting at first, and every free lock is undecided for a moment.
+	case failure.Code != "schedule_conflict":
+		c.client.warnOfOutage(failure, !c.warned)
 		c.warned = true
-		c.client.config.Logf("gms: %s waits for a member: %s", c.name, escape(asError(outage).Detail))
+	case !c.warned:
+		c.client.config.Logf("gms: %s waits for a member: %s", c.name, escape(failure.Detail))
+		c.warned = true
 	}
 }
