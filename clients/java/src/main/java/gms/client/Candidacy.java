@@ -10,6 +10,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
@@ -17,6 +18,7 @@ import java.util.function.BooleanSupplier;
 /**
  * One call of role, lock or shards. Its own thread, the keeper, talks to whichever member can give turns.
  * So neither the application's interrupts nor its work can delay a renewal or a release.
+ * While a {@link Session} renews the claim, there is no keeper.
  */
 final class Candidacy {
     // Enough for a working member to open or close a claim, and all that a frozen one adds to a cancellation.
@@ -31,16 +33,20 @@ final class Candidacy {
     /** Null for a lock, whose work runs on the caller's thread. */
     private final Client.Work<?> work;
     private final Thread caller = Thread.currentThread();
-    private final Thread keeper;
+    private final CompletableFuture<Void> result = new CompletableFuture<>();
     /** Opens when the last work for each role has returned. Only the keeper uses the map. */
     private final Map<String, CountDownLatch> lastWork = new HashMap<>();
     private volatile Claim claim;
     /** Why no member gives turns at present. */
     private volatile Unavailable outage;
-    private boolean hasWarned;
+    private volatile boolean hasWarned;
+    /** Why the session has given the claim back. */
+    private volatile GmsException dismissal;
 
     // The monitor guards the rest.
     private final Set<Grant> inUse = new HashSet<>();
+    private Thread keeper;
+    private boolean isShared;
     private Throwable failure;
     private boolean isStopping;
     private boolean isInterruptible;
@@ -66,6 +72,42 @@ final class Candidacy {
             finish();
         }
         return failure;
+    }
+
+    synchronized CompletableFuture<Void> serveAsync() {
+        result.whenComplete((none, error) -> {
+            stop(null);
+            // Perhaps nobody looks at the result.
+            if (error != null && !result.isCancelled()) {
+                Client.warn(name + " has ended with " + error);
+            }
+        });
+        keeper.start();
+        return result;
+    }
+
+    /** Takes in what the session has heard, and throws if the claim should end. */
+    void handleRenewal(Claim shared) {
+        if (claim == shared) {
+            checkObstacle(shared);
+        }
+    }
+
+    /** Takes the claim back from the session. With an error, the claim is of no more use. */
+    synchronized void resume(Claim shared, GmsException error) {
+        if (isShared && claim == shared) {
+            isShared = false;
+            dismissal = error;
+            try {
+                keeper.start();
+            } catch (OutOfMemoryError noMoreThreads) {
+                // Nobody renews the claim any more, so it expires.
+                shared.session.remove(shared);
+                inUse.forEach(Grant::stop);
+                Watchdog.remove(this);
+                end(noMoreThreads);
+            }
+        }
     }
 
     synchronized LockTurn lock(long timeout) throws InterruptedException {
@@ -154,6 +196,8 @@ final class Candidacy {
     private void changed() {
         if (isInterruptible && isOver()) {
             keeper.interrupt();
+        } else if (isShared && isOver()) {
+            resume(claim, null);
         }
         notifyAll();
     }
@@ -166,9 +210,13 @@ final class Candidacy {
     private void keep() {
         Throwable cause = null;
         try {
-            for (long pause = Claim.PAUSE_MIN; !isOver(); ) {
+            for (long pause = Claim.PAUSE_MIN; claim != null || !isOver(); ) {
                 try {
-                    client.askAny(this::use);
+                    Claim shared = client.askAny(claim == null ? null : claim.at, this::use);
+                    if (shared != null) {
+                        shared.session.join(shared, this);
+                        return;
+                    }
                     pause = Claim.PAUSE_MIN;
                     synchronized (this) {
                         await(nextTurnAt - Clock.now(), () -> isStopping);
@@ -187,49 +235,93 @@ final class Candidacy {
         } catch (InterruptedException | RuntimeException | Error e) {
             cause = e;
         }
+        end(cause);
+    }
+
+    private void end(Throwable cause) {
+        Throwable first;
         synchronized (this) {
             isDone = true;
             stop(cause);
+            first = failure;
         }
         client.forget(this);
+        if (first == null) {
+            result.complete(null);
+        } else {
+            result.completeExceptionally(first);
+        }
     }
 
-    private Void use(Endpoint at) throws InterruptedException {
-        if (isOver()) {
+    /** Keeps the claim that the session gave back, or else a new one. Returns it if it should join the session. */
+    private Claim use(Endpoint at) throws InterruptedException {
+        boolean isResumed = claim != null;
+        if (!isResumed && isOver()) {
             return null;
         }
-        // Until the member answers, a timeout is its fault rather than a holder's.
-        outage = outage == null ? new Unavailable(at.address + ": no answer in time", "") : outage;
-        Claim opened = Claim.open(at, request, client.wantsProof, client.grace);
-        outage = opened.obstacle();
+        Claim kept = isResumed ? claim : open(at);
         synchronized (this) {
-            claim = opened;
+            claim = kept;
             isInterruptible = true;
         }
-        watch(opened);
+        boolean joins = false;
         try {
-            while (!isOver() && (request.has("shards") || opened.grants.isEmpty() || opened.hasTurn())) {
-                Unavailable obstacle = opened.obstacle();
-                // Another member would say the same about these two, and moving costs the place in the queue.
-                if (obstacle != null && (request.has("try") || client.endpoints.size() > 1
-                        && !obstacle.code().equals("undecided") && !obstacle.code().equals("schedule_conflict"))) {
-                    throw obstacle;
+            if (isResumed && dismissal != null) {
+                throw dismissal;
+            }
+            while (!joins && !isOver() && !kept.isSpent()) {
+                checkObstacle(kept);
+                joins = kept.shouldJoin() && stepDown();
+                if (!joins) {
+                    start(kept, kept.step());
                 }
-                note(obstacle);
-                start(opened, opened.step());
-                if (opened.grants.isEmpty() && !IS_WARM.getAndSet(true)) {
-                    Clock.daemon("warm-up", this::rehearse).start();
+                if (kept.grants.isEmpty() && !IS_WARM.getAndSet(true)) {
+                    Clock.daemon("warm-up", () -> rehearse(at)).start();
                 }
             }
         } catch (InterruptedException e) {
             return null;
         } finally {
-            leave(opened);
+            if (!joins) {
+                leave(kept);
+            }
         }
-        return null;
+        return joins ? kept : null;
+    }
+
+    private Claim open(Endpoint at) throws InterruptedException {
+        // Until the member answers, a timeout is its fault rather than a holder's.
+        outage = outage == null ? new Unavailable(at.address + ": no answer in time", "") : outage;
+        Claim opened = Claim.open(client, at, request);
+        outage = opened.obstacle();
+        opened.session.add(opened);
+        Watchdog.add(this);
+        return opened;
+    }
+
+    /** Returns whether this thread has ceased to be the keeper. */
+    private synchronized boolean stepDown() {
+        isShared = !isOver();
+        isInterruptible = !isShared;
+        if (isShared) {
+            // Made here, it inherits the caller's class loader and thread locals, and not another role's.
+            keeper = Clock.daemon(name, this::keep);
+        }
+        return isShared;
+    }
+
+    private void checkObstacle(Claim kept) {
+        Unavailable obstacle = kept.obstacle();
+        // Another member would say the same about these two, and moving costs the place in the queue.
+        if (obstacle != null && (request.has("try") || client.endpoints.size() > 1
+                && !obstacle.code().equals("undecided") && !obstacle.code().equals("schedule_conflict"))) {
+            throw obstacle;
+        }
+        note(obstacle);
     }
 
     private void leave(Claim left) {
+        left.session.remove(left);
         synchronized (this) {
             isInterruptible = false;
             inUse.forEach(Grant::stop);
@@ -243,12 +335,17 @@ final class Candidacy {
         } else if (!isAbandoned) {
             left.giveBack(null);
         }
+        Watchdog.remove(this);
         claim = null;
     }
 
-    /** Stops turns in time, even if the keeper waits for an answer and the work never looks. */
-    private void watch(Claim watched) {
+    /** Stops the turns whose time is up, and returns when to look again. */
+    long check() {
         long next = Clock.RECHECK;
+        Claim watched = claim;
+        if (watched == null) {
+            return next;
+        }
         for (Grant grant : watched.grants.values()) {
             long left = grant.activeFor();
             next = left > 0 ? Math.min(next, left) : next;
@@ -256,9 +353,7 @@ final class Candidacy {
         if (work == null && !caller.isAlive()) {
             abandon();
         }
-        if (claim == watched) {
-            Clock.after(next, () -> watch(watched));
-        }
+        return next;
     }
 
     private void start(Claim from, List<Grant> grants) {
@@ -384,9 +479,9 @@ final class Candidacy {
     }
 
     /** Runs a made-up turn while the real one is awaited, so that a takeover finds its code loaded. */
-    private void rehearse() {
+    private void rehearse(Endpoint at) {
         JsonObject answer = Text.parse("{\"turns\": [{\"role\": \"warm-up\", \"token\": 1, \"valid_for_ms\": 60000}]}");
-        Claim dummy = new Claim(null, null, answer, answer, 0);
+        Claim dummy = new Claim(client, at, new Endpoint.Route(), answer, answer);
         Candidacy standIn = new Candidacy(client, name, answer, turn -> turn.isActive());
         Grant grant = dummy.apply(answer, Clock.now(), true).get(0);
         new LockTurn(grant, new Candidacy(client, name, answer, null)).isActive();
@@ -399,16 +494,21 @@ final class Candidacy {
         outage = reason;
         if (reason == null) {
             hasWarned = false;
-        } else if (!hasWarned && !reason.code().equals("starting") && !reason.code().equals("undecided") && !isOver()) {
+        } else if (!reason.code().equals("starting") && !reason.code().equals("undecided") && !isOver()) {
+            if (!reason.code().equals("schedule_conflict")) {
+                client.warnOfOutage(reason, !hasWarned);
+            } else if (!hasWarned) {
+                Client.warn(name + " waits for a member: " + reason.getMessage());
+            }
             hasWarned = true;
-            Client.warn(name + " waits for a member: " + reason.getMessage());
         }
     }
 
     private void await(long timeout, BooleanSupplier isMet) throws InterruptedException {
         long until = Clock.now() + timeout;
         for (long left; !isMet.getAsBoolean() && (left = until - Clock.now()) > 0; ) {
-            wait(Math.min(left, 1000));
+            // Only a time limit needs a look at the clock, which may have jumped in a suspend.
+            wait(left > Clock.FOREVER / 2 ? 0 : Math.min(left, 1000));
         }
     }
 

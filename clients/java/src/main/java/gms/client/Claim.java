@@ -11,7 +11,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
-/** A claim at one member, as docs/reference/clients.md describes it. One thread calls {@code step}. */
+/** A claim at one member, as docs/reference/clients.md describes it. Either {@code step} or the session renews it. */
 final class Claim {
     static final long PAUSE_MIN = 10;
     // Long enough for a free name's offer. Short, because nobody can close a claim before its id arrives.
@@ -23,44 +23,54 @@ final class Claim {
 
     /** Each role's last turn stays here, so that a late answer can't revive it. */
     final Map<String, Grant> grants = new ConcurrentHashMap<>();
+    final String id;
+    final Endpoint at;
+    final Session session;
     final long interval;
     /** Whether the last request timed out. */
     volatile boolean isSilent;
-    private final Endpoint at;
+    private final Client client;
     private final Endpoint.Route route;
     private final JsonObject request;
     private final String path;
-    private final long grace;
+    /** The secrets of the turns and offers that were not given back, by their names. */
+    private final Map<JsonObject, String> secrets = new ConcurrentHashMap<>();
+    private final long joinsAt;
     private JsonObject state;
     private List<JsonObject> listed;
     private long renewAt;
     private long pollAt = Long.MIN_VALUE;
 
-    Claim(Endpoint at, Endpoint.Route route, JsonObject request, JsonObject state, long grace) {
-        this.grace = grace;
+    Claim(Client client, Endpoint at, Endpoint.Route route, JsonObject request, JsonObject state) {
+        this.client = client;
         this.route = route;
         this.at = at;
         this.request = request;
         this.state = state;
         listed = Text.objects(state, "turns");
-        path = "/v1/claims/" + Client.encode(Text.string(state, "id"));
+        listed.forEach(this::noteSecret);
+        session = at.session(route);
+        id = Text.string(state, "id");
+        path = "/v1/claims/" + Client.encode(id);
         interval = Text.number(state, "renew_within_ms", 0);
+        // Most locks are gone before joining would pay.
+        joinsAt = request.has("lock") ? Clock.now() + interval : Long.MIN_VALUE;
         // Renewing at once also loads the code that a takeover needs.
         renewAt = Clock.now();
     }
 
-    static Claim open(Endpoint at, JsonObject request, boolean wantsProof, long grace) throws InterruptedException {
+    static Claim open(Client client, Endpoint at, JsonObject request) throws InterruptedException {
         long wait = request.has("try") ? at.memberTimeout() / 2 : OPEN_WAIT;
         JsonObject body = request.deepCopy();
         body.addProperty("wait_ms", OPEN_WAIT);
         String proof = null;
         // A restarted member has forgotten the proof, so the second attempt sends a new one.
         for (int attempt = 0; attempt < 2; attempt++) {
-            proof = wantsProof && at.socket != null ? Proof.id(at, proof) : null;
+            proof = client.wantsProof && at.socket != null ? Proof.id(at, proof) : null;
             body.addProperty("proof", proof);
             try {
                 var route = new Endpoint.Route();
-                return new Claim(at, route, request, at.call("/v1/claims", body, wait + at.timeout, route), grace);
+                return new Claim(client, at, route, request, at.call("/v1/claims", body, wait + at.timeout, route));
             } catch (GmsException e) {
                 if (e.status() == 404) {
                     throw new GmsException(at.address + " serves no clients; is it an older release?", 404, "");
@@ -74,15 +84,7 @@ final class Claim {
 
     /** Renews or waits for news, and returns the turns that have begun. If it throws, the claim is of no use. */
     List<Grant> step() throws InterruptedException {
-        List<JsonObject> named = new ArrayList<>();
-        boolean hasOffer = false;
-        for (JsonObject turn : listed) {
-            Grant grant = grantOf(turn);
-            hasOffer |= isOffer(turn);
-            if (isOffer(turn) || grant != null && grant.remaining() > 0) {
-                named.add(name(Text.string(turn, "role"), Text.number(turn, "token", 0)));
-            }
-        }
+        boolean hasOffer = hasOffer();
         long sent = Clock.now();
         if (sent < pollAt) {
             Thread.sleep(pollAt - sent);
@@ -92,9 +94,10 @@ final class Claim {
         long wait = hasOffer ? 0 : Math.max(0, renewAt - sent);
         JsonObject answer;
         try {
-            answer = wait == 0 ? call("/renew", turns(named), 0) : call("?after=" + version + "&wait_ms=" + wait, null, wait);
+            answer = wait == 0 ? call("/renew", turns(named()), 0) : call("?after=" + version + "&wait_ms=" + wait, null, wait);
         } catch (GmsException e) {
             survive(e);
+            Thread.sleep(Math.max(PAUSE_MIN, interval / 10));
             return List.of();
         }
         isSilent = false;
@@ -106,14 +109,39 @@ final class Claim {
         return begun;
     }
 
+    /** Returns whether the session should renew this claim from now on. */
+    boolean shouldJoin() {
+        return Clock.now() > joinsAt && untilRenewal() > 0 && !hasOffer() && session.isWorthJoining();
+    }
+
+    /** Returns the offers and the running turns. */
+    JsonArray named() {
+        JsonArray named = new JsonArray();
+        for (JsonObject turn : listed) {
+            if (wants(turn)) {
+                named.add(name(turn));
+            }
+        }
+        return named;
+    }
+
+    boolean lacksTime() {
+        for (JsonObject turn : listed) {
+            if (!hasTime(turn) && wants(turn)) {
+                return true;
+            }
+        }
+        return false;
+    }
+
     /** Takes in an answer. Time counts from before the request, and only a renewal gives any (cl-1). */
     List<Grant> apply(JsonObject answer, long sent, boolean isRenewal) {
         listed = Text.objects(answer, "turns");
         state = answer;
         List<Grant> begun = new ArrayList<>();
         Set<Grant> missing = new HashSet<>(grants.values());
-        long pause = interval;
         for (JsonObject turn : listed) {
+            noteSecret(turn);
             long validFor = isRenewal ? Text.number(turn, "valid_for_ms", -1) : -1;
             long deadline = sent + validFor - Clock.ERROR;
             if (validFor >= 0 && isOffer(turn)) {
@@ -129,16 +157,13 @@ final class Claim {
                 grant.handoverAsked |= Text.flag(turn, "handover_asked");
                 // Nobody continues the work of a lock, so its holder finishes.
                 if (grant.handoverAsked && !request.has("lock")) {
-                    grant.askToStop(grace);
+                    grant.askToStop(client.grace);
                 }
-                long left = grant.remaining();
-                pause = left > 0 ? Math.min(pause, (left - interval / 2) / 2) : pause;
             }
         }
         missing.forEach(Grant::end);
         if (isRenewal) {
-            renewAt = Math.min(sent + interval, Clock.now() + Math.max(pause, PAUSE_MIN));
-            grants.values().forEach(grant -> grant.renewAt = renewAt);
+            planRenewal(sent);
         }
         if (!begun.isEmpty() && request.has("lock")) {
             pollAt = Math.min(renewAt, sent + FIRST_POLL_DELAY);
@@ -146,18 +171,61 @@ final class Claim {
         return begun;
     }
 
+    /** Gives more time to the turns that got some when the session last showed this claim. */
+    void extend(long deadline) {
+        for (JsonObject turn : listed) {
+            Grant grant = grantOf(turn);
+            if (grant != null && hasTime(turn)) {
+                grant.extend(deadline);
+            }
+        }
+    }
+
+    /** Sets the time of the next renewal, given that of the last. */
+    void planRenewal(long last) {
+        long pause = interval;
+        for (Grant grant : grants.values()) {
+            long left = grant.remaining();
+            pause = left > 0 ? Math.min(pause, (left - interval / 2) / 2) : pause;
+        }
+        renewAt = Math.min(last + interval, Clock.now() + Math.max(pause, PAUSE_MIN));
+        grants.values().forEach(grant -> grant.renewAt = renewAt);
+    }
+
+    void renewNext() {
+        renewAt = Clock.now();
+    }
+
+    long untilRenewal() {
+        return renewAt - Clock.now();
+    }
+
+    long timeout() {
+        return Math.max(interval, TIMEOUT_MIN);
+    }
+
     /** Returns if the claim should go on after a failed request. */
-    private void survive(GmsException error) throws InterruptedException {
+    void survive(GmsException error) {
         isSilent = error.getCause() instanceof SocketTimeoutException;
         if (error.status() == 410) {
+            // A lock's holder gets an exception instead.
+            boolean warns = hasTurn() && !request.has("lock");
             grants.values().forEach(Grant::end);
-            throw new Unavailable(at.address + ": the member has dropped the claim", error.code());
+            var dropped = new Unavailable(at.address + ": the member has dropped the claim", error.code());
+            if (warns) {
+                client.warnOfOutage(dropped, true);
+            }
+            throw dropped;
         } else if (!hasTurn() || !(error instanceof Unavailable || error.code().isEmpty())) {
             throw error;
         }
         // Only this member can extend running turns, so stay until their time is up.
-        renewAt = Clock.now();
-        Thread.sleep(Math.max(PAUSE_MIN, interval / 10));
+        renewNext();
+    }
+
+    /** Returns whether the one turn of a role's or lock's claim is over. */
+    boolean isSpent() {
+        return !request.has("shards") && !grants.isEmpty() && !hasTurn();
     }
 
     boolean hasTurn() {
@@ -176,16 +244,57 @@ final class Claim {
 
     /** Releases a turn, or closes the claim if that is null. The work must have stopped (cl-3). */
     void giveBack(Grant grant) {
+        JsonArray stopped = new JsonArray();
+        for (JsonObject name : grant == null ? secrets.keySet() : Set.of(name(grant.role, grant.token))) {
+            String secret = secrets.remove(name);
+            if (secret != null) {
+                JsonObject turn = name.deepCopy();
+                turn.addProperty("secret", secret);
+                stopped.add(turn);
+            }
+        }
         try {
-            call(grant == null ? "/close" : "/release",
-                    grant == null ? new JsonObject() : turns(List.of(name(grant.role, grant.token))), interval);
-        } catch (GmsException | InterruptedException e) {
+            if (!isTakenBack(grant) && !stopped.isEmpty()) {
+                client.releases.send(stopped, Clock.now() + 5 * interval);
+            }
+        } catch (InterruptedException e) {
             Client.LOG.log(System.Logger.Level.DEBUG, "could not give a turn back, so it will expire", e);
         }
     }
 
+    private boolean isTakenBack(Grant grant) throws InterruptedException {
+        JsonObject body = new JsonObject();
+        if (grant != null) {
+            JsonArray named = new JsonArray();
+            named.add(name(grant.role, grant.token));
+            body = turns(named);
+        }
+        try {
+            return !Text.flag(call(grant == null ? "/close" : "/release", body, interval), "unknown_claim");
+        } catch (GmsException e) {
+            Client.LOG.log(System.Logger.Level.DEBUG, "could not give a turn back to its member", e);
+            return false;
+        }
+    }
+
     private JsonObject call(String suffix, JsonObject body, long wait) throws InterruptedException {
-        return at.call(path + suffix, body, wait + Math.max(interval, TIMEOUT_MIN), route);
+        return at.call(path + suffix, body, wait + timeout(), route);
+    }
+
+    private void noteSecret(JsonObject turn) {
+        String secret = Text.string(turn, "secret");
+        if (!secret.isEmpty() && isOffer(turn)) {
+            secrets.put(name(turn), secret);
+        }
+    }
+
+    boolean hasOffer() {
+        return listed.stream().anyMatch(this::isOffer);
+    }
+
+    private boolean wants(JsonObject turn) {
+        Grant grant = grantOf(turn);
+        return grant != null ? grant.remaining() > 0 : isOffer(turn);
     }
 
     private boolean isOffer(JsonObject turn) {
@@ -198,6 +307,14 @@ final class Claim {
         return last != null && last.token == Text.number(turn, "token", 0) ? last : null;
     }
 
+    private static boolean hasTime(JsonObject turn) {
+        return Text.number(turn, "valid_for_ms", -1) >= 0;
+    }
+
+    private static JsonObject name(JsonObject turn) {
+        return name(Text.string(turn, "role"), Text.number(turn, "token", 0));
+    }
+
     private static JsonObject name(String role, long token) {
         JsonObject name = new JsonObject();
         name.addProperty("role", role);
@@ -205,9 +322,7 @@ final class Claim {
         return name;
     }
 
-    private static JsonObject turns(List<JsonObject> names) {
-        JsonArray turns = new JsonArray();
-        names.forEach(turns::add);
+    static JsonObject turns(JsonArray turns) {
         JsonObject body = new JsonObject();
         body.add("turns", turns);
         return body;

@@ -12,8 +12,10 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.Collectors;
 import java.util.zip.CRC32;
 
@@ -41,10 +43,14 @@ public final class Client implements AutoCloseable {
     static final long PAUSE_MAX = 500;
     // Work that ignores its interrupt must not hang a shutdown hook.
     private static final long CLOSE_WAIT = 5000;
+    // Failures that are closer together than this belong to one outage.
+    private static final long OUTAGE_GAP = 5000;
 
     final List<Endpoint> endpoints;
     final boolean wantsProof;
     final long grace;
+    final Releases releases = new Releases(this);
+    private final AtomicLong quietUntil = new AtomicLong(Long.MIN_VALUE);
     private final Set<Candidacy> candidacies = ConcurrentHashMap.newKeySet();
     private final Set<Events> streams = ConcurrentHashMap.newKeySet();
     private final Set<Endpoint> warnedOf = ConcurrentHashMap.newKeySet();
@@ -74,6 +80,15 @@ public final class Client implements AutoCloseable {
     /** Is {@link #role(String, Work)} with options. */
     public <X extends Exception> void role(String name, Options options, Work<X> work) throws X, InterruptedException {
         serve("role", name, options.fields.deepCopy(), work);
+    }
+
+    /**
+     * Is {@link #role(String, Options, Work)} without a thread that waits, so it does not keep the JVM alive.
+     * The result completes when {@code role} would return or throw. A failure is also logged.
+     * Cancelling the result is a planned stop, for whose end only {@link #close} waits.
+     */
+    public CompletableFuture<Void> roleAsync(String name, Options options, Work<?> work) {
+        return candidacy("role", name, options.fields.deepCopy(), Objects.requireNonNull(work, "the work is null")).serveAsync();
     }
 
     /** Is like {@link #role(String, Work)}, with a thread for each shard. If one fails, all stop. */
@@ -114,6 +129,7 @@ public final class Client implements AutoCloseable {
         if (millis == 0) {
             request.addProperty("try", true);
         }
+        checkInterrupt();
         return candidacy("lock", name, request, null).lock(millis);
     }
 
@@ -203,6 +219,7 @@ public final class Client implements AutoCloseable {
     @SuppressWarnings("unchecked") // The work can throw no other checked exception than X.
     private <X extends Exception> void serve(String kind, String name, JsonObject request, Work<X> work)
             throws X, InterruptedException {
+        checkInterrupt();
         Throwable failure = candidacy(kind, name, request, Objects.requireNonNull(work, "the work is null")).serve();
         if (failure instanceof Error error) {
             throw error;
@@ -211,12 +228,10 @@ public final class Client implements AutoCloseable {
         }
     }
 
-    private Candidacy candidacy(String kind, String name, JsonObject request, Work<?> work) throws InterruptedException {
+    private Candidacy candidacy(String kind, String name, JsonObject request, Work<?> work) {
         // The encoder would turn different names into the same one.
         if (!StandardCharsets.UTF_8.newEncoder().canEncode(Objects.requireNonNull(name, "the name is null"))) {
             throw new IllegalArgumentException("the name has half of a surrogate pair");
-        } else if (Thread.interrupted()) {
-            throw new InterruptedException();
         }
         request.addProperty(kind, name);
         Candidacy candidacy = new Candidacy(this, title(kind, name), request, work);
@@ -225,6 +240,12 @@ public final class Client implements AutoCloseable {
             candidacy.stop(null);
         }
         return candidacy;
+    }
+
+    private static void checkInterrupt() throws InterruptedException {
+        if (Thread.interrupted()) {
+            throw new InterruptedException();
+        }
     }
 
     private static String title(String kind, String name) {
@@ -251,15 +272,25 @@ public final class Client implements AutoCloseable {
         });
     }
 
-    /** Returns the answer of the first member that is available. */
-    <T> T askAny(Question<T> question) throws InterruptedException {
+    /** Returns the addresses in the order in which to try them, starting with the given one unless that is null. */
+    List<Endpoint> byHealth(Endpoint first) {
         long now = Clock.now();
         // Sorting needs keys that hold still.
-        Map<Endpoint, Long> ranks = endpoints.stream().collect(Collectors.toMap(at -> at, at -> Math.max(now, at.avoidUntil)));
+        Map<Endpoint, Long> ranks = endpoints.stream()
+                .collect(Collectors.toMap(at -> at, at -> at == first ? Long.MIN_VALUE : Math.max(now, at.avoidUntil)));
+        return endpoints.stream().sorted(Comparator.comparing(ranks::get)).toList();
+    }
+
+    /** Returns the answer of the first member that is available. */
+    <T> T askAny(Question<T> question) throws InterruptedException {
+        return askAny(null, question);
+    }
+
+    <T> T askAny(Endpoint first, Question<T> question) throws InterruptedException {
         List<String> messages = new ArrayList<>();
         GmsException refusal = null;
         GmsException worst = null;
-        for (Endpoint at : endpoints.stream().sorted(Comparator.comparing(ranks::get)).toList()) {
+        for (Endpoint at : byHealth(first)) {
             try {
                 return question.ask(at);
             } catch (Unavailable | GmsException.Untrusted e) {
@@ -296,6 +327,14 @@ public final class Client implements AutoCloseable {
     void forget(Object candidacyOrStream) {
         candidacies.remove(candidacyOrStream);
         streams.remove(candidacyOrStream);
+    }
+
+    /** Logs one line for an outage, however many claims meet it. */
+    void warnOfOutage(Unavailable reason, boolean isNewToCaller) {
+        long now = Clock.now();
+        if (quietUntil.getAndSet(now + OUTAGE_GAP) < now && isNewToCaller) {
+            warn("this client waits for a member: " + reason.getMessage());
+        }
     }
 
     static void warn(String message) {

@@ -11,6 +11,9 @@ import java.net.URISyntaxException;
 import java.nio.charset.StandardCharsets;
 import java.security.cert.CertificateException;
 import java.util.Deque;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedDeque;
 import java.util.concurrent.atomic.AtomicBoolean;
 import javax.net.ssl.SSLContext;
@@ -37,6 +40,7 @@ final class Endpoint {
     private final String headers;
     private final Deque<Connection> idle = new ConcurrentLinkedDeque<>();
     private final AtomicBoolean sweepIsDue = new AtomicBoolean();
+    private final Map<Optional<InetSocketAddress>, Session> sessions = new ConcurrentHashMap<>();
     private volatile long memberTimeout;
 
     Endpoint(String address, String secret, SSLContext tls, long timeout) {
@@ -63,6 +67,12 @@ final class Endpoint {
         } catch (URISyntaxException e) {
             throw new IllegalArgumentException(problem, e);
         }
+    }
+
+    Session session(Route route) {
+        return sessions.compute(Optional.ofNullable(route.peer),
+                // A session whose member went away has followed the name to another.
+                (peer, last) -> last != null && peer.equals(Optional.ofNullable(last.route.peer)) ? last : new Session(this, route));
     }
 
     long memberTimeout() throws InterruptedException {

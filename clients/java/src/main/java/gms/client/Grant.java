@@ -196,8 +196,9 @@ final class Grant {
         long until = Clock.now() + timeout;
         InterruptedException interrupt = null;
         try {
+            // After a suspend, the watchdog ends this wait.
             for (long left; (left = Math.min(activeFor(), until - Clock.now())) > 0; ) {
-                stopped.await(Math.min(left, Clock.RECHECK), TimeUnit.MILLISECONDS);
+                stopped.await(left, TimeUnit.MILLISECONDS);
             }
         } catch (InterruptedException e) {
             interrupt = e;

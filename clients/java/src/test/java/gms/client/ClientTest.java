@@ -19,6 +19,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -73,6 +74,32 @@ class ClientTest {
         assertThrows(IOException.class, () -> client.role("x", turn -> {
             throw new IOException();
         }));
+        assertEquals(1, closes.get());
+    }
+
+    @Test
+    void anAsyncRoleFailsWithTheExceptionOfItsWorkAfterTheRelease() {
+        IOException failure = new IOException();
+        var role = client.roleAsync("x", new Options(), turn -> {
+            throw failure;
+        });
+        assertSame(failure, assertThrows(ExecutionException.class, role::get).getCause());
+        assertEquals(1, closes.get());
+    }
+
+    @Test
+    void cancellingAnAsyncRoleStopsItsWork() throws InterruptedException {
+        CountDownLatch started = new CountDownLatch(1);
+        CountDownLatch stopped = new CountDownLatch(1);
+        var role = client.roleAsync("x", new Options(), turn -> {
+            started.countDown();
+            turn.awaitStop(Duration.ofHours(1));
+            stopped.countDown();
+        });
+        started.await();
+        role.cancel(false);
+        stopped.await();
+        client.close();
         assertEquals(1, closes.get());
     }
 
