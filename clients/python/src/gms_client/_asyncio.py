@@ -17,7 +17,7 @@ from ._events import Event, Subscription
 from ._failover import log
 from ._grant import Grant
 from ._scopes import AsyncLock, AsyncTurns
-from ._system import WAIT_MAX, Notifier, now
+from ._system import Notifier, now
 from ._view import Member, Role
 
 R = TypeVar("R")
@@ -231,7 +231,7 @@ async def _wait(notifier: Notifier, time_left: Callable[[], float]) -> None:
 
     with notifier.listening(wake):
         while (seconds := time_left()) > 0:
-            timer = loop.call_later(min(seconds, WAIT_MAX), woken.set)
+            timer = loop.call_later(min(seconds, notifier.wait_max()), woken.set)
             try:
                 await woken.wait()
             finally:

@@ -12,12 +12,13 @@ from functools import cache
 from typing import Any, TypeVar
 
 from ._candidacy import Candidacy, Options
+from ._cluster import Cluster
 from ._endpoint import Endpoint, default_address
 from ._events import Subscription
 from ._failover import Worker, log
 from ._grant import Grant
 from ._kill import KillTimer
-from ._system import now
+from ._system import now, process
 from ._text import certificates, read, split_addresses
 
 W = TypeVar("W", bound=Worker)
@@ -74,6 +75,7 @@ class BaseClient:
                 raise ValueError(f"can't read a CA's certificate from {ca}: {error}") from error
 
         self._endpoints = [Endpoint(address, secret, context, timeout) for address in addresses]
+        self._clusters: dict[object, Cluster] = {}
         self._proof = proof
         self._grace = grace
         # The blocks of all locks, so that one can tell that it is nested in another.
@@ -92,7 +94,7 @@ class BaseClient:
             KillTimer().cancel()
         request, title = {kind: name, **fields}, f"{kind} {name!r}"
         options = Options(self._proof, kill_if_late, self._grace)
-        return self._adopt(Candidacy(self._endpoints, title, request, timeout, options))
+        return self._adopt(Candidacy(self._cluster(), title, request, timeout, options))
 
     def _ask_for_role(
         self, name: str, address: str | None, priority: int, preempt_after: float | None, kill_if_late: bool
@@ -105,7 +107,11 @@ class BaseClient:
         )
 
     def _subscribe(self) -> Subscription:
-        return self._adopt(Subscription(self._endpoints))
+        return self._adopt(Subscription(self._cluster()))
+
+    def _cluster(self) -> Cluster:
+        # A forked child has none of its parent's threads, and must not renew its claims.
+        return self._clusters.get(process()) or self._clusters.setdefault(process(), Cluster(self._endpoints))
 
     def _adopt(self, worker: W) -> W:
         self._workers.add(weakref.ref(worker, self._workers.discard))

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
 from typing import NamedTuple
 
 from ._claim import Claim
+from ._cluster import Cluster
 from ._endpoint import Endpoint, Json
 from ._errors import GmsError, LockTimeout, Refused, Unavailable
 from ._failover import Worker
@@ -30,9 +30,9 @@ class Candidacy(Worker):
     """
 
     def __init__(
-        self, endpoints: Sequence[Endpoint], name: str, request: Json, timeout: float | None, options: Options
+        self, cluster: Cluster, name: str, request: Json, timeout: float | None, options: Options
     ) -> None:
-        super().__init__(endpoints, name)
+        super().__init__(cluster, name)
         self._request = {**request, "try": True} if timeout == 0 else request
         self._timeout = timeout
         # The member limits how long a try takes.
@@ -42,6 +42,8 @@ class Candidacy(Worker):
         self._is_opening = False
         self._answer_due = math.inf
         self._next: Grant | None = None
+        # Why the session has given the claim back.
+        self._dismissal: Exception | None = None
 
     def poll(self) -> float:
         """Looks for a turn, and returns how much longer to wait for one."""
@@ -80,26 +82,57 @@ class Candidacy(Worker):
             self._next.release()
         self.close()
 
-    def _use_member(self, endpoint: Endpoint) -> None:
+    def resume(self, error: Exception | None) -> None:
+        """Takes the claim back from the session, on a new thread."""
+        assert self._claim
+        self._dismissal = error
+        self._claim.set_shared(False)
+        self.changed.set_watched(False)
+        try:
+            self.start()
+        except RuntimeError as no_thread:
+            # Nobody renews the claim any more, so it expires.
+            self._claim.session.open_claims.discard(self._claim)
+            self._error = no_thread
+            self.changed.notify()
+
+    def _run(self) -> None:
+        super()._run()
+        if self._parked_at and self._claim:
+            self._claim.set_shared(True)
+            self.changed.set_watched(self._timeout is None)
+            self._claim.session.join(self._claim, self)
+
+    def _open(self, endpoint: Endpoint) -> bool:
+        """Returns whether there is a claim to keep."""
         self._answer_due = now() + _OPENING_WAIT_MAX
         self._claim, self._is_opening = None, True
+        if not self._is_closed:
+            grace, proof = self._options.grace, self._options.proof
+            self._claim = Claim(self._cluster, endpoint, self._request, grace, proof=proof)
+        return not self._is_closed
+
+    def _use_member(self, endpoint: Endpoint) -> None:
+        was_parked, self._parked_at = self._parked_at, None
         try:
-            if not self._is_closed:
-                self._claim = Claim(endpoint, self._request, self._options.grace, proof=self._options.proof)
-            if self._claim and not self._is_closed:
+            if was_parked and self._dismissal:
+                raise self._dismissal
+            if (was_parked or self._open(endpoint)) and self._claim:
                 self._is_opening = False
-                self._claim.keep(self._handle_renewal)
+                if self._claim.keep(self.handle_renewal):
+                    self._parked_at = endpoint
         except Refused as refusal:
             if refusal.code == "held":
                 raise LockTimeout(f"did not get {self._name} at {refusal}") from None
             raise
         finally:
-            if self._claim:
+            if self._claim and not self._parked_at:
+                self._claim.session.open_claims.discard(self._claim)
                 self._claim.withdraw()
             self._is_opening = False
             self.changed.notify()
 
-    def _handle_renewal(self, obstacle: Unavailable | None) -> None:
+    def handle_renewal(self, obstacle: Unavailable | None) -> None:
         # Another member would say the same about these two, and moving costs the place in the queue.
         if obstacle and len(self._endpoints) > 1 and obstacle.code not in ("undecided", "schedule_conflict"):
             raise obstacle

@@ -7,6 +7,7 @@ import sys
 import threading
 from collections.abc import Callable
 
+from ._cluster import Cluster
 from ._endpoint import Endpoint, Json, Pin
 from ._errors import GmsError, Refused, Unavailable
 from ._failover import PAUSE_MIN, log
@@ -23,16 +24,24 @@ _TIMEOUT_MIN = 0.25
 
 
 class Claim:
-    """Opens a claim. One thread calls `keep`, and any thread may take or release turns, or withdraw."""
+    """Opens a claim. Either `keep` or the session renews it. Any thread may take, release or withdraw."""
 
-    def __init__(self, endpoint: Endpoint, request: Json, grace: float, *, proof: bool) -> None:
+    def __init__(
+        self, cluster: Cluster, endpoint: Endpoint, request: Json, grace: float, *, proof: bool
+    ) -> None:
+        self._cluster = cluster
         self._endpoint = endpoint
         self._grace = grace
         self._is_lock = "lock" in request
         self._is_single = "shards" not in request
         self._pin = Pin()
         self._state = _open(endpoint, request, self._pin, proof=proof)
-        self._path = f"/v1/claims/{self._state['id']}"
+        self.id: str = self._state["id"]
+        self._path = f"/v1/claims/{self.id}"
+        # Most locks are gone before joining would pay.
+        self._joins_at = now() + self._interval() if self._is_lock else -math.inf
+        self._is_shared = False
+        self._is_lost = False
         # Guards the fields below. Reentrant, because a signal handler may close the client.
         self._lock = threading.RLock()
         # Each role's last turn stays here, so that a late answer can't revive it.
@@ -41,29 +50,62 @@ class Claim:
         self._in_use: set[Grant] = set()
         # The last turn that the application took in each role.
         self._taken: dict[str, Grant] = {}
+        # Of the turns and offers that were not given back.
+        self._secrets: dict[tuple[str, int], str] = {}
         self._grace_ends = math.inf
         self._is_withdrawn = False
         self._is_closed = False
         self._withdrawn = Notifier()
+        self._note_secrets()
+        self.session = cluster.session_at(endpoint, self._pin)
+        self.session.open_claims.add(self)
 
-    def keep(self, report: Callable[[Unavailable | None], None]) -> None:
-        """Renews until the claim is over. After each renewal, reports the obstacle to a first turn."""
+    def keep(self, report: Callable[[Unavailable | None], None]) -> bool:
+        """Renews until the claim is over, or returns True if it should join the session.
+
+        After each renewal, reports the obstacle to a first turn.
+        """
         while not self._is_over():
             try:
-                self._renew()
-                report(self._obstacle())
+                self._ask("/renew", {"turns": self.named()})
+                report(self.obstacle())
                 self._release_unused()
                 if not any(map(self._is_offer, self._state["turns"])):
+                    if now() > self._joins_at and self.session.is_worth_joining() and not self.needs_thread():
+                        return True
                     self._wait_for_news()
             except GmsError as error:
                 if isinstance(error, Refused) and error.status == 410:
-                    for grant in self._grants.values():
-                        grant.end()
-                    return
+                    self.lose()
+                    break
                 # Only this member can extend running turns, so stay until their time is up.
-                if not self._running() or (isinstance(error, Refused) and error.code):
+                if not self.running() or (isinstance(error, Refused) and error.code):
                     raise
                 self._sleep(max(PAUSE_MIN, self._interval() / 10))
+        return False
+
+    def set_shared(self, is_shared: bool) -> None:
+        self._is_shared = is_shared
+        for grant in self._grants.values():
+            grant.changed.set_watched(is_shared)
+
+    def needs_thread(self) -> bool:
+        """Whether there is more to do than the session does. Also wakes the waiters of a lost turn."""
+        for grant in self._in_use.copy():
+            grant.wake_if_short()
+        has_unused = not self._is_withdrawn and not all(map(self._is_usable, self._untaken.copy()))
+        return has_unused or self._is_over()
+
+    def lose(self) -> None:
+        """Ends all turns, because the member does not know the claim."""
+        # A lock's holder gets an exception instead.
+        warns = not self._is_withdrawn and not self._is_lock
+        self._is_lost = True
+        for grant in self._grants.values():
+            grant.end()
+        if warns:
+            outage = Unavailable(f"{self._endpoint.address}: the member has dropped the claim")
+            self._cluster.warn_of_outage(outage, is_new_to_caller=True)
 
     def take(self) -> Grant | None:
         """Hands a turn to the application, which must release it."""
@@ -97,7 +139,8 @@ class Claim:
             closes = not self._in_use and not self._is_closed
             self._is_closed |= closes
         if closes:
-            self._give_back("close", {})
+            self.session.open_claims.discard(self)
+            self._give_back(None)
         self._withdrawn.notify()
 
     def _release(self, grant: Grant) -> None:
@@ -109,7 +152,7 @@ class Claim:
             if goes_on:
                 self._in_use.discard(grant)
         if goes_on:
-            self._give_back("release", {"turns": [_name(grant)]})
+            self._give_back([grant])
         else:
             self.withdraw(grant)
 
@@ -124,25 +167,46 @@ class Claim:
                 self._untaken.remove(grant)
                 grant.end()
         if unused and not self._is_single:
-            self._give_back("release", {"turns": [_name(grant) for grant in unused]})
+            self._give_back(unused)
 
-    def _give_back(self, verb: str, body: Json) -> None:
+    def _give_back(self, grants: list[Grant] | None) -> None:
+        """Releases turns, or closes the claim. Their work must have stopped (cl-3)."""
+        with self._lock:
+            keys = list(self._secrets) if grants is None else [(grant.role, grant.token) for grant in grants]
+            stopped = [
+                {"role": role, "token": token, "secret": secret}
+                for role, token in keys
+                if (secret := self._secrets.pop((role, token), None))
+            ]
+        verb, body = ("close", {}) if grants is None else ("release", {"turns": list(map(_name, grants))})
         # A closing client waits for a frozen member once, not once for each claim.
-        if self._endpoint.failed_at > self._endpoint.closed_at:
-            return
-        try:
-            self._request(f"/{verb}", body, wait=self._interval())
-        except GmsError as error:
-            log.info("could not %s a claim, so it will expire: %s", verb, error)
+        if self._endpoint.failed_at <= self._endpoint.closed_at:
+            try:
+                if not self._request(f"/{verb}", body, wait=self._interval()).get("unknown_claim"):
+                    return
+            except GmsError as error:
+                log.debug("could not %s a claim: %s", verb, error)
+        if stopped:
+            self._cluster.release_anywhere(stopped, expires=now() + 5 * self._interval())
 
-    def _renew(self) -> None:
-        offers = filter(self._is_offer, self._state["turns"])
-        self._ask("/renew", {"turns": [*map(_name, self._running()), *offers]})
+    def named(self) -> list[Json]:
+        """The running turns and the offers."""
+        return [{"role": it["role"], "token": it["token"]} for it in self._state["turns"] if self._wants(it)]
+
+    def lacks_time(self) -> bool:
+        return any(turn.get("valid_for_ms") is None and self._wants(turn) for turn in self._state["turns"])
+
+    def pause(self) -> float:
+        """Seconds until the next renewal."""
+        halves = [(grant.remaining() - self._margin()) / 2 for grant in self.running()]
+        return max(PAUSE_MIN, min([self._interval(), *halves]))
+
+    def timeout(self) -> float:
+        return max(self._interval(), _TIMEOUT_MIN)
 
     def _wait_for_news(self) -> None:
-        halves = [(grant.remaining() - self._margin()) / 2 for grant in self._running()]
-        renew_at = now() + max(PAUSE_MIN, min([self._interval(), *halves]))
-        if self._is_lock and halves:
+        renew_at = now() + self.pause()
+        if self._is_lock and self.running():
             self._sleep(min(_LOCK_POLL_DELAY, renew_at - now()))
         wait = renew_at - now()
         if wait > 0 and not self._is_over():
@@ -151,17 +215,22 @@ class Claim:
     def _ask(self, suffix: str, body: Json | None, wait: float = 0) -> None:
         """Sends a request that returns the claim, and applies the answer."""
         sent = now()
-        self._state = self._request(suffix, body, wait)
+        self.apply(self._request(suffix, body, wait), sent)
+
+    def apply(self, state: Json, sent: float) -> None:
+        self._state = state
         listed = {(turn["role"], turn["token"]): turn for turn in self._state["turns"]}
         with self._lock:
+            self._note_secrets()
             new = [
                 Grant(turn, sent, self._margin(), self._release)
                 for turn in listed.values()
                 if turn.get("valid_for_ms") is not None and self._is_offer(turn)
             ]
-            for grant in self._running() + new:
+            for grant in self.running() + new:
                 if turn := listed.get((grant.role, grant.token)):
                     grant.update(turn, sent)
+                    grant.changed.set_watched(self._is_shared)
                     # Nobody continues the work of a lock, so its holder finishes.
                     if grant.handover_asked and not self._is_lock:
                         grant.ask_to_stop()
@@ -170,11 +239,28 @@ class Claim:
             self._grants.update((grant.role, grant) for grant in new)
             self._untaken += new
 
-    def _request(self, suffix: str, body: Json | None, wait: float) -> Json:
-        timeout = wait + max(self._interval(), _TIMEOUT_MIN)
-        return self._endpoint.request(self._path + suffix, body, timeout, self._pin)
+    def extend(self, valid_for_ms: int | None, sent: float) -> None:
+        """Gives more time to the turns that got some when the session last showed this claim."""
+        for turn in self._state["turns"]:
+            if turn.get("valid_for_ms") is not None and (grant := self._grant_of(turn)):
+                grant.extend(valid_for_ms, sent)
 
-    def _obstacle(self) -> Unavailable | None:
+    def _note_secrets(self) -> None:
+        for turn in self._state["turns"]:
+            if turn.get("secret") and self._is_offer(turn):
+                self._secrets[turn["role"], turn["token"]] = turn["secret"]
+
+    def _request(self, suffix: str, body: Json | None, wait: float) -> Json:
+        return self._endpoint.request(self._path + suffix, body, wait + self.timeout(), self._pin)
+
+    def _grant_of(self, turn: Json) -> Grant | None:
+        last = self._grants.get(turn["role"])
+        return last if last and last.token == turn["token"] else None
+
+    def _wants(self, turn: Json) -> bool:
+        return grant.remaining() > 0 if (grant := self._grant_of(turn)) else self._is_offer(turn)
+
+    def obstacle(self) -> Unavailable | None:
         code = self._state.get("obstacle")
         if self._state["turns"] or not code:
             return None
@@ -197,18 +283,20 @@ class Claim:
                 grant.refuse_threads()
 
     def _is_over(self) -> bool:
+        if self._is_lost:
+            return True
         if self._is_single:
-            return self._is_closed or (bool(self._grants) and not self._running())
+            return self._is_closed or (bool(self._grants) and not self.running())
         if not self._is_withdrawn:
             return False
         # Renewing some shards keeps this client a candidate for its whole share, so only work justifies it.
-        if now() < self._grace_ends and not self._in_use.isdisjoint(self._running()):
+        if now() < self._grace_ends and not self._in_use.isdisjoint(self.running()):
             return False
         # First, because a thread that began after the last renewal would outlive its shard.
         self._refuse_threads()
-        return not any(grant.has_threads() for grant in self._running())
+        return not any(grant.has_threads() for grant in self.running())
 
-    def _running(self) -> list[Grant]:
+    def running(self) -> list[Grant]:
         return [grant for grant in self._grants.values() if grant.remaining()]
 
     def _interval(self) -> float:

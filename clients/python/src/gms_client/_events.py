@@ -6,12 +6,13 @@ import json
 import math
 import socket
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from http.client import HTTPException
 from typing import Any
 
+from ._cluster import Cluster
 from ._endpoint import Endpoint
 from ._errors import Refused, Unavailable
 from ._failover import Worker
@@ -42,8 +43,8 @@ class Event:
 class Subscription(Worker):
     """Reads events ahead. The application waits on `changed` while `poll` is positive, then calls `take`."""
 
-    def __init__(self, endpoints: Sequence[Endpoint]) -> None:
-        super().__init__(endpoints, "the event stream")
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster, "the event stream")
         self._unread: deque[Event] = deque()
         self._last_id = b""
         self._has_begun = False

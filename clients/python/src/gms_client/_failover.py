@@ -11,11 +11,14 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from ._endpoint import Endpoint
 from ._errors import GmsError, Refused, Unavailable
 from ._system import Notifier, now, process
+
+if TYPE_CHECKING:
+    from ._cluster import Cluster
 
 T = TypeVar("T")
 
@@ -29,11 +32,11 @@ _PAUSE_MAX = 0.5
 _jitter = random.SystemRandom()
 
 
-def ask_any(endpoints: Sequence[Endpoint], ask: Callable[[Endpoint], T]) -> T:
+def ask_any(endpoints: Sequence[Endpoint], ask: Callable[[Endpoint], T], first: Endpoint | None = None) -> T:
     """Returns the result of `ask` from the first member that is available."""
     failures: list[Unavailable | Refused] = []
     long_ago = now() - _AVOID_SECONDS
-    for endpoint in sorted(endpoints, key=lambda endpoint: max(endpoint.failed_at, long_ago)):
+    for endpoint in sorted(endpoints, key=lambda it: (it is not first, max(it.failed_at, long_ago))):
         try:
             try:
                 return ask(endpoint)
@@ -79,9 +82,12 @@ def _is_trouble(outage: Unavailable | None) -> bool:
 class Worker(ABC):
     """A thread that works with one member after another, until it is closed or refused."""
 
-    def __init__(self, endpoints: Sequence[Endpoint], name: str) -> None:
+    def __init__(self, cluster: Cluster, name: str) -> None:
         self.changed = Notifier()
-        self._endpoints = endpoints
+        self._cluster = cluster
+        self._endpoints = cluster.endpoints
+        # Where the work goes on without this thread, and where the next thread takes it up.
+        self._parked_at: Endpoint | None = None
         self._name = name
         self._process = process()
         self._is_closed = False
@@ -129,15 +135,20 @@ class Worker(ABC):
         return deadline - now()
 
     def _report(self, outage: Unavailable | None) -> None:
-        if _is_trouble(outage) and not _is_trouble(self._outage) and not self._is_closed:
-            log.warning("%s waits for a member: %s", self._name, outage)
+        if outage and _is_trouble(outage) and not self._is_closed:
+            if outage.code != "schedule_conflict":
+                self._cluster.warn_of_outage(outage, is_new_to_caller=not _is_trouble(self._outage))
+            elif not _is_trouble(self._outage):
+                log.warning("%s waits for a member: %s", self._name, outage)
         self._outage = outage
 
     def _run(self) -> None:
         pause = PAUSE_MIN
         try:
-            while not self._is_closed:
+            while self._parked_at or not self._is_closed:
                 self._try_each_member()
+                if self._parked_at:
+                    return
                 pause = min(pause * 2, _PAUSE_MAX) if self._outage else PAUSE_MIN
                 # Jitter spreads out the clients of a restarted member.
                 self.changed.sleep(_jitter.uniform(pause / 2, pause), unless=lambda: self._is_closed)
@@ -146,8 +157,12 @@ class Worker(ABC):
             self.changed.notify()
 
     def _try_each_member(self) -> None:
+        def use(endpoint: Endpoint) -> None:
+            if self._parked_at or not self._is_closed:
+                self._use_member(endpoint)
+
         try:
-            ask_any(self._endpoints, lambda endpoint: None if self._is_closed else self._use_member(endpoint))
+            ask_any(self._endpoints, use, first=self._parked_at)
         except Unavailable as outage:
             if not self._outlasts_outages():
                 raise

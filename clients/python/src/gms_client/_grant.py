@@ -71,12 +71,20 @@ class Grant:
 
     def update(self, turn: Json, sent: float) -> None:
         """Applies the answer to a request. The caller read `sent` from the clock before sending it."""
-        if turn.get("valid_for_ms") and self.remaining():
-            self._deadline = max(self._deadline, sent + turn["valid_for_ms"] / 1000)
-            self._renewed_at = sent
+        self.extend(turn.get("valid_for_ms"), sent)
+        self.handover_asked |= turn["handover_asked"]
+
+    def extend(self, valid_for_ms: int | None, sent: float) -> None:
+        if valid_for_ms and self.remaining():
+            self._deadline = max(self._deadline, sent + valid_for_ms / 1000)
+            # A session's renewal waits before it is answered, so the next is not due yet.
+            self._renewed_at = now() if self.changed.is_watched else sent
             if self._timer:
                 self._timer.set(lambda: self._deadline)
-        self.handover_asked |= turn["handover_asked"]
+
+    def wake_if_short(self) -> None:
+        if self.remaining() <= self._margin:
+            self.changed.notify()
 
     def make_way_for_renewal(self) -> None:
         """Holds the caller back while a renewal is due and threads queue for the GIL.

@@ -7,6 +7,7 @@ import queue
 import signal
 import socket
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -15,6 +16,7 @@ from contextlib import contextmanager, suppress
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 # Timers stand still too, so waiters read the clock at least this often.
 WAIT_MAX = 1.0
+_WATCHED_WAIT_MAX = 60.0
 # Python ignores SIGPIPE, but many programs restore it. A flag for `send`, or 0 where there is none.
 NO_SIGPIPE: int = getattr(socket, "MSG_NOSIGNAL", 0)
 
@@ -57,6 +59,16 @@ class Notifier:
 
     def __init__(self) -> None:
         self._listeners: set[Callable[[], None]] = set()
+        self.is_watched = False
+
+    def set_watched(self, is_watched: bool) -> None:
+        """Says whether another thread reads the clock for the waiters, so that they may sleep on."""
+        was_watched, self.is_watched = self.is_watched, is_watched
+        if was_watched and not is_watched:
+            self.notify()
+
+    def wait_max(self) -> float:
+        return _WATCHED_WAIT_MAX if self.is_watched else WAIT_MAX
 
     def notify(self) -> None:
         for wake in self._listeners.copy():
@@ -73,10 +85,12 @@ class Notifier:
     def wait(self, time_left: Callable[[], float]) -> None:
         """Blocks while `time_left` is positive. Calls it again after each notification."""
         wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
+        # The main thread must wake to handle a signal that another thread has received.
+        is_main = threading.get_ident() == threading.main_thread().ident
         with self.listening(lambda: wakeups.put(None)):
             while (seconds := time_left()) > 0:
                 with suppress(queue.Empty):
-                    wakeups.get(timeout=min(seconds, WAIT_MAX))
+                    wakeups.get(timeout=min(seconds, WAIT_MAX if is_main else self.wait_max()))
 
     def sleep(self, seconds: float, unless: Callable[[], bool]) -> None:
         until = now() + seconds
