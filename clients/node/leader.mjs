@@ -48,7 +48,7 @@ function parse(status, content) {
 async function request(member, path, body, timeout, signal) {
   const socketPath = socketOf(member.at);
   const origin = socketPath ? "localhost" : member.at.replace(/\/$/, "");
-  const url = new URL(`${origin.includes("://") ? "" : "http://"}${origin}/v1/claims${path}`);
+  const url = new URL(`${origin.includes("://") ? "" : "http://"}${origin}/v1/${path}`);
   const headers = { Host: url.host, "Content-Type": "application/json" };
   if (secret) headers.Authorization = `Bearer ${secret}`;
   const options = { method: body ? "POST" : "GET", socketPath, headers, ca, signal };
@@ -113,7 +113,7 @@ async function open(member, role, wantsProof) {
   let proof;
   try {
     proof = await asked;
-    return await request(member, "", { role, proof: proof?.id, wait_ms: 0 }, OPEN_TIMEOUT);
+    return await request(member, "claims", { role, proof: proof?.id, wait_ms: 0 }, OPEN_TIMEOUT);
   } catch (error) {
     if (error.code === "unknown_proof" && forget()) proof.socket.destroy(); // The member has restarted.
     throw error;
@@ -181,17 +181,27 @@ export function fakeTurn(role, token = 1) {
   });
 }
 
+/** Tells any member of a stopped turn that its own member could not take back. Retries don't delay an exit. */
+async function releaseAnywhere(turn, expires) {
+  const tell = (at) => request({ at }, "releases", { turns: [turn] }, OPEN_TIMEOUT);
+  while (clock() < expires && !(await Promise.any(addresses.map(tell)).catch(() => {}))) {
+    await sleep(50, undefined, { ref: false });
+  }
+}
+
 /** Waits at one member. Returns a turn, which is renewed until it ends, and a function that releases it. */
 async function waitForTurn(at, role, { signal, proof, grace }) {
   const member = { at };
   let claim = await open(member, role, proof);
   let turn;
+  let offer; // It has the turn's secret.
   const interval = claim.renew_within_ms;
   const margin = interval / 2;
 
   async function ask(path, body, wait = 0) {
     const sent = clock();
-    claim = await request(member, `/${claim.id}${path}`, body, wait + interval, turn ? undefined : signal);
+    claim = await request(member, `claims/${claim.id}${path}`, body, wait + interval, turn ? undefined : signal);
+    if (!turn) offer = claim.turns[0];
     // Rule 1: an offer becomes a turn only when a renewal gives it time.
     if (claim.turns[0]?.valid_for_ms != null) turn ??= new Turn(claim.turns[0], sent, margin, { signal, grace });
     turn?.update(claim.turns, sent);
@@ -210,8 +220,11 @@ async function waitForTurn(at, role, { signal, proof, grace }) {
     }
   }
 
-  // If this fails, the claim expires.
-  const close = () => request(member, `/${claim.id}/close`, {}, 2 * interval).catch(() => {});
+  async function close() {
+    const answer = await request(member, `claims/${claim.id}/close`, {}, 2 * interval).catch(() => {});
+    if (offer?.secret && (!answer || answer.unknown_claim)) releaseAnywhere(offer, clock() + 5 * interval);
+  }
+
   try {
     while (!turn) {
       if (claim.turns.length === 0) {
