@@ -295,7 +295,6 @@ final class Candidacy {
         Claim opened = Claim.open(client, at, request);
         outage = opened.obstacle();
         opened.session.add(opened);
-        Watchdog.add(this);
         return opened;
     }
 
@@ -341,13 +340,14 @@ final class Candidacy {
 
     /** Stops the turns whose time is up, and returns when to look again. */
     long check() {
-        long next = Clock.RECHECK;
+        // The thread that holds a lock may end at any time.
+        long next = work == null ? Clock.RECHECK : Clock.FOREVER;
         Claim watched = claim;
         if (watched == null) {
             return next;
         }
         for (Grant grant : watched.grants.values()) {
-            long left = grant.activeFor();
+            long left = grant.remaining() - watched.interval / 2;
             next = left > 0 ? Math.min(next, left) : next;
         }
         if (work == null && !caller.isAlive()) {
@@ -367,6 +367,7 @@ final class Candidacy {
                 return;
             }
             inUse.addAll(grants);
+            Watchdog.add(this);
             nextTurnAt = Clock.now() + PACE;
             if (work == null) {
                 notifyAll();

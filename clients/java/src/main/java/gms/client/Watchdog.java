@@ -11,11 +11,16 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class Watchdog {
     private static final Set<Candidacy> WATCHED = ConcurrentHashMap.newKeySet();
     private static final AtomicBoolean IS_DUE = new AtomicBoolean();
+    private static final AtomicBoolean HAS_NEW_TURN = new AtomicBoolean();
+    /** No known turn runs short before this time, because deadlines only move on. */
+    private static volatile long safeUntil;
 
     private Watchdog() {}
 
+    /** Must follow the start of each turn. */
     static void add(Candidacy candidacy) {
         WATCHED.add(candidacy);
+        HAS_NEW_TURN.set(true);
         checkAfter(Clock.RECHECK);
     }
 
@@ -32,9 +37,17 @@ final class Watchdog {
     private static void check() {
         long next = Clock.RECHECK;
         try {
-            for (Candidacy candidacy : WATCHED) {
-                next = Math.min(next, candidacy.check());
+            long now = Clock.now();
+            if (HAS_NEW_TURN.getAndSet(false) || now >= safeUntil) {
+                // If a check throws, the next round repeats them all.
+                safeUntil = now;
+                long safeFor = Clock.FOREVER;
+                for (Candidacy candidacy : WATCHED) {
+                    safeFor = Math.min(safeFor, candidacy.check());
+                }
+                safeUntil = now + safeFor;
             }
+            next = Math.min(next, safeUntil - now);
         } finally {
             IS_DUE.set(false);
             checkAfter(next);
