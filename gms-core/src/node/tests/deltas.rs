@@ -11,6 +11,10 @@ fn wishes(view: &View, version: u32, prefix: &str) -> Change {
     Change { updated: vec![record.into()], ..Change::empty(view, id(0)) }
 }
 
+fn sent(node: &mut Node) -> Vec<(Timestamp, SocketAddr, FrameBody)> {
+    frames(drain(node).into_iter().map(|output| (node.now, output)).collect())
+}
+
 fn install(change: Change) -> FrameBody {
     FrameBody::Install(Installation::Changes(vec![Decided { digest: change.digest(), change }]))
 }
@@ -19,7 +23,7 @@ fn install(change: Change) -> FrameBody {
 //= docs/protocol.md#wr-21
 fn a_request_that_overtakes_its_base_waits_for_it() {
     let (mut node, view) = member_of_three(0);
-    run(&mut node, 1_000);
+    drain(&mut node);
     let first = wishes(&view, 1, "a");
     let next = view.apply(&first).unwrap();
     let delta = next.shorten(&wishes(&next, 2, "a")).updated.remove(0);
@@ -27,7 +31,7 @@ fn a_request_that_overtakes_its_base_waits_for_it() {
     let request = FrameBody::Request(ChangeRequest::Update(Arc::clone(&delta)));
     node.handle_input(at(1_010), frame(2, 0, &next, 2, request));
     node.handle_input(at(1_010), frame(1, 0, &next, 2, install(first)));
-    let proposed = frames(run(&mut node, 1_010)).into_iter().find_map(|(_, _, body)| match body {
+    let proposed = sent(&mut node).into_iter().find_map(|(_, _, body)| match body {
         FrameBody::Prepare { change, .. } => Some(change.updated),
         _ => None,
     });
@@ -39,7 +43,7 @@ fn a_request_that_overtakes_its_base_waits_for_it() {
 fn a_member_with_a_wrong_base_takes_a_whole_view() {
     let (mut node, view) = member_of_three(1);
     node.handle_input(at(1_000), frame(0, 1, &view, 1, install(wishes(&view, 1, "b"))));
-    run(&mut node, 1_000);
+    drain(&mut node);
     let base = view.apply(&wishes(&view, 1, "a")).unwrap();
     let change = wishes(&base, 2, "a");
     let prepare = FrameBody::Prepare { ballot: Ballot { round: 0, place: 0 }, change: base.shorten(&change) };
@@ -47,11 +51,7 @@ fn a_member_with_a_wrong_base_takes_a_whole_view() {
     assert!(!drain(&mut node).iter().any(|output| matches!(output, Output::SendStream { .. })), "it voted");
     let next = base.apply(&change).unwrap();
     node.handle_input(at(1_010), frame(0, 1, &next, 3, install(base.shorten(&change))));
-    assert!(frames(run(&mut node, 1_010)).contains(&(
-        at(1_010),
-        addr(0),
-        FrameBody::ViewRequest { held: ViewId::NONE }
-    )));
+    assert!(sent(&mut node).contains(&(at(1_010), addr(0), FrameBody::ViewRequest { held: ViewId::NONE })));
     assert_eq!(node.view().unwrap().id(), base.id());
     node.handle_input(at(1_010), frame(0, 1, &next, 4, whole(&next)));
     assert_eq!(**node.view().unwrap(), next);
