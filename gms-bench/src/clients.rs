@@ -25,7 +25,7 @@ const LOCKERS: [usize; 2] = [1, 16];
 #[derive(Debug, clap::Args)]
 pub(crate) struct ClientsArgs {
     /// What to measure, separated by commas
-    #[arg(long, value_delimiter = ',', value_enum, default_values = ["takeover", "locks", "growth", "memory"])]
+    #[arg(long, value_delimiter = ',', value_enum, default_values = ["takeover", "locks", "growth", "memory", "idle"])]
     only: Vec<Part>,
     /// How often each is measured; the hosts take turns
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1000))]
@@ -39,6 +39,9 @@ pub(crate) struct ClientsArgs {
     /// Number of clients for memory
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(1..=2048))]
     owners: u16,
+    /// Number of one client's roles for idle
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..=2048))]
+    roles: u16,
     /// The build of gms to measure. Default: the one inside this program
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
@@ -60,6 +63,8 @@ enum Part {
     Growth,
     /// Memory of a member whose clients own a role each
     Memory,
+    /// Processor time and threads of a client whose roles only wait
+    Idle,
 }
 
 /// What all parts need. Each starts its own servers.
@@ -70,6 +75,8 @@ struct Bench<'a> {
     has_etcd: bool,
     /// The programs that can count locks, each with whether it can for etcd, too.
     lockers: Vec<(Lockers, bool)>,
+    /// The title and the command of each program that holds idle roles.
+    idlers: Vec<(&'static str, String)>,
     interrupt: Interrupt,
 }
 
@@ -96,6 +103,7 @@ pub(crate) fn command(args: &ClientsArgs) -> Result<(), Failure> {
         Part::Locks => bench.locks(),
         Part::Growth => bench.growth(),
         Part::Memory => bench.memory(),
+        Part::Idle => bench.idle(),
     })
 }
 
@@ -119,7 +127,17 @@ impl<'a> Bench<'a> {
                 lockers.push((Lockers::Go, has_etcd && workers.add("lockers-etcd", "etcd's locks from Go")?));
             }
         }
-        Ok(Self { args, python, workers, has_etcd, lockers, interrupt })
+        let mut idlers = vec![
+            ("Python, threads", format!("{PYTHON} idler.py threads")),
+            ("Python, asyncio", format!("{PYTHON} idler.py asyncio")),
+        ];
+        for (language, program) in [(Language::Go, "idler-go"), (Language::Java, "idler-java")] {
+            let is_wanted = args.only.contains(&Part::Idle) && args.languages.contains(&language);
+            if is_wanted && workers.add(program, &format!("idle roles in {}", language.name()))? {
+                idlers.push((language.name(), format!("{WORKERS}/{program}")));
+            }
+        }
+        Ok(Self { args, python, workers, has_etcd, lockers, idlers, interrupt })
     }
 
     fn locks(&self) -> Result<(), Failure> {
@@ -178,6 +196,18 @@ impl<'a> Bench<'a> {
         print(&format!("| 0 | {:.1} MiB |\n", gms.peak_mib(0)?))?;
         gms.cluster.run(0, &format!("{PYTHON} owners.py {} {owners}", gms.address(0)))?;
         print(&format!("| {owners} | {:.1} MiB |\n", gms.peak_mib(0)?))
+    }
+
+    fn idle(&self) -> Result<(), Failure> {
+        let (gms, roles) = (Servers::gms(self, HOSTS)?, self.args.roles);
+        let first = format!("client with {roles} idle roles");
+        heading(&[&first, "% of a core", "threads at its start", "threads of the work", "other threads"])?;
+        for (title, program) in &self.idlers {
+            self.interrupt.check()?;
+            let line = format!("env GMS_AT={} {PYTHON} idle.py {roles} {program}", gms.address(0));
+            print(&format!("| {title} | {} |\n", gms.cluster.run(0, &line)?.trim()))?;
+        }
+        Ok(())
     }
 
     fn count_locks(

@@ -2,7 +2,7 @@
 # Builds a program for gms-bench with a client of this checkout, and puts it at OUT/NAME.
 # If a toolchain is missing, it prints what to install and exits with 3.
 #
-# Usage: build.sh go|java|node|lockers-gms|lockers-etcd OUT
+# Usage: build.sh go|java|node|idler-go|idler-java|lockers-gms|lockers-etcd OUT
 set -eu
 name=$1 out=$(realpath "$2")
 cd "$(dirname "$0")"
@@ -26,6 +26,7 @@ launcher() {
 
 case $name in
 go) build_go ./worker ;;
+idler-go) build_go ./idler ;;
 lockers-gms) build_go ./lockers ;;
 lockers-etcd)
     # Debian installs Go libraries as a GOPATH.
@@ -33,14 +34,16 @@ lockers-etcd)
     [ -d $GOPATH/src/go.etcd.io/etcd/clientv3 ] || missing golang-etcd-server-dev
     build_go -tags etcd ./lockers
     ;;
-java)
+java | idler-java)
+    class=Idler
+    [ "$name" != java ] || class=Worker
     gson=/usr/share/java/gson.jar
     # Several small JVMs must start quickly on a busy machine.
     small="-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData"
     javac --release 17 --version > /dev/null 2>&1 && [ -f $gson ] ||
         missing "default-jdk-headless (17 or later) and libgoogle-gson-java"
-    javac -Xlint:all -Werror -cp $gson -d "$out/classes" Worker.java ../../clients/java/src/main/java/gms/client/*.java
-    launcher "java $small -Xmx32m -cp '$out/classes:$gson' Worker"
+    javac -Xlint:all -Werror -cp $gson -d "$out/classes" $class.java ../../clients/java/src/main/java/gms/client/*.java
+    launcher "java $small -Xmx32m -cp '$out/classes:$gson' $class"
     ;;
 node)
     command -v node > /dev/null || missing nodejs

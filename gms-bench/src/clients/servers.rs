@@ -63,6 +63,8 @@ impl Servers {
         bench.workers.install(&cluster.folder)?;
         cluster.write("lockers.py", include_str!("lockers.py"))?;
         cluster.write("owners.py", include_str!("owners.py"))?;
+        cluster.write("idle.py", include_str!("idle.py"))?;
+        cluster.write("idler.py", include_str!("idler.py"))?;
         Ok(Self { running: recipe.start_servers(&cluster)?, cluster, system })
     }
 
