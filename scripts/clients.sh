@@ -41,7 +41,7 @@ check() {
     fi
     passed=$((passed + good)) failed=$((failed + bad))
     if [ "$status" -eq 0 ]; then
-        grep -E '^skipped |do not apply$|none abandoned$|^[a-z]+: [0-9]+ passed' "$log" || true
+        grep -E '^skipped | is exempt from |do not apply$|none abandoned$|^[a-z]+: [0-9]+ passed' "$log" || true
         printf 'ok   %-16s %4d s\n' "$1" $((SECONDS - begun))
     else
         cat "$log"
@@ -74,7 +74,8 @@ python_lints() {
     cd "$root"
     "$tools/bin/ruff" check clients gms-bench
     "$tools/bin/ruff" format --check clients/python/src clients/python/tests "$suite"/{*.py,adapters,cases}
-    "$tools/bin/mypy" --strict --cache-dir "$tools/cache" clients/python/src "$suite"/{*.py,adapters/python.py}
+    "$tools/bin/mypy" --strict --cache-dir "$tools/cache" clients/python/src "$suite"/{*.py,adapters/*.py} \
+        gms-bench/src/clients/idle{,r}.py
 }
 
 python_wheel() {
@@ -116,7 +117,7 @@ java_library() {
     cp source/target/gms-client-*.jar client.jar
     example java >Example.java
     javac "${jvm[@]/#/-J}" -Xlint:all -Werror -XDstringConcat=inline -cp "$jars" -d . \
-        "$suite/adapters/Adapter.java" Example.java
+        "$suite/adapters/Adapter.java" "$root/gms-bench/workers/Idler.java" Example.java
 }
 
 conformance() { python3 "$suite/run.py" mutants "${adapters[@]}" "${examples[@]}"; }
@@ -124,7 +125,7 @@ conformance() { python3 "$suite/run.py" mutants "${adapters[@]}" "${examples[@]}
 # The race detector writes one file for each process that had a race.
 go_races() { ! grep -r . "$outside/races"; }
 
-adapters=() examples=()
+adapters=(rust) examples=()
 check python_lints
 check python_wheel
 if [ "$status" -eq 0 ]; then

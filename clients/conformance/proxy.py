@@ -31,6 +31,7 @@ def sleep_until(moment: Callable[[], float]) -> None:
 class Exchange:
     path: str
     sock: socket.socket
+    body: Any
     received: float = field(default_factory=now)
     status: int = 0
     answer: Any = field(default_factory=dict)
@@ -49,15 +50,22 @@ class Exchange:
 
     @property
     def turns(self) -> list[Any]:
-        return list(self.answer.get("turns", []))
+        return [turn for claim in self.answer.get("claims", [self.answer]) for turn in claim.get("turns", [])]
 
     @property
     def granted(self) -> float:
         """The seconds that the answer gives."""
-        return float(max((turn.get("valid_for_ms") or 0 for turn in self.turns), default=0) / 1000)
+        return float(max(part.get("valid_for_ms") or 0 for part in [self.answer, *self.turns]) / 1000)
 
     def refuse(self, status: int, code: str | None = None) -> None:
-        self.status, self.answer = status, {"status": status, "code": code, "detail": "the proxy says so"}
+        self.status = status
+        self.answer = {
+            "type": "about:blank",
+            "status": status,
+            "title": responses[status],
+            "code": code,
+            "detail": "the proxy says so",
+        }
 
 
 def forward(_: Exchange) -> None:
@@ -137,7 +145,7 @@ class Proxy:
         method, path, _ = line.split()
         headers = parse_headers(reader)
         body = reader.read(int(headers.get("Content-Length", 0)))
-        self.log.append(exchange := Exchange(path, sock))
+        self.log.append(exchange := Exchange(path, sock, json.loads(body or "{}")))
         self.before(exchange)
         if not exchange.status:
             with closing(self._member.connect()) as upstream:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import os
+import signal
 import socket
 import sys
 import tempfile
@@ -238,7 +239,12 @@ class Adapter(Group):
 
     def freeze(self) -> None:
         super().freeze()
+        # The client may be a child of the adapter.
+        os.killpg(self.popen.pid, signal.SIGSTOP)
         self._note("frozen")
+
+    def thaw(self) -> None:
+        os.killpg(self.popen.pid, signal.SIGCONT)
 
     def _note(self, kind: str) -> None:
         for job in self._jobs:

@@ -22,6 +22,8 @@ import java.util.concurrent.CompletableFuture;
 /** Lets the conformance suite drive the Java client. Each instance is one job. */
 public final class Adapter {
     private static final FileOutputStream OUT = new FileOutputStream(FileDescriptor.out);
+    /** Stands for a log or security context, which work must inherit from its own caller. */
+    private static final ThreadLocal<String> JOB = new InheritableThreadLocal<>();
 
     private final String id;
     private final Map<String, String> fields = new HashMap<>();
@@ -42,9 +44,11 @@ public final class Adapter {
     }
 
     public static void main(String[] arguments) throws IOException {
+        // By default, each warning takes two lines.
+        System.setProperty("java.util.logging.SimpleFormatter.format", "%5$s%n");
         Settings settings = new Settings().proof(!List.of(arguments).contains("--no-proof"));
         Client client = new Client(settings);
-        say("ready locks shards events members options proof grace");
+        say("ready locks shards events members options proof grace sessions secrets");
         Map<String, Adapter> jobs = new HashMap<>();
         var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line; (line = input.readLine()) != null; ) {
@@ -96,6 +100,7 @@ public final class Adapter {
     }
 
     private void run(Client client, String verb, String name) throws IOException, InterruptedException {
+        JOB.set(id);
         Options options = new Options();
         options = fields.containsKey("address") ? options.address(fields.get("address")) : options;
         options = fields.containsKey("priority") ? options.priority(number("priority")) : options;
@@ -127,7 +132,7 @@ public final class Adapter {
         CompletableFuture<Boolean> mine = order;
         String token = Long.toString(turn.token());
         latest = turn;
-        say(id, "started", turn.name(), token);
+        say(JOB.get(), "started", turn.name(), token);
         if (fields.containsKey("quick")) {
             say(id, "stopped", turn.name(), token);
             return;

@@ -41,7 +41,7 @@ async function run(id, { name, slow, busy, quick, grace_ms }) {
 
 // Removing the last listener restores the default action.
 process.once("SIGPIPE", say).off("SIGPIPE", say);
-say("ready proof grace");
+say("ready proof grace secrets");
 for await (const line of createInterface({ input: process.stdin })) {
   const [verb, id, ...words] = line.split(" ");
   if (verb === "role") run(id, Object.fromEntries(words.map((word) => word.split(/=(.*)/))));

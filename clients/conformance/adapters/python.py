@@ -8,6 +8,7 @@ import signal
 import sys
 import threading
 import time
+from contextlib import nullcontext
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -38,11 +39,11 @@ def say(*words: object) -> None:
 
 
 class Job:
-    def __init__(self, name: str, options: dict[str, str]) -> None:
+    def __init__(self, name: str, options: dict[str, str], shared: Client) -> None:
         self.name = name
         self.options = options
         # Closing the client is how Python cancels a job, so each has its own.
-        self.client = Client(proof="--no-proof" not in sys.argv)
+        self.client = shared if "shared" in options else Client(proof="--no-proof" not in sys.argv)
         self.close = self.client.close
         self.kills = "kill" in options
         self.turn: Turn | AsyncTurn | None = None
@@ -54,7 +55,7 @@ class Job:
     def run(self, verb: str) -> None:
         outcome: tuple[str | None, ...] = ("ok",)
         try:
-            with self.client:
+            with nullcontext() if "shared" in self.options else self.client:
                 # Only a task can be cancelled.
                 asyncio.run(self.run_task(verb)) if "grace_ms" in self.options else getattr(self, verb)()
         except RuntimeError as error:
@@ -188,7 +189,8 @@ class Job:
 
 def main() -> None:
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    say("ready locks shards events members options proof pidfd grace kill")
+    say("ready locks shards events members options proof pidfd grace kill sessions secrets")
+    shared = Client(proof="--no-proof" not in sys.argv)
     jobs: dict[str, Job] = {}
     for line in sys.stdin:
         verb, name, *words = line.split()
@@ -201,7 +203,7 @@ def main() -> None:
             turn = jobs[name].turn
             say(name, "active", "true" if turn and turn.active else "false")
         else:
-            jobs[name] = Job(name, dict(word.split("=", 1) for word in words))
+            jobs[name] = Job(name, dict(word.split("=", 1) for word in words), shared)
             threading.Thread(target=jobs[name].run, args=(verb,), daemon=True).start()
 
 

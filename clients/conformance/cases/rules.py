@@ -107,6 +107,18 @@ def test_a_late_answer_revives_no_shard(w):
     assert job.next("started").token > first, "Rule 3: the expired turn ran again"
 
 
+@needs("guard", "locks")
+def test_a_late_answer_saves_no_guarded_program(w):
+    proxy = w.proxy(w.member())
+    job = w.client(proxy).lock(slow=1).running()
+    proxy.after = reset
+    sleep_until(lambda: proxy.deadline() - T / 5)
+    deadline = proxy.deadline()
+    proxy.after = lambda _: sleep_until(lambda: deadline + 0.05)
+    assert job.next("ended", T, "Rule 3: a late answer revived the turn").words == ["lost"]
+    assert not job.has("stopped"), "the program was not killed"
+
+
 def end_behind_its_back(w, verb):
     # With more time, a client that obeys differs clearly from one whose turn just runs out.
     member = w.member(timeout=1.5 * T)
