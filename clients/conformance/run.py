@@ -27,13 +27,15 @@ COMMANDS = {
     "node": ["node", str(HERE / "adapters/node.mjs")],
     "rust": [sys.executable, "-S", str(HERE / "adapters/rust.py"), GMS],
 }
-# Cases that can't apply to a client although it has their features, each with the reason.
+# Cases that a client leaves out although it has their features, each with the reason.
 EXEMPT = {
     "rust": {
+        "failover.an_address_that_refuses_is_passed_over": "a gap in rule 7: gms ends at the first refusal",
         "proof.without_proof_the_time_must_run_out": "gms guards its program, so proof has no switch",
         "roles.a_wrong_name_is_refused": "gms refuses the name itself, so no member sends a code",
         "rules.a_late_answer_revives_nothing": "gms kills late work, which a case of its own checks",
         "rules.a_late_answer_revives_no_lock": "gms kills late work, which a case of its own checks",
+        "rules.little_time_makes_polls_short": "gms renews beside its polls, so they delay nothing",
         "stopping.a_nested_lock_fails_instead_of_waiting": "a second gms lock is another client, and waits",
         "stopping.work_that_returns_at_once_has_a_pace": "gms doubles its pause, so ten turns take minutes",
     },

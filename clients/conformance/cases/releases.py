@@ -1,5 +1,6 @@
 """The release by secret, for turns whose member has died."""
 
+from members import eventually
 from proxy import now
 from world import NAME, T, needs
 
@@ -26,7 +27,9 @@ def test_a_restarted_member_takes_turns_back_once_their_work_has_ended(w):
     assert not rival.has("started", T / 10) and not proxy.seen("releases"), "Rule 5: the work still runs"
     for job in jobs:
         job.send("finish")
-    for successor in (rival, *jobs[1:]):
+    # The old holder is a candidate again, and may win.
+    winners = eventually(lambda: [job for job in (rival, jobs[0]) if job.has("started")], 0.05)
+    for successor in (*winners, *jobs[1:]):
         assert successor.next("started").at < killed + LONG, f"{successor.id} had to wait for an expiry"
     if "sessions" in w.features:
         assert len(client.warnings()) == 1, "a restart must log one line"
