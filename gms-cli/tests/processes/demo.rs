@@ -86,6 +86,10 @@ fn the_story_is_short_and_plain() {
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
         assert!(text.contains("the same member list") && text.contains("Every survivor dropped"), "{text}");
         assert!(!text.contains("SuspectMembers") && !text.contains('\u{1b}'), "{text}");
+        if args.contains(&"stop") {
+            let steps = ["heartbeat request", "suspect report", "began the final check"];
+            assert!(steps.iter().all(|step| text.contains(step)), "{text}");
+        }
     }
 }
 

@@ -99,6 +99,7 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
     }
     let scene = Scene {
         traces: cluster.transcript.traces(),
+        ring: &before.members,
         victims: &death.victims,
         fault_ns: fault_at.as_nanos(),
         member_timeout: plan.member_timeout,

@@ -34,6 +34,8 @@ struct Notice {
 pub(super) struct Scene<'a> {
     /// By member.
     pub(super) traces: &'a BTreeMap<String, Vec<Line>>,
+    /// The members before the fault. Each watches the next.
+    pub(super) ring: &'a [String],
     /// Who failed.
     pub(super) victims: &'a [String],
     /// When, by the boot clock.
@@ -43,8 +45,50 @@ pub(super) struct Scene<'a> {
 }
 
 impl Scene<'_> {
-    /// A line for each way in which survivors noticed, and one for the last check, in order of time.
+    /// The lines that tell how the survivors noticed, and one for the final check, in order of time.
     pub(super) fn sentences(&self, took: &[(String, Duration)]) -> Vec<String> {
+        let mut all = self.silence(took).unwrap_or_else(|| self.notices(took));
+        all.extend(took.iter().filter_map(|(who, until)| self.last_check(who, *until)).max());
+        all.sort_by_key(|(at, _)| *at);
+        all.iter().map(|(at, text)| said(*at, text)).collect()
+    }
+
+    /// The heartbeat request, the suspect report and the start of the final check, if silence gave the first victim away.
+    fn silence(&self, took: &[(String, Duration)]) -> Option<Vec<(Duration, String)>> {
+        let victim = self.victims.first()?;
+        let first = |is: &dyn Fn(&Line) -> bool| {
+            let lines = took.iter().flat_map(|(who, until)| self.lines(who, *until));
+            let about_it = lines.filter(|(_, line)| line.member == *victim || line.members.contains(victim));
+            about_it.filter(|(_, line)| is(line)).map(|(at, line)| (at, line.me.clone())).min()
+        };
+        let is_sent = |line: &Line, message: &str| line.step == "sent" && line.message == message;
+        let (_, checker) = first(&|line| line.event == "final_check_failed" && line.verdict == "silent")?;
+        let (began, _) = first(&|line| line.event == "final_check_started" && line.me == checker)?;
+        let (before, after) = self.ring.split_at(self.ring.iter().position(|name| name == victim)?);
+        let watcher = after.iter().chain(before).rfind(|name| !self.victims.contains(name))?;
+        let mut steps = Vec::new();
+        if let Some((at, _)) = first(&|line| is_sent(line, "HeartbeatRequest") && line.me == *watcher) {
+            steps.push((
+                at,
+                format!("{watcher} watches {victim}, heard nothing, and sent it a heartbeat request"),
+            ));
+        }
+        let report = first(&|line| is_sent(line, "SuspectMembers"));
+        let is_reported = report.as_ref().is_some_and(|(at, _)| *at <= began);
+        let why = if is_reported { "had the report" } else { "noticed the silence itself" };
+        steps.push((began, format!("{checker} {why}, and began the final check")));
+        steps.push(match report {
+            Some((at, by)) => (at, format!("{by} got no answer, and sent a suspect report")),
+            None => {
+                let (_, at) = took.iter().find(|(who, _)| who == watcher)?;
+                (*at, format!("{watcher} had the new list before it could send a suspect report"))
+            }
+        });
+        Some(steps)
+    }
+
+    /// The first sign of each survivor. Those with the same sign share a line.
+    fn notices(&self, took: &[(String, Duration)]) -> Vec<(Duration, String)> {
         let mut notices: Vec<Notice> = Vec::new();
         let mut found: Vec<Notice> = took.iter().filter_map(|(who, until)| self.first(who, *until)).collect();
         found.sort_by_key(|notice| notice.at);
@@ -54,11 +98,7 @@ impl Scene<'_> {
                 None => notices.push(notice),
             }
         }
-        let check = took.iter().filter_map(|(who, until)| self.last_check(who, *until)).max();
-        let noticed = notices.iter().map(|notice| (notice.at, notice.sentence(self.member_timeout)));
-        let mut all: Vec<(Duration, String)> = noticed.chain(check).collect();
-        all.sort();
-        all.iter().map(|(at, text)| said(*at, text)).collect()
+        notices.iter().map(|notice| (notice.at, notice.sentence(self.member_timeout))).collect()
     }
 
     /// The lines of `who` from the fault until it dropped the victims, with the time since the fault.
@@ -125,7 +165,7 @@ impl Scene<'_> {
         let mut checkers = vec![who.to_owned()];
         checkers.extend(others.map(|verifier| verifier.by.clone()));
         let outcome = if is_gone { "connection refused" } else { "no answer" };
-        Some((at, format!("{} double-checked: {outcome}", names(&checkers))))
+        Some((at, format!("final check by {}: {outcome}", names(&checkers))))
     }
 }
 

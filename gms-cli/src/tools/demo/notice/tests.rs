@@ -22,7 +22,9 @@ fn sentences(victims: &[&str], steps: &[(u64, &str, &str)]) -> Vec<String> {
     let survivors = traces.keys().filter(|name| !victims.contains(name));
     let took: Vec<_> = survivors.map(|name| (name.clone(), Duration::from_millis(12))).collect();
     let member_timeout = Duration::from_secs(1);
-    Scene { traces: &traces, victims: &victims, fault_ns: 1_000_000_000, member_timeout }.sentences(&took)
+    let ring: Vec<String> = traces.keys().cloned().collect();
+    Scene { traces: &traces, ring: &ring, victims: &victims, fault_ns: 1_000_000_000, member_timeout }
+        .sentences(&took)
 }
 
 const ACCUSED: &str = r#""step":"received","message":"SuspectMembers","peer":"m2","members":["m3"]"#;
@@ -50,7 +52,7 @@ fn a_kill_shows_as_a_broken_connection() {
             "   +2.0 ms  m2 lost the connection to m3",
             "   +4.0 ms  m1 could not reach m3: connection refused",
             "   +5.0 ms  m4 heard about it from m2",
-            "   +6.0 ms  m1 and m4 double-checked: connection refused",
+            "   +6.0 ms  final check by m1 and m4: connection refused",
         ]
     );
 }
@@ -74,9 +76,30 @@ fn a_frozen_member_is_silent() {
         [
             "   +7.0 ms  m2 had heard nothing from m3 for more than 1s",
             "   +8.0 ms  m1 heard about it from m2",
-            "   +9.0 ms  m1 and m4 double-checked: no answer",
+            "   +9.0 ms  final check by m1 and m4: no answer",
         ]
     );
+}
+
+#[test]
+fn a_suspect_report_is_told_only_if_it_was_sent() {
+    let request = r#""step":"sent","message":"HeartbeatRequest","member":"m3""#;
+    let steps = [
+        (1, "m1", r#""step":"event","event":"final_check_started","member":"m3","reason":"silent""#),
+        (1, "m1", request),
+        (2, "m2", request),
+        (7, "m1", r#""step":"event","event":"final_check_failed","member":"m3","verdict":"silent""#),
+        (8, "m2", r#""step":"sent","message":"SuspectMembers","members":["m3"]"#),
+    ];
+    let mut expected = [
+        "   +1.0 ms  m1 noticed the silence itself, and began the final check",
+        "   +2.0 ms  m2 watches m3, heard nothing, and sent it a heartbeat request",
+        "   +7.0 ms  final check by m1: no answer",
+        "   +8.0 ms  m2 got no answer, and sent a suspect report",
+    ];
+    assert_eq!(sentences(&["m3"], &steps), expected);
+    expected[3] = "    +12 ms  m2 had the new list before it could send a suspect report";
+    assert_eq!(sentences(&["m3"], &steps[..4]), expected);
 }
 
 #[test]
