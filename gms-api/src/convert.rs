@@ -4,6 +4,7 @@
 //! finds each place that must fill a new field.
 
 mod candidates;
+mod certificates;
 mod events;
 mod jobs;
 mod names;
@@ -12,6 +13,7 @@ mod status;
 
 pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
+pub use certificates::certificates;
 pub use events::{brief_view, event, event_kind, lagged, stamp, started};
 pub use jobs::{job_changes, owners, role, roles};
 pub use names::Names;

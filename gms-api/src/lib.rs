@@ -26,6 +26,7 @@
 //! The crate also turns on serde_json's `preserve_order`, so a `Map` no longer sorts its keys.
 
 mod candidates;
+mod certificates;
 mod claims;
 #[cfg(feature = "client")]
 pub mod client;
@@ -52,6 +53,7 @@ mod view;
 mod writes;
 
 pub use candidates::{Entry, Gap, Notice, Progress, Report, Retry, Run};
+pub use certificates::{Certificate, Certificates, MemberCertificate};
 pub use claims::{
     Claim, ClaimQuery, ClaimRequest, ClaimTurns, ClientTurn, EndedClaim, Proof, ProofRequest, PublishRequest,
     ReleaseRequest, Released, Renewal, RenewalRequest, StoppedTurn, TurnId, TurnsRequest, Woken,

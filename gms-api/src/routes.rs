@@ -8,6 +8,7 @@ use std::marker::PhantomData;
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
+use crate::certificates::Certificates;
 use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
 use crate::{
     Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Healthy, History,
@@ -136,6 +137,8 @@ routes! {
     ACTIVE: Get "/v1/roles/{name}/active", () => 200 JSON TurnId;
     /// Which member uses which key. 404 over QUIC and from an embedded member.
     KEYS: Get "/v1/keys", () => 200 JSON Keys, or 404;
+    /// Which member shows which certificate. 404 from a member that checks none.
+    CERTIFICATES: Get "/v1/certificates", () => 200 JSON Certificates, or 404;
     /// How the member was started. 404 from an embedded member.
     CONFIG: Get "/v1/config", () => 200 JSON Config, or 404;
     /// The member hands its roles over, leaves and ends.

@@ -11,6 +11,7 @@ use crate::seeds::SeedName;
 use crate::token::Token;
 use crate::view::{Change, View, ViewId};
 
+mod display;
 mod explain;
 mod status;
 mod view_change;
@@ -203,7 +204,7 @@ pub struct JoinFailure {
     pub tried_for: Duration,
 }
 
-/// What happened, in the order in which the member saw it.
+/// What happened, in the order in which the member saw it. It prints as one line for a log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Event {

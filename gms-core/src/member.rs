@@ -110,6 +110,11 @@ impl Member {
         }
     }
 
+    /// Returns the value of a tag. If the key was given twice, the last value counts.
+    pub fn tag(&self, key: &str) -> Option<&str> {
+        self.tags.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.as_str())
+    }
+
     /// Whether this record was made after the one with `version`. A busy lock uses up all versions within weeks, so they wrap
     /// around and compare as in RFC 1982.
     pub(crate) const fn is_newer_than(&self, version: u32) -> bool {

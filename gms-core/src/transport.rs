@@ -20,6 +20,9 @@ pub use crate::io::{CheckHandle, Destination, Misfit, ReplyHandle, SendFailure};
 pub use crate::message::{DATAGRAM_BYTES_MAX, FRAME_BYTES_MAX};
 pub use crate::proof::{NoProof, WatchEnd, WatchReport};
 
+pub use certificates::{Certificate, CertificateStatus};
+
+mod certificates;
 #[cfg(any(test, feature = "testing"))]
 pub mod memory;
 
@@ -232,11 +235,85 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
+    /// The certificates in use, or `None` if the transport checks none.
+    fn certificate_status(&self) -> Option<CertificateStatus> {
+        None
+    }
+
     /// Counters.
     fn stats(&self) -> TransportStats;
 
     /// Closes sockets and ends threads; returns when they are closed. Pending calls end with errors.
     async fn close(&self);
+}
+
+// Not for every `Box<T>`: that would clash with what programs have implemented for boxes of their own.
+#[warn(clippy::missing_trait_methods, reason = "a default would hide the method of the boxed transport")]
+#[async_trait]
+impl Transport for Box<dyn Transport> {
+    fn endpoint(&self) -> Endpoint {
+        (**self).endpoint()
+    }
+
+    fn name(&self) -> &'static str {
+        (**self).name()
+    }
+
+    async fn receive(&self, into: &mut Vec<Incoming>) -> Result<(), TransportError> {
+        (**self).receive(into).await
+    }
+
+    async fn send(&self, batch: &mut Vec<Outgoing>) -> Result<(), TransportError> {
+        (**self).send(batch).await
+    }
+
+    async fn send_frame(&self, to: Destination, frame: Bytes, deadline: Duration) -> Result<(), SendFailure> {
+        (**self).send_frame(to, frame, deadline).await
+    }
+
+    async fn probe(&self, address: SocketAddr, question: Bytes, deadline: Duration) -> ProbeReply {
+        (**self).probe(address, question, deadline).await
+    }
+
+    async fn answer_check(&self, handle: CheckHandle, answer: Bytes) {
+        (**self).answer_check(handle, answer).await;
+    }
+
+    async fn watch(&self, address: SocketAddr) -> WatchEnd {
+        (**self).watch(address).await
+    }
+
+    fn identify(&self, member: MemberId) {
+        (**self).identify(member);
+    }
+
+    fn reconnect(&self) {
+        (**self).reconnect();
+    }
+
+    async fn open_watch<'a>(&'a self, address: SocketAddr, member: MemberId) -> Watch<'a> {
+        (**self).open_watch(address, member).await
+    }
+
+    fn watch_shows_crashes(&self) -> bool {
+        (**self).watch_shows_crashes()
+    }
+
+    fn hand_over_io(&self) -> Option<Pin<Box<dyn Future<Output = ()> + Send>>> {
+        (**self).hand_over_io()
+    }
+
+    fn certificate_status(&self) -> Option<CertificateStatus> {
+        (**self).certificate_status()
+    }
+
+    fn stats(&self) -> TransportStats {
+        (**self).stats()
+    }
+
+    async fn close(&self) {
+        (**self).close().await;
+    }
 }
 
 /// A watch connection, from [`Transport::open_watch`]. Dropping it

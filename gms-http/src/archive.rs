@@ -89,6 +89,10 @@ impl Archive {
         }
         let record = match PastView::of(event) {
             Some(mut view) => {
+                if Some(view.view) == memory.entered {
+                    // Stories go by name. That a former incarnation is gone must not hide why it was excluded.
+                    view.changes.gone.retain(|name| !view.changes.joined.contains(name));
+                }
                 if view.view != 1 && Some(view.view) == memory.entered {
                     // Its first view is new to this member as a whole, but the others were there before it joined.
                     view.changes.joined = vec![view.me.clone()];

@@ -10,6 +10,7 @@ use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
 use gms_core::roles::{Order, Progress};
 use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
+use gms_core::transport::CertificateStatus;
 use gms_core::view::View;
 use gms_core::wire::WireVersion;
 use gms_core::{
@@ -34,6 +35,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     fn state(&self) -> State;
     /// Its counters.
     fn stats(&self) -> Stats;
+    /// The certificates of its transport.
+    fn certificate_status(&self) -> Option<CertificateStatus> {
+        None
+    }
     /// Accuses a member.
     async fn suspect(&self, member: MemberId, reason: String) -> Result<(), CommandError>;
     /// Checks a member.
@@ -46,8 +51,12 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn step_seeds(&self, seeds: &SeedList, confirmed: &[SeedName]) -> Result<SeedProgress, SeedsError>;
     /// Goes on without seeds that are off for good.
     async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError>;
-    /// Gives the member other tags.
-    async fn set_tags(&self, tags: Vec<(String, String)>) -> Result<(), CommandError>;
+    /// Changes some tags, and returns all.
+    async fn change_tags(
+        &self,
+        set: Vec<(String, String)>,
+        remove: Vec<String>,
+    ) -> Result<Vec<(String, String)>, CommandError>;
     /// Has a role handed over to a member.
     async fn move_role(&self, role: String, to: MemberId) -> Result<(), MoveError>;
     /// Drops a job that nobody asks for.
@@ -94,6 +103,10 @@ impl Control for Gms {
         Self::stats(self)
     }
 
+    fn certificate_status(&self) -> Option<CertificateStatus> {
+        Self::certificate_status(self)
+    }
+
     async fn suspect(&self, member: MemberId, reason: String) -> Result<(), CommandError> {
         Self::suspect(self, member, reason).await
     }
@@ -118,8 +131,12 @@ impl Control for Gms {
         Self::recover(self, lost).await
     }
 
-    async fn set_tags(&self, tags: Vec<(String, String)>) -> Result<(), CommandError> {
-        Self::set_tags(self, tags).await
+    async fn change_tags(
+        &self,
+        set: Vec<(String, String)>,
+        remove: Vec<String>,
+    ) -> Result<Vec<(String, String)>, CommandError> {
+        Self::change_tags(self, set, remove).await
     }
 
     async fn move_role(&self, role: String, to: MemberId) -> Result<(), MoveError> {

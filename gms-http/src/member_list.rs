@@ -25,10 +25,7 @@ impl MemberList {
             view.records().for_each(|member| list.push(&member.name));
             return list;
         };
-        let evicted =
-            change.crashed.iter().map(|it| &it.member).chain(change.expelled.iter().map(|it| &it.member));
-        let out = evicted.chain(&change.left).chain(&change.gone);
-        let mut places: Vec<usize> = out.filter_map(|member| old.place(&member.id)).collect();
+        let mut places: Vec<usize> = change.departed().filter_map(|member| old.place(&member.id)).collect();
         places.sort_unstable();
         places.into_iter().rev().for_each(|place| list.remove(place));
         change.joined.iter().for_each(|member| list.push(&member.name));

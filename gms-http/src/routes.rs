@@ -55,6 +55,7 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::TIMELINE, jobs::timeline)
         .json(routes::ACTIVE, roles::active)
         .json(routes::KEYS, keys::list)
+        .json(routes::CERTIFICATES, keys::certificates)
         .json(routes::CONFIG, own::config)
         .json(routes::LEAVE, own::leave)
         .json(routes::DRAIN, |call| own::drain(call, true))

@@ -103,9 +103,13 @@ impl Control for Fake {
         Err(SeedsError::Recovery(RecoveryRefusal::NotNeeded))
     }
 
-    async fn set_tags(&self, tags: Vec<(String, String)>) -> Result<(), CommandError> {
-        self.note(format!("tags {tags:?}"));
-        Ok(())
+    async fn change_tags(
+        &self,
+        set: Vec<(String, String)>,
+        remove: Vec<String>,
+    ) -> Result<Vec<(String, String)>, CommandError> {
+        self.note(format!("tags {set:?} without {remove:?}"));
+        Ok(set)
     }
 
     async fn move_role(&self, role: String, to: MemberId) -> Result<(), MoveError> {

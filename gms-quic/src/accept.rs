@@ -54,8 +54,9 @@ pub(crate) async fn accept(shared: Arc<Shared>, endpoint: Endpoint) {
 
 async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<Notify>) {
     let from = canonical(incoming.remote_address());
+    let tls = shared.tls();
     let handshake = async {
-        let connecting = incoming.accept()?;
+        let connecting = incoming.accept_with(Arc::new(tls.server.clone()))?;
         timeout(shared.limits.connect, connecting).await.unwrap_or(Err(ConnectionError::TimedOut))
     };
     let made = tokio::select! {
@@ -90,7 +91,7 @@ async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<
     } else {
         streams::send_welcome(&connection).await;
         let link = Link::new(serial, connection, false, Arc::clone(cut));
-        connections::serve(shared, Arc::new(link)).await;
+        connections::serve(shared, Arc::new(link), tls).await;
     }
 }
 

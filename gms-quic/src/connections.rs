@@ -21,6 +21,7 @@ use crate::report;
 use crate::shared::Shared;
 use crate::streams;
 use crate::tcp;
+use crate::tls::Tls;
 
 /// Sends all of `batch`; `None` once closed.
 //= docs/protocol.md#fd-6
@@ -130,6 +131,7 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
             return;
         }
     }
+    let tls = shared.tls();
     let made = async {
         let connecting = shared.connect(to)?;
         let let_in = async {
@@ -151,7 +153,7 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     match made.await {
         Ok(connection) => {
             let link = Link::new(shared.draw_serial(), connection, true, Arc::default());
-            serve(&shared, Arc::new(link)).await;
+            serve(&shared, Arc::new(link), tls).await;
         }
         Err(failure) => {
             tracing::trace!(%to, %failure, "no connection was made");
@@ -161,9 +163,11 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     }
 }
 
-/// Uses a connection until it ends.
-pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>) {
+/// Uses a connection until it ends. `tls` was in use when its handshake began.
+pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>, tls: Arc<Tls>) {
     register(shared, &link);
+    // A reload during the handshake has not seen this connection. Any later one does.
+    shared.review(&link, &tls);
     tokio::spawn(tcp::try_out(Arc::clone(shared), Arc::clone(&link)));
     let error = streams::read(shared, &link).await;
     tracing::trace!(peer = %link.peer, %error, "a connection ended");

@@ -105,7 +105,7 @@ impl CertificateInfo {
         };
         let at = dates::stamp(self.not_after);
         Some(format!(
-            "{whose} {subject:?} in {file} {verb} at {at}; {then}{effect}: write new files and have them read again (SIGHUP)"
+            "{whose} {subject:?} in {file} {verb} at {at}; {then}{effect}: replace the files, and the member reads them again"
         ))
     }
 }

@@ -14,6 +14,7 @@ use crate::expiry::CertificateInfo;
 use crate::files;
 use crate::naming;
 use crate::tls_error::{TlsError, TlsFault, TlsPart};
+use crate::trust::Trust;
 use crate::verify::Shown;
 
 /// Where a member's certificates come from.
@@ -24,6 +25,8 @@ pub enum Identity {
     #[default]
     SelfSigned,
     /// Certificates in PEM files: both sides of every connection must show one of the CA, for this cluster.
+    ///
+    /// The transport rereads the files when they change.
     Files(TlsFiles),
 }
 
@@ -45,6 +48,7 @@ pub(crate) struct Material {
     pub(crate) key: PrivateKeyDer<'static>,
     /// What peers look at, and who may sign what they show; `None` where nobody looks.
     pub(crate) shown: Option<Shown>,
+    pub(crate) trust: Option<Trust>,
     /// What others can't know, as far as there is such a thing.
     pub(crate) secret: Vec<u8>,
     /// What the user is to know although it is no error.
@@ -71,6 +75,7 @@ fn self_signed(cluster: &str) -> Result<Material, TlsError> {
         chain: vec![made.cert.der().clone()],
         key: PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()).into(),
         shown: None,
+        trust: None,
         // Nothing is secret here, but the next process at this address must know the connections of this one again.
         secret: cluster.as_bytes().to_vec(),
         notes: Vec::new(),
@@ -97,7 +102,7 @@ impl TlsFiles {
         if in_use.first().is_some_and(|own| own.is_ca) {
             return Err(own(TlsFault::IsAuthority));
         }
-        let (roots, trusted) = self.authorities(dates::now(), &mut notes)?;
+        let (roots, trusted, cas) = self.authorities(dates::now(), &mut notes)?;
         let has_authority = trusted.iter().any(|root| root.is_ca);
         in_use.extend(trusted);
         self.see_that_key_fits(&chain, &key, provider)?;
@@ -111,7 +116,16 @@ impl TlsFiles {
             });
         }
         let secret = key.secret_der().to_vec();
-        Ok(Material { chain: shown.chain.clone(), key, shown: Some(shown), secret, notes, in_use })
+        let trust = Trust::new(&shown.chain, &cas, provider).ok_or_else(|| own(TlsFault::NoCertificate))?;
+        Ok(Material {
+            chain: shown.chain.clone(),
+            key,
+            shown: Some(shown),
+            trust: Some(trust),
+            secret,
+            notes,
+            in_use,
+        })
     }
 
     /// The CAs whose time it is. Those whose time it is not are left out, with a note; one at least must remain.
@@ -120,15 +134,17 @@ impl TlsFiles {
         &self,
         now: u64,
         notes: &mut Vec<String>,
-    ) -> Result<(RootCertStore, Vec<CertificateInfo>), TlsError> {
+    ) -> Result<(RootCertStore, Vec<CertificateInfo>, Vec<CertificateDer<'static>>), TlsError> {
         let ca = |fault: TlsFault| fault.of(TlsPart::Ca, &self.ca);
         let certificates = certificates(TlsPart::Ca, &self.ca)?;
         let described = describe(TlsPart::Ca, &self.ca, &certificates)?;
         let (mut roots, mut trusted, mut left_out) = (RootCertStore::empty(), Vec::new(), Vec::new());
+        let mut cas = Vec::new();
         for (certificate, info) in certificates.into_iter().zip(described) {
             match info.fault(now) {
                 Some(fault) => left_out.push((info, fault)),
                 None => {
+                    cas.push(certificate.clone());
                     roots.add(certificate).map_err(|error| ca(TlsFault::Unusable(error.to_string())))?;
                     trusted.push(info);
                 }
@@ -143,7 +159,7 @@ impl TlsFiles {
             let subject = &info.subject;
             format!("{} {}: the CA {subject:?} is not trusted: {fault}", TlsPart::Ca, self.ca.display())
         }));
-        Ok((roots, trusted))
+        Ok((roots, trusted, cas))
     }
 
     fn see_that_key_fits(

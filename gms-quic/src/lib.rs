@@ -11,7 +11,8 @@
 //! A thread named `gms-quic` runs quinn. Nothing waits for a peer, and what a peer can take is bounded by [`Limits`].
 //!
 //! **Who is let in.** Without certificates ([`Identity::SelfSigned`]) everybody is. With [`Identity::Files`] both sides
-//! show certificates of one CA that bear the cluster's name ([`certificate_name`]).
+//! show certificates of one CA that bear the cluster's name ([`certificate_name`]). A second thread rereads those files
+//! when they change.
 //!
 //! **The code.** Modules import each other in one direction only:
 //!
@@ -19,7 +20,8 @@
 //! transport -> event_loop -> accept, watch -> connections -> streams, tcp -> shared
 //!                            accept -> check -> tcp
 //! shared -> peers -> link -> outbox
-//! shared -> tls -> identity -> expiry, files, verify -> tls_error -> dates
+//! transport -> reload -> shared
+//! shared -> tls -> identity -> expiry, files, trust, verify -> tls_error -> dates
 //! ```
 //!
 //! ```
@@ -57,6 +59,7 @@ mod link;
 mod naming;
 mod outbox;
 mod peers;
+mod reload;
 mod report;
 mod share;
 mod shared;
@@ -68,6 +71,7 @@ mod timers;
 mod tls;
 mod tls_error;
 mod transport;
+mod trust;
 mod verify;
 mod watch;
 
@@ -75,8 +79,9 @@ pub use error::BindError;
 pub use identity::{Identity, TlsFiles};
 pub use limits::{CHECK_BYTES_MAX, Limits};
 pub use naming::certificate_name;
+pub use reload::Certificates;
 pub use tls_error::{TlsError, TlsFault, TlsPart};
-pub use transport::{Certificates, QuicBuilder, QuicTransport};
+pub use transport::{QuicBuilder, QuicTransport};
 
 /// Compiles the example of docs/guide/security.md, which needs both transports.
 #[cfg(doctest)]

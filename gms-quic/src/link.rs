@@ -1,12 +1,14 @@
 //! One connection to a peer that stays open and carries everything but checks.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex};
 
 use gms_core::member::canonical;
+use gms_core::transport::Certificate;
 use gms_core::{Timestamp, clock};
 use quinn::Connection;
+use rustls::pki_types::CertificateDer;
 use tokio::sync::{Notify, watch};
 
 use crate::end::LinkEnd;
@@ -35,6 +37,8 @@ pub(crate) struct Link {
     pub(crate) retired: Notify,
     /// It must make room for another.
     pub(crate) cut: Arc<Notify>,
+    /// What the other side has shown.
+    pub(crate) certificate: Mutex<Option<Certificate>>,
     end: watch::Sender<Option<LinkEnd>>,
 }
 
@@ -56,8 +60,17 @@ impl Link {
             proven: AtomicBool::new(dialled),
             retired: Notify::new(),
             cut,
+            certificate: Mutex::default(),
             end: watch::Sender::new(None),
         }
+    }
+
+    /// The other side's certificate, and those between it and the CA's.
+    pub(crate) fn chain(&self) -> Vec<CertificateDer<'static>> {
+        self.connection
+            .peer_identity()
+            .and_then(|it| it.downcast().ok())
+            .map_or_else(Vec::new, |chain| *chain)
     }
 
     /// Tells those who watch how it ended. Only the first call counts.

@@ -206,6 +206,10 @@ impl Peers {
         matches!(self.by_addr.get(&link.peer), Some(Peer::Linked(used)) if used.serial == link.serial)
     }
 
+    pub(crate) fn links(&self) -> impl Iterator<Item = &Arc<Link>> {
+        self.links.values()
+    }
+
     /// Closes every connection. The next message to each address makes a new one.
     pub(crate) fn close_links(&self) {
         self.links.values().for_each(|link| link.connection.close(CloseCode::Replaced.code(), b""));

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use gms_core::clock;
 use gms_core::transport::{CheckHandle, SendFailure, TransportError};
 use gms_net::counters::Counters;
 use gms_net::inbox::Inbox;
@@ -15,10 +16,12 @@ use quinn::{Connecting, Endpoint};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 
+use crate::end::CloseCode;
 use crate::gate::Gate;
 use crate::held::Held;
 use crate::life::Life;
 use crate::limits::Limits;
+use crate::link::Link;
 use crate::peers::Peers;
 use crate::tls::Tls;
 
@@ -57,7 +60,7 @@ pub(crate) struct Shared {
     serials: AtomicU64,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Every change under these locks is complete when a panic could strike, so the state is sound.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -107,13 +110,41 @@ impl Shared {
         Arc::clone(&lock(&self.tls))
     }
 
-    /// Uses other certificates for new connections. Existing ones stay open.
+    /// Uses other certificates from now on, also for the connections that are open.
     pub(crate) fn replace_tls(&self, tls: Tls) {
         if let Some(endpoint) = &*lock(&self.endpoint) {
             endpoint.set_server_config(Some(tls.server.clone()));
         }
-        *lock(&self.tls) = Arc::new(tls);
+        let old = std::mem::replace(&mut *lock(&self.tls), Arc::new(tls));
         self.replaced.notify_one();
+        // Heartbeats need this lock, so the signatures are checked without it.
+        let links: Vec<_> = self.peers().links().cloned().collect();
+        links.iter().for_each(|link| self.review(link, &old));
+    }
+
+    /// Notes the certificate of a connection that was good under `before`, and closes it if it is outdated.
+    //= docs/protocol.md#wr-6
+    pub(crate) fn review(&self, link: &Link, before: &Arc<Tls>) {
+        let tls = self.tls();
+        let Some(trust) = &tls.trust else { return };
+        if Arc::ptr_eq(&tls, before) {
+            *lock(&link.certificate) = trust.verified(&link.chain());
+            return;
+        }
+        let certificate = trust.verify(&link.chain());
+        let stays = match &certificate {
+            // Only a handshake shows a new certificate, but a peer whose own has expired would fail that.
+            Some(theirs) => tls.shows_the_same(before) || theirs.expires_at < clock::wall(),
+            None => {
+                tracing::warn!(target: "gms::quic", peer = %link.peer, "closed a connection: its CA is no longer trusted");
+                false
+            }
+        };
+        *lock(&link.certificate) = certificate;
+        if !stays {
+            // The peer's watch over TCP stays open. It carries no message, and its end would prove a death.
+            link.connection.close(CloseCode::Replaced.code(), b"");
+        }
     }
 
     /// Begins a connection to `to`. Must be called within the runtime.

@@ -20,6 +20,7 @@ use crate::limits::{
 };
 use crate::naming;
 use crate::tls_error::TlsError;
+use crate::trust::Trust;
 use crate::verify::{Anyone, MembersOnly, Shown};
 
 /// Connections that a stranger can have waiting before they are looked at, and bytes kept for each and for all.
@@ -40,11 +41,17 @@ pub(crate) struct Tls {
     pub(crate) name: String,
     /// What peers look at; `None` where nobody is asked for certificates.
     pub(crate) shown: Option<Shown>,
+    pub(crate) trust: Option<Trust>,
     /// The certificates in use, to warn before they expire.
     pub(crate) in_use: Vec<CertificateInfo>,
 }
 
 impl Tls {
+    /// Whether this member shows the same certificate with both.
+    pub(crate) fn shows_the_same(&self, other: &Self) -> bool {
+        self.shown.as_ref().map(|it| &it.chain) == other.shown.as_ref().map(|it| &it.chain)
+    }
+
     /// What it means for other members that `next` takes its place, where that is trouble.
     pub(crate) fn replaced_by(&self, next: &Self) -> Option<String> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -104,7 +111,18 @@ pub(crate) fn prepare(identity: &Identity, cluster: &str, idle: Duration) -> Res
     link.transport_config(Arc::new(transport(idle, LINK_RTT)));
     let mut check = ClientConfig::new(Arc::new(library(QuicClientConfig::try_from(check))?));
     check.transport_config(Arc::new(transport(idle, CHECK_RTT)));
-    Ok((Tls { link, check, server, name, shown: material.shown, in_use: material.in_use }, keys))
+    Ok((
+        Tls {
+            link,
+            check,
+            server,
+            name,
+            shown: material.shown,
+            trust: material.trust,
+            in_use: material.in_use,
+        },
+        keys,
+    ))
 }
 
 fn library<T, E: std::fmt::Display>(made: Result<T, E>) -> Result<T, TlsError> {

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use gms_core::clock;
 use gms_core::member::{Endpoint, MemberId, canonical};
 use gms_core::transport::{
-    CheckHandle, Destination, Incoming, NoProof, Outgoing, ProbeReply, SendFailure, Transport,
-    TransportError, TransportStats, Watch, WatchEnd,
+    CertificateStatus, CheckHandle, Destination, Incoming, NoProof, Outgoing, ProbeReply, SendFailure,
+    Transport, TransportError, TransportStats, Watch, WatchEnd,
 };
 use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, bind_udp, patiently};
 use gms_net::watch::Sharing;
@@ -29,10 +29,10 @@ use crate::event_loop::{self, Opening};
 use crate::identity::Identity;
 use crate::limits::{CHECK_BYTES_MAX, Limits};
 use crate::outbox::Queued;
+use crate::reload::{self, Certificates};
 use crate::shared::Shared;
 use crate::tcp;
 use crate::tls;
-use crate::tls_error::TlsError;
 use crate::watch;
 
 /// How long a connection may carry nothing, in member timeouts, and at least: so long that the protocol has decided
@@ -172,8 +172,17 @@ impl QuicBuilder {
     /// Fails if the address is invalid or can't be bound, or if the certificates are unusable. No
     /// socket stays open.
     pub async fn bind(self, addr: &str) -> Result<QuicTransport, BindError> {
-        let addr: SocketAddr = addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?;
+        self.bind_addr(addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?).await
+    }
+
+    /// Like [`bind`](Self::bind), for a [`SocketAddr`].
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`bind`](Self::bind).
+    pub async fn bind_addr(self, addr: SocketAddr) -> Result<QuicTransport, BindError> {
         let idle = (self.member_timeout.saturating_mul(IDLE_TIMEOUTS)).max(IDLE_MIN);
+        let contents = reload::contents(&self.identity);
         let (tls, keys) = tls::prepare(&self.identity, &self.cluster, idle)?;
         let is_in_use = |error: &BindError| matches!(error, BindError::InUse { .. });
         let (socket, listener, bound) = match patiently(|| self.bind_both(addr), is_in_use).await {
@@ -215,19 +224,17 @@ impl QuicBuilder {
             sharing: self.sharing,
         };
         let shared = event_loop::start(opening).map_err(|error| BindError::Thread(error.to_string()))?;
-        let certificates = Certificates {
-            shared: Arc::clone(&shared),
-            identity: self.identity,
-            cluster: self.cluster,
-            idle,
-        };
-        Ok(QuicTransport {
+        let certificates =
+            Certificates::new(Arc::clone(&shared), self.identity, self.cluster, idle, contents);
+        let transport = QuicTransport {
             shared,
             endpoint,
             certificates,
             #[cfg(unix)]
             spare_sockets,
-        })
+        };
+        transport.certificates.follow_files().map_err(|error| BindError::Thread(error.to_string()))?;
+        Ok(transport)
     }
 
     /// Takes the UDP port, and the TCP port of the same number.
@@ -282,7 +289,8 @@ impl QuicTransport {
         std::mem::take(&mut self.spare_sockets)
     }
 
-    /// Returns a handle that reloads the certificates while the transport runs.
+    /// Returns a handle that reloads the certificates at once. Without it, the transport notices new
+    /// files within about two seconds.
     pub fn certificates(&self) -> Certificates {
         self.certificates.clone()
     }
@@ -373,6 +381,10 @@ impl Transport for QuicTransport {
         let _ = asker.send(answer);
     }
 
+    fn certificate_status(&self) -> Option<CertificateStatus> {
+        self.certificates.status()
+    }
+
     fn stats(&self) -> TransportStats {
         self.shared.counters.stats()
     }
@@ -425,32 +437,5 @@ impl<T> Running<T> {
 impl<T> Drop for Running<T> {
     fn drop(&mut self) {
         self.0.abort();
-    }
-}
-
-/// A handle to the certificates of a running transport, returned by [`QuicTransport::certificates`].
-#[derive(Clone, Debug)]
-pub struct Certificates {
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) identity: Identity,
-    pub(crate) cluster: String,
-    pub(crate) idle: Duration,
-}
-
-impl Certificates {
-    /// Rereads the certificate files for new connections. Existing connections stay open.
-    ///
-    /// Logs a warning if the CA has changed.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the files are unusable. The transport then keeps its old certificates.
-    pub fn reload(&self) -> Result<(), TlsError> {
-        let (tls, _) = tls::prepare(&self.identity, &self.cluster, self.idle)?;
-        if let Some(trouble) = self.shared.tls().replaced_by(&tls) {
-            tracing::warn!(target: "gms::quic", "{trouble}");
-        }
-        self.shared.replace_tls(tls);
-        Ok(())
     }
 }

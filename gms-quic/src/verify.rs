@@ -74,13 +74,11 @@ impl Shown {
         };
         let why = match (is_foreign(self, next), is_foreign(next, self)) {
             (false, false) => return None,
-            (true, true) => {
-                "members refuse this one on new connections, and are refused, until they have the new CA too"
-            }
+            (true, true) => "members refuse this one, and are refused, until they have the new CA too",
             (true, false) => {
-                "members whose certificates are of the CA used before are refused on new connections until they have new ones"
+                "members whose certificates are of the CA used before are refused until they have new ones"
             }
-            (false, true) => "members that have only the CA used before refuse this one on new connections",
+            (false, true) => "members that have only the CA used before refuse this one",
         };
         Some(format!(
             "the certificates are of another CA than before: {why}; to change the CA without that, first give every member \

@@ -27,7 +27,8 @@ async fn member(
     seed: Option<SocketAddr>,
 ) -> (Gms, EventStream, SocketAddr) {
     let own = certs::member(ca, CLUSTER, name, valid()).unwrap();
-    let identity = Identity::Files(write(dir, &own, ca));
+    let dir = tempfile::tempdir_in(dir).unwrap().keep();
+    let identity = Identity::Files(write(&dir, &own, ca));
     let transport = QuicTransport::builder(CLUSTER).identity(identity).bind("127.0.0.1:0").await.unwrap();
     let at = addr(&transport);
     let builder = Gms::builder(CLUSTER).name(name).join(seed.map(|seed| seed.to_string()));

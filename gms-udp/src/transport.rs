@@ -134,7 +134,15 @@ impl UdpBuilder {
     ///
     /// Fails if the address is invalid or can't be bound. No socket stays open.
     pub async fn bind(self, addr: &str) -> Result<UdpTransport, BindError> {
-        let addr: SocketAddr = addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?;
+        self.bind_addr(addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?).await
+    }
+
+    /// Like [`bind`](Self::bind), for a [`SocketAddr`].
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`bind`](Self::bind).
+    pub async fn bind_addr(self, addr: SocketAddr) -> Result<UdpTransport, BindError> {
         let bind = || socket::bind(addr, self.receive_buffer, self.send_buffer);
         let is_in_use = |error: &BindError| matches!(error, BindError::InUse { .. });
         let sockets = patiently(bind, is_in_use).await?;

@@ -1,6 +1,7 @@
 //! One method for each route.
 
 use super::{Client, Error, ErrorKind};
+use crate::certificates::Certificates;
 use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
 use crate::{
     Accepted, Checked, Config, Forgotten, Healthy, History, HistoryQuery, JobStory, Keys, Left,
@@ -132,6 +133,11 @@ impl Client {
     /// Tells which member uses which key.
     pub async fn keys(&self) -> Result<Keys, Error> {
         self.call(routes::KEYS, "", ()).await
+    }
+
+    /// Tells which member shows which certificate.
+    pub async fn certificates(&self) -> Result<Certificates, Error> {
+        self.call(routes::CERTIFICATES, "", ()).await
     }
 
     /// Returns the flags that the member was started with.

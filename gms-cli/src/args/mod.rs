@@ -229,7 +229,7 @@ pub(crate) enum Command {
     Keygen(KeygenArgs),
     /// Show which member uses which key
     Key(KeyArgs),
-    /// Create certificates for `--transport quic`
+    /// Create and show certificates for `--transport quic`
     Certs(CertsArgs),
     /// Check, show or create a configuration file
     Config(ConfigArgs),

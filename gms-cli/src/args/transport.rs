@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::BoolishValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 
+use super::client::At;
 use super::values;
 
 /// Transports.
@@ -52,12 +54,12 @@ Examples:
 #[derive(Args, Clone, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct CertsArgs {
-    /// What to make.
+    /// What to do.
     #[command(subcommand)]
     pub(crate) what: CertsCommand,
 }
 
-/// What `gms certs` makes.
+/// What `gms certs` does.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum CertsCommand {
     /// Create a certificate authority (CA): ca.pem and ca.key
@@ -93,5 +95,16 @@ pub(crate) enum CertsCommand {
         /// How long the certificate is valid, 1m to 36500d
         #[arg(long, value_name = "TIME", default_value = "365d", value_parser = values::validity)]
         valid_for: Duration,
+    },
+    /// Show which member uses which certificate, and when it expires
+    ///
+    /// Use it to follow a renewal or a change of the CA.
+    #[command(after_help = "Example:\n  gms certs status --at 10.0.0.1:7780")]
+    Status {
+        /// Print JSON
+        #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new())]
+        json: bool,
+        #[command(flatten)]
+        at: At,
     },
 }

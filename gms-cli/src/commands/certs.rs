@@ -5,11 +5,13 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use gms_api::client::Client;
 use gms_quic::certs::{self, CertsError, Pem, Validity};
 
 use crate::args::{CertsArgs, CertsCommand};
 use crate::exit::{Code, Failure};
-use crate::output;
+use crate::render::{certificates_table, show};
+use crate::{output, remote};
 
 /// Who may read certificates, and who keys.
 const CERT_MODE: u32 = 0o644;
@@ -33,6 +35,10 @@ pub(crate) fn command(args: &CertsArgs) -> Result<Code, Failure> {
             let made = certs::member_with_hosts(&ca, cluster, name, hosts, Validity::for_next(*valid_for));
             let made = made.map_err(refused)?;
             write(out, name, &made)?;
+        }
+        CertsCommand::Status { json, at } => {
+            let certificates = remote::reader(at)?.ask(Client::certificates)?;
+            output::line(&show(&certificates, *json, certificates_table))?;
         }
     }
     Ok(Code::Success)

@@ -19,8 +19,8 @@ pub(crate) use jobs::{role_rows, roles_table};
 pub(crate) use label::step_sentence;
 pub(crate) use past::{health_text, history_text, job_story_text, story_text};
 pub(crate) use table::{
-    aligned, keys_table, member_status, members_table, seeds_table, stale_note, tags_text, versions_table,
-    view_text,
+    aligned, certificates_table, keys_table, member_status, members_table, seeds_table, stale_note,
+    tags_text, versions_table, view_text,
 };
 
 /// The value as JSON for programs, or as `text` makes it for people from its escaped strings.

@@ -1,6 +1,6 @@
 //! Members and views as tables.
 
-use gms_api::{Keys, Member, MemberStatus, Seeds, State, Tags, View};
+use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, State, Tags, View};
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{Paint, Tone};
@@ -142,6 +142,35 @@ pub(crate) fn keys_table(Keys { me, keys, members, .. }: &Keys, paint: Paint) ->
         String::new()
     };
     format!("{table}\n\n{me} sends with {}, and accepts {}{note}", cell(keys.first()), keys.join(", "))
+}
+
+/// The members with their certificates, and the CAs of the one that was asked.
+pub(crate) fn certificates_table(
+    Certificates { me, authorities, members, .. }: &Certificates,
+    paint: Paint,
+) -> String {
+    let rows = members.iter().map(|member| {
+        let shown = member.certificate.as_ref();
+        [
+            member.name.clone(),
+            member.addr.clone(),
+            cell(shown.map(|it| &it.fingerprint)),
+            cell(shown.and_then(|it| it.authority.as_ref())),
+            cell(shown.map(|it| &it.expires_at)),
+        ]
+    });
+    let mut lines =
+        vec![table(["NAME", "ADDRESS", "CERTIFICATE", "CA", "EXPIRES"], rows, paint), String::new()];
+    for ca in authorities {
+        lines.push(format!(
+            "{me} trusts the CA {} ({}), which expires {}",
+            ca.fingerprint, ca.subject, ca.expires_at
+        ));
+    }
+    if members.iter().any(|it| it.certificate.is_none()) {
+        lines.push(format!("-: {me} has no connection to that member; ask a seed, or the member itself"));
+    }
+    lines.join("\n")
 }
 
 /// The members with their builds.

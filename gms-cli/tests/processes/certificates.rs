@@ -155,7 +155,7 @@ fn the_end_of_a_certificate_is_told_ahead_and_when_it_is_there() {
         "{ahead}"
     );
     let over = member.wait_log("m.pem expired at");
-    assert!(over.contains("write new files and have them read again (SIGHUP)"), "{over}");
+    assert!(over.contains("replace the files, and the member reads them again"), "{over}");
     folder.fill(Validity::for_next(Duration::from_secs(60)), day());
     member.signal(Signal::HUP);
     member.wait_log("of another CA than before");

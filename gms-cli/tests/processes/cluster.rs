@@ -160,3 +160,37 @@ fn one_cluster_recovers_whatever_restarts() {
         restart(&mut members, which);
     }
 }
+
+#[test]
+fn every_accepted_tag_stays() {
+    let members = cluster(3);
+    let asked = &members[(coordinator(&members) + 1) % 3];
+    // No view can show the first tags before the later ones come.
+    let first = &members[coordinator(&members)];
+    first.signal(Signal::STOP);
+    for n in 0..12 {
+        let body = format!(r#"{{"set": {{"t{n}": "v"}}}}"#);
+        crate::lead::wait_until("the tag is accepted", || asked.http("POST /v1/tags", &body).0 == 202);
+    }
+    first.signal(Signal::CONT);
+    let request = format!("GET /v1/members/{}", asked.name);
+    asked.wait_answer(&request, |member| member["tags"]["t11"] == "v");
+    assert_eq!(asked.http(&request, "").1["tags"].as_object().unwrap().len(), 12);
+}
+
+#[test]
+fn a_member_that_rejoins_learns_who_died_meanwhile() {
+    let mut seed = cluster(1).remove(0);
+    let [mut frozen, killed] = ["m2", "m3"].map(|name| Member::start(name, &[&seed.addr]));
+    frozen.wait_view(&["m1", "m2", "m3"]);
+    frozen.signal(Signal::STOP);
+    seed.wait_gone("crashed", "m2");
+    killed.signal(Signal::KILL);
+    seed.wait_gone("crashed", "m3");
+    frozen.signal(Signal::CONT);
+    frozen.wait_event("rejoined");
+    let view = frozen.wait_event("view_installed");
+    assert!(view["gone"].to_string().contains("m3"), "{view}");
+    let (_, own_story) = frozen.http("GET /v1/explain/m2", "");
+    assert!(!own_story.to_string().contains("was gone"), "{own_story}");
+}

@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use crate::support::{Member, cluster_with, outcome, seeds};
+use crate::support::{Member, cluster_with, free_addr, outcome, seeds};
 
 pub(crate) const QUIC: [&str; 2] = ["--transport", "quic"];
 
@@ -51,5 +51,38 @@ fn members_of_different_transports_say_so() {
             "seed {seed} speaks another transport: start this member with the transport of the others"
         );
         assert!(code == 3 && said.contains(&reason), "{said}");
+    }
+}
+
+#[test]
+fn a_cluster_moves_to_the_other_transport_and_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let addrs = [free_addr(), free_addr(), free_addr()];
+    let start = |n: usize, transport: &str| {
+        let state = dir.path().join(n.to_string());
+        let flags = ["--transport", transport, "--state-dir", state.to_str().unwrap()];
+        Member::start_at(&format!("m{n}"), &addrs[n], &[&addrs.join(",")], &flags)
+    };
+    let mut members = [0, 1, 2].map(|n| start(n, "udp"));
+    members.iter_mut().for_each(Member::wait_lease);
+    for transport in ["quic", "udp"] {
+        let restart = |member: &mut Member, n| {
+            member.signal(Signal::TERM);
+            member.ended();
+            *member = start(n, transport);
+        };
+        restart(&mut members[0], 0);
+        members[0].wait(|event| event.to_string().contains("speaks another transport"));
+        members[2].wait_answer("GET /v1/view", |view| view["state"] == "member");
+        restart(&mut members[1], 1);
+        let began = members[0].wait_event("lease_started");
+        let (_, old) = members[2].http("GET /v1/view", "");
+        assert_ne!(old["state"], "member", "two clusters act");
+        let ended = members[2].wait_event("lease_ended");
+        assert!(ended["at"].as_str() < began["at"].as_str(), "{ended} {began}");
+        assert!(ended["token"].as_u64() < began["token"].as_u64(), "{ended} {began}");
+        restart(&mut members[2], 2);
+        members[2].wait_view(&["m0", "m1", "m2"]);
+        members[2].wait_lease();
     }
 }

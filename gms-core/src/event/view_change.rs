@@ -29,11 +29,14 @@ pub struct ExpelledMember {
 }
 
 /// A view that was installed, and the difference to the one before.
+///
+/// To keep a list, first remove the [`departed`](Self::departed), and then add those who `joined`. A member that
+/// has restarted is in both, under two ids.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ViewChange {
     /// The view.
     pub view: Arc<View>,
-    /// Who joined.
+    /// Who joined. The first view after joining or rejoining lists every member.
     pub joined: Vec<Subject>,
     /// Who left by its own wish.
     pub left: Vec<Subject>,
@@ -42,11 +45,18 @@ pub struct ViewChange {
     /// Who was removed by an operator.
     pub expelled: Vec<ExpelledMember>,
     /// Members that are gone since the last installed view, where the single changes between are not known (the
-    /// member caught up by a whole view).
+    /// member caught up by a whole view or rejoined, or the reader lagged).
     pub gone: Vec<Subject>,
 }
 
 impl ViewChange {
+    /// Returns all who are no longer members: those in `left`, `crashed`, `expelled` and `gone`.
+    pub fn departed(&self) -> impl Iterator<Item = &Subject> {
+        let crashed = self.crashed.iter().map(|it| &it.member);
+        let expelled = self.expelled.iter().map(|it| &it.member);
+        self.left.iter().chain(crashed).chain(expelled).chain(&self.gone)
+    }
+
     /// The first view, to an application that knows of none.
     pub(crate) fn first(view: &Arc<View>) -> Self {
         Self::with_joiners(view, view.records())

@@ -75,6 +75,8 @@ pub enum Warning {
     SchedulesWait(Vec<SeedName>),
     /// Durable schedules wait, because these seeds have not synced them.
     SchedulesNotStored(Vec<SeedName>),
+    /// The certificate files have changed and can't be used, for this reason.
+    ReloadRefused(String),
 }
 
 impl Warning {
@@ -95,6 +97,9 @@ impl Warning {
             }
             Self::ScheduleInFuture { .. } => {
                 "if the seeds' clocks are right now, go on from the present with `gms roles resume NAME`"
+            }
+            Self::ReloadRefused(_) => {
+                "mend the file before the next restart; the member reads it again by itself"
             }
             Self::ClusterFull => "stop members that you don't need, or start a second cluster",
             Self::SeedsNotStored(_) => "repair --state-dir; until then the seeds can't be changed",
@@ -145,6 +150,9 @@ impl fmt::Display for Warning {
             }
             Self::ClusterFull => {
                 write!(f, "the cluster has reached its limit of {MEMBERS_MAX} members, so joiners wait")
+            }
+            Self::ReloadRefused(why) => {
+                write!(f, "the last reload was refused: {why}; the certificates in use stay")
             }
             Self::SeedsNotStored(why) => write!(f, "the seed list can't be stored ({why})"),
             Self::MemoNotStored(why) => {

@@ -13,6 +13,13 @@ pub struct Advertise {
     pub port: Option<u16>,
 }
 
+/// Port 0 stands for the transport's own port.
+impl From<SocketAddr> for Advertise {
+    fn from(addr: SocketAddr) -> Self {
+        Self { ip: addr.ip(), port: (addr.port() != 0).then_some(addr.port()) }
+    }
+}
+
 /// Documentation addresses (RFC 5737, RFC 3849): nobody's, so that the default route answers for them.
 const ANYWHERE_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
 const ANYWHERE_V6: SocketAddr =

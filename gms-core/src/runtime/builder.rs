@@ -93,6 +93,11 @@ impl Builder {
         self
     }
 
+    /// Adds seeds like [`join`](Self::join), each as a [`SocketAddr`].
+    pub fn join_addrs(self, seeds: impl IntoIterator<Item = SocketAddr>) -> Self {
+        self.join(seeds.into_iter().map(|seed| seed.to_string()))
+    }
+
     /// Sets how long a member may be silent before the others check it.
     ///
     /// Defaults to the cluster's value, or to 5 s in a new cluster. A cluster refuses a member that
@@ -237,6 +242,8 @@ impl Builder {
     /// Starts the member on its own thread, and returns its handle and events.
     ///
     /// The member joins in the background. Use [`Gms::joined`] to wait for that.
+    ///
+    /// To choose the transport at run time, pass a `Box<dyn Transport>`.
     ///
     /// # Errors
     ///

@@ -1,5 +1,6 @@
 //! The event stream: a bounded ring that slow readers fall out of and that never slows the loop.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
@@ -11,9 +12,10 @@ use futures_core::Stream;
 use tokio::sync::broadcast::{self, error::RecvError};
 
 use crate::clock;
-use crate::event::Event;
+use crate::event::{Event, ViewChange};
 use crate::evidence::Reason;
 use crate::member::MemberId;
+use crate::view::View;
 
 /// How many events a reader may be behind, unless the builder sets it.
 pub(super) const CAPACITY_DEFAULT: usize = 1024;
@@ -35,14 +37,35 @@ pub struct StampedEvent {
     pub note: Option<String>,
 }
 
+impl StampedEvent {
+    fn installed_view(&self) -> Option<&Arc<View>> {
+        let Event::ViewInstalled(change) = &self.event else { return None };
+        Some(&change.view)
+    }
+}
+
+/// The last [`Event::ViewInstalled`] up to some point.
+type Installed = Option<Arc<StampedEvent>>;
+
+/// What the ring holds.
+#[derive(Clone, Debug)]
+struct Entry {
+    stamped: Arc<StampedEvent>,
+    /// For a reader that has missed the events before this one.
+    installed_before: Installed,
+}
+
 /// A member's events. Call [`next`](Self::next), or use it as a [`Stream`].
 ///
 /// It ends after [`Event::Stopped`]. A reader that is slower than the events come gets [`Event::Lagged`] with the
-/// number of those that it missed, and goes on with the oldest one that is left.
+/// number of those that it missed, and goes on with the oldest one that is left. If it has missed views, it first
+/// gets one [`Event::ViewInstalled`] that sums them up.
 pub struct EventStream {
     name: Arc<str>,
     next_sequence: u64,
     receiving: Option<Receiving>,
+    installed: Installed,
+    unread: VecDeque<StampedEvent>,
 }
 
 impl EventStream {
@@ -57,13 +80,21 @@ impl EventStream {
     }
 
     fn poll_stamped(&mut self, context: &mut Context<'_>) -> Poll<Option<StampedEvent>> {
+        if let Some(stamped) = self.unread.pop_front() {
+            return Poll::Ready(Some(stamped));
+        }
         let Some(receiving) = &mut self.receiving else { return Poll::Ready(None) };
         let (received, receiver) = ready!(Pin::new(receiving).poll(context));
-        self.receiving = (received != Err(RecvError::Closed)).then(|| receive(receiver));
+        self.receiving = (!matches!(received, Err(RecvError::Closed))).then(|| receive(receiver));
         Poll::Ready(match received {
-            Ok(stamped) => {
+            Ok(Entry { stamped, installed_before }) => {
+                self.catch_up(installed_before);
+                if stamped.installed_view().is_some() {
+                    self.installed = Some(Arc::clone(&stamped));
+                }
                 self.next_sequence = stamped.sequence + 1;
-                Some(Arc::unwrap_or_clone(stamped))
+                self.unread.push_back(Arc::unwrap_or_clone(stamped));
+                self.unread.pop_front()
             }
             Err(RecvError::Lagged(missed)) => {
                 let sequence = self.next_sequence;
@@ -79,6 +110,23 @@ impl EventStream {
             }
             Err(RecvError::Closed) => None,
         })
+    }
+
+    /// Repeats the last view that the reader has missed, as the difference to the one that it knows.
+    fn catch_up(&mut self, installed: Installed) {
+        let known = self.installed.as_deref();
+        let Some(missed) = installed.filter(|it| known.is_none_or(|known| known.sequence < it.sequence))
+        else {
+            return;
+        };
+        let view = missed.installed_view().expect("only views are kept");
+        let change = match known.and_then(StampedEvent::installed_view) {
+            Some(known) => ViewChange::between(known, view, None),
+            None => ViewChange::first(view),
+        };
+        let event = Event::ViewInstalled(Arc::new(change));
+        self.unread.push_back(StampedEvent { event, ..StampedEvent::clone(&missed) });
+        self.installed = Some(missed);
     }
 }
 
@@ -100,8 +148,8 @@ impl std::fmt::Debug for EventStream {
     }
 }
 
-type Receiver = broadcast::Receiver<Arc<StampedEvent>>;
-type Received = (Result<Arc<StampedEvent>, RecvError>, Receiver);
+type Receiver = broadcast::Receiver<Entry>;
+type Received = (Result<Entry, RecvError>, Receiver);
 /// The wrapper and the bounds keep the auto traits that released programs may rely on.
 type Receiving = AssertUnwindSafe<Pin<Box<dyn Future<Output = Received> + Send + Sync>>>;
 
@@ -115,7 +163,9 @@ fn receive(mut receiver: Receiver) -> Receiving {
 pub(super) struct Subscriptions {
     name: Arc<str>,
     /// Held for a moment by subscribers, and by the loop once, at its end.
-    sender: Mutex<Option<broadcast::Sender<Arc<StampedEvent>>>>,
+    sender: Mutex<Option<broadcast::Sender<Entry>>>,
+    /// Held while an event is sent or a stream begins, so that each stream knows the view before its first event.
+    installed: Mutex<Installed>,
     /// The last suspicion that the user asked for. The protocol does not carry the reason.
     requested: Mutex<Option<(MemberId, String)>>,
 }
@@ -135,17 +185,26 @@ impl Subscriptions {
 
     pub(super) fn subscribe(&self) -> EventStream {
         let sender = self.sender.lock().unwrap_or_else(PoisonError::into_inner);
+        let installed = self.installed.lock().unwrap_or_else(PoisonError::into_inner);
         let receiver = sender.as_ref().map(broadcast::Sender::subscribe);
-        EventStream { name: Arc::clone(&self.name), next_sequence: 1, receiving: receiver.map(receive) }
+        EventStream {
+            name: Arc::clone(&self.name),
+            next_sequence: 1,
+            receiving: receiver.map(receive),
+            installed: installed.clone(),
+            unread: VecDeque::new(),
+        }
     }
 }
 
 /// The loop's end of the events.
 #[derive(Debug)]
 pub(super) struct EventSink {
-    sender: broadcast::Sender<Arc<StampedEvent>>,
+    sender: broadcast::Sender<Entry>,
     subscriptions: Arc<Subscriptions>,
     sequence: u64,
+    /// Whether the next view is the first of a new incarnation, whose node knows of no view before.
+    has_rejoined: bool,
 }
 
 impl EventSink {
@@ -155,22 +214,37 @@ impl EventSink {
         let subscriptions = Subscriptions {
             name: name.into(),
             sender: Mutex::new(Some(sender.clone())),
+            installed: Mutex::default(),
             requested: Mutex::default(),
         };
-        Self { sender, subscriptions: Arc::new(subscriptions), sequence: 0 }
+        Self { sender, subscriptions: Arc::new(subscriptions), sequence: 0, has_rejoined: false }
     }
 
     pub(super) fn subscriptions(&self) -> Arc<Subscriptions> {
         Arc::clone(&self.subscriptions)
     }
 
-    pub(super) fn publish(&mut self, event: Event) {
+    pub(super) fn publish(&mut self, mut event: Event) {
         self.sequence += 1;
         let me = self.subscriptions.name.to_string();
         let note = self.subscriptions.note_on(&event);
-        let stamped = StampedEvent { at: clock::wall(), me, sequence: self.sequence, event, note };
+        let mut installed = self.subscriptions.installed.lock().unwrap_or_else(PoisonError::into_inner);
+        let installed_before = installed.clone();
+        self.has_rejoined |= matches!(event, Event::Rejoined { .. });
+        if let Event::ViewInstalled(change) = &mut event
+            && std::mem::take(&mut self.has_rejoined)
+            && let Some(old) = installed.as_deref().and_then(StampedEvent::installed_view)
+        {
+            // `joined` still lists everybody, for readers that empty their list at an exclusion.
+            let gone = ViewChange::between(old, &change.view, None).gone;
+            Arc::make_mut(change).gone = gone;
+        }
+        let stamped = Arc::new(StampedEvent { at: clock::wall(), me, sequence: self.sequence, event, note });
+        if stamped.installed_view().is_some() {
+            *installed = Some(Arc::clone(&stamped));
+        }
         // An error says that nobody listens.
-        let _ = self.sender.send(Arc::new(stamped));
+        let _ = self.sender.send(Entry { stamped, installed_before });
     }
 }
 

@@ -13,6 +13,7 @@ use crate::member::{Member, MemberId};
 use crate::runtime::errors::JoinError;
 use crate::runtime::events::EventStream;
 use crate::runtime::lease::Lease;
+use crate::runtime::members::MemberStream;
 use crate::runtime::questions::{self, AskError, Inbox, Question};
 use crate::runtime::request::{Request, Requests};
 use crate::runtime::shared::{Published, Shared};
@@ -20,6 +21,7 @@ use crate::runtime::stats::Stats;
 use crate::runtime::warnings::similar_roles;
 use crate::runtime::watchdog::Watchdog;
 use crate::seeds::{SeedChange, SeedName};
+use crate::transport::CertificateStatus;
 use crate::view::View;
 use crate::wire::{Feature, WireVersion, WireVersions};
 
@@ -59,9 +61,11 @@ impl Gms {
         &self.inner.cluster
     }
 
-    /// Returns this member's record. Its id changes each time the member rejoins.
+    /// Returns this member's record, as the current view has it. Its id changes each time the member rejoins.
     pub fn me(&self) -> Arc<Member> {
-        Arc::clone(&self.inner.shared.published().me)
+        let published = self.inner.shared.published();
+        let in_view = published.view.as_ref().and_then(|view| view.record(&published.me.id));
+        Arc::clone(in_view.unwrap_or(&published.me))
     }
 
     /// Returns the current view, or `None` while the member is not in a cluster. Never blocks.
@@ -86,6 +90,28 @@ impl Gms {
     /// ```
     pub fn watch_view(&self) -> watch::Receiver<Option<Arc<View>>> {
         self.inner.shared.watch_view()
+    }
+
+    /// Returns a stream of the present members, and then of each addition, update and removal.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # async fn follow(gms: gms_core::Gms) {
+    /// use gms_core::MemberChange::{Added, Removed, Updated};
+    ///
+    /// let (mut changes, mut peers) = (gms.watch_members(), std::collections::BTreeMap::new());
+    /// while let Some(change) = changes.next().await {
+    ///     match change {
+    ///         Added(member) | Updated(member) => peers.insert(member.id, member),
+    ///         Removed(member) => peers.remove(&member.id),
+    ///         _ => None,
+    ///     };
+    /// }
+    /// # }
+    /// ```
+    pub fn watch_members(&self) -> MemberStream {
+        MemberStream::new(self.watch_view())
     }
 
     /// Returns the member's current state. Never blocks.
@@ -154,6 +180,7 @@ impl Gms {
         let mut warnings = self.inner.requests.ask(Request::Warnings).await?;
         // Here, so that the loop does not compare thousands of names.
         warnings.extend(self.current_view().iter().flat_map(|view| similar_roles(view)));
+        warnings.extend(self.certificate_status().and_then(|it| it.refusal).map(Warning::ReloadRefused));
         Ok(warnings)
     }
 
@@ -211,6 +238,43 @@ impl Gms {
             return Err(CommandError::Record(fault));
         }
         self.command(me.id, Command::SetTags(tags)).await
+    }
+
+    /// Adds or replaces one tag of this member, and keeps the others. It appears in a later view.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Gms::set_tags`].
+    pub async fn set_tag(
+        &self,
+        key: impl Into<String>,
+        value: impl Into<String>,
+    ) -> Result<(), CommandError> {
+        self.change_tags(vec![(key.into(), value.into())], Vec::new()).await.map(drop)
+    }
+
+    /// Removes one tag of this member, if it has it, and keeps the others.
+    ///
+    /// # Errors
+    ///
+    /// Fails if this member can't make requests now.
+    pub async fn remove_tag(&self, key: impl Into<String>) -> Result<(), CommandError> {
+        self.change_tags(Vec::new(), vec![key.into()]).await.map(drop)
+    }
+
+    /// Removes some tags and then sets others, in one step. Returns all tags that the member will have.
+    ///
+    /// Each change builds on those before it, even if no view shows them yet.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Gms::set_tags`], and then changes nothing.
+    pub async fn change_tags(
+        &self,
+        set: Vec<(String, String)>,
+        remove: Vec<String>,
+    ) -> Result<Vec<(String, String)>, CommandError> {
+        self.inner.requests.ask(|reply| Request::ChangeTags { set, remove, reply }).await?
     }
 
     /// Starts to hand over all roles of this member, and takes no new ones.
@@ -311,6 +375,11 @@ impl Gms {
     /// Returns a snapshot of the member's counters.
     pub fn stats(&self) -> Stats {
         self.inner.shared.counters.snapshot(self.inner.shared.transport.stats())
+    }
+
+    /// Returns the certificates of this member and its peers, or `None` if its transport checks none.
+    pub fn certificate_status(&self) -> Option<CertificateStatus> {
+        self.inner.shared.transport.certificate_status()
     }
 
     /// Asks the application of `member`, which may be this one, and waits for its answer. The question may arrive twice.

@@ -32,6 +32,7 @@ mod kill_timer;
 mod lease;
 mod lock;
 mod measures;
+mod members;
 mod questions;
 mod request;
 mod resolve;
@@ -58,6 +59,7 @@ pub use events::{EventStream, StampedEvent};
 pub use handle::Gms;
 pub use lease::Lease;
 pub use measures::{Histogram, Measured};
+pub use members::{MemberChange, MemberStream};
 #[doc(hidden)]
 pub use questions::{AskError, Question};
 pub use role::{JobError, JobResult, Reporter, Role, Shards};

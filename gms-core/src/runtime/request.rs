@@ -45,6 +45,11 @@ pub(super) enum Request {
         member: MemberId,
         reply: Reply<Result<Verdict, CommandError>>,
     },
+    ChangeTags {
+        set: Tags,
+        remove: Vec<String>,
+        reply: Reply<Result<Tags, CommandError>>,
+    },
     ChangeSeeds {
         change: SeedChange,
         confirmed: Vec<SeedName>,
@@ -92,6 +97,9 @@ pub(super) enum Request {
     #[cfg(test)]
     Stall(std::sync::mpsc::Receiver<()>, Box<Self>),
 }
+
+/// Keys and values.
+pub(super) type Tags = Vec<(String, String)>;
 
 /// Turns, each by its role and token.
 type Turns = Vec<(String, Token)>;

@@ -7,6 +7,7 @@ mod jobs;
 #[cfg(target_os = "linux")]
 mod kill_if_late;
 mod locks;
+mod members;
 mod questions;
 mod roles;
 mod start;

@@ -1,7 +1,7 @@
-//! The request about keys.
+//! The requests about keys and certificates.
 
 use axum::http::StatusCode;
-use gms_api::{Keys, MemberKey};
+use gms_api::{Certificates, Keys, MemberKey, convert};
 use gms_core::transport::DropReason;
 
 use super::call::Call;
@@ -11,7 +11,9 @@ use crate::problem::Problem;
 pub(super) async fn list(Call { app, .. }: Call) -> Result<Keys, Problem> {
     let Some(source) = &app.extras.keys else {
         let detail = match app.extras.config {
-            Some(_) => "this member runs over QUIC, which has certificates instead of keys",
+            Some(_) => {
+                "this member runs over QUIC, which has certificates instead of keys: see gms certs status"
+            }
             None => "this member is embedded in a program, and does not show keys: ask one that gms runs",
         };
         return Err(Problem::new(StatusCode::NOT_FOUND, detail));
@@ -36,4 +38,13 @@ pub(super) async fn list(Call { app, .. }: Call) -> Result<Keys, Problem> {
     answer.dropped.forged = dropped[DropReason::Forged];
     (answer.me, answer.keys) = (status.me.name, own);
     Ok(answer)
+}
+
+/// The certificate of each member to which this one has a connection.
+pub(super) async fn certificates(Call { app, .. }: Call) -> Result<Certificates, Problem> {
+    let Some(seen) = app.control.certificate_status() else {
+        let detail = "this member checks no certificates: that needs --transport quic and --tls-cert; for keys, see gms key status";
+        return Err(Problem::new(StatusCode::NOT_FOUND, detail));
+    };
+    Ok(convert::certificates(&app.status().await?, &seen))
 }

@@ -51,10 +51,7 @@ pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted,
         return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, format!("no tag is named: {SHAPE}")));
     }
     let me = call.app.status().await?.me;
-    let mut tags = me.tags;
-    tags.retain(|(key, _)| !remove.contains(key) && !set.contains_key(key));
-    tags.extend(set);
-    call.app.control.set_tags(tags.clone()).await?;
+    let tags = call.app.control.change_tags(set.into_iter().collect(), remove).await?;
     Ok(convert::tags_accepted(me.name, tags.into_iter().collect()))
 }
 

@@ -32,6 +32,7 @@ const OPEN: &[Spec] = &[
     r::TIMELINE.spec,
     r::ACTIVE.spec,
     r::KEYS.spec,
+    r::CERTIFICATES.spec,
     r::CONFIG.spec,
     r::OPEN_PROOF.spec,
     // These need the id of a claim or session, and act only on its names.

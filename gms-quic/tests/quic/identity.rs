@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gms_core::transport::{Incoming, Misfit, ProbeReply, SendFailure, Transport};
+use gms_core::transport::{CertificateStatus, Incoming, Misfit, ProbeReply, SendFailure, Transport};
 use gms_quic::{Identity, Limits, QuicTransport, TlsError, TlsFault, TlsPart, certs};
 
 use crate::support::*;
@@ -108,26 +108,73 @@ async fn without_a_certificate_nobody_joins_those_who_have_them() {
 
 //= docs/protocol.md#wr-6
 #[tokio::test]
-async fn certificates_are_replaced_without_breaking_a_connection() {
-    let (dir, other_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (ca, next_ca) = (authority(), authority());
-    let one = open_certified(dir.path(), &ca, CLUSTER, CLUSTER).await;
-    let two = open_certified(other_dir.path(), &ca, CLUSTER, CLUSTER).await;
+async fn a_connection_lasts_as_long_as_its_ca_is_trusted() {
+    for dials in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let (ca, next_ca) = (authority(), authority());
+        let both = certs::Pem { cert: format!("{}{}", ca.cert, next_ca.cert), key: String::new() };
+        let own = certs::member(&next_ca, CLUSTER, "m", valid()).unwrap();
+        let one = bind(write(dir.path(), &own, &both)).await.unwrap();
+        let (other_dir, old) =
+            (tempfile::tempdir().unwrap(), certs::member(&ca, CLUSTER, "m", valid()).unwrap());
+        let two = bind(write(other_dir.path(), &old, &both)).await.unwrap();
+        let (from, at) = if dials { (&one, &two) } else { (&two, &one) };
+        works_with(from, at).await;
+        let connections = at.stats().connections_accepted;
+        assert_eq!(one.certificates().reload(), Ok(()));
+        let files = write(dir.path(), &own, &ca);
+        let (part, fault) = (TlsPart::Cert, TlsFault::OtherAuthority { ca: files.ca });
+        assert_eq!(one.certificates().reload(), Err(TlsError::File { part, file: files.cert, fault }));
+        in_time(from.send_frame(to(at), "still here".into(), LONG)).await.unwrap();
+        until(at, |i| bytes(i) == "still here").await;
+        assert_eq!(at.stats().connections_accepted, connections, "over the connection that was there");
+
+        write(dir.path(), &own, &next_ca);
+        assert_eq!(one.certificates().reload(), Ok(()));
+        until_status(&two, |status| status.peers.is_empty()).await;
+        are_strangers(&one, &two).await;
+        works_with(&open_certified(dir.path(), &next_ca, CLUSTER, CLUSTER).await, &one).await;
+    }
+}
+
+async fn until_status(transport: &QuicTransport, is: impl Fn(&CertificateStatus) -> bool) {
+    in_time(async {
+        while !is(&transport.certificate_status().unwrap()) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn renewed_files_reach_the_peers_unasked() {
+    let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
+    let issue = |name| write(dir.path(), &certs::member(&ca, CLUSTER, name, valid()).unwrap(), &ca);
+    let files = issue("old");
+    let one = bind(files.clone()).await.unwrap();
+    let two = open_certified(dir.path(), &ca, CLUSTER, CLUSTER).await;
+    std::fs::write(&files.key, "").unwrap();
+    until_status(&one, |status| status.refusal.as_ref().is_some_and(|why| why.contains("m.key"))).await;
     works_with(&one, &two).await;
-    let connections = two.stats().connections_accepted;
-    let bad = certs::member(&next_ca, CLUSTER, "m", valid()).unwrap();
-    let files = write(dir.path(), &bad, &ca);
-    let (part, fault) = (TlsPart::Cert, TlsFault::OtherAuthority { ca: files.ca });
-    assert_eq!(one.certificates().reload(), Err(TlsError::File { part, file: files.cert, fault }));
-    write(dir.path(), &bad, &next_ca);
-    assert_eq!(one.certificates().reload(), Ok(()));
+    issue("new");
+    until_status(&one, |status| status.own.subject == "CN=new" && status.refusal.is_none()).await;
+    until_status(&two, |status| status.peers.is_empty()).await;
+    works_with(&one, &two).await;
+    assert_eq!(two.certificate_status().unwrap().peers[&addr(&one)], one.certificate_status().unwrap().own);
+}
+
+#[tokio::test]
+async fn a_renewal_keeps_the_connection_to_an_expired_peer() {
+    let (dir, other_dir, ca) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), authority());
+    let issue = |dir, validity| write(dir, &certs::member(&ca, CLUSTER, "m", validity).unwrap(), &ca);
+    let one = bind(issue(dir.path(), valid())).await.unwrap();
+    let two = bind(issue(other_dir.path(), certs::Validity::for_next(Duration::from_secs(8)))).await.unwrap();
+    works_with(&one, &two).await;
+    until_status(&two, |status| status.own.expires_at.elapsed().is_ok_and(|ago| ago.as_secs() >= 1)).await;
+    issue(dir.path(), valid());
+    one.certificates().reload().unwrap();
     in_time(one.send_frame(to(&two), "still here".into(), LONG)).await.unwrap();
     until(&two, |i| bytes(i) == "still here").await;
-    assert_eq!(two.stats().connections_accepted, connections, "over the connection that was there");
-    let third = open_certified(other_dir.path(), &next_ca, CLUSTER, CLUSTER).await;
-    works_with(&third, &one).await;
-    let fourth = open_certified(other_dir.path(), &ca, CLUSTER, CLUSTER).await;
-    are_strangers(&one, &fourth).await;
 }
 
 //= docs/protocol.md#wr-4

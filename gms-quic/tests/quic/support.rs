@@ -96,7 +96,9 @@ pub fn write(dir: &Path, member: &Pem, ca: &Pem) -> TlsFiles {
 /// A transport of `cluster` with a certificate for `named`, signed by `ca`, which trusts `ca`.
 pub async fn open_certified(dir: &Path, ca: &Pem, cluster: &str, named: &str) -> QuicTransport {
     let member = certs::member(ca, named, "m", valid()).unwrap();
-    let identity = Identity::Files(write(dir, &member, ca));
+    // A transport follows its files, so each needs its own.
+    let dir = tempfile::tempdir_in(dir).unwrap().keep();
+    let identity = Identity::Files(write(&dir, &member, ca));
     QuicTransport::builder(cluster).identity(identity).bind("127.0.0.1:0").await.unwrap()
 }
 

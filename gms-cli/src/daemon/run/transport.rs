@@ -144,12 +144,11 @@ impl Secrets {
     /// Reads them; says what became of it.
     pub(super) fn reload(&self) -> Result<(), String> {
         match self {
-            Self::Certificates(certificates) => {
-                certificates
-                    .reload()
-                    .map_err(|error| format!("{}; the certificates in use stay", unfit(&error)))?;
-                tracing::info!("certificates were read again; connections made from here on use them");
-            }
+            Self::Certificates(certificates) => match certificates.reload() {
+                Ok(()) => tracing::info!("certificates were read again, and are in use"),
+                // The transport puts this into the status itself, and takes it out once the files are mended.
+                Err(error) => tracing::error!("{}; the certificates in use stay", unfit(&error)),
+            },
             Self::Keys(file, keys) => {
                 let read = crate::files::read_keys(file)
                     .map_err(|error| format!("{}; the keys in use stay", error.sentence))?;

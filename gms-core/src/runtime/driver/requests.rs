@@ -8,10 +8,10 @@ use crate::clients::{ClaimError, ClaimId, ClaimRequest, SessionId};
 use crate::engine::{ClaimCall, ClaimRelease, CommandError};
 use crate::event::{Event, StopReason};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
-use crate::member::MemberId;
+use crate::member::{Member, MemberId, RecordFault, TAGS_MAX};
 use crate::message::NoteBody;
 use crate::roles::{only_locks_differ, overlaps};
-use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request};
+use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request, Tags};
 use crate::runtime::warnings;
 use crate::time::Timestamp;
 
@@ -44,6 +44,7 @@ impl Driver {
                 self.awaiting.insert(token, reply);
                 self.hand_over(now, Input::Command(Command::Check { token, member }));
             }
+            Request::ChangeTags { set, remove, reply } => reply.send(self.change_tags(now, set, &remove)),
             Request::ChangeSeeds { change, confirmed, reply } => {
                 reply.send(self.engine.change_seeds(now, change, confirmed));
             }
@@ -71,6 +72,25 @@ impl Driver {
                 self.handle_request(crate::clock::now(), *request);
             }
         }
+    }
+
+    fn change_tags(&mut self, now: Timestamp, set: Tags, remove: &[String]) -> Result<Tags, CommandError> {
+        // The view lacks the changes that are still on their way.
+        let mut tags = self.engine.setup().tags.clone();
+        tags.retain(|(key, _)| !remove.contains(key));
+        for (key, value) in set {
+            match tags.iter().rposition(|(known, _)| *known == key) {
+                Some(place) => tags[place].1 = value,
+                None if tags.len() < TAGS_MAX => tags.push((key, value)),
+                None => return Err(CommandError::Record(RecordFault::Tags)),
+            }
+        }
+        let record = Member { tags, ..Member::clone(&self.me) };
+        if let Some(fault) = record.fault() {
+            return Err(CommandError::Record(fault));
+        }
+        self.engine.command(now, &record.id, Command::SetTags(record.tags.clone()))?;
+        Ok(record.tags)
     }
 
     fn tell(&mut self, now: Timestamp, to: MemberId, body: NoteBody) {

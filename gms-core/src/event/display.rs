@@ -1,0 +1,101 @@
+//! An event as one line for a log.
+
+use std::fmt::{self, Write as _};
+
+use crate::model::label::label;
+
+use super::{Event, ExclusionCause, QuorumReport, Subject, ViewChange, advice};
+
+/// Most members that one list names.
+const NAMED_MAX: usize = 10;
+
+/// The wording may change in any release.
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Other hosts choose some of the words, and must not add lines to a log or command a terminal.
+        sentence(self).chars().try_for_each(|letter| match letter {
+            '"' | '\'' | '\\' => f.write_char(letter),
+            _ => write!(f, "{}", letter.escape_debug()),
+        })
+    }
+}
+
+fn sentence(event: &Event) -> String {
+    use Event as E;
+    match event {
+        E::Joined { view } => format!("joined in view {}", view.id()),
+        E::Rejoined { view } => format!("joined again in view {}", view.id()),
+        E::ViewInstalled(change) => installed(change),
+        E::MemberSuspected { member, by, reason, .. } => {
+            format!("{} suspects {}: {reason}", by.name, member.name)
+        }
+        E::FinalCheckStarted { member, reason } => format!("final check of {} begins: {reason}", member.name),
+        E::FinalCheckPassed { member, .. } => format!("final check of {} passed", member.name),
+        E::FinalCheckFailed { member, verdict, .. } => {
+            format!("final check of {} failed: {verdict}", member.name)
+        }
+        E::MemberCleared { member, by } => format!("{} is cleared by {}", member.name, by.name),
+        E::QuorumLost(report) => quorum("lost", report),
+        E::QuorumRegained(report) => quorum("regained", report),
+        E::Isolated(_) => "isolated: no contact with a majority of the seeds".into(),
+        E::Connected(_) => "connected: in contact with a majority of the seeds again".into(),
+        E::Excluded { view, cause } => format!("excluded from view {view}: {}", excluded(cause)),
+        E::Paused { lasted } => format!("this process stood still for {} ms", lasted.as_millis()),
+        E::LinkDegraded(link) => format!("link degraded with {}", link.member.name),
+        E::LinkRecovered(link) => format!("link recovered with {}", link.member.name),
+        E::LeaseStarted { token } => format!("may act for the cluster from now on, with token {token}"),
+        E::LeaseEnded { .. } => "may not act for the cluster any more".into(),
+        E::RoleAcquired { role, token } => format!("owns the role {}, with token {token}", label(role)),
+        E::RoleLost { role, .. } => format!("does not own the role {} any more", label(role)),
+        E::HandoverAsked { role, .. } => format!("is to hand the role {} over", label(role)),
+        E::Waiting { refusal: Some(refusal), .. } => format!("waiting to join: {refusal}"),
+        E::Waiting { seeds, .. } => format!("waiting to join: {}", advice(seeds)),
+        E::ClockDiffers { seed, by } => format!("the clock of seed {seed} differs by {} ms", by.as_millis()),
+        E::SeedMisfit { seed, answer } => format!("seed {seed} {answer}"),
+        E::JoinerRefused { joiner, address, reason } => {
+            format!("refused {} at {address}: {reason}", joiner.name)
+        }
+        E::CoordinatorChanged { from, to } => format!("coordinator is {} after {}", to.name, from.name),
+        E::Stopped { reason } => format!("stopped: {reason}").replace("\n ", ";"),
+        E::Lagged(missed) => format!("{missed} events are missing here: the reader was too slow"),
+        E::TakeoverWaits { member, why, .. } => format!("the roles of {} wait: {why}", member.name),
+        E::AddressChanged { from, to } => format!("its address changed from {from} to {to}"),
+    }
+}
+
+fn installed(ViewChange { view, joined, left, crashed, expelled, gone }: &ViewChange) -> String {
+    let is_large = view.len() > NAMED_MAX;
+    [
+        if is_large { format!("view {}: {} members", view.id(), view.len()) } else { view.to_string() },
+        listed("joined", joined.iter()),
+        listed("left", left.iter()),
+        listed("crashed", crashed.iter().map(|it| &it.member)),
+        listed("expelled", expelled.iter().map(|it| &it.member)),
+        listed("gone", gone.iter()),
+    ]
+    .concat()
+}
+
+fn listed<'a>(how: &str, members: impl Iterator<Item = &'a Subject>) -> String {
+    let names: Vec<&str> = members.map(|member| member.name.as_str()).collect();
+    match names.len() {
+        0 => String::new(),
+        1..=NAMED_MAX => format!("; {how}: {}", names.join(", ")),
+        many => format!("; {how}: {many} members"),
+    }
+}
+
+fn quorum(
+    how: &str,
+    QuorumReport { seeds_reachable, seeds_needed, seeds_total, .. }: &QuorumReport,
+) -> String {
+    format!("quorum {how}: {seeds_reachable} of {seeds_total} seeds reachable, {seeds_needed} needed")
+}
+
+fn excluded(cause: &ExclusionCause) -> String {
+    match cause {
+        ExclusionCause::Crashed(_) => "it failed a final check".into(),
+        ExclusionCause::Expelled { reason, by } => format!("removed at {by} ({reason})"),
+        other => <&str>::from(other).replace('_', " "),
+    }
+}

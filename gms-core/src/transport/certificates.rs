@@ -1,0 +1,47 @@
+//! What a transport tells of the certificates that it shows, trusts and sees.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::SystemTime;
+
+/// What an operator needs to know of one certificate.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Certificate {
+    /// The first eight hexadecimal digits of its SHA-256 fingerprint.
+    pub fingerprint: String,
+    /// Whom it names, such as `CN=orders-1`.
+    pub subject: String,
+    /// When it expires, or an intermediate certificate that comes with it, if that is sooner.
+    pub expires_at: SystemTime,
+    /// The fingerprint of the trusted CA that vouches for it. `None` for a CA.
+    pub authority: Option<String>,
+}
+
+impl Certificate {
+    /// Describes a certificate, without its CA.
+    pub const fn new(fingerprint: String, subject: String, expires_at: SystemTime) -> Self {
+        Self { fingerprint, subject, expires_at, authority: None }
+    }
+}
+
+/// The certificates of a member and its peers, from [`Gms::certificate_status`](crate::Gms::certificate_status).
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct CertificateStatus {
+    /// The certificate that this member shows.
+    pub own: Certificate,
+    /// The CAs that it trusts.
+    pub authorities: Vec<Certificate>,
+    /// The certificate of each address to which it has a connection.
+    pub peers: BTreeMap<SocketAddr, Certificate>,
+    /// Why its files can't be used as they are now. It goes on with those that it read before.
+    pub refusal: Option<String>,
+}
+
+impl CertificateStatus {
+    /// Describes a member that has no connections.
+    pub const fn new(own: Certificate, authorities: Vec<Certificate>) -> Self {
+        Self { own, authorities, peers: BTreeMap::new(), refusal: None }
+    }
+}

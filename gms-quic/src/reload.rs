@@ -1,0 +1,130 @@
+//! Reading the certificate files again: on request, and when they change.
+
+use std::io;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use gms_core::transport::CertificateStatus;
+
+use crate::files;
+use crate::identity::Identity;
+use crate::shared::{Shared, lock};
+use crate::tls;
+use crate::tls_error::TlsError;
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// A digest of each file that can be read. Times of modification would miss a copy that keeps them.
+pub(crate) type Contents = [Option<blake3::Hash>; 3];
+
+/// Call this before the files are loaded, so that a change in between is noticed later.
+pub(crate) fn contents(identity: &Identity) -> Contents {
+    let Identity::Files(it) = identity else { return Contents::default() };
+    [&it.cert, &it.key, &it.ca].map(|file| files::read(file).ok().map(|bytes| blake3::hash(&bytes)))
+}
+
+/// A handle to the certificates of a running transport, returned by
+/// [`QuicTransport::certificates`](crate::QuicTransport::certificates).
+#[derive(Clone, Debug)]
+pub struct Certificates {
+    shared: Arc<Shared>,
+    identity: Identity,
+    cluster: String,
+    idle: Duration,
+    /// What is in use. Held during a reload, so that older files never replace newer ones.
+    loaded: Arc<Mutex<Contents>>,
+    /// Why the last reload failed. It has its own lock, because status must not wait for a disk.
+    refusal: Arc<Mutex<Option<TlsError>>>,
+}
+
+impl Certificates {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        identity: Identity,
+        cluster: String,
+        idle: Duration,
+        loaded: Contents,
+    ) -> Self {
+        Self {
+            shared,
+            identity,
+            cluster,
+            idle,
+            loaded: Arc::new(Mutex::new(loaded)),
+            refusal: Arc::default(),
+        }
+    }
+
+    /// Rereads the certificate files now. The transport also does that by itself when they change.
+    ///
+    /// It closes the connections of peers whose CA it no longer trusts. If its own certificate is
+    /// new, it connects again to show that. It logs a warning if the CA has changed.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the files are unusable. The transport then keeps its old certificates.
+    pub fn reload(&self) -> Result<(), TlsError> {
+        let mut loaded = lock(&self.loaded);
+        let found = contents(&self.identity);
+        let prepared = tls::prepare(&self.identity, &self.cluster, self.idle);
+        *lock(&self.refusal) = prepared.as_ref().err().cloned();
+        let (tls, _) = prepared?;
+        if let Some(trouble) = self.shared.tls().replaced_by(&tls) {
+            tracing::warn!(target: "gms::quic", "{trouble}");
+        }
+        self.shared.replace_tls(tls);
+        *loaded = found;
+        Ok(())
+    }
+
+    pub(crate) fn status(&self) -> Option<CertificateStatus> {
+        let mut status = self.shared.tls().trust.as_ref()?.status();
+        let peers = self.shared.peers();
+        for link in peers.links().filter(|link| peers.is_in_use(link)) {
+            status.peers.extend(lock(&link.certificate).clone().map(|certificate| (link.peer, certificate)));
+        }
+        status.refusal = lock(&self.refusal).as_ref().map(ToString::to_string);
+        Some(status)
+    }
+
+    /// Starts the thread that looks at the files. A disk that hangs must not hold up the transport's own.
+    pub(crate) fn follow_files(&self) -> io::Result<()> {
+        if self.identity == Identity::SelfSigned {
+            return Ok(());
+        }
+        let (running, ended) = mpsc::channel::<()>();
+        // The runtime drops this task when the transport ends.
+        self.shared.runtime.spawn(async move {
+            let _running = running;
+            std::future::pending::<()>().await;
+        });
+        let this = self.clone();
+        let follow = move || {
+            let mut before = None;
+            while ended.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
+                let found = contents(&this.identity);
+                // Half of a CA file can be valid, and would shut members out. So the files must have come to rest.
+                if before.replace(found) == Some(found) {
+                    this.reload_unless_loaded(&found);
+                }
+            }
+        };
+        std::thread::Builder::new().name("gms-tls-files".into()).spawn(follow).map(drop)
+    }
+
+    fn reload_unless_loaded(&self, found: &Contents) {
+        // Refused files are tried again, because a certificate may not have been valid yet.
+        let refusal = lock(&self.refusal).clone();
+        if refusal.is_none() && *lock(&self.loaded) == *found {
+            return;
+        }
+        match self.reload() {
+            Ok(()) => {
+                tracing::info!(target: "gms::quic", "the certificate files have changed, and are in use")
+            }
+            Err(error) if refusal.as_ref() == Some(&error) => {}
+            Err(error) => tracing::warn!(target: "gms::quic", "{error}; the certificates in use stay"),
+        }
+    }
+}

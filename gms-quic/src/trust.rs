@@ -1,0 +1,81 @@
+//! Which CA vouches for a certificate that has passed a handshake, now that the CAs may be others.
+
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use gms_core::transport::{Certificate, CertificateStatus};
+use ring::digest::{SHA256, digest};
+use rustls::RootCertStore;
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::ParsedCertificate;
+use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+/// This member's certificate, and each of its CAs by itself.
+#[derive(Debug)]
+pub(crate) struct Trust {
+    own: Certificate,
+    authorities: Vec<(Certificate, RootCertStore)>,
+    provider: Arc<CryptoProvider>,
+}
+
+impl Trust {
+    /// `None` only for certificates that no handshake would take.
+    pub(crate) fn new(
+        own: &[CertificateDer<'_>],
+        cas: &[CertificateDer<'_>],
+        provider: &Arc<CryptoProvider>,
+    ) -> Option<Self> {
+        let mut trust = Self { own: describe(own)?, authorities: Vec::new(), provider: Arc::clone(provider) };
+        for ca in cas {
+            let mut root = RootCertStore::empty();
+            root.add(ca.clone()).ok()?;
+            trust.authorities.push((describe(std::slice::from_ref(ca))?, root));
+        }
+        trust.own.authority = trust.authority_of(own, UnixTime::now());
+        Some(trust)
+    }
+
+    pub(crate) fn status(&self) -> CertificateStatus {
+        CertificateStatus::new(self.own.clone(), self.authorities.iter().map(|(ca, _)| ca.clone()).collect())
+    }
+
+    /// Describes a chain that was verified against these very CAs.
+    pub(crate) fn verified(&self, chain: &[CertificateDer<'_>]) -> Option<Certificate> {
+        // The usual case needs no second check of the signature.
+        let [(only, _)] = &self.authorities[..] else { return self.verify(chain) };
+        let mut certificate = describe(chain)?;
+        certificate.authority = Some(only.fingerprint.clone());
+        Some(certificate)
+    }
+
+    /// Describes a chain, or returns `None` if no CA vouches for it.
+    pub(crate) fn verify(&self, chain: &[CertificateDer<'_>]) -> Option<Certificate> {
+        let mut certificate = describe(chain)?;
+        // Expiry alone ends no connection: a forgotten renewal would stop the whole cluster.
+        let last_valid = UnixTime::since_unix_epoch(certificate.expires_at.duration_since(UNIX_EPOCH).ok()?);
+        let authority =
+            [UnixTime::now(), last_valid].into_iter().find_map(|at| self.authority_of(chain, at))?;
+        certificate.authority = Some(authority);
+        Some(certificate)
+    }
+
+    fn authority_of(&self, chain: &[CertificateDer<'_>], at: UnixTime) -> Option<String> {
+        let (first, between) = chain.split_first()?;
+        let first = ParsedCertificate::try_from(first).ok()?;
+        let algorithms = self.provider.signature_verification_algorithms.all;
+        let (ca, _) = self.authorities.iter().find(|(_, root)| {
+            verify_server_cert_signed_by_trust_anchor(&first, root, between, at, algorithms).is_ok()
+        })?;
+        Some(ca.fingerprint.clone())
+    }
+}
+
+fn describe(chain: &[CertificateDer<'_>]) -> Option<Certificate> {
+    let parsed: Vec<_> = chain.iter().map_while(|it| Some(X509Certificate::from_der(it).ok()?.1)).collect();
+    let end = parsed.iter().map(|it| it.validity().not_after.timestamp()).min()?;
+    let expires_at = UNIX_EPOCH + Duration::from_secs(u64::try_from(end).unwrap_or(0));
+    let fingerprint = u32::from_be_bytes(*digest(&SHA256, chain.first()?).as_ref().first_chunk()?);
+    Some(Certificate::new(format!("{fingerprint:08x}"), parsed.first()?.subject().to_string(), expires_at))
+}
