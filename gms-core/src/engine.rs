@@ -7,6 +7,7 @@
 //! [`Engine::poll_output`]. It comes back with [`Input::Timeout`] at [`Engine::poll_timeout`].
 
 mod memo_store;
+mod orders;
 mod requests;
 
 use std::collections::VecDeque;
@@ -37,6 +38,8 @@ pub use crate::io::{CommandError, ForgetError, Input, MoveError, OrderError, Out
 pub use crate::membership::seed_plan::Target;
 pub use crate::memo::Memo;
 use memo_store::MemoStore;
+pub use orders::OrderId;
+use orders::Orders;
 pub use requests::{ClaimCall, ClaimRelease};
 
 /// Time for the last steps beyond the leave timeout, after which a leaving member stops without the node's word.
@@ -159,6 +162,7 @@ pub struct Engine {
     clients: Clients,
     store: SeedStore,
     memo_store: MemoStore,
+    orders: Orders,
     /// The engine's own outputs. They come before the node's.
     outputs: VecDeque<Output>,
     backoff: RejoinBackoff,
@@ -216,6 +220,7 @@ impl Engine {
             clients: Clients::default(),
             store,
             memo_store: MemoStore::default(),
+            orders: Orders::default(),
             outputs: VecDeque::new(),
             backoff: RejoinBackoff::new(),
             rejoin_at: None,
@@ -237,6 +242,7 @@ impl Engine {
             clients: std::mem::take(&mut self.clients),
             store: self.store.clone(),
             outputs: std::mem::take(&mut self.outputs),
+            orders: std::mem::take(&mut self.orders),
             backoff: self.backoff,
             timing: self.timing.clone(),
             has_joined: self.has_joined,
@@ -337,6 +343,7 @@ impl Engine {
         self.clients.advance(now, &mut self.node);
         // Any step may have decided a view, and durable runs wait for this write.
         self.write_memo();
+        self.orders.advance(now, &self.node);
     }
 
     /// The next thing to do. Clients hear that a turn has ended before anything goes out that lets others act on it.
@@ -358,7 +365,10 @@ impl Engine {
     /// When to hand over [`Input::Timeout`], or to look whether a [rejoin is due](Self::is_rejoin_due).
     pub fn poll_timeout(&self) -> Option<Timestamp> {
         let node = self.node.poll_timeout().map(|(at, _)| at);
-        [node, self.clients.poll_timeout(), self.rejoin_at, self.leave_by].into_iter().flatten().min()
+        [node, self.clients.poll_timeout(), self.orders.poll_timeout(), self.rejoin_at, self.leave_by]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Answers [`Output::Ended`]. Returns the wait before the next incarnation, or `None` if the member stops for good.

@@ -183,6 +183,8 @@ faults! {
     TurnsForgetProgress,
     /// st-17: a memo has the installed view, and not the vote for the next.
     VotesAreNotKept,
+    /// sc-10: a member confirms an order before a majority has synced it.
+    OrdersDontWaitForDisks,
     /// sc-8: one intact memo lets schedules go on.
     OneMemoIsEnough,
     /// sc-9: a durable run starts before a majority has synced it.

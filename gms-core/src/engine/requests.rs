@@ -9,7 +9,8 @@ use crate::event::State;
 use crate::io::{Command, CommandError, ForgetError, Input, MoveError, OrderError, SeedsError};
 use crate::member::MemberId;
 use crate::membership::seed_plan::Target;
-use crate::roles::{Entry, Order, Report};
+use crate::model::options::RoleOptions;
+use crate::roles::{Entry, Order, Progress, Report};
 use crate::seeds::SeedProgress;
 use crate::seeds::{SeedChange, SeedName};
 use crate::time::Timestamp;
@@ -17,6 +18,7 @@ use crate::token::Token;
 use crate::wire::Feature;
 
 use super::Engine;
+use super::orders::OrderId;
 
 /// What a client says about a claim that goes on.
 #[derive(Clone, Debug)]
@@ -130,8 +132,10 @@ impl Engine {
         Ok(self.node.member_timeout())
     }
 
-    /// Passes an operator's order for a scheduled job on.
-    pub fn order(&mut self, role: &str, order: Order) -> Result<(), OrderError> {
+    /// Passes an operator's order for a scheduled job on. Its [answer](Self::poll_order) comes within T.
+    pub fn order(&mut self, now: Timestamp, role: &str, order: Order) -> Result<OrderId, OrderError> {
+        // A view may just have taken the last order, which must not wait for this one.
+        self.orders.advance(now, &self.node);
         self.can_command(&self.record.id)?;
         let view = self.node.view().ok_or(CommandError::NotNow)?;
         if let Some(old) = view.member_without(Feature::Memos) {
@@ -140,12 +144,15 @@ impl Engine {
         view.job_state(role)
             .and_then(|mark| mark.progress)
             .ok_or_else(|| OrderError::NoSchedule(role.to_owned()))?;
-        if self.node.turns_mut().order(role, order) { Ok(()) } else { Err(OrderError::Busy) }
+        if !self.node.turns_mut().order(role, order) {
+            return Err(OrderError::Busy);
+        }
+        Ok(self.orders.add(role, now + self.node.member_timeout()))
     }
 
-    /// Whether this member's last order for a job is still on its way.
-    pub fn has_order(&self, role: &str) -> bool {
-        self.node.turns().has_order(role)
+    /// The next answer to an order, as of the last [`Engine::advance`].
+    pub fn poll_order(&mut self) -> Option<(OrderId, Result<Progress, OrderError>)> {
+        self.orders.answers.pop_front()
     }
 
     /// Puts a client into the queue for a name. The caller uses each `id` once.
@@ -167,6 +174,17 @@ impl Engine {
         shards: Option<u16>,
     ) -> Result<(), ClaimError> {
         self.open_claim(now, id, ClaimRequest::own_role(name, shards))
+    }
+
+    /// Opens the claim of `Gms::role_with`.
+    pub fn open_own_job(
+        &mut self,
+        now: Timestamp,
+        id: ClaimId,
+        name: String,
+        options: RoleOptions,
+    ) -> Result<(), ClaimError> {
+        self.open_claim(now, id, ClaimRequest::own_role(name, None).options(options))
     }
 
     /// Takes a client's call, and returns the state of its claim.

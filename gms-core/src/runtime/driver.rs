@@ -5,7 +5,6 @@
 
 mod addresses;
 mod nap;
-mod orders;
 mod requests;
 
 use std::collections::BTreeMap;
@@ -19,13 +18,13 @@ use tokio::time::timeout;
 use crate::clients::{ClaimError, ClaimId, SessionId};
 use crate::clock;
 use crate::codec::{self, DecodeError};
-use crate::engine::{CommandError, Engine, Setup};
+use crate::engine::{CommandError, Engine, OrderError, OrderId, Setup};
 use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
 use crate::io::{Command, CommandToken, Destination, Input, Output, Update};
 use crate::member::{Member, MemberId};
 use crate::message::{DatagramBody, Message, Note};
-use crate::roles::names_max;
+use crate::roles::{Progress, names_max};
 use crate::runtime::effects::{Effects, Report};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{EventSink, EventStream};
@@ -91,7 +90,7 @@ pub(super) struct Driver {
     token_file: Option<TokenFile>,
     /// Who waits for which result.
     awaiting: BTreeMap<CommandToken, Reply<Result<Verdict, CommandError>>>,
-    orders: orders::Orders,
+    orders: BTreeMap<OrderId, Reply<Result<Progress, OrderError>>>,
     commands: u64,
     last_now: Timestamp,
     incoming: Vec<Incoming>,
@@ -160,7 +159,7 @@ impl Driver {
             resolved: Vec::new(),
             token_file,
             awaiting: BTreeMap::new(),
-            orders: orders::Orders::default(),
+            orders: BTreeMap::new(),
             commands: 0,
             last_now: now,
             incoming: Vec::new(),
@@ -214,7 +213,7 @@ impl Driver {
         self.engine.advance(now);
         self.free_names();
         self.publish();
-        self.orders.answer(&self.engine);
+        self.answer_orders();
         self.carry_out(now).await
     }
 

@@ -308,10 +308,6 @@ impl<T> Reply<T> {
         Self(oneshot::channel().0)
     }
 
-    pub(super) fn is_awaited(&self) -> bool {
-        !self.0.is_closed()
-    }
-
     pub(super) fn send(self, result: T) {
         // The caller may have stopped waiting.
         let _ = self.0.send(result);

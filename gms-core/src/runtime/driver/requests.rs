@@ -53,7 +53,10 @@ impl Driver {
             Request::MoveRole { role, to, reply } => reply.send(self.engine.move_role(now, role, to)),
             Request::Update(update) => self.update(now, update),
             Request::ForgetRole { role, reply } => reply.send(self.engine.forget_role(role)),
-            Request::Order { role, order, reply } => self.orders.give(&mut self.engine, (role, order), reply),
+            Request::Order { role, order, reply } => match self.engine.order(now, &role, order) {
+                Ok(id) => drop(self.orders.insert(id, reply)),
+                Err(refusal) => reply.send(Err(refusal)),
+            },
             Request::Client(call, _permit) => self.handle_client_call(now, call),
             Request::Ask { member, question, answer } => {
                 let body = self.questions.ask(member, question, answer);
@@ -105,6 +108,12 @@ impl Driver {
         let known = self.engine.store_warnings();
         self.engine.handle(now, Input::Update(update));
         self.engine.store_warnings().iter().filter(|new| !known.contains(new)).for_each(warnings::log);
+    }
+
+    pub(super) fn answer_orders(&mut self) {
+        while let Some((id, answer)) = self.engine.poll_order() {
+            self.orders.remove(&id).expect("each order gets one answer").send(answer);
+        }
     }
 
     pub(super) fn answer_command(&mut self, token: CommandToken, result: CommandResult) {

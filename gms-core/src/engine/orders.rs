@@ -1,0 +1,70 @@
+//! The operators' orders that wait for their answers.
+
+use std::collections::VecDeque;
+
+use crate::io::OrderError;
+use crate::node::Node;
+use crate::roles::Progress;
+use crate::time::Timestamp;
+
+/// Tells the orders of one process apart.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct OrderId(u64);
+
+#[derive(Debug, Default)]
+pub(super) struct Orders {
+    count: u64,
+    pending: Vec<Pending>,
+    pub(super) answers: VecDeque<(OrderId, Result<Progress, OrderError>)>,
+}
+
+#[derive(Debug)]
+struct Pending {
+    id: OrderId,
+    role: String,
+    deadline: Timestamp,
+    /// The job's progress in the first view that had the order.
+    taken: Option<Progress>,
+}
+
+impl Orders {
+    pub(super) fn add(&mut self, role: &str, deadline: Timestamp) -> OrderId {
+        self.count += 1;
+        let id = OrderId(self.count);
+        self.pending.push(Pending { id, role: role.to_owned(), deadline, taken: None });
+        id
+    }
+
+    /// Answers those that no power cut can undo any more, and those whose time or incarnation is over.
+    //= docs/protocol.md#sc-10
+    pub(super) fn advance(&mut self, now: Timestamp, node: &Node) {
+        self.pending.retain_mut(|order| {
+            let answer = match order.answer(node) {
+                Some(answer) => answer,
+                None if now >= order.deadline => Err(OrderError::Unconfirmed),
+                None => return true,
+            };
+            self.answers.push_back((order.id, answer));
+            false
+        });
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
+        self.pending.iter().map(|order| order.deadline).min()
+    }
+}
+
+impl Pending {
+    fn answer(&mut self, node: &Node) -> Option<Result<Progress, OrderError>> {
+        let Some(view) = node.view() else { return Some(Err(OrderError::Unconfirmed)) };
+        if self.taken.is_none() && node.turns().has_order(&self.role) {
+            return None;
+        }
+        let Some(progress) = view.job_state(&self.role).and_then(|mark| mark.progress) else {
+            return Some(Err(OrderError::Unconfirmed));
+        };
+        let taken = *self.taken.get_or_insert(progress);
+        planted!(OrdersDontWaitForDisks => return Some(Ok(taken)));
+        (taken.revision <= view.safe_revision()).then_some(Ok(taken))
+    }
+}
