@@ -1,6 +1,6 @@
 //! Runs many seeds of the mixed workload and prints what breaks: `cargo run --release -p gms-sim --example hunt -- 0 1000`.
 //! A third number is the step: with 6, `0 1000 6` runs the calm days. With 0 as the second, it prints the trace of one
-//! seed, with a third number of the same day with heartbeats to everybody. With the word `maintenance` or `restarts`, it runs those days.
+//! seed, with a third number of the same day with heartbeats to everybody. With the word `maintenance`, `restarts` or `crontabs`, it runs those days.
 
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "a program that reports")]
 
@@ -13,8 +13,12 @@ use gms_sim::{mixed, run};
 fn main() {
     let mut args = std::env::args().skip(1).filter_map(|n| n.parse::<u64>().ok());
     let (from, to) = (args.next().unwrap_or(0), args.next().unwrap_or(100));
-    let draw = match std::env::args().find(|arg| arg == "maintenance" || arg == "restarts").as_deref() {
+    let draw = match std::env::args()
+        .find(|arg| ["maintenance", "restarts", "crontabs"].contains(&arg.as_str()))
+        .as_deref()
+    {
         Some("maintenance") => mixed::maintenance,
+        Some("crontabs") => mixed::crontabs,
         Some(_) => mixed::restarts,
         None => mixed::scenario,
     };

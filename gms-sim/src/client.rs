@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use gms_core::clients::{ClaimId, ClaimRequest, ClaimState, StoppedTurn, TurnDeadline, TurnSecret};
-use gms_core::roles::Step;
 use gms_core::{Timestamp, Token};
 use serde::{Deserialize, Serialize};
 
@@ -67,13 +66,14 @@ struct Turn {
     secret: Option<TurnSecret>,
 }
 
-/// One client.
+/// One client. If it takes jobs, a worker makes its calls, and this has only its clock and its troubles.
 #[derive(Debug)]
 pub(crate) struct Client {
     number: usize,
     /// The host of its member.
     pub(crate) host: Host,
     pub(crate) takes: Takes,
+    /// `None` also for a worker that follows its host's crontab.
     pub(crate) job: Option<Job>,
     pub(crate) hold: Option<Duration>,
     pub(crate) clock: Clock,
@@ -105,7 +105,7 @@ impl Client {
             number,
             host,
             takes,
-            job: (takes == Takes::Job).then(|| Job::new(number)),
+            job: None,
             hold,
             clock,
             is_alive: true,
@@ -130,10 +130,9 @@ impl Client {
         }
     }
 
-    pub(crate) fn request(&self, id: ClaimId, t: Duration) -> ClaimRequest {
-        let options = self.job.as_ref().map(|job| job.options(self.number, t)).unwrap_or_default();
+    pub(crate) fn request(&self, id: ClaimId) -> ClaimRequest {
         match self.takes {
-            Takes::Role | Takes::Job => ClaimRequest::role(self.name()).options(options),
+            Takes::Role | Takes::Job => ClaimRequest::role(self.name()),
             Takes::Lock => ClaimRequest::lock(self.name()),
             Takes::TryLock => ClaimRequest::lock(self.name()).without_waiting(),
             Takes::NewLocks => ClaimRequest::lock(format!("{}-{}", self.name(), id.0)),
@@ -156,7 +155,6 @@ impl Client {
     ) -> bool {
         let Some((id, _)) = self.claim.filter(|(_, version)| *version <= state.version) else { return false };
         self.claim = Some((id, state.version));
-        self.job.iter_mut().for_each(|job| job.hear(now, state));
         let (known, local) = (self.turns.len(), self.clock.local(now));
         for told in state.turns.iter().filter(|told| self.released.get(&told.role) < Some(&told.token)) {
             let new = Turn {
@@ -169,7 +167,7 @@ impl Client {
         }
         for ((_, role, token), turn) in &mut self.turns {
             let told = state.turns.iter().find(|told| (&told.role, &told.token) == (role, token));
-            if told.is_none_or(|told| told.handover_asked && self.job.is_none()) {
+            if told.is_none_or(|told| told.handover_asked) {
                 turn.done_at = turn.done_at.min(stops_at);
             }
             let Some(time) = told.and_then(|told| told.valid_for) else { continue };
@@ -195,16 +193,9 @@ impl Client {
         self.turns.len() > known
     }
 
-    /// What its job does next, if it has time left in a turn.
-    pub(crate) fn step_job(&mut self, now: Timestamp, t: Duration, rng: &mut Rng) -> Option<(ClaimId, Step)> {
-        let (job, local) = (self.job.as_mut()?, self.clock.local(now));
-        let ((id, _, token), turn) =
-            self.turns.iter_mut().rfind(|(_, turn)| !turn.deadline.remaining(local).is_zero())?;
-        let step = job.step(now, *token, t, rng)?;
-        if step == Step::Done {
-            turn.done_at = now;
-        }
-        Some((*id, step))
+    /// Whether it runs, and reaches its member without delay.
+    pub(crate) fn is_well(&self, now: Timestamp) -> bool {
+        self.is_alive && self.delay.is_zero() && now >= self.frozen_until.max(self.cut_until)
     }
 
     /// Its claim has ended, or it dies: all its work stops by `stops_at`.

@@ -9,7 +9,9 @@ mod clock;
 mod conditions;
 pub mod coverage;
 mod disks;
+mod draws;
 pub mod invariants;
+mod jobs;
 pub mod journal;
 pub mod metrics;
 pub mod mixed;
@@ -26,6 +28,7 @@ pub mod truth;
 mod world;
 
 pub use client::{Takes, Work};
+pub use draws::Draws;
 pub use observe::{Look, Observer, Violation};
 pub use process::Process;
 pub use report::Report;

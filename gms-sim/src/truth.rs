@@ -16,6 +16,7 @@ use crate::client::{Client, Work};
 use crate::conditions::Conditions;
 use crate::coverage::Exemption;
 use crate::disks::Disks;
+use crate::jobs::Jobs;
 use crate::process::{Process, seed_list};
 use crate::scenario::Scenario;
 
@@ -88,6 +89,7 @@ pub struct Truth {
     pub(crate) conditions: Conditions,
     pub(crate) disks: Disks,
     pub(crate) clients: Vec<Client>,
+    pub(crate) jobs: Jobs,
     pub(crate) work: Vec<Work>,
     /// The scheduled runs that clients started, in order.
     pub(crate) runs: Vec<Run>,
@@ -110,6 +112,7 @@ impl Truth {
             conditions: Conditions::default(),
             disks: Disks::default(),
             clients: Vec::new(),
+            jobs: Jobs::default(),
             work: Vec::new(),
             runs: Vec::new(),
             newest: None,

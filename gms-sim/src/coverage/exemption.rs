@@ -61,6 +61,10 @@ pub enum Exemption {
     AwaitsMemos,
     /// No seed of a new cluster had, stored or remembered the member timeout.
     ForgottenTiming,
+    /// Hosts had different lines for a job.
+    UnequalFiles,
+    /// A worker was in trouble, or none could run the schedule.
+    NoWorker,
 }
 
 impl Exemption {
@@ -99,6 +103,8 @@ impl fmt::Display for Exemption {
             Self::NoMemo => "no seed of the new cluster remembered the schedule",
             Self::AwaitsMemos => "the schedule was waiting for memos or disks",
             Self::ForgottenTiming => "no seed of the new cluster knew the member timeout",
+            Self::UnequalFiles => "hosts had different lines for the job",
+            Self::NoWorker => "a worker was in trouble, or none could run the schedule",
         })
     }
 }

@@ -53,12 +53,16 @@ pub(super) fn wanted(look: Look<'_>, since: Timestamp) -> Vec<(String, bool)> {
 
 /// Whether a client is healthy, and waits at a member that could serve it.
 pub(super) fn is_waiting(look: Look<'_>, client: &Client) -> bool {
-    client.is_alive
-        && client.takes != Takes::TryLock
-        && client.job.as_ref().is_none_or(|job| job.report.unfit.is_none() && can_be_scheduled(look, job))
-        && client.delay.is_zero()
-        && look.now >= client.frozen_until.max(client.cut_until)
-        && look.processes.iter().any(|process| process.host == client.host && process.may_act(look.now))
+    let wants_turn = match &client.job {
+        Some(job) => !job.is_unhealthy && can_be_scheduled(look, job),
+        // The jobs of crontabs have their own invariants.
+        None => !matches!(client.takes, Takes::TryLock | Takes::Job),
+    };
+    wants_turn
+        && client.is_well(look.now)
+        && look.processes.iter().any(|process| {
+            process.host == client.host && process.may_act(look.now) && !process.engine.setup().drains
+        })
 }
 
 /// A job waits for wire version 2 (sc-5), and may wait while another candidate has another schedule (sc-7).

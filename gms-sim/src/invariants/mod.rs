@@ -8,7 +8,7 @@
 //! | p-4 | `one_view_per_number`, `views_go_on`, `majority_decides`, `coordinator_proposes`, `no_ghosts` |
 //! | p-5 | `fences_are_honest`, `fences_of_this_base`, `isolated_first`, `isolated_soon`, `voters_know` |
 //! | p-6 | `removals_explained` |
-//! | leases, tokens and roles | `one_cluster_acts`, `tokens_grow`, `leases_end`, `roles`, `clients`, `shares`, `priorities`, `schedules`, `schedules_survive` |
+//! | leases, tokens and roles | `one_cluster_acts`, `tokens_grow`, `leases_end`, `roles`, `clients`, `shares`, `priorities`, `schedules`, `schedules_survive`, `jobs` |
 //! | rules of the health monitor | `contact_is_first_hand`, `accusers_can_judge`, `one_check_at_a_time`, `pauses_are_noticed`, `verdicts_follow` |
 //! | rules of the views | `leavers_leave_last` |
 //! | recovery | `progress`, `stays_well` |
@@ -27,6 +27,7 @@ mod gone_is_gone;
 mod healthy_stay;
 mod isolated_first;
 mod isolated_soon;
+mod jobs;
 mod last_word;
 mod leases_end;
 mod leavers_leave_last;
@@ -78,6 +79,10 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<priorities::BestCandidateOwns>::default(),
         Box::<schedules::SlotsAreCounted>::default(),
         Box::<schedules_survive::SchedulesSurvive>::default(),
+        Box::<jobs::EachJob<jobs::RunsFollowOptions>>::default(),
+        Box::<jobs::EachJob<jobs::NoTimeVanishes>>::default(),
+        Box::<jobs::EachJob<jobs::FailuresAreReported>>::default(),
+        Box::<jobs::EachJob<jobs::OrdersHold>>::default(),
         Box::<leases_end::LeasesEnd>::default(),
         Box::<healthy_stay::HealthyStay>::default(),
         Box::<gone_is_gone::GoneIsGone>::default(),

@@ -43,7 +43,7 @@ pub(super) fn may_go_on(look: Look<'_>) -> Result<(), Exemption> {
 }
 
 /// Whether a majority of the seeds runs with clocks within T/2 of the true time, and so within T of each other.
-fn have_right_clocks(look: Look<'_>) -> Result<(), Exemption> {
+pub(super) fn have_right_clocks(look: Look<'_>) -> Result<(), Exemption> {
     let limit_ms = look.scenario.member_timeout.as_millis() as u64 / 2;
     let is_right = |seed: &&Process| seed.clock.wall_shift_ms().unsigned_abs() <= limit_ms;
     let right = seed_hosts(look).filter(is_right).filter(|it| it.is_running() && it.view().is_some()).count();
@@ -141,7 +141,7 @@ impl SlotsAreCounted {
         };
         self.tally.check();
         self.moved_at = look.now;
-        let period = period_ms(&schedule, look.scenario.member_timeout);
+        let period = period_ms(&schedule);
         let (from_ms, earlier) = match self.newest.remove(&cluster) {
             Some(old) if old.schedule == schedule => (old.progress.from_ms, None),
             // A changed schedule keeps its counts, and retries or counts the run that was going.

@@ -83,7 +83,7 @@ impl Observer for SchedulesSurvive {
 
 impl SchedulesSurvive {
     fn judge(&mut self, look: Look<'_>, view: &View, old: &Newest, new: &Newest) -> Result<(), String> {
-        let period = period_ms(&new.schedule, look.scenario.member_timeout);
+        let period = period_ms(&new.schedule);
         let lost = (new.progress.from_ms / period).saturating_sub(through_ms(&old.progress) / period);
         let is_limited =
             |fault: &Fault| matches!(fault, Fault::LimitWire { version, .. } if *version < MEMOS_SINCE.0);

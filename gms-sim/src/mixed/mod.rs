@@ -5,9 +5,10 @@
 //! shows a death and who was started with a wrong seed list are drawn apart from the faults.
 //!
 //! [`maintenance()`] draws other days from the same seeds, on which operators change a cluster. On those of
-//! [`restarts()`], a schedule has to outlive its cluster.
+//! [`restarts()`], a schedule has to outlive its cluster, and on those of [`crontabs()`] operators run several jobs.
 
 mod clients;
+mod crontabs;
 mod day;
 mod maintenance;
 mod restarts;
@@ -24,6 +25,7 @@ use crate::scenario::{Fault, Scenario, Step, Transport};
 
 use day::Day;
 
+pub use crontabs::crontabs;
 pub use maintenance::maintenance;
 pub use restarts::restarts;
 
@@ -180,7 +182,7 @@ mod tests {
     #[test]
     fn every_seed_gives_a_valid_scenario_and_the_same_one_again() {
         for seed in 0..300 {
-            for draw in [scenario, maintenance, restarts] {
+            for draw in [scenario, maintenance, restarts, crontabs] {
                 assert_eq!(draw(seed).validate(), Ok(()), "seed {seed}");
                 assert_eq!(draw(seed), draw(seed));
             }
@@ -206,10 +208,10 @@ mod tests {
             text.split([' ', '{']).next().unwrap_or_default().to_owned()
         };
         let steps = (0..100)
-            .flat_map(|seed| [scenario, maintenance, restarts].map(|draw| draw(seed).faults))
+            .flat_map(|seed| [scenario, maintenance, restarts, crontabs].map(|draw| draw(seed).faults))
             .flatten();
         let kinds: BTreeSet<String> = steps.map(|step| kind(&step.fault)).collect();
         // All but `HangOutgoing`: the list grows with the enum.
-        assert_eq!(kinds.len(), 46, "{kinds:?}");
+        assert_eq!(kinds.len(), 54, "{kinds:?}");
     }
 }

@@ -10,7 +10,7 @@ use gms_core::wire::WireVersions;
 
 use crate::network::{HOSTS_MAX, Host};
 
-use super::{Fault, Scenario, ScenarioError};
+use super::{Fault, JobLine, Scenario, ScenarioError, Via};
 
 /// Longest first and second phase.
 const SPAN_MAX: Duration = Duration::from_secs(1_000 * 3_600);
@@ -158,7 +158,7 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
     };
     let spoken = WireVersions::of_this_build();
     match fault {
-        Fault::Loss { share: value } => share("share", *value),
+        Fault::Loss { share: value } | Fault::LoseEntries { share: value, .. } => share("share", *value),
         Fault::HostLoss { inward, outward, .. } => {
             share("inward", *inward).or_else(|| share("outward", *outward))
         }
@@ -195,8 +195,19 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
             let timing = TimingOverrides { member_timeout: *timeout, ..TimingOverrides::default() };
             timing.resolve().err().map(|error| error.to_string())
         }
-        Fault::Reschedule { every, .. } if !(Duration::from_millis(1)..=SPAN_MAX).contains(every) => {
+        Fault::Reschedule { every, .. } | Fault::Job(JobLine { every: Some(every), .. })
+            if !(Duration::from_millis(1)..=SPAN_MAX).contains(every) =>
+        {
             Some(format!("every is {every:?}: 1ms to 1000h"))
+        }
+        Fault::Job(JobLine { lasts, .. }) if *lasts > SPAN_MAX => {
+            Some(format!("lasts is {lasts:?}: at most 1000h"))
+        }
+        Fault::Job(line) => share("fails", line.fails).or_else(|| share("hangs", line.hangs)),
+        Fault::StartWorker { host, via, fallback: Some(other) }
+            if other == host || *via == Via::OwnMember =>
+        {
+            Some(format!("fallback is {other}: name another host, and only for a worker that is a client"))
         }
         Fault::Partition { groups } => fault_of_groups(groups),
         Fault::Link { link, .. } | Fault::Links { link } => link.fault(),
@@ -249,7 +260,14 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::MemberTimeout { host, .. }
         | Fault::Reschedule { host, .. }
         | Fault::HangOutgoing { host, .. }
+        | Fault::Job(JobLine { host, .. })
+        | Fault::RemoveJob { host, .. }
+        | Fault::FailHealth { host, .. }
+        | Fault::LoseEntries { host, .. }
+        | Fault::Roles { host, .. }
+        | Fault::Drain { host, .. }
         | Fault::Starve { host, .. }
+        | Fault::StopWorker { host }
         | Fault::Drift { host, .. }
         | Fault::HostLoss { host, .. }
         | Fault::FlipFlop { host, .. } => vec![*host],
@@ -259,6 +277,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         Fault::Expel { host, by } | Fault::AddSeed { host, by } | Fault::RemoveSeed { host, by } => {
             vec![*host, *by]
         }
+        Fault::StartWorker { host, fallback, .. } => [*host].into_iter().chain(*fallback).collect(),
         Fault::Cut { from, to } | Fault::Link { from, to, .. } => vec![*from, *to],
         Fault::Partition { groups } => groups.concat(),
         Fault::Loss { .. } | Fault::Links { .. } | Fault::Heal => Vec::new(),

@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::job::{JobCommand, JobLine, Via};
 use super::values;
 use crate::client::Takes;
 use crate::network::link::share;
 use crate::network::{Host, Link, Squatter, StreamMode};
 
 /// One thing that happens to the world.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, strum::IntoStaticStr, strum::VariantNames)]
+#[strum(serialize_all = "kebab-case")]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum Fault {
@@ -347,6 +349,65 @@ pub enum Fault {
         /// Which.
         host: Host,
         /// Whether they do.
+        on: bool,
+    },
+    /// A host's crontab gets this line, in place of any for the same job. A running worker follows within T/4.
+    Job(JobLine),
+    /// A line is deleted.
+    RemoveJob {
+        /// The host whose crontab had it.
+        host: Host,
+        /// The job's number.
+        #[serde(default)]
+        job: u8,
+    },
+    /// A worker starts, and runs the host's crontab. One that runs is stopped first.
+    StartWorker {
+        /// The worker's host.
+        host: Host,
+        /// How it gets its turns.
+        #[serde(default)]
+        via: Via,
+        /// The host of a second member that it may ask.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fallback: Option<Host>,
+    },
+    /// The worker gets SIGTERM.
+    StopWorker {
+        /// The worker's host.
+        host: Host,
+    },
+    /// The health checks of a host's jobs fail for a while.
+    FailHealth {
+        /// The jobs' host.
+        host: Host,
+        /// How long they fail.
+        #[serde(with = "humantime_serde", rename = "for")]
+        span: Duration,
+    },
+    /// Some of the requests fail with which a host's workers start and end their runs.
+    LoseEntries {
+        /// The workers' host.
+        host: Host,
+        /// The share that fails, 0 to 1.
+        #[serde(deserialize_with = "share")]
+        share: f64,
+    },
+    /// An operator runs a subcommand of `gms roles`, once.
+    Roles {
+        /// Where the operator sits.
+        host: Host,
+        /// The job's number.
+        #[serde(default)]
+        job: u8,
+        /// The subcommand.
+        command: JobCommand,
+    },
+    /// An operator drains a member, or ends that.
+    Drain {
+        /// The member's host.
+        host: Host,
+        /// Whether it drains.
         on: bool,
     },
 }

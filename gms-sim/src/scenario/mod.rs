@@ -3,6 +3,7 @@
 mod check;
 mod fault;
 mod file;
+mod job;
 mod retired;
 mod values;
 
@@ -16,6 +17,7 @@ use crate::network::{Host, Link};
 
 pub use crate::network::link::parse_share;
 pub use fault::Fault;
+pub use job::{JobCommand, JobLine, Via};
 
 /// The group of shards that everybody shares.
 pub(crate) const SHARDS: &str = "s";

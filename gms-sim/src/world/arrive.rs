@@ -57,6 +57,7 @@ impl World {
             Item::Fault(fault) => self.apply(*fault),
             Item::Order { order, until } => self.insist(*order, until),
             Item::Client { client, item } => self.happen_to_client(client, *item),
+            Item::Worker { worker, item } => self.happen_to_worker(worker, *item),
             Item::Move { role } => self.move_role(role),
             Item::WorkEnds { process, role, token } => self.end_work(process, role, token),
             Item::Synced { process } => self.finish_write(process),

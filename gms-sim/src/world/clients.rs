@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gms_core::clients::{ClaimId, ClaimState, StoppedTurn, TurnSecret};
 use gms_core::engine::{ClaimCall, ClaimRelease};
-use gms_core::roles::{Owner, Step};
+use gms_core::roles::Owner;
 use gms_core::{ClaimError, Timestamp, Token};
 
 use crate::client::{Client, Takes};
@@ -37,8 +37,6 @@ pub(super) enum ClientItem {
 pub(super) enum Call {
     Open,
     Renew(Timestamp, Vec<(String, Token)>),
-    /// The client does not read the answer.
-    Tell(ClaimCall),
     Release(ClaimRelease),
 }
 
@@ -47,28 +45,6 @@ impl World {
         let number = self.truth.clients.len();
         self.truth.clients.push(Client::new(self.now, (number, host), takes, hold, &mut self.rng));
         self.plan(self.now, number, ClientItem::Tick);
-    }
-
-    /// As with a restart of `gms lead`, a run that is going ends with its client.
-    pub(super) fn reschedule(&mut self, host: Host, every: Duration) {
-        for number in 0..self.truth.clients.len() {
-            let client = &mut self.truth.clients[number];
-            if client.host != host || !client.is_alive || client.job.is_none() {
-                continue;
-            }
-            let (claim, hold) = (client.claim, client.hold);
-            client.die(self.now, &mut self.truth.work);
-            if let Some((id, _)) = claim {
-                self.plan(
-                    self.now + TRANSIT,
-                    number,
-                    ClientItem::Call(id, Call::Release(ClaimRelease::Dead)),
-                );
-            }
-            self.start_client(host, Takes::Job, hold);
-            let started = self.truth.clients.last_mut().and_then(|client| client.job.as_mut());
-            started.expect("it has just started").every = Some(every);
-        }
     }
 
     pub(super) fn trouble_clients(&mut self, host: Host, fault: &Fault) {
@@ -118,17 +94,9 @@ impl World {
             ClientItem::News(..) | ClientItem::Finish => {}
             ClientItem::Tick => {
                 self.plan(self.now + t / 4, number, ClientItem::Tick);
-                self.check_health(number);
                 self.forge_word(number);
                 asks = true;
             }
-        }
-        match self.truth.clients[number].step_job(self.now, t, &mut self.rng) {
-            Some((id, Step::Propose(entry))) => {
-                self.transmit(number, ClientItem::Call(id, Call::Tell(ClaimCall::Propose(entry))))
-            }
-            Some((_, Step::Run(run))) => self.truth.runs.push(run),
-            Some((_, Step::Wait(_) | Step::Done)) | None => {}
         }
         for (id, role, token) in self.truth.clients[number].finish(self.now, &mut self.truth.work) {
             let call = Call::Release(ClaimRelease::Turns(vec![(role, token)]));
@@ -183,14 +151,6 @@ impl World {
         }
     }
 
-    fn check_health(&mut self, number: usize) {
-        let client = &mut self.truth.clients[number];
-        let Some((job, (id, _))) = client.job.as_mut().zip(client.claim) else { return };
-        job.check_health(self.now, self.scenario.member_timeout, &mut self.rng);
-        let call = Call::Tell(ClaimCall::Report(job.report.clone()));
-        self.transmit(number, ClientItem::Call(id, call));
-    }
-
     fn open_or_renew(&mut self, number: usize) {
         let client = &mut self.truth.clients[number];
         let (id, call) = match client.claim {
@@ -221,13 +181,12 @@ impl World {
         let mut answer = None;
         match call {
             Call::Open => {
-                let opened = engine.open_claim(now, id, client.request(id, self.scenario.member_timeout));
+                let opened = engine.open_claim(now, id, client.request(id));
                 answer = opened.err().map(|why| (Timestamp::ZERO, Err(why)));
             }
             Call::Renew(sent, turns) => {
                 answer = Some((sent, engine.call_claim(now, id, ClaimCall::Renew(turns))))
             }
-            Call::Tell(call) => drop(engine.call_claim(now, id, call)),
             Call::Release(how) => drop(engine.release_claim(id, how)),
         }
         if let Some((sent, news)) = answer {

@@ -21,6 +21,7 @@ impl World {
     pub(super) fn apply(&mut self, fault: Fault) {
         // Observers look at the world while the fault is being applied.
         self.truth.note_change(self.now);
+        self.draws.note_fault(&fault);
         self.apply_one(fault.clone());
         self.note_conditions(&fault);
         self.observe(|observer, look| {
@@ -106,7 +107,7 @@ impl World {
             | Fault::Recover { .. }
             | Fault::SetSeeds { .. } => self.operate(fault),
             Fault::ChangeAddress { host } => self.change_address(host),
-            fault if self.install(&fault) => {}
+            fault if self.install(&fault) || self.apply_to_jobs(&fault) => {}
             fault => self.apply_to_clients(fault),
         }
     }
@@ -114,7 +115,6 @@ impl World {
     fn apply_to_clients(&mut self, fault: Fault) {
         match fault {
             Fault::Client { host, takes, hold } => self.start_client(host, takes, hold),
-            Fault::Reschedule { host, every } => self.reschedule(host, every),
             Fault::KillClients { host, .. }
             | Fault::FreezeClients { host, .. }
             | Fault::CutClients { host, .. }
@@ -238,6 +238,7 @@ impl World {
         self.processes[index].take_held();
         self.streams.forget(index);
         self.end_watches(index, WatchEnd::Broken);
+        self.lose_server(host);
     }
 
     fn expel(&mut self, host: Host, by: Host) {
@@ -288,6 +289,7 @@ impl World {
     fn heal(&mut self) {
         self.net.heal(self.scenario.network.clone());
         self.truth.clients.iter_mut().for_each(|client| client.delay = Duration::ZERO);
+        self.truth.jobs.hosts.values_mut().for_each(|host| host.entry_loss = 0.0);
         for index in 0..self.processes.len() {
             let process = &self.processes[index];
             if process.is_up() && process.running != Running::Yes {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
+use crate::draws::Draws;
 use crate::invariants;
 use crate::metrics::Metrics;
 use crate::network::Network;
@@ -60,6 +61,7 @@ impl World {
             claimants: Vec::new(),
             truth,
             metrics: Metrics::new(GENESIS),
+            draws: Draws::default(),
             observers,
             sink: None,
             enter: |_| {},

@@ -10,6 +10,7 @@ mod send;
 mod show;
 mod start;
 mod watches;
+mod workers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,6 +23,7 @@ use gms_core::protocol::output::{FrameToken, WatchId};
 use gms_core::trace::TraceSink;
 use gms_core::{Timestamp, Token, View};
 
+use crate::draws::Draws;
 use crate::metrics::Metrics;
 use crate::network::streams::Streams;
 use crate::network::{Host, Network};
@@ -93,6 +95,10 @@ enum Item {
         client: usize,
         item: Box<clients::ClientItem>,
     },
+    Worker {
+        worker: usize,
+        item: Box<workers::WorkerItem>,
+    },
     /// A watch connection reaches the other end's kernel.
     WatchOpens {
         process: usize,
@@ -157,6 +163,7 @@ pub struct World {
     claimants: Vec<usize>,
     truth: Truth,
     metrics: Metrics,
+    draws: Draws,
     observers: Vec<Box<dyn Observer>>,
     sink: Option<Sink>,
     /// See [`World::before_steps`].
@@ -212,6 +219,11 @@ impl World {
     /// What was measured so far.
     pub const fn metrics(&self) -> &Metrics {
         &self.metrics
+    }
+
+    /// What the run has tried so far.
+    pub const fn draws(&self) -> &Draws {
+        &self.draws
     }
 
     /// The run's description.
@@ -299,8 +311,9 @@ impl World {
 
     fn drain(&mut self, index: usize) {
         let process = &mut self.processes[index];
-        if !self.claimants.is_empty() || self.scenario.roles > 0 || self.scenario.shards > 0 {
+        if !self.truth.clients.is_empty() || self.scenario.roles > 0 || self.scenario.shards > 0 {
             process.engine.advance(process.clock.local(self.now));
+            self.answer_orders(index);
         }
         self.carry_outputs(index);
         self.plan_wake(index);

@@ -25,7 +25,7 @@ pub(super) struct Operator {
 }
 
 impl World {
-    /// The seed changes and recoveries of the scenario that members refused, each with the reason.
+    /// The commands of the scenario that members refused, each with the reason.
     pub fn refused_commands(&self) -> &[String] {
         &self.operator.refused
     }
@@ -63,11 +63,15 @@ impl World {
         match result {
             Ok(()) => {}
             Err(_) if again < until => self.queue.push(again, Item::Order { order: Box::new(order), until }),
-            Err(reason) => self.operator.refused.push(format!("{order}: {reason}")),
+            Err(reason) => self.note_refusal(&order, &reason),
         }
     }
 
-    fn answering(&self, host: Host) -> Result<usize, String> {
+    pub(super) fn note_refusal(&mut self, command: &Fault, reason: &str) {
+        self.operator.refused.push(format!("{command}: {reason}"));
+    }
+
+    pub(super) fn answering(&self, host: Host) -> Result<usize, String> {
         let index = self.process_on(host).filter(|index| !self.processes[*index].is_held(self.now));
         index.ok_or_else(|| format!("no member answers on host {host}"))
     }

@@ -73,6 +73,9 @@ impl World {
             Output::StoreSeeds(list) => self.store_seeds(from, list),
             Output::StoreMemo(memo) => self.store_memo(from, *memo),
             Output::Claim(id, state) if id >= super::roles::OWN_SHARDS => self.take_offers(from, id, state),
+            Output::Claim(id, state) if id >= super::workers::WORKER_CLAIMS => {
+                self.pass_news(from, id, state)
+            }
             Output::Claim(id, state) => self.tell_client(id, state),
             Output::Ended(reason) => self.end_incarnation(from, &reason),
             // A leaver that needs the engine to stop it has broken an invariant.
@@ -234,7 +237,7 @@ impl World {
             Event::RoleAcquired { role, .. }
             | Event::RoleLost { role, .. }
             | Event::HandoverAsked { role, .. }
-                if role.starts_with(crate::client::PREFIX) => {}
+                if role.starts_with(crate::client::PREFIX) || role.starts_with(crate::jobs::PREFIX) => {}
             Event::RoleAcquired { role, token } => self.begin_work(index, role, *token),
             Event::RoleLost { role, token } | Event::HandoverAsked { role, token } => {
                 self.stop_work(index, role, *token)

@@ -170,6 +170,7 @@ impl World {
         let clock = Clock::new(self.now, self.wall_shift_of(host));
         let mut setup = setup(&self.scenario, (host, slot), join);
         self.end_writes(host);
+        self.lose_server(host);
         if let Some(installation) = self.installations.get(&host) {
             (setup.stores_seeds, setup.wire_limit) = (installation.sync.is_some(), installation.wire_limit);
             setup.stored_seeds.clone_from(&installation.stored);
@@ -181,6 +182,7 @@ impl World {
         let process = Process::start(self.now, setup, clock, &mut self.rng);
         let index = self.begin(process);
         self.take_roles(index);
+        self.start_unit(host);
     }
 
     /// Adds an incarnation to the world, and returns its index.

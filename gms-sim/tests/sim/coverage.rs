@@ -7,6 +7,7 @@ use gms_sim::run::Outcome;
 use gms_sim::{Fault, Scenario, Takes};
 
 use crate::files::load;
+use crate::jobs::crontab;
 use crate::{T, at, run, scenario, seconds};
 
 const AT_ONCE: &str = "a crashed process is out within milliseconds";
@@ -26,7 +27,7 @@ fn assert_checked(outcome: &Outcome, invariants: &[&str]) {
 
 #[test]
 fn every_invariant_counts_its_cases() {
-    let faults = vec![
+    let mut faults = vec![
         at(1, Fault::Crash { host: 5 }),
         at(1, Fault::Crash { host: 6 }),
         at(10, Fault::Down { host: 4 }),
@@ -38,6 +39,7 @@ fn every_invariant_counts_its_cases() {
         at(100, Fault::Restart { host: 1, elsewhere: false }),
         at(100, Fault::Restart { host: 2, elsewhere: false }),
     ];
+    faults.extend(crontab(0, "every = '5s', on_failure = true", "").faults);
     let outcome = run(Scenario { shards: 2, ..scenario(7, 130, faults) });
     assert_checked(&outcome, &invariants::all().iter().map(|invariant| invariant.name()).collect::<Vec<_>>());
 }

@@ -9,6 +9,7 @@ mod cuts;
 mod deltas;
 mod files;
 mod founding;
+mod jobs;
 mod joining;
 mod large;
 mod letting_go;

@@ -72,6 +72,12 @@ fn schedules_survive_days_of_restarts() {
     all_hold(&seeds.map(mixed::restarts).collect::<Vec<_>>(), |_| false);
 }
 
+#[test]
+fn days_of_crontabs_break_no_invariant() {
+    let seeds = chosen().unwrap_or_else(|| 0..short_or_full(FEW_SEEDS, SEEDS));
+    all_hold(&seeds.map(mixed::crontabs).collect::<Vec<_>>(), |_| false);
+}
+
 /// The same day with heartbeats to everybody, where it has them go to the seeds and few others: most of what seeds found, they
 /// found so.
 fn with_all_heartbeats(scenario: &Scenario) -> Option<Scenario> {

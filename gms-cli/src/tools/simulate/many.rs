@@ -9,7 +9,7 @@ use std::time::Duration;
 use gms_api::Millis;
 use gms_sim::coverage::Coverage;
 use gms_sim::run::{self, Spectator};
-use gms_sim::{Report, Violation, World};
+use gms_sim::{Draws, Report, Violation, World};
 use serde_json::{Value, json};
 
 use crate::exit::Failure;
@@ -30,6 +30,7 @@ struct Brief {
     violation: Option<Violation>,
     checks: Vec<String>,
     coverage: Coverage,
+    draws: Draws,
 }
 
 /// What all seeds brought, up to the first that is broken.
@@ -52,6 +53,7 @@ pub(super) struct Sum {
     leaves_timed_out: u64,
     slowest_heal: Option<(Duration, u64)>,
     coverage: Coverage,
+    draws: Draws,
 }
 
 impl Sum {
@@ -68,7 +70,8 @@ impl Sum {
             }
         };
         self.done += 1;
-        let Brief { report, simulated, healed_after, violation, checks, coverage } = brief;
+        let Brief { report, simulated, healed_after, violation, checks, coverage, draws } = brief;
+        self.draws.add(&draws);
         self.coverage.add(&coverage);
         self.simulated += simulated;
         self.events += report.events;
@@ -121,7 +124,7 @@ impl Sum {
             (None, Some(_)) => String::from("a run failed"),
             (None, None) => self.coverage.summary(),
         };
-        format!("{text}\n{}\n{summary}", self.coverage)
+        format!("{text}{}\n{}\n{summary}", self.draws, self.coverage)
     }
 
     /// For programs.
@@ -144,6 +147,7 @@ impl Sum {
             "leaves_timed_out": self.leaves_timed_out,
             "slowest_heal": heal,
             "coverage": self.coverage,
+            "never_drawn": self.draws.never(),
         })
     }
 }
@@ -222,5 +226,6 @@ fn brief(plan: &Plan, seed: u64, is_over: &AtomicBool) -> Result<Brief, String> 
         violation: outcome.violation.clone(),
         checks: failed.collect(),
         coverage: outcome.world.coverage(),
+        draws: outcome.world.draws().clone(),
     })
 }

@@ -6,7 +6,7 @@ use gms_core::event::State;
 use gms_sim::coverage::Coverage;
 use gms_sim::published::Check;
 use gms_sim::run::{self, Outcome, Spectator};
-use gms_sim::{Report, Scenario, Violation, World};
+use gms_sim::{Draws, Report, Scenario, Violation, World};
 use serde_json::{Value, json};
 
 use crate::exit::Failure;
@@ -26,6 +26,7 @@ pub(super) struct Done {
     interrupted: Option<String>,
     end: End,
     coverage: Coverage,
+    draws: Draws,
     /// Commands of the scenario that members refused.
     refused: Vec<String>,
 }
@@ -121,6 +122,7 @@ impl Done {
             checks: checks.iter().map(|check| (check.says(), check.look(outcome).err())).collect(),
             interrupted,
             coverage: outcome.world.coverage(),
+            draws: outcome.world.draws().clone(),
             refused: outcome.world.refused_commands().to_vec(),
             end: End { live, view: first.filter(|_| is_one).map(|(_, number)| number), without_majority },
         }
@@ -144,7 +146,7 @@ impl Done {
         // The report's own closing line knows nothing of exemptions.
         text.push_str(report.to_string().trim_end_matches("no violation\n"));
         text.extend(self.refused.iter().map(|command| format!("refused      {command}\n")));
-        text.push_str(&format!("\n{}\n", self.coverage));
+        text.push_str(&format!("{}\n{}\n", self.draws, self.coverage));
         if self.violation.is_none() {
             text.push_str(&format!("{}\n", self.coverage.summary()));
         }
@@ -180,6 +182,7 @@ impl Done {
             object.insert("checks".into(), checks.collect());
             object.insert("coverage".into(), json!(self.coverage));
             object.insert("refused".into(), json!(self.refused));
+            object.insert("never_drawn".into(), json!(self.draws.never()));
         }
         Ok(value)
     }

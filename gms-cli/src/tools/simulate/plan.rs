@@ -30,6 +30,8 @@ enum Source {
     Flags(Box<Flags>),
     /// The mixed workload.
     Mixed,
+    /// The days of crontabs.
+    Crontabs,
     /// A published one, by its name.
     Published(String),
 }
@@ -83,6 +85,8 @@ impl Plan {
         } else if let Some(name) = &args.ready.published {
             let name = full_name(name)?;
             (Source::Published(name.clone()), &*format!("published {name}"))
+        } else if args.ready.crontabs {
+            (Source::Crontabs, "crontabs")
         } else if args.ready.mixed || (args.seeds.is_some() && is_bare) {
             (Source::Mixed, "mixed")
         } else {
@@ -104,6 +108,7 @@ impl Plan {
     /// More victims than members.
     pub(super) fn scenario(&self, seed: u64) -> Result<Scenario, Failure> {
         match &self.source {
+            Source::Crontabs => Ok(mixed::crontabs(seed)),
             Source::Mixed => Ok(mixed::scenario(seed)),
             Source::Published(name) => Ok(find(name, seed).scenario),
             Source::Flags(flags) => {
@@ -123,7 +128,7 @@ impl Plan {
         match &self.source {
             Source::Published(name) => find(name, seed).checks,
             Source::Flags(flags) if flags.base.start == Start::Together => vec![published::CAME_IN],
-            Source::Mixed | Source::Flags(_) => Vec::new(),
+            Source::Mixed | Source::Crontabs | Source::Flags(_) => Vec::new(),
         }
     }
 }

@@ -3,6 +3,8 @@
 use gms_core::protocol::planted::Planted::{self, *};
 use gms_sim::{Scenario, World, mixed};
 
+use crate::jobs;
+
 use super::{clients, restarts, scripts};
 
 /// What should come about, and whether it did not.
@@ -43,6 +45,7 @@ const fn case(
 pub(crate) static MIXED: Workload = plain("mixed", mixed::scenario);
 pub(crate) static SINGLE: Workload =
     plain("mixed without shards", |seed| Scenario { shards: 0, ..mixed::scenario(seed) });
+pub(crate) static CRONTABS: Workload = plain("crontabs", mixed::crontabs);
 static JOB: Workload = plain("a scheduled job moves", clients::job_moves);
 static FAST_CLOCK: Workload = plain("the coordinator's clock is ahead", clients::clock_is_ahead);
 static SPLIT: Workload = plain("even split", scripts::even_split);
@@ -194,6 +197,32 @@ pub(crate) static CASES: &[Case] = &[
         &plain("a run is known only by a vote", clients::only_a_vote_is_left),
         24,
         "began after",
+    ),
+    case(&[RetriesNeverEnd], &plain("a job always fails", jobs::always_fails), 2, "retried too often"),
+    case(&[LateSlotsStart], &plain("workers return late", jobs::workers_return_late), 2, "started too late"),
+    case(
+        &[FailedNoticeIsDropped],
+        &plain("a job always fails", jobs::always_fails),
+        2,
+        "no hook has reported",
+    ),
+    case(
+        &[PauseHoldsManualRuns],
+        &plain("a paused job is run by hand", jobs::run_during_pause),
+        2,
+        "never started",
+    ),
+    case(
+        &[ResultsAreSentOnce],
+        &plain("entries get lost", jobs::entries_get_lost),
+        4,
+        "runs follow their job's options",
+    ),
+    case(
+        &[OrdersDontWaitForDisks],
+        &plain("the power fails after a pause", jobs::power_cut_after_pause),
+        16,
+        "a paused job ran",
     ),
     case(&[RetryKeepsAttempt], &JOB, 16, "began after"),
     case(&[TurnsForgetProgress], &JOB, 8, "the counts don't add up"),

@@ -10,7 +10,7 @@ mod scripts;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use cases::{CASES, Case, MASKED, MIXED, SINGLE, Workload};
+use cases::{CASES, CRONTABS, Case, MASKED, MIXED, SINGLE, Workload};
 use gms_core::protocol::planted::{Planted, plant};
 use gms_sim::run;
 
@@ -24,7 +24,7 @@ const CALM_SEEDS: u64 = 32;
 
 /// The cases to run. Those that search random days belong to the full sweep.
 fn cases() -> Vec<Case> {
-    let is_scripted = |case: &Case| ![MIXED.name, SINGLE.name].contains(&case.workload.name);
+    let is_scripted = |case: &Case| ![MIXED.name, SINGLE.name, CRONTABS.name].contains(&case.workload.name);
     CASES.iter().copied().filter(|case| short_or_full(is_scripted(case), true)).collect()
 }
 

@@ -1,0 +1,158 @@
+//! What must hold for each scheduled line of the crontabs. The rules judge by what programs and hooks really did.
+
+mod accounts;
+mod history;
+mod notices;
+mod orders;
+mod runs;
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+use gms_core::member::ClusterId;
+use gms_core::{Timestamp, Token, View};
+
+use crate::client::job::period_ms;
+use crate::coverage::Tally;
+use crate::jobs::{Record, role_of};
+use crate::observe::{Look, Observer};
+use crate::scenario::Fault;
+
+use history::{Calm, History, Seen};
+
+pub(super) use accounts::NoTimeVanishes;
+pub(super) use notices::FailuresAreReported;
+pub(super) use orders::OrdersHold;
+pub(super) use runs::RunsFollowOptions;
+
+/// What a rule has at hand. The history does not have the record or the progress that is being judged.
+pub(super) struct Case<'a> {
+    look: Look<'a>,
+    history: &'a History,
+    tally: &'a mut Tally,
+}
+
+/// One invariant, with what it remembers of one job.
+pub(super) trait Rule: Debug + Default {
+    const NAME: &'static str;
+    /// Whether its time limits apply only to jobs that report their failures.
+    const NEEDS_HOOK: bool = false;
+
+    /// A program, a hook or an operator has done something.
+    fn record(&mut self, _: Case<'_>, _: Timestamp, _: Record) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// A view has a new progress.
+    fn progress(&mut self, _: Case<'_>, _: &Seen) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Looks for what should have happened by now. `None` if the rule has no time limits.
+    const OVERDUE: Option<Overdue<Self>> = None;
+}
+
+type Overdue<R> = fn(&mut R, &History, Calm, Timestamp) -> Result<(), String>;
+
+/// Applies a rule to each job.
+#[derive(Debug, Default)]
+pub(super) struct EachJob<R> {
+    jobs: BTreeMap<u8, (History, R)>,
+    records_read: usize,
+    newest: BTreeMap<ClusterId, Token>,
+    /// When each process first had a lease.
+    acts_since: BTreeMap<usize, Timestamp>,
+    next_look: Timestamp,
+    tally: Tally,
+}
+
+impl<R: Rule> Observer for EachJob<R> {
+    fn name(&self) -> &'static str {
+        R::NAME
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+
+    fn inflicted(&mut self, _: Look<'_>, fault: &Fault) {
+        match fault {
+            Fault::Job(line) => {
+                let (history, _) = self.jobs.entry(line.job).or_default();
+                history.lacked_hook |= !line.on_failure;
+                history.calm = None;
+            }
+            Fault::RemoveJob { job, .. } => self.jobs.entry(*job).or_default().0.calm = None,
+            // No command excuses a delay.
+            Fault::Roles { .. } => {}
+            _ => self.jobs.values_mut().for_each(|(history, _)| history.calm = None),
+        }
+    }
+
+    fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
+        if self.jobs.is_empty() {
+            return Ok(());
+        }
+        self.judge(look, by)
+            .map_err(|(job, text)| look.truth.conditions.explain(format!("{}: {text}", role_of(job))))
+    }
+}
+
+impl<R: Rule> EachJob<R> {
+    fn judge(&mut self, look: Look<'_>, by: usize) -> Result<(), (u8, String)> {
+        for &(at, job, record) in &look.truth.jobs.log[self.records_read..] {
+            self.records_read += 1;
+            let (history, rule) = self.jobs.entry(job).or_default();
+            rule.record(Case { look, history, tally: &mut self.tally }, at, record)
+                .map_err(|text| (job, text))?;
+            history.note(at, record);
+        }
+        if !self.acts_since.contains_key(&by) && look.processes[by].may_act(look.now) {
+            self.acts_since.insert(by, look.now);
+        }
+        if let Some(view) = look.processes[by].view()
+            && self.newest.get(&view.cluster()) < Some(&view.token())
+        {
+            self.newest.insert(view.cluster(), view.token());
+            self.judge_view(look, view)?;
+        }
+        if let Some(overdue) = R::OVERDUE
+            && look.now >= self.next_look
+        {
+            self.next_look = look.now + look.scenario.member_timeout / 4;
+            for (job, (history, rule)) in &mut self.jobs {
+                if R::NEEDS_HOOK && history.lacked_hook {
+                    continue;
+                }
+                if let Some(calm) = self.tally.admit(history.follow_calm(look, *job)) {
+                    overdue(rule, history, calm, look.now).map_err(|text| (*job, text))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn judge_view(&mut self, look: Look<'_>, view: &View) -> Result<(), (u8, String)> {
+        let proposer = look.process_of(&view.coordinator().id);
+        let acts_since = proposer.and_then(|index| self.acts_since.get(&index).copied());
+        for (job, (history, rule)) in &mut self.jobs {
+            let mark = view.role_mark(&role_of(*job)).unwrap_or_default();
+            let Some((schedule, progress)) = mark.schedule.zip(mark.progress) else {
+                // A new cluster may still restore the job.
+                history.seen.take_if(|old| old.cluster == view.cluster());
+                continue;
+            };
+            if history
+                .seen
+                .is_some_and(|old| old.progress == progress || old.progress.version > progress.version)
+            {
+                continue;
+            }
+            let new = Seen { cluster: view.cluster(), period_ms: period_ms(&schedule), progress, acts_since };
+            rule.progress(Case { look, history, tally: &mut self.tally }, &new)
+                .map_err(|text| (*job, text))?;
+            history.see(look.now, new);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,91 @@
+//! Whatever moves a schedule forward counts the times that it passes, and no gap is longer than it must be (sc-5, sc-8, sc-15).
+
+use gms_core::roles::{Outcome, Progress};
+
+use crate::client::job::through_ms;
+use crate::coverage::Exemption;
+use crate::invariants::schedules::have_right_clocks;
+
+use super::history::{Seen, millis};
+use super::{Case, Rule};
+
+/// How long a gap may last beyond the rest, in T: R, a clock that is ahead, and a heartbeat.
+const GAP_MARGIN: u32 = 3;
+
+#[derive(Debug, Default)]
+pub(in crate::invariants) struct NoTimeVanishes;
+
+impl Rule for NoTimeVanishes {
+    const NAME: &'static str = "no scheduled time vanishes";
+
+    fn progress(&mut self, case: Case<'_>, new: &Seen) -> Result<(), String> {
+        let Some(old) = &case.history.seen else { return Ok(()) };
+        // Below version 3, a manual run looks like a scheduled one.
+        if case
+            .tally
+            .admit(Exemption::OldWire.when(old.progress.has_orders != new.progress.has_orders))
+            .is_none()
+        {
+            return Ok(());
+        }
+        let fault =
+            if old.cluster == new.cluster { fault_of_step(&case, old, new) } else { fault_of_gap(case, new) };
+        match fault {
+            Some(fault) => Err(format!("{fault}: {:?} became {:?}", old.progress, new.progress)),
+            None => Ok(()),
+        }
+    }
+}
+
+/// How many slots are running or in one of the counts.
+fn counted(progress: &Progress) -> u64 {
+    let is_running = progress.running.is_some_and(|run| !run.is_manual);
+    progress.finished + progress.missed + progress.interrupted + u64::from(is_running)
+}
+
+fn fault_of_step(case: &Case<'_>, old: &Seen, new: &Seen) -> Option<&'static str> {
+    let (before, after) = (&old.progress, &new.progress);
+    if let Some((run, outcome @ (Outcome::Exited(_) | Outcome::TimedOut))) = after.last {
+        let real = case
+            .history
+            .attempts
+            .iter()
+            .rfind(|it| (it.run.slot_ms, it.run.attempt) == (run.slot_ms, run.attempt));
+        if real.and_then(|it| it.outcome) != Some(outcome) {
+            return Some("a result is not what the program did");
+        }
+    }
+    let added = counted(after).saturating_sub(counted(before));
+    let due_by_ms =
+        millis(case.look.now - case.look.scenario.member_timeout).min(before.paused_ms.unwrap_or(u64::MAX));
+    if added == 0
+        && after.next_ms != before.next_ms
+        && before.next_ms.is_some_and(|next_ms| next_ms < due_by_ms)
+    {
+        return Some("a time that was due is neither run nor counted");
+    }
+    if before.paused_ms.is_some() {
+        return None;
+    }
+    let slots = through_ms(before) / old.period_ms + 1..=through_ms(after) / old.period_ms;
+    // The product counts at most so many at a time (sc-3).
+    let passed =
+        slots.filter(|slot| (slot * old.period_ms).is_multiple_of(new.period_ms)).take(10_000).count() as u64;
+    let is_left_over = before.next_ms.is_some_and(|next_ms| !next_ms.is_multiple_of(new.period_ms));
+    if added < passed {
+        Some("a time that was passed is neither run nor counted")
+    } else if old.period_ms == new.period_ms && added.min(10_000) > passed + u64::from(is_left_over) {
+        Some("a time is counted twice")
+    } else {
+        None
+    }
+}
+
+fn fault_of_gap(Case { look, tally, .. }: Case<'_>, new: &Seen) -> Option<&'static str> {
+    let (gap, acts_since) = new.progress.gap.zip(new.acts_since)?;
+    tally.admit(look.truth.conditions.were_fair_since(acts_since).and_then(|()| have_right_clocks(look)))?;
+    let t = look.scenario.member_timeout;
+    let known_ms = millis(acts_since + t * GAP_MARGIN + look.truth.conditions.loss_allowance(acts_since, t));
+    (gap.until_ms / new.period_ms > known_ms / new.period_ms)
+        .then_some("a gap has a time that no older cluster can have run")
+}

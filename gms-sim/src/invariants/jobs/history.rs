@@ -1,0 +1,161 @@
+//! The past of one job, and since when nothing has stood in its way.
+
+use std::time::Duration;
+
+use gms_core::Timestamp;
+use gms_core::member::ClusterId;
+use gms_core::roles::{Outcome, Progress, Run};
+
+use crate::client::job::MEMOS_SINCE;
+use crate::coverage::Exemption;
+use crate::invariants::progress::{are_together, time_limit};
+use crate::invariants::schedules::may_go_on;
+use crate::jobs::Record;
+use crate::observe::Look;
+use crate::process::Process;
+use crate::scenario::JobLine;
+
+/// How long a job may need to find an owner after a fault, in T.
+const SETTLES: u32 = 4;
+/// A worker's longest pause that does not depend on T.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The most syncs between two runs: a result, a turn and a start, each behind a write that is under way.
+const SYNCS: u32 = 8;
+/// With more loss, an entry may take longer than the time limits allow.
+const ENTRY_LOSS_MAX: f64 = 0.5;
+
+/// The world begins in 1970, so its time is the true time of schedules.
+pub(super) const fn millis(at: Timestamp) -> u64 {
+    at.as_nanos() / 1_000_000
+}
+
+/// What a view said about the job.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::invariants) struct Seen {
+    pub(super) cluster: ClusterId,
+    pub(super) period_ms: u64,
+    pub(super) progress: Progress,
+    /// When the view's proposer first had a lease.
+    pub(super) acts_since: Option<Timestamp>,
+}
+
+/// One run of the program.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Attempt {
+    pub(super) run: Run,
+    pub(super) began: Timestamp,
+    /// In the far future while it runs.
+    pub(super) ended: Timestamp,
+    pub(super) outcome: Option<Outcome>,
+}
+
+/// A time in which the members are together, and the workers are well and have the same line.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::invariants) struct Calm {
+    pub(super) since: Timestamp,
+    pub(super) line: JobLine,
+    pub(super) every: Duration,
+    /// How long one step of the job may take.
+    pub(super) slack: Duration,
+}
+
+impl Calm {
+    pub(super) const fn slot_after(&self, at: Timestamp) -> Timestamp {
+        let period_ms = self.every.as_millis() as u64;
+        Timestamp::from_millis((millis(at) / period_ms + 1) * period_ms)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(in crate::invariants) struct History {
+    pub(super) attempts: Vec<Attempt>,
+    pub(super) seen: Option<Seen>,
+    pub(super) calm: Option<Calm>,
+    /// Since when nothing could delay a start that a worker had decided on, and how long one may take anyway.
+    prompt: Option<(Timestamp, Duration)>,
+    /// When the last pause ended. In the far future during one.
+    pub(super) resumed_at: Timestamp,
+    /// Whether any host has had the line without a hook. Such an owner drops notices.
+    pub(super) lacked_hook: bool,
+}
+
+impl History {
+    pub(super) fn note(&mut self, at: Timestamp, record: Record) {
+        match (record, self.attempts.last_mut()) {
+            (Record::Started(run, _), _) => {
+                self.attempts.push(Attempt { run, began: at, ended: Timestamp::FAR_FUTURE, outcome: None });
+            }
+            (Record::Ended(outcome), Some(last)) => (last.ended, last.outcome) = (at, outcome),
+            _ => {}
+        }
+    }
+
+    pub(super) fn see(&mut self, now: Timestamp, new: Seen) {
+        self.resumed_at =
+            if new.progress.paused_ms.is_some() { Timestamp::FAR_FUTURE } else { self.resumed_at.min(now) };
+        self.seen = Some(new);
+    }
+
+    /// Since when no program runs. In the far future while one does.
+    pub(super) fn idle_since(&self) -> Timestamp {
+        self.attempts.last().map_or(Timestamp::ZERO, |last| last.ended)
+    }
+
+    pub(super) fn calm_at(&self, at: Timestamp) -> Result<Calm, Exemption> {
+        self.calm.filter(|calm| calm.since <= at).ok_or(Exemption::Settling)
+    }
+
+    /// Unlike a calm, this also holds for a worker that has only just started.
+    pub(super) fn slack_for_start(&self, at: Timestamp) -> Result<Duration, Exemption> {
+        let (since, slack) = self.prompt.ok_or(Exemption::Settling)?;
+        Exemption::Settling.when(at < since + slack).map(|()| slack)
+    }
+
+    pub(super) fn follow_calm(&mut self, look: Look<'_>, job: u8) -> Result<Calm, Exemption> {
+        let (before, prompt) = (self.calm.take(), self.prompt.take());
+        can_schedule(look)?;
+        let limit = |since, timeouts| {
+            time_limit(look, since, timeouts) + PAUSE_MAX + look.truth.disks.slowest * SYNCS
+        };
+        self.prompt = Some((prompt.map_or(look.now, |(since, _)| since), limit(look.now, 2)));
+        let line = common_line(look, job)?;
+        let every = line.every.ok_or(Exemption::NoWorker)?;
+        let since = before.map_or_else(|| look.now + limit(look.now, SETTLES), |calm| calm.since);
+        self.calm = Some(Calm { since, line, every, slack: limit(since, 2) });
+        self.calm_at(look.now)
+    }
+}
+
+fn can_schedule(look: Look<'_>) -> Result<(), Exemption> {
+    are_together(look)?;
+    may_go_on(look)?;
+    let jobs = &look.truth.jobs;
+    Exemption::NoWorker.when(jobs.hosts.values().any(|host| host.entry_loss > ENTRY_LOSS_MAX))?;
+    Exemption::NoWorker
+        .when(jobs.daemons.keys().any(|number| !look.truth.clients[*number].is_well(look.now)))?;
+    let present = || look.processes.iter().filter(|process| look.is_present(process));
+    let view = present().find_map(Process::view).ok_or(Exemption::Settling)?;
+    Exemption::OldWire.when(view.wire_version() < MEMOS_SINCE)?;
+    let disks =
+        present().filter(|it| view.is_holder(&it.member.id) && it.engine.setup().stores_seeds).count();
+    Exemption::AwaitsMemos.when(view.has_durable_schedules() && 2 * disks <= look.truth.seeds.len())
+}
+
+/// The line that all workers with this job follow, if none stops and one of them can take it.
+fn common_line(look: Look<'_>, job: u8) -> Result<JobLine, Exemption> {
+    let (mut common, mut can_run) = (None, false);
+    for (number, daemon) in &look.truth.jobs.daemons {
+        let client = &look.truth.clients[*number];
+        for task in daemon.tasks.values().filter(|task| client.job.is_none() && task.line.job == job) {
+            Exemption::UnequalFiles.when(
+                task.is_retired || *common.get_or_insert_with(|| task.line.shared()) != task.line.shared(),
+            )?;
+            Exemption::NoWorker.when(daemon.is_stopping)?;
+            let serves =
+                |it: &Process| it.host == client.host && it.may_act(look.now) && !it.engine.setup().drains;
+            can_run |= task.is_healthy && look.processes.iter().any(serves);
+        }
+    }
+    Exemption::NoWorker.when(!can_run)?;
+    common.ok_or(Exemption::NoWorker)
+}

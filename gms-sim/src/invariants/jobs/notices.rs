@@ -1,0 +1,114 @@
+//! A hook reports each failure, missed time and gap, and does not wait for a run to end (sc-11, sc-14).
+
+use std::time::Duration;
+
+use gms_core::Timestamp;
+use gms_core::roles::{Notice, Outcome};
+
+use crate::jobs::Record;
+
+use super::history::{Calm, History, Seen, millis};
+use super::{Case, Overdue, Rule};
+
+/// The pauses after failed hooks, for a full queue.
+const HOOK_PAUSES: Duration = Duration::from_secs(6);
+
+/// What somebody has to hear of.
+#[derive(Clone, Copy, Debug)]
+enum Trouble {
+    Failure { slot_ms: u64, outcome: Outcome },
+    Missed { slot_ms: u64 },
+    Gap,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::invariants) struct FailuresAreReported {
+    /// The failures and gaps that are not judged yet, each with its time.
+    open: Vec<(Timestamp, Trouble)>,
+    delivered: Vec<(Timestamp, Notice)>,
+    /// When the queue was last full. One notice may then stand for several.
+    full_at: Timestamp,
+    /// The newest slot that is judged.
+    judged: Timestamp,
+}
+
+impl Rule for FailuresAreReported {
+    const NAME: &'static str = "each failure gets its notice";
+    const OVERDUE: Option<Overdue<Self>> = Some(Self::check_delivery);
+    const NEEDS_HOOK: bool = true;
+
+    fn record(&mut self, case: Case<'_>, at: Timestamp, record: Record) -> Result<(), String> {
+        let Record::Notified(notice) = record else { return Ok(()) };
+        let earlier = self.delivered.iter().rfind(|(_, known)| *known == notice);
+        // The next owner repeats a notice if the last one was lost before it could say so.
+        if earlier.is_some_and(|(first, _)| case.tally.admit(case.history.calm_at(*first)).is_some()) {
+            return Err(format!("a notice came twice, though no host failed: {notice:?}"));
+        }
+        self.delivered.push((at, notice));
+        Ok(())
+    }
+
+    fn progress(&mut self, case: Case<'_>, seen: &Seen) -> Result<(), String> {
+        let (now, new) = (case.look.now, &seen.progress);
+        if new.notices.iter().all(Option::is_some) {
+            self.full_at = now;
+        }
+        let Some(old) = case.history.seen.filter(|old| old.progress.has_orders && new.has_orders) else {
+            self.open.clear();
+            return Ok(());
+        };
+        if old.cluster != seen.cluster {
+            // The memos may lack the last notices.
+            self.open.clear();
+            if new.gap.is_some_and(|gap| gap.until_ms > old.progress.from_ms) {
+                self.open.push((now, Trouble::Gap));
+            }
+        } else if let Some((run, outcome)) = new.last_result()
+            && outcome != Outcome::Exited(0)
+            && new.last_result() != old.progress.last_result()
+        {
+            self.open.push((now, Trouble::Failure { slot_ms: run.slot_ms, outcome }));
+        }
+        Ok(())
+    }
+}
+
+impl FailuresAreReported {
+    fn check_delivery(&mut self, history: &History, calm: Calm, now: Timestamp) -> Result<(), String> {
+        let patience = calm.slack + if calm.line.hook_fails { HOOK_PAUSES } else { Duration::ZERO };
+        let mut due: Vec<_> =
+            self.open.extract_if(.., |(at, _)| now > calm.since.max(*at) + patience).collect();
+        // A time can't run any more once it is too late, or the next is due.
+        let grace = calm.every.min(calm.line.start_within.unwrap_or(Duration::MAX));
+        loop {
+            let slot =
+                calm.slot_after(self.judged.max(calm.since).max(history.resumed_at + calm.slack).min(now));
+            if now <= slot + grace + patience {
+                break;
+            }
+            self.judged = slot;
+            if !history.attempts.iter().rev().any(|it| it.run.slot_ms == millis(slot)) {
+                due.push((slot, Trouble::Missed { slot_ms: millis(slot) }));
+            }
+        }
+        match due.iter().find(|(since, trouble)| !self.is_reported(*since, *trouble)) {
+            Some((since, trouble)) => {
+                Err(format!("no hook has reported {trouble:?} for {:?}", now.since(*since)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn is_reported(&self, since: Timestamp, trouble: Trouble) -> bool {
+        self.delivered.iter().rev().any(|(at, notice)| {
+            let is_named = match trouble {
+                Trouble::Failure { slot_ms, outcome } => {
+                    (notice.slot_ms, notice.outcome) == (slot_ms, outcome)
+                }
+                Trouble::Missed { slot_ms } => notice.outcome == Outcome::Missed && notice.slot_ms >= slot_ms,
+                Trouble::Gap => *at >= since && (notice.attempt, notice.outcome) == (0, Outcome::Interrupted),
+            };
+            is_named || notice.count > 1 && since <= self.full_at.min(*at)
+        })
+    }
+}

@@ -1,0 +1,77 @@
+//! Nothing scheduled starts during a confirmed pause, and a confirmed request gets its run (sc-10).
+
+use gms_core::Timestamp;
+use gms_core::roles::Order;
+
+use crate::jobs::Record;
+
+use super::history::{Calm, History, Seen, millis};
+use super::{Case, Overdue, Rule};
+
+#[derive(Debug, Default)]
+pub(in crate::invariants) struct OrdersHold {
+    /// When the operator was told that the job is paused.
+    paused_at: Option<Timestamp>,
+    /// The orders to resume that were not confirmed. Each may still take effect.
+    open_resumes: u32,
+    /// When a pause last ended or may have been lost. An earlier order to pause proves nothing.
+    undone_at: Timestamp,
+    /// When the operator asked for a run that has not started.
+    requested_at: Option<Timestamp>,
+}
+
+impl Rule for OrdersHold {
+    const NAME: &'static str = "a confirmed order holds";
+    const OVERDUE: Option<Overdue<Self>> =
+        Some(|rule, history, calm, now| rule.check_request(history, calm, now));
+
+    fn record(&mut self, case: Case<'_>, at: Timestamp, record: Record) -> Result<(), String> {
+        match record {
+            Record::Ordered(Order::Resume) => {
+                (self.paused_at, self.open_resumes) = (None, self.open_resumes + 1)
+            }
+            Record::Confirmed(Order::Resume, _) => {
+                (self.undone_at, self.open_resumes) = (at, self.open_resumes - 1)
+            }
+            Record::Confirmed(Order::Pause, given) if self.open_resumes == 0 && self.undone_at < given => {
+                self.paused_at.get_or_insert(at);
+            }
+            Record::Confirmed(Order::Run, given)
+                if case.history.attempts.last().is_none_or(|it| it.began < given) =>
+            {
+                self.requested_at = Some(given);
+            }
+            Record::Started(run, _) => {
+                case.tally.check();
+                self.requested_at = None;
+                // The cluster may have granted an earlier time just before, by clocks that are ahead.
+                let t = case.look.scenario.member_timeout;
+                if !run.is_manual && self.paused_at.is_some_and(|since| run.slot_ms > millis(since + t)) {
+                    return Err(format!("a paused job ran: {run:?}"));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn progress(&mut self, case: Case<'_>, new: &Seen) -> Result<(), String> {
+        // A cluster that begins anew has at best the memo of a minority.
+        let goes_on = |old: Seen| old.cluster == new.cluster || new.progress.from_ms <= old.progress.from_ms;
+        if !new.progress.has_orders || !case.history.seen.is_some_and(goes_on) {
+            (self.paused_at, self.undone_at) = (None, case.look.now);
+        }
+        Ok(())
+    }
+}
+
+impl OrdersHold {
+    fn check_request(&self, history: &History, calm: Calm, now: Timestamp) -> Result<(), String> {
+        match self.requested_at {
+            Some(given) if given >= calm.since && now > given.max(history.idle_since()) + calm.slack => {
+                Err(format!("the run that an operator asked for at {} never started", millis(given)))
+            }
+            _ => Ok(()),
+        }
+    }
+}

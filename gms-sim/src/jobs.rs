@@ -1,0 +1,164 @@
+//! The hosts' crontabs and workers, and a record of what programs, hooks and operators really did.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use gms_core::clients::{ClaimId, ClaimState};
+use gms_core::engine::OrderId;
+use gms_core::roles::{Notice, Order, Outcome, Progress, Run};
+use gms_core::worker::{Calendar, Ended, JobId, JobKind, JobSpec, Request, ScheduleSpec, Worker};
+use gms_core::{ClaimError, RoleOptions, Timestamp, Token};
+
+use crate::network::Host;
+use crate::scenario::{JobLine, Via};
+
+/// The roles of all lines begin with this.
+pub(crate) const PREFIX: &str = "job-";
+
+pub(crate) fn role_of(job: u8) -> String {
+    format!("{PREFIX}{job}")
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Jobs {
+    pub(crate) hosts: BTreeMap<Host, JobHost>,
+    /// The living workers, by the number of the client that has their clock and their connection.
+    pub(crate) daemons: BTreeMap<usize, Daemon>,
+    /// What happened to each scheduled line, in order.
+    pub(crate) log: Vec<(Timestamp, u8, Record)>,
+    /// The orders without an answer: their job, and when they were given.
+    pub(crate) orders: BTreeMap<(Host, OrderId), (u8, Order, Timestamp)>,
+    /// The job, slot and number of each notice for which a hook has failed.
+    pub(crate) failed_hooks: BTreeSet<(u8, u64, u32)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Record {
+    Started(Run, JobLine),
+    /// A run that was cut short has no outcome.
+    Ended(Option<Outcome>),
+    /// A hook has succeeded.
+    Notified(Notice),
+    Ordered(Order),
+    /// The operator was told that the order from that time holds.
+    Confirmed(Order, Timestamp),
+}
+
+/// What outlasts the workers of a host.
+#[derive(Debug, Default)]
+pub(crate) struct JobHost {
+    pub(crate) crontab: BTreeMap<u8, JobLine>,
+    /// How its worker is started, with the second member that it may ask. `None` while it is to stay down.
+    pub(crate) unit: Option<(Via, Option<Host>)>,
+    pub(crate) unhealthy_until: Timestamp,
+    /// The share of its entries that get lost on the way to a member.
+    pub(crate) entry_loss: f64,
+}
+
+/// One process that drives a [`Worker`].
+#[derive(Debug)]
+pub(crate) struct Daemon {
+    pub(crate) worker: Worker,
+    pub(crate) via: Via,
+    /// The hosts of its members, its own first.
+    pub(crate) members: Vec<Host>,
+    pub(crate) tasks: BTreeMap<JobId, Task>,
+    pub(crate) tasks_made: u64,
+    pub(crate) is_stopping: bool,
+    pub(crate) wakes_at: Timestamp,
+    /// The requests that have no answer yet.
+    pub(crate) unanswered: BTreeSet<u64>,
+    /// The sessions that it has begun, each with its member's host.
+    pub(crate) sessions: BTreeSet<(Host, u64)>,
+    /// What the member on each host keeps for it.
+    pub(crate) servers: BTreeMap<Host, Server>,
+}
+
+/// The part of a member's HTTP server that serves one worker. It dies with that member.
+#[derive(Debug, Default)]
+pub(crate) struct Server {
+    /// The role of each claim, and its latest news.
+    pub(crate) claims: BTreeMap<ClaimId, (String, Result<ClaimState, ClaimError>)>,
+    /// The requests that wait for news: when each arrived by the member's clock, and when its wait ends by the world's.
+    pub(crate) waiting: Vec<(Request, Timestamp, Timestamp)>,
+    /// The sessions whose next renewal does not wait.
+    pub(crate) woken: BTreeSet<u64>,
+}
+
+/// One job of a worker.
+#[derive(Debug)]
+pub(crate) struct Task {
+    pub(crate) role: String,
+    pub(crate) line: JobLine,
+    /// Whether its line was edited or removed.
+    pub(crate) is_retired: bool,
+    /// What the worker was last told of its health.
+    pub(crate) is_healthy: bool,
+    /// Its newest turn, and the place of that in the record of all work.
+    pub(crate) turn: Option<(Token, Option<usize>)>,
+    pub(crate) program: Option<Program>,
+    /// The notice whose hook runs, and when that ends.
+    pub(crate) hook: Option<(Notice, Timestamp)>,
+}
+
+/// A program that runs. Its times are the world's.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Program {
+    pub(crate) token: Token,
+    /// When and how it ends, unless its turn ends first.
+    pub(crate) end: (Timestamp, Ended),
+    pub(crate) deadline: Timestamp,
+}
+
+/// Each multiple of so many milliseconds.
+#[derive(Debug)]
+struct Every(u64);
+
+impl Calendar for Every {
+    fn slot_after(&self, _: &Progress, ms: u64) -> Option<u64> {
+        (ms / self.0 + 1).checked_mul(self.0)
+    }
+}
+
+impl Task {
+    pub(crate) const fn new(role: String, line: JobLine) -> Self {
+        Self {
+            role,
+            line,
+            is_retired: false,
+            is_healthy: !line.health,
+            turn: None,
+            program: None,
+            hook: None,
+        }
+    }
+
+    pub(crate) fn spec(&self, is_in_crontab: bool) -> JobSpec {
+        let line = &self.line;
+        let kind = line.every.map_or(JobKind::Service, |every| {
+            JobKind::Scheduled(ScheduleSpec {
+                calendar: Arc::new(Every(every.as_millis() as u64)),
+                attempts: line.attempts(),
+                retries: line.retries,
+                retry_delay: line.retry_delay,
+                start_within: line.start_within,
+                has_notices: line.on_failure,
+                finish_timeout: line.finish_timeout,
+                trusts_exit_code: line.trust_exit_code,
+            })
+        });
+        JobSpec { has_health_check: line.health, is_in_crontab, ..JobSpec::new(&self.role, kind) }
+    }
+
+    /// The text of its schedule is the period in milliseconds.
+    pub(crate) fn options(&self) -> RoleOptions {
+        let mut options = RoleOptions::new().priority(self.line.priority);
+        if let Some(every) = self.line.every {
+            options = options.schedule(every.as_millis().to_string());
+        }
+        if let Some(time) = self.line.preempt_after {
+            options = options.preempt_after(time);
+        }
+        options
+    }
+}

@@ -1,0 +1,238 @@
+//! Days on which operators run several jobs: they edit, restart and command them, while programs and hosts fail.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use gms_core::wire::WireVersions;
+
+use crate::network::Host;
+use crate::scenario::{Fault, JobCommand, JobLine, Scenario, Via};
+
+use super::site::Site;
+use super::{HEAL_FOR, transport};
+
+/// The length of a day, in T. Time limits apply only between the troubles, so these are far apart.
+const DAY: u32 = 120;
+
+/// The day of crontabs of a seed.
+pub fn crontabs(seed: u64) -> Scenario {
+    let mut rng = Rng::with_seed(seed ^ 0x6372_6f6e_7461_6273);
+    let (seeds, t) = ([3, 3, 3, 3, 3, 1][rng.usize(0..6)], Duration::from_secs([1, 5][rng.usize(0..2)]));
+    let mut scenario = Scenario {
+        members: seeds + rng.usize(0..=1),
+        seeds,
+        seed,
+        member_timeout: t,
+        run_for: t * DAY,
+        heal_for: t * HEAL_FOR,
+        transport: transport(seed),
+        ..Scenario::default()
+    };
+    let mut day =
+        Day { site: Site { scenario: &mut scenario, rng }, t, lines: Vec::new(), units: Vec::new() };
+    day.install();
+    day.commands();
+    let mut at = t * 4;
+    while at < t * DAY {
+        at += day.site.up_to(30);
+        at = match day.site.rng.u32(0..10) {
+            0..=1 => day.edit(at),
+            2 => day.restart_with_another_file(at),
+            3 => day.remove(at),
+            4..=5 => day.lose_majority(at),
+            _ => day.trouble(at),
+        };
+    }
+    scenario.faults.sort_by_key(|step| step.at);
+    scenario
+}
+
+struct Day<'a> {
+    site: Site<'a>,
+    t: Duration,
+    /// The crontab that all hosts should have.
+    lines: Vec<JobLine>,
+    /// What starts the worker of each host.
+    units: Vec<Fault>,
+}
+
+impl Day<'_> {
+    fn one_in(&mut self, count: u32) -> bool {
+        self.site.rng.u32(0..count) == 0
+    }
+
+    fn job(&mut self) -> u8 {
+        self.site.rng.u8(0..self.lines.len() as u8)
+    }
+
+    fn line(&mut self, job: u8) -> JobLine {
+        let (t, on_failure) = (self.t, !self.one_in(4));
+        JobLine {
+            job,
+            every: (!self.one_in(10)).then(|| t * [2, 3, 4, 6, 12][self.site.rng.usize(0..5)]),
+            lasts: self.site.up_to(6),
+            fails: [0.0, 0.3, 0.8][self.site.rng.usize(0..3)],
+            hangs: if self.one_in(2) { 0.1 } else { 0.0 },
+            retries: self.site.rng.u32(0..=2),
+            retry_delay: self.site.up_to(2),
+            start_within: self.one_in(2).then(|| t + self.site.up_to(3)),
+            on_failure,
+            hook_fails: on_failure && self.one_in(3),
+            run_timeout: self.one_in(3).then(|| t + self.site.up_to(8)),
+            no_retry: self.one_in(4),
+            finish_timeout: if self.one_in(2) { self.site.up_to(6) } else { Duration::ZERO },
+            trust_exit_code: self.one_in(4),
+            health: self.one_in(2),
+            ..JobLine::default()
+        }
+    }
+
+    fn write(&mut self, at: Duration, host: Host, job: u8) {
+        let (priority, preempt_after) = (self.site.rng.i32(0..=1), self.one_in(5).then_some(self.t * 2));
+        self.site
+            .push(at, Fault::Job(JobLine { host, priority, preempt_after, ..self.lines[usize::from(job)] }));
+    }
+
+    fn install(&mut self) {
+        let (at, count) = (Duration::ZERO, self.site.rng.u8(2..=4));
+        self.lines = (0..count).map(|job| self.line(job)).collect();
+        let (has_disks, is_durable) = (!self.one_in(4), !self.one_in(3));
+        for host in 0..self.site.scenario.members {
+            if has_disks && !self.one_in(8) {
+                let sync = if self.one_in(3) { self.site.up_to(1) / 4 } else { Duration::from_millis(5) };
+                self.site.push(at, Fault::StateDir { host, sync });
+                self.site.push(at, Fault::DurableSchedules { host, on: is_durable });
+            }
+            if self.one_in(10) {
+                self.site.push(at, Fault::LimitWire { host, version: 3 });
+            }
+            if self.one_in(3) {
+                self.site.push(at, Fault::LoseEntries { host, share: 0.3 });
+            }
+            (0..count).for_each(|job| self.write(at, host, job));
+            let via = [Via::Session, Via::Session, Via::Claims, Via::OwnMember][self.site.rng.usize(0..4)];
+            let other = self.site.host();
+            let fallback = (via != Via::OwnMember && other != host && self.one_in(2)).then_some(other);
+            self.units.push(Fault::StartWorker { host, via, fallback });
+            self.site.push(at, self.units[host].clone());
+        }
+    }
+
+    fn command(&mut self, at: Duration, job: u8, command: JobCommand) {
+        let host = self.site.host();
+        self.site.push(at, Fault::Roles { host, job, command });
+    }
+
+    /// Commands come at any time, also in the middle of other trouble.
+    fn commands(&mut self) {
+        use JobCommand::{Ack, Forget, Move, Pause, Resume, Run};
+        for _ in 0..self.site.rng.u32(4..=12) {
+            let (at, job) = (self.site.up_to(DAY), self.job());
+            let command = [Run, Run, Pause, Pause, Resume, Ack, Move, Forget][self.site.rng.usize(0..8)];
+            self.command(at, job, command);
+            if command == Pause {
+                let lasts = self.site.up_to(20);
+                if self.one_in(2) {
+                    self.command(at + lasts / 4, job, Run);
+                }
+                self.command(at + lasts, job, Resume);
+            }
+        }
+    }
+
+    fn change_line(&mut self) -> u8 {
+        let job = self.job();
+        let JobLine { on_failure, hook_fails, .. } = self.lines[usize::from(job)];
+        self.lines[usize::from(job)] = JobLine { on_failure, hook_fails, ..self.line(job) };
+        job
+    }
+
+    /// A line changes host by host, and some hosts are overlooked. Each of these functions returns when it is over.
+    fn edit(&mut self, mut at: Duration) -> Duration {
+        let (job, restarts) = (self.change_line(), self.one_in(2));
+        for host in 0..self.units.len() {
+            at += self.site.up_to(2);
+            if restarts {
+                self.site.push(at, self.units[host].clone());
+            }
+            if !self.one_in(12) {
+                self.write(at, host, job);
+            }
+        }
+        at
+    }
+
+    fn restart_with_another_file(&mut self, at: Duration) -> Duration {
+        let (job, back) = (self.change_line(), at + self.site.up_to(12));
+        for host in 0..self.units.len() {
+            self.site.push(at, Fault::StopWorker { host });
+            self.write(at, host, job);
+            self.site.push(back, self.units[host].clone());
+        }
+        back
+    }
+
+    /// A line goes and comes back. Workers that restart without it leave it to the operator to forget the job.
+    fn remove(&mut self, at: Duration) -> Duration {
+        let (job, restarts, lasts) = (self.job(), self.one_in(2), self.site.up_to(10));
+        for host in 0..self.units.len() {
+            if restarts {
+                self.site.push(at, self.units[host].clone());
+            }
+            self.site.push(at, Fault::RemoveJob { host, job });
+            self.write(at + lasts, host, job);
+        }
+        self.command(at + lasts / 2, job, JobCommand::Forget);
+        at + lasts
+    }
+
+    /// Most or all members die, some with their hosts, and some stay away for long.
+    fn lose_majority(&mut self, at: Duration) -> Duration {
+        let (spared, mut ends) = (self.one_in(2).then(|| self.site.host()), at);
+        for host in (0..self.units.len()).filter(|host| Some(*host) != spared) {
+            let longest = if self.one_in(3) { 25 } else { 3 };
+            let (lost, back) = (at + self.site.up_to(1), at + self.t + self.site.up_to(longest));
+            self.site.push(lost, Fault::Crash { host });
+            self.site.push(back, Fault::Start { host });
+            if self.one_in(2) {
+                self.site.push(lost, Fault::KillClients { host, proof: false });
+                self.site.push(back, self.units[host].clone());
+            }
+            if self.one_in(10) {
+                self.site.push(lost, Fault::LoseStateDir { host });
+            }
+            ends = ends.max(back);
+        }
+        ends
+    }
+
+    /// Something happens to one host.
+    fn trouble(&mut self, at: Duration) -> Duration {
+        let (host, span) = (self.site.host(), self.site.up_to(6));
+        let newest = WireVersions::of_this_build().newest.0;
+        let (begin, end) = match self.site.rng.u32(0..13) {
+            0 => (Fault::Drain { host, on: true }, Some(Fault::Drain { host, on: false })),
+            1 => (Fault::FailHealth { host, span }, None),
+            2 => (Fault::KillClients { host, proof: self.one_in(2) }, Some(self.units[host].clone())),
+            3 => (Fault::FreezeClients { host, span }, None),
+            4 => (Fault::CutClients { host, span }, None),
+            5 => (
+                Fault::DelayClients { host, by: span / 8 },
+                Some(Fault::DelayClients { host, by: Duration::ZERO }),
+            ),
+            6 => (Fault::Down { host }, Some(Fault::Up { host })),
+            7 => (Fault::Stop { host }, Some(Fault::Continue { host })),
+            8 => (Fault::LimitWire { host, version: 2 }, Some(Fault::LimitWire { host, version: newest })),
+            9 => (Fault::Leave { host }, Some(Fault::Restart { host, elsewhere: false })),
+            10 => (Fault::Crash { host }, Some(Fault::Start { host })),
+            _ => (Fault::Restart { host, elsewhere: false }, None),
+        };
+        self.site.push(at, begin);
+        if let Some(end) = end
+            && at <= self.site.scenario.run_for
+        {
+            self.site.push((at + span).min(self.site.scenario.run_for), end);
+        }
+        at + span
+    }
+}

@@ -1,0 +1,150 @@
+//! What a scenario can say about jobs: the lines of a host's crontab, its worker, and the operator's commands.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::network::Host;
+use crate::network::link::share;
+
+/// One job on one host: the options of `gms lead`, and how its program behaves.
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct JobLine {
+    /// The host whose crontab has the line.
+    pub host: Host,
+    /// The job's number. Its role is `job-0`, `job-1` and so on.
+    #[serde(default)]
+    pub job: u8,
+    /// The time between two runs. Without it, the job is a service.
+    #[serde(default, with = "humantime_serde", skip_serializing_if = "is_default")]
+    pub every: Option<Duration>,
+    /// The longest time that a run takes, unless it hangs. Most take far less.
+    #[serde(default, with = "humantime_serde", skip_serializing_if = "is_default")]
+    pub lasts: Duration,
+    /// The share of runs that exit with 1.
+    #[serde(default, deserialize_with = "share", skip_serializing_if = "is_default")]
+    pub fails: f64,
+    /// The share of runs that hang for 20 T.
+    #[serde(default, deserialize_with = "share", skip_serializing_if = "is_default")]
+    pub hangs: f64,
+    /// How often a failed run is repeated.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub retries: u32,
+    /// The pause before the first retry.
+    #[serde(default, with = "humantime_serde", skip_serializing_if = "is_default")]
+    pub retry_delay: Duration,
+    /// How late a run may start.
+    #[serde(default, with = "humantime_serde", skip_serializing_if = "is_default")]
+    pub start_within: Option<Duration>,
+    /// Whether a hook reports failures.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub on_failure: bool,
+    /// Whether that hook fails at its first try for each notice.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hook_fails: bool,
+    /// When a run is ended for taking too long.
+    #[serde(default, with = "humantime_serde", skip_serializing_if = "is_default")]
+    pub run_timeout: Option<Duration>,
+    /// Whether a run is given up when its host fails.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub no_retry: bool,
+    /// How long a run may go on when its worker is stopped.
+    #[serde(default, with = "humantime_serde", skip_serializing_if = "is_default")]
+    pub finish_timeout: Duration,
+    /// Whether the program finishes its work when it is told to stop, and the worker believes that.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub trust_exit_code: bool,
+    /// This host's priority.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub priority: i32,
+    /// When this host takes the job from one with a lower priority.
+    #[serde(default, with = "humantime_serde", skip_serializing_if = "is_default")]
+    pub preempt_after: Option<Duration>,
+    /// Whether it has a health check.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub health: bool,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+impl JobLine {
+    /// Each option's key, and whether the line uses it.
+    pub(crate) fn options(&self) -> [(&'static str, bool); 12] {
+        [
+            ("every", self.every.is_some()),
+            ("retries", self.retries > 0),
+            ("start_within", self.start_within.is_some()),
+            ("on_failure", self.on_failure),
+            ("hook_fails", self.hook_fails),
+            ("run_timeout", self.run_timeout.is_some()),
+            ("no_retry", self.no_retry),
+            ("finish_timeout", !self.finish_timeout.is_zero()),
+            ("trust_exit_code", self.trust_exit_code),
+            ("priority", self.priority != 0),
+            ("preempt_after", self.preempt_after.is_some()),
+            ("health", self.health),
+        ]
+    }
+
+    /// The line without what hosts are meant to set differently.
+    pub(crate) const fn shared(self) -> Self {
+        Self { host: 0, priority: 0, preempt_after: None, health: false, ..self }
+    }
+
+    /// How often a run may start if its hosts fail.
+    pub(crate) const fn attempts(&self) -> u32 {
+        if self.no_retry { 1 } else { 3 }
+    }
+}
+
+/// How a worker gets its turns.
+#[derive(
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    Debug,
+    Default,
+    Serialize,
+    Deserialize,
+    strum::IntoStaticStr,
+    strum::VariantNames,
+)]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case", prefix = "via=")]
+#[non_exhaustive]
+pub enum Via {
+    /// As a client with one renewal for all jobs, like `gms cron --at`.
+    #[default]
+    Session,
+    /// As a client that renews each claim by itself, like `gms lead --at`.
+    Claims,
+    /// From the member in its own process, with which it dies and starts again.
+    OwnMember,
+}
+
+/// A subcommand of `gms roles`.
+#[derive(
+    Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::IntoStaticStr, strum::VariantNames,
+)]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case", prefix = "command=")]
+#[non_exhaustive]
+pub enum JobCommand {
+    /// Asks for an extra run.
+    Run,
+    /// Pauses the schedule.
+    Pause,
+    /// Ends a pause.
+    Resume,
+    /// Acknowledges a failure or a gap.
+    Ack,
+    /// Moves the job to the operator's host.
+    Move,
+    /// Has the cluster forget a job that no host has.
+    Forget,
+}

@@ -1,0 +1,311 @@
+//! Carries a worker's requests to its members, and answers them as the HTTP server and the runtime do.
+
+use std::time::Duration;
+
+use gms_core::clients::{self, ClaimId, ClaimRequest, ClaimState, SessionId, StoppedTurn, TurnSecret};
+use gms_core::engine::{ClaimCall, ClaimRelease};
+use gms_core::wire::WireVersions;
+use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request, Status};
+use gms_core::{ClaimError, RoleOptions, Timestamp, Token};
+
+use crate::draws::Situation;
+use crate::jobs::Server;
+use crate::network::Host;
+use crate::scenario::Via;
+
+use super::{WORKER_CLAIMS, WorkerItem, World};
+
+/// The least time that a message takes between a worker and a member.
+const TRANSIT: Duration = Duration::from_micros(50);
+
+/// A worker's id for a claim or a session, as its member knows it.
+const fn global(number: usize, id: u64) -> u64 {
+    WORKER_CLAIMS.0 | ((number as u64) << 32) | id
+}
+
+/// The worker, and its own id for the claim.
+const fn local(id: ClaimId) -> (usize, ClaimId) {
+    (((id.0 - WORKER_CLAIMS.0) >> 32) as usize, ClaimId(id.0 as u32 as u64))
+}
+
+fn unavailable() -> Result<Answer, Obstacle> {
+    Err(Obstacle::new(Reason::Unavailable, "the member does not answer"))
+}
+
+impl World {
+    pub(super) fn send_request(&mut self, number: usize, request: Request) {
+        let daemon = self.daemon(number);
+        let (to, id) = (daemon.members[request.member], request.id);
+        daemon.unanswered.insert(id);
+        let mut opens = None;
+        if let Call::Open(_, job, report) = &request.call {
+            let task = &daemon.tasks[job];
+            opens = Some(Box::new((
+                task.role.clone(),
+                task.options().report(report.clone().unwrap_or_default()),
+            )));
+        }
+        if daemon.via != Via::OwnMember {
+            let loss = self.job_host(self.truth.clients[number].host).entry_loss;
+            if matches!(request.call, Call::Propose(..)) && self.rng.f64() < loss {
+                return self.tell_worker(number, Input::Answer(id, unavailable()));
+            }
+            self.plan_for(
+                self.now + request.timeout,
+                number,
+                WorkerItem::Input(Input::Answer(id, unavailable())),
+            );
+        }
+        self.convey(number, to, WorkerItem::Call(to, request, opens));
+    }
+
+    /// Sends a message between a worker and the member on a host. Delayed ones overtake each other.
+    fn convey(&mut self, number: usize, host: Host, item: WorkerItem) {
+        let client = &self.truth.clients[number];
+        if self.truth.jobs.daemons[&number].via == Via::OwnMember {
+            self.plan_for(self.now + TRANSIT, number, item);
+        } else if self.now >= client.cut_until
+            && (host == client.host || self.net.passes_both_ways(host, client.host))
+        {
+            let arrives = self.now + TRANSIT + client.delay.mul_f64(self.rng.f64());
+            self.plan_for(arrives, number, item);
+        }
+    }
+
+    fn reply(&mut self, number: usize, from: Host, id: u64, answer: Result<Answer, Obstacle>) {
+        self.convey(number, from, WorkerItem::Input(Input::Answer(id, answer)));
+    }
+
+    fn server(&mut self, number: usize, host: Host) -> &mut Server {
+        self.daemon(number).servers.entry(host).or_default()
+    }
+
+    fn status(&self, number: usize, state: Result<ClaimState, ClaimError>) -> Result<Status, Obstacle> {
+        let mut status = Status::from(state?);
+        if let Some(turn) = &mut status.turn
+            && self.truth.clients[number].job.as_ref().is_some_and(|job| job.ignores_cluster_time)
+        {
+            turn.cluster_time_ms = None;
+        }
+        Ok(status)
+    }
+
+    pub(super) fn serve_request(
+        &mut self,
+        number: usize,
+        host: Host,
+        request: Request,
+        opens: Option<(String, RoleOptions)>,
+    ) {
+        let Some(index) = self.resident(host) else {
+            return self.reply(number, host, request.id, unavailable());
+        };
+        (self.enter)(host);
+        let arrived = self.processes[index].clock.local(self.now);
+        // A member with a wire limit stands for an earlier release.
+        let limit = self.processes[index].engine.setup().wire_limit;
+        let is_old = limit.is_some_and(|limit| limit < WireVersions::of_this_build().newest);
+        let wait = match &request.call {
+            Call::RenewAll(_) | Call::Wake(_) | Call::ReleaseBySecret(..) if is_old => {
+                return self.reply(
+                    number,
+                    host,
+                    request.id,
+                    Err(Obstacle::new(Reason::Unsupported, "no such route")),
+                );
+            }
+            Call::Watch(_, _, wait) => *wait,
+            Call::RenewAll(renewal) => {
+                if self.daemon(number).sessions.insert((host, renewal.session)) {
+                    self.processes[index].engine.open_session(SessionId(global(number, renewal.session)));
+                }
+                renewal.wait
+            }
+            call => {
+                let answer = match (call, opens) {
+                    (Call::Open(id, ..), Some((role, options))) => {
+                        self.open_for(number, index, *id, role, options)
+                    }
+                    _ => self.call_for(number, index, call.clone()),
+                };
+                self.reply(number, host, request.id, answer);
+                return self.timeout(index);
+            }
+        };
+        let ends = self.now + wait;
+        self.server(number, host).waiting.push((request, arrived, ends));
+        self.plan_for(ends, number, WorkerItem::Poll(host));
+        self.serve_waiting(number, host);
+    }
+
+    fn open_for(
+        &mut self,
+        number: usize,
+        index: usize,
+        id: ClaimId,
+        role: String,
+        options: RoleOptions,
+    ) -> Result<Answer, Obstacle> {
+        let is_own = self.daemon(number).via == Via::OwnMember;
+        let (process, claim) = (&mut self.processes[index], ClaimId(global(number, id.0)));
+        let (host, now) = (process.host, process.clock.local(self.now));
+        if is_own {
+            process.engine.open_own_job(now, claim, role.clone(), options)?;
+        } else {
+            process.engine.open_claim(now, claim, ClaimRequest::role(&role).options(options))?;
+        }
+        let state = process.engine.call_claim(now, claim, ClaimCall::Renew(Vec::new()));
+        self.server(number, host).claims.insert(id, (role, state.clone()));
+        self.status(number, state).map(Answer::Status)
+    }
+
+    /// Answers a call that does not wait.
+    fn call_for(&mut self, number: usize, index: usize, call: Call) -> Result<Answer, Obstacle> {
+        let process = &mut self.processes[index];
+        let (host, now, engine) = (process.host, process.clock.local(self.now), &mut process.engine);
+        let daemon = self.truth.jobs.daemons.get_mut(&number).expect("only a living worker acts");
+        let server = daemon.servers.entry(host).or_default();
+        let claim = |id: ClaimId| ClaimId(global(number, id.0));
+        match call {
+            Call::Renew(id, token) => {
+                let state = engine.call_claim(now, claim(id), ClaimCall::Renew(named(server, id, token)));
+                return self.status(number, state).map(Answer::Status);
+            }
+            Call::Report(id, report) => drop(engine.call_claim(now, claim(id), ClaimCall::Report(report))?),
+            Call::Propose(id, entry) => drop(engine.call_claim(now, claim(id), ClaimCall::Propose(entry))?),
+            Call::Release(id, _) | Call::Close(id) if !server.claims.contains_key(&id) => {
+                return Err(ClaimError::Expired.into());
+            }
+            Call::Release(id, token) => {
+                drop(engine.release_claim(claim(id), ClaimRelease::Turns(named(server, id, Some(token)))))
+            }
+            Call::Close(id) => {
+                server.claims.remove(&id);
+                engine.release_claim(claim(id), ClaimRelease::Closed);
+            }
+            Call::ReleaseBySecret(role, token, secret) => {
+                let secret = TurnSecret::from_hex(&secret).expect("a member has made it");
+                engine.release_by_secret(now, vec![StoppedTurn::new(role, token, secret)]);
+                self.draws.note(Situation::ReleaseBySecret);
+            }
+            Call::Forget(role) => {
+                engine.forget_role(role).map_err(|error| Obstacle::new(Reason::Refused, error))?;
+            }
+            Call::Wake(session) => {
+                server.woken.insert(session);
+                self.plan_for(self.now, number, WorkerItem::Poll(host));
+            }
+            Call::Open(..) | Call::Watch(..) | Call::RenewAll(_) => {
+                unreachable!("these are served elsewhere")
+            }
+        }
+        Ok(Answer::Done)
+    }
+
+    /// Answers the waiting requests that have news, or whose time is up.
+    pub(super) fn serve_waiting(&mut self, number: usize, host: Host) {
+        let Some(index) = self.resident(host) else { return self.lose_server(host) };
+        for (request, arrived, ends) in std::mem::take(&mut self.server(number, host).waiting) {
+            let is_due = self.now >= ends;
+            let answer = match &request.call {
+                Call::Watch(id, version, _) => {
+                    let known = self.server(number, host).claims.get(id);
+                    let state = known.map_or(Err(ClaimError::Expired), |(_, state)| state.clone());
+                    let is_old = state.as_ref().is_ok_and(|state| state.version <= *version);
+                    (is_due || !is_old).then(|| self.status(number, state).map(Answer::Status))
+                }
+                Call::RenewAll(renewal) => {
+                    let session = SessionId(global(number, renewal.session));
+                    let is_woken = self.server(number, host).woken.remove(&renewal.session);
+                    let has_news = self.processes[index].engine.clients().has_news(session);
+                    (is_due || is_woken || has_news).then(|| self.renew_all(number, index, renewal, arrived))
+                }
+                other => unreachable!("{other:?} does not wait"),
+            };
+            match answer {
+                Some(answer) => self.reply(number, host, request.id, answer),
+                None => self.server(number, host).waiting.push((request, arrived, ends)),
+            }
+        }
+    }
+
+    fn renew_all(
+        &mut self,
+        number: usize,
+        index: usize,
+        asked: &Renewal,
+        arrived: Timestamp,
+    ) -> Result<Answer, Obstacle> {
+        let (host, mut renewal) = (self.processes[index].host, clients::Renewal::new(arrived));
+        let (server, claim) = (self.server(number, host), |id: &ClaimId| ClaimId(global(number, id.0)));
+        renewal.claims =
+            asked.claims.iter().map(|(id, token)| (claim(id), named(server, *id, *token))).collect();
+        renewal.forget = asked.forget.iter().map(claim).collect();
+        let (process, session) = (&mut self.processes[index], SessionId(global(number, asked.session)));
+        let renewed = process.engine.renew_session(process.clock.local(self.now), session, renewal);
+        self.timeout(index);
+        let renewed = renewed.ok_or_else(|| Obstacle::new(Reason::Lapsed, "no such session"))?;
+        self.draws.note(Situation::SharedRenewal);
+        let claims = renewed.claims.into_iter().map(|(id, state)| (local(id).1, self.status(number, state)));
+        let (valid_for, cluster_time_ms) = (renewed.valid_for, renewed.cluster_time_ms);
+        Ok(Answer::Renewed(Renewed { valid_for, cluster_time_ms, claims: claims.collect() }))
+    }
+
+    /// A member has news of a worker's claim.
+    pub(in crate::world) fn pass_news(
+        &mut self,
+        index: usize,
+        claim: ClaimId,
+        state: Result<ClaimState, ClaimError>,
+    ) {
+        let ((number, id), host) = (local(claim), self.processes[index].host);
+        let Some(daemon) = self.truth.jobs.daemons.get(&number) else { return };
+        if daemon.via != Via::OwnMember {
+            self.server(number, host).claims.entry(id).and_modify(|(_, known)| *known = state);
+            return self.plan_for(self.now, number, WorkerItem::Poll(host));
+        }
+        if state.is_ok() {
+            self.take_offers(index, claim, state.clone());
+        }
+        self.convey(number, host, WorkerItem::Input(Input::News(id, self.status(number, state))));
+    }
+
+    /// The member on a host is gone, and with it its connections and the worker in its process.
+    pub(in crate::world) fn lose_server(&mut self, host: Host) {
+        for number in self.truth.jobs.daemons.keys().copied().collect::<Vec<_>>() {
+            let daemon = self.daemon(number);
+            if daemon.via == Via::OwnMember && daemon.members[0] == host {
+                self.end_daemon(number);
+            } else if let Some(server) = daemon.servers.remove(&host) {
+                server
+                    .waiting
+                    .iter()
+                    .for_each(|(request, ..)| self.reply(number, host, request.id, unavailable()));
+            }
+        }
+    }
+
+    /// The member on the worker's host sees all its connections close.
+    pub(super) fn hang_up(&mut self, number: usize, how: &ClaimRelease) {
+        let host = self.truth.clients[number].host;
+        for id in self.server(number, host).claims.keys().copied().collect::<Vec<_>>() {
+            self.plan_for(
+                self.now + TRANSIT,
+                number,
+                WorkerItem::HangUp(host, ClaimId(global(number, id.0)), how.clone()),
+            );
+        }
+    }
+
+    pub(super) fn serve_hang_up(&mut self, host: Host, id: ClaimId, how: ClaimRelease) {
+        if let Some(index) = self.resident(host) {
+            self.processes[index].engine.release_claim(id, how);
+            self.timeout(index);
+        }
+    }
+}
+
+/// The turn as a request to the engine names it.
+fn named(server: &Server, id: ClaimId, token: Option<Token>) -> Vec<(String, Token)> {
+    server.claims.get(&id).map(|(role, _)| role.clone()).zip(token).into_iter().collect()
+}

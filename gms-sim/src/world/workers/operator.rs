@@ -1,0 +1,161 @@
+//! What a scenario does to jobs: edits, restarts, commands and troubles.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use gms_core::engine::ClaimRelease;
+use gms_core::protocol::Command;
+use gms_core::roles::{Order, Run};
+use gms_core::worker::Input;
+
+use crate::client::job::Job;
+use crate::client::{Client, Takes};
+use crate::draws::Situation;
+use crate::jobs::{JobHost, Record, role_of};
+use crate::network::Host;
+use crate::scenario::{Fault, JobCommand, Via};
+
+use super::World;
+
+impl World {
+    /// Applies a fault to jobs. Returns whether it concerns nothing else.
+    pub(in crate::world) fn apply_to_jobs(&mut self, fault: &Fault) -> bool {
+        match *fault {
+            Fault::Client { host, takes: Takes::Job, hold } => self.start_job_client(host, hold, None),
+            Fault::Reschedule { host, every } => {
+                for number in self.daemons_on(host) {
+                    if self.truth.clients[number].job.is_some() {
+                        self.kill_daemon(number, true);
+                        self.start_job_client(host, self.truth.clients[number].hold, Some(every));
+                    }
+                }
+            }
+            Fault::Job(line) => drop(self.job_host(line.host).crontab.insert(line.job, line)),
+            Fault::RemoveJob { host, job } => drop(self.job_host(host).crontab.remove(&job)),
+            Fault::StartWorker { host, via, fallback } => self.set_unit(host, Some((via, fallback))),
+            Fault::StopWorker { host } => self.set_unit(host, None),
+            Fault::FailHealth { host, span } => self.job_host(host).unhealthy_until = self.now + span,
+            Fault::LoseEntries { host, share } => self.job_host(host).entry_loss = share,
+            Fault::Roles { host, job, command } => match self.command_job(host, job, command) {
+                Ok(()) => self.draws.note(command),
+                Err(reason) => self.note_refusal(fault, &reason),
+            },
+            Fault::Drain { host, on } => {
+                if let Some(index) = self.process_on(host) {
+                    self.command(index, Command::Drain(on));
+                }
+            }
+            Fault::KillClients { host, proof } => {
+                self.daemons_on(host).into_iter().for_each(|number| self.kill_daemon(number, proof));
+                return false;
+            }
+            Fault::CutClients { host, .. } => {
+                for number in self.daemons_on(host) {
+                    if self.daemon(number).via != Via::OwnMember {
+                        self.hang_up(number, &ClaimRelease::Abandoned);
+                    }
+                }
+                return false;
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    pub(super) fn job_host(&mut self, host: Host) -> &mut JobHost {
+        self.truth.jobs.hosts.entry(host).or_default()
+    }
+
+    fn start_job_client(&mut self, host: Host, hold: Option<Duration>, every: Option<Duration>) {
+        let number = self.truth.clients.len();
+        let (mut client, job) =
+            (Client::new(self.now, (number, host), Takes::Job, hold, &mut self.rng), Job::new(number, every));
+        let via = if job.ignores_cluster_time { Via::Claims } else { Via::Session };
+        client.job = Some(job);
+        self.truth.clients.push(client);
+        self.start_daemon(number, via, None);
+    }
+
+    fn kill_daemon(&mut self, number: usize, has_proof: bool) {
+        if has_proof || self.daemon(number).via == Via::OwnMember {
+            self.hang_up(number, &ClaimRelease::Dead);
+        }
+        if self.truth.clients[number].job.is_none() {
+            self.job_host(self.truth.clients[number].host).unit = None;
+        }
+        self.end_daemon(number);
+    }
+
+    /// A worker that runs gets SIGTERM, and the next starts when it has ended.
+    fn set_unit(&mut self, host: Host, unit: Option<(Via, Option<Host>)>) {
+        self.job_host(host).unit = unit;
+        if let Some(number) = self.unit_on(host) {
+            self.daemon(number).is_stopping = true;
+            self.tell_worker(number, Input::Stop);
+        }
+        self.start_unit(host);
+    }
+
+    fn command_job(&mut self, host: Host, job: u8, command: JobCommand) -> Result<(), String> {
+        let (index, role) = (self.answering(host)?, role_of(job));
+        let process = &mut self.processes[index];
+        let (now, engine) = (process.clock.local(self.now), &mut process.engine);
+        let order = match command {
+            JobCommand::Run => Some(Order::Run),
+            JobCommand::Pause => Some(Order::Pause),
+            JobCommand::Resume => Some(Order::Resume),
+            JobCommand::Ack => Some(Order::Acknowledge),
+            JobCommand::Move => {
+                engine.move_role(now, role.clone(), process.member.id).map_err(|error| error.to_string())?;
+                None
+            }
+            JobCommand::Forget => {
+                engine.forget_role(role.clone()).map_err(|error| error.to_string())?;
+                None
+            }
+        };
+        if let Some(order) = order {
+            let id = engine.order(now, &role, order).map_err(|error| error.to_string())?;
+            self.truth.jobs.orders.insert((host, id), (job, order, self.now));
+            self.truth.jobs.log.push((self.now, job, Record::Ordered(order)));
+        }
+        self.timeout(index);
+        Ok(())
+    }
+
+    /// Records the orders that a member has confirmed.
+    pub(in crate::world) fn answer_orders(&mut self, index: usize) {
+        let (process, jobs) = (&mut self.processes[index], &mut self.truth.jobs);
+        while let Some((id, answer)) = process.engine.poll_order() {
+            let (job, order, given) =
+                jobs.orders.remove(&(process.host, id)).expect("each order gets one answer");
+            if answer.is_ok() {
+                jobs.log.push((self.now, job, Record::Confirmed(order, given)));
+            }
+        }
+    }
+
+    /// Notes under which conditions a run has started.
+    pub(super) fn note_situation(&mut self, number: usize, run: Run) {
+        let disks: BTreeSet<_> = self.up().map(|process| process.engine.setup().stores_seeds).collect();
+        let versions: BTreeSet<_> = self.up().map(|process| process.node().me().wire.newest).collect();
+        let units = self.truth.jobs.hosts.values().filter(|host| host.unit.is_some());
+        let files: Vec<Vec<_>> =
+            units.map(|host| host.crontab.values().map(|line| line.shared()).collect()).collect();
+        for (situation, applies) in [
+            (
+                Situation::SeveralJobs,
+                self.daemon(number).tasks.values().filter(|task| !task.is_retired).count() > 1,
+            ),
+            (Situation::RetriedRun, run.failures > 0),
+            (Situation::ManualRun, run.is_manual),
+            (Situation::UnequalFiles, files.windows(2).any(|pair| pair[0] != pair[1])),
+            (Situation::UnequalDisks, disks.len() > 1),
+            (Situation::UnequalVersions, versions.len() > 1),
+        ] {
+            if applies {
+                self.draws.note(situation);
+            }
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Runs the programs and hooks of workers, and records what they do.
+
+use gms_core::roles::Outcome;
+use gms_core::worker::{Ended, Event, Input, JobId, JobInput, JobOutput, Start};
+use gms_core::{Timestamp, Token};
+
+use crate::client::Work;
+use crate::draws::Situation;
+use crate::jobs::{Program, Record};
+use crate::scenario::Via;
+
+use super::{WorkerItem, World};
+
+/// How a program ends whose time is up, or whose worker has died.
+pub(super) const KILLED: Ended = Ended::Told(137);
+/// How long a run hangs, in T.
+const HANGS_FOR: u32 = 20;
+
+impl World {
+    pub(super) fn act_for_job(&mut self, number: usize, id: JobId, output: JobOutput) {
+        let t = self.scenario.member_timeout;
+        match output {
+            JobOutput::Start(start) => self.start_program(number, id, start),
+            JobOutput::Extend(deadline) => self.set_deadline(number, id, deadline),
+            JobOutput::Stop => {
+                let at = self.now + (t / 4).mul_f64(self.rng.f64());
+                let task = self.task(number, id);
+                if let Some(program) = task.program.as_mut().filter(|program| at < program.end.0) {
+                    program.end = (at, Ended::Told(if task.line.trust_exit_code { 0 } else { 143 }));
+                    self.plan_for(self.now, number, WorkerItem::Guard(id));
+                }
+            }
+            JobOutput::Record(..) => {
+                self.plan_for(
+                    self.now + t / 100,
+                    number,
+                    WorkerItem::Input(Input::Job(id, JobInput::Recorded)),
+                );
+            }
+            JobOutput::Notify(notice, _) => {
+                let at = self.now + (t / 8).mul_f64(self.rng.f64());
+                self.task(number, id).hook = Some((notice, at));
+                self.plan_for(at, number, WorkerItem::HookEnds(id));
+            }
+            JobOutput::CancelNotice => self.task(number, id).hook = None,
+            JobOutput::Log(Event::TurnBegan(token)) => {
+                self.task(number, id).turn = Some((token, None));
+                self.follow_turn(number, id);
+            }
+            JobOutput::Log(Event::Progress(progress)) => {
+                if let Some((job, (run, _))) =
+                    self.truth.clients[number].job.as_mut().zip(progress.last_result())
+                {
+                    job.closed_ms = job.closed_ms.max(run.slot_ms);
+                }
+            }
+            JobOutput::Finished(_) => {
+                let task = self.daemon(number).tasks.remove(&id).expect("a job finishes once");
+                assert!(task.program.is_none(), "a job leaves no program behind");
+            }
+            JobOutput::Log(_) | JobOutput::Standby(_) => {}
+        }
+    }
+
+    /// Whether one of the worker's members lets it work in this turn now.
+    fn is_active(&self, number: usize, id: JobId, token: Token) -> bool {
+        let daemon = &self.truth.jobs.daemons[&number];
+        daemon.members.iter().filter_map(|host| self.resident(*host)).any(|index| {
+            let process = &self.processes[index];
+            let (local, role) = (process.clock.local(self.now), &daemon.tasks[&id].role);
+            process.engine.clients().active_turn(local, process.node(), role) == Some(token)
+        })
+    }
+
+    /// Records that a job still has its turn, and ends one that has lasted for the client's `hold`.
+    pub(super) fn follow_turn(&mut self, number: usize, id: JobId) {
+        let Some((token, _)) = self.task(number, id).turn else { return };
+        if !self.is_active(number, id, token) {
+            return;
+        }
+        let (now, hold) = (self.now, self.truth.clients[number].hold);
+        let work = self.work_of(number, id);
+        work.ends = work.ends.max(now);
+        if hold.is_some_and(|hold| now >= work.began + hold) {
+            self.task(number, id).is_retired = true;
+            self.end_program(number, id, KILLED);
+        }
+    }
+
+    fn work_of(&mut self, client: usize, id: JobId) -> &mut Work {
+        let (now, next) = (self.now, self.truth.work.len());
+        let task = self.task(client, id);
+        let (token, place) = task.turn.as_mut().expect("a job works in a turn");
+        let place = *place.get_or_insert(next);
+        if place == next {
+            let work = Work { client, role: task.role.clone(), token: *token, began: now, ends: now };
+            self.truth.work.push(work);
+        }
+        &mut self.truth.work[place]
+    }
+
+    fn start_program(&mut self, number: usize, id: JobId, start: Start) {
+        // The guardians of a frozen member need no event to end its programs with its lease.
+        for other in self.truth.jobs.daemons.keys().copied().collect::<Vec<_>>() {
+            for id in self.task_ids(other) {
+                self.end_if_due(other, id);
+            }
+        }
+        // An own member may have lost its lease while the news of this run was on its way.
+        if self.daemon(number).via == Via::OwnMember && !self.is_active(number, id, start.token) {
+            return self.tell_worker(number, Input::Job(id, JobInput::Ended(Ended::NotStarted)));
+        }
+        let line = self.task(number, id).line;
+        let mut lasts = line.lasts.mul_f64(self.rng.f64().powi(3));
+        if self.rng.f64() < line.hangs {
+            self.draws.note(Situation::HungRun);
+            lasts = self.scenario.member_timeout * HANGS_FOR;
+        }
+        let end = match line.run_timeout {
+            Some(timeout) if timeout < lasts => (self.now + timeout, Ended::TimedOut),
+            _ => (self.now + lasts, Ended::ByItself((self.rng.f64() < line.fails).into())),
+        };
+        self.task(number, id).program =
+            Some(Program { token: start.token, end, deadline: Timestamp::FAR_FUTURE });
+        self.set_deadline(number, id, start.deadline);
+        self.plan_for(self.now, number, WorkerItem::Guard(id));
+        let Some(run) = start.run else { return self.draws.note(Situation::Service) };
+        if self.truth.clients[number].job.is_some() {
+            self.truth.runs.push(run);
+        }
+        self.record(number, id, Record::Started(run, line));
+        self.note_situation(number, run);
+    }
+
+    fn set_deadline(&mut self, number: usize, id: JobId, local: Timestamp) {
+        let deadline = self.truth.clients[number].clock.world(local);
+        if self.daemon(number).via != Via::OwnMember
+            && let Some(program) = &mut self.task(number, id).program
+        {
+            program.deadline = deadline;
+            self.work_of(number, id).ends = deadline;
+        }
+    }
+
+    /// A program uses all the time that its turn has, also while its worker is frozen.
+    pub(super) fn guard(&mut self, number: usize, id: JobId) {
+        if let Some(program) = self.end_if_due(number, id) {
+            self.plan_for(program.end.0.min(program.deadline), number, WorkerItem::Guard(id));
+        }
+    }
+
+    /// Returns the program if it runs on.
+    fn end_if_due(&mut self, number: usize, id: JobId) -> Option<Program> {
+        let program = self.daemon(number).tasks.get(&id)?.program?;
+        let is_own = self.daemon(number).via == Via::OwnMember;
+        if self.now >= program.deadline || is_own && !self.is_active(number, id, program.token) {
+            self.end_program(number, id, KILLED);
+        } else if self.now >= program.end.0 {
+            self.end_program(number, id, program.end.1);
+        }
+        self.task(number, id).program
+    }
+
+    pub(super) fn end_program(&mut self, number: usize, id: JobId, ended: Ended) {
+        if self.task(number, id).program.take().is_none() {
+            return;
+        }
+        let (now, work) = (self.now, self.work_of(number, id));
+        work.ends = work.ends.min(now);
+        let outcome = match ended {
+            Ended::ByItself(code) | Ended::Told(code @ 0) => Some(Outcome::Exited(code)),
+            Ended::TimedOut => {
+                self.draws.note(Situation::TimedOutRun);
+                Some(Outcome::TimedOut)
+            }
+            _ => None,
+        };
+        self.record(number, id, Record::Ended(outcome));
+        self.tell_worker(number, Input::Job(id, JobInput::Ended(ended)));
+    }
+
+    pub(super) fn end_hook(&mut self, number: usize, id: JobId) {
+        let now = self.now;
+        let Some(task) = self.daemon(number).tasks.get_mut(&id) else { return };
+        let (line, Some((notice, _))) = (task.line, task.hook.take_if(|(_, at)| *at <= now)) else { return };
+        let result = if line.hook_fails
+            && self.truth.jobs.failed_hooks.insert((line.job, notice.slot_ms, notice.number))
+        {
+            Err(String::from("exited with code 1"))
+        } else {
+            self.draws.note(Situation::Notice);
+            self.record(number, id, Record::Notified(notice));
+            Ok(())
+        };
+        self.feed(number, Input::Job(id, JobInput::Notified(result)));
+    }
+
+    fn record(&mut self, number: usize, id: JobId, record: Record) {
+        let line = self.task(number, id).line;
+        if line.every.is_some() && self.truth.clients[number].job.is_none() {
+            self.truth.jobs.log.push((self.now, line.job, record));
+        }
+    }
+}
