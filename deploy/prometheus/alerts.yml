@@ -20,7 +20,7 @@ groups:
           description: Run `gms why --role {{ $labels.role }}`, and read the program's log.
 
       - alert: GmsJobMissedRun
-        # A run counts as missed only when a later one starts. Until then it is overdue.
+        # A run may count as missed only when a later one starts. Until then it is overdue.
         expr: >
           max by (cluster, role) (increase(gms_job_missed_runs_total[1h])) > 0
           or time() - max by (cluster, role) (gms_job_next_run_timestamp_seconds) > 120

@@ -185,6 +185,16 @@ faults! {
     VotesAreNotKept,
     /// sc-10: a member confirms an order before a majority has synced it.
     OrdersDontWaitForDisks,
+    /// sc-5: a changed schedule begins like a new one, after the slots that are due.
+    ChangesDropDueSlots,
+    /// sc-15: the end of a pause leaves out a slot that was due before it, uncounted.
+    PausesDropDueSlots,
+    /// sc-8: a gap lasts until the wait for missing seeds is over.
+    GapsLastUntilRestore,
+    /// sc-11: a gap queues no notice.
+    GapsAreSilent,
+    /// sc-14: no slot counts as missed while a run goes on.
+    AlarmsWaitForRun,
     /// sc-8: one intact memo lets schedules go on.
     OneMemoIsEnough,
     /// sc-9: a durable run starts before a majority has synced it.

@@ -246,6 +246,7 @@ fn a_schedule_holds_until_its_candidates_go() {
     let mut server = Server::new();
     let [daily, hourly] = ["daily", "hourly"].map(|text| server.apply(RoleOptions::new().schedule(text)));
     let bare = server.apply(RoleOptions::new());
+    let begins_ms = server.mark("job").unwrap().since_ms + 6_250;
     server.report(daily, Some(Unfit::Pausing));
     server.release(daily, &server.turns(daily));
     assert_eq!(server.mark("job").unwrap().cause, Some(Cause::Failed));
@@ -256,7 +257,7 @@ fn a_schedule_holds_until_its_candidates_go() {
     server.clients.close(&mut server.node, daily);
     server.run(MOMENT);
     let from_ms = server.state(hourly).turns[0].progress.unwrap().from_ms;
-    assert_eq!(from_ms, server.mark("job").unwrap().since_ms + 6_250);
+    assert_eq!(from_ms, begins_ms);
 }
 
 #[test]

@@ -126,7 +126,7 @@ pub(crate) struct Terms {
 pub struct Progress {
     /// The token of the view that last changed its runs. An [`Entry`] names it.
     pub version: Token,
-    /// No slot up to this time starts anew, because an earlier cluster or schedule may have run it.
+    /// No slot up to this time starts anew, because it was missed or left out, or an earlier cluster or schedule may have run it.
     pub from_ms: u64,
     /// The first slot that is not started yet, once an owner has told it.
     pub next_ms: Option<u64>,
@@ -170,6 +170,9 @@ pub struct Progress {
     /// The failures that no owner has reported yet, oldest first.
     #[serde(skip)]
     pub notices: [Option<Notice>; 4],
+    /// The newest slot that was missed since the last run began, unless `last` shows it or an operator has acknowledged it.
+    #[serde(skip)]
+    pub passed_ms: Option<u64>,
     /// How many notices there have been.
     #[serde(skip)]
     pub(crate) notices_made: u32,
@@ -210,7 +213,7 @@ pub struct Notice {
     pub number: u32,
     /// The scheduled time. Missed times are this one or lie just before it.
     pub slot_ms: u64,
-    /// The last attempt, or 0 for missed times.
+    /// The last attempt, or 0 for missed times and for a gap, whose outcome is `Interrupted`.
     pub attempt: u32,
     /// What went wrong.
     pub outcome: Outcome,
@@ -310,6 +313,15 @@ impl Entry {
     pub const fn new(turn: Token, after: Token, action: Action) -> Self {
         Self { turn, after, action, noticed: 0 }
     }
+
+    /// Whether `other` was made later, and has overtaken this one.
+    pub(crate) fn is_outdated_by(self, other: Self) -> bool {
+        if (self.turn, self.after) != (other.turn, other.after) {
+            return (self.turn, self.after) < (other.turn, other.after);
+        }
+        // A skip during a run names the same version as the run's result.
+        matches!(self.action, Action::Skip { .. }) && other.action.is_result()
+    }
 }
 
 /// What an [`Entry`] does. All but the first three need [`Progress::has_orders`].
@@ -334,7 +346,7 @@ pub enum Action {
         /// A time after the last slot, and before the next.
         slot_ms: u64,
     },
-    /// Counts a slot as missed, because it is too late to start it.
+    /// Counts a slot as missed, because it is too late to start it. The owner's own run goes on.
     Skip {
         /// The slot.
         slot_ms: u64,

@@ -193,12 +193,17 @@ impl Next<'_> {
             .with(entry, self.token(), clock_ms(self.facts))
             .filter(|_| view.turn_of(&owner.id, role) == Some(entry.turn))?;
         let Some(slot_ms) = entry.action.due_ms() else { return Some(new) };
+        let is_due = Some(slot_ms) <= self.facts.cluster_time_ms();
+        if new.version == old.version {
+            // A skip during a run starts nothing, and a hung run keeps even an owner that should go.
+            return is_due.then_some(new);
+        }
         let owner = self.facts.view.member_after(self.change, &owner.id)?;
         let is_fit =
             self.requests.of(&owner.id).candidates(owner.job_place(role)?).first()?.report.unfit.is_none();
         let stays = news.change.is_none() && view.role(role)?.to.is_none() && !owner.drains && is_fit;
         planted!(OwnersClockDecides => return stays.then_some(new));
-        (stays && Some(slot_ms) <= self.facts.cluster_time_ms()).then_some(new)
+        (stays && is_due).then_some(new)
     }
 
     //= docs/protocol.md#sc-5
@@ -207,20 +212,18 @@ impl Next<'_> {
         let schedule = Ranking::of(&self.facts.view, self.records.iter().copied(), self.requests, role)
             .schedule
             .map(str::to_owned);
-        planted!(TurnsForgetProgress => mark.schedule = None);
+        planted!(TurnsForgetProgress => (mark.schedule, mark.progress) = (None, None));
         if schedule == mark.schedule {
             return;
         }
         let begins_ms = self.facts.schedules_begin_ms().unwrap_or(mark.since_ms);
-        let from_ms = begins_ms.max(mark.progress.map_or(0, |old| old.through_ms()));
-        // The results and the open run stay, so the next owner retries that run or reports it.
-        let mut kept = mark.progress.unwrap_or_default();
-        // The old schedule would not have retried it either.
-        if kept.next_ms.is_some_and(|next_ms| next_ms <= mark.since_ms) {
-            kept.give_up_run();
+        let mut progress = Progress { from_ms: begins_ms, ..Progress::default() };
+        if let Some(old) = mark.progress {
+            progress = old;
+            progress.change_schedule(mark.since_ms);
+            planted!(ChangesDropDueSlots => (progress.from_ms, progress.next_ms) = (begins_ms.max(old.through_ms()), None));
         }
-        mark.progress =
-            schedule.as_ref().map(|_| Progress { from_ms, next_ms: None, ..kept.renewed(self.token()) });
+        mark.progress = schedule.as_ref().map(|_| progress.renewed(self.token()));
         mark.schedule = schedule;
     }
 

@@ -29,6 +29,8 @@ pub struct Planner {
     start_within_ms: u64,
     /// The number of the last notice that was delivered. `None` if the owner delivers none.
     noticed: Option<u32>,
+    /// The skip that was proposed during a run, and the time after which it counts.
+    skip: Option<(u64, Action)>,
 }
 
 /// What to do next, returned by [`Planner::step`].
@@ -58,6 +60,7 @@ impl Planner {
             retries: (0, 0),
             start_within_ms: u64::MAX,
             noticed: None,
+            skip: None,
         }
     }
 
@@ -138,6 +141,48 @@ impl Planner {
         self.entry().map_or_else(|| Step::Wait(self.wakes_at()), Step::Propose)
     }
 
+    /// Takes the place of [`step`](Self::step) while the work goes on. It proposes to skip the slots that can't run any more.
+    //= docs/protocol.md#sc-14
+    pub(crate) fn step_during_run(
+        &mut self,
+        progress: &Progress,
+        now_ms: u64,
+        slot_after: impl Fn(u64) -> Option<u64>,
+    ) -> Step {
+        planted!(AlarmsWaitForRun => return Step::Wait(None));
+        // Otherwise the next start counts them, which takes no view.
+        let is_awaited = self.noticed.is_some() || self.start_within_ms < u64::MAX;
+        if !is_awaited || progress.version != self.progress.version {
+            return Step::Wait(None);
+        }
+        // The worker shows only its newest progress. The revision can't tell, because a lower wire version drops it.
+        self.progress = *progress;
+        if !progress.has_orders {
+            return Step::Wait(None);
+        }
+        let reached_ms = self.progress.through_ms().max(self.progress.from_ms);
+        let slot_after = |time| slot_after(time).filter(|slot| *slot > time);
+        let (Some(first), None) = (slot_after(reached_ms), self.progress.paused_ms) else {
+            return Step::Wait(None);
+        };
+        let late_at = |slot: u64| slot.saturating_add(self.start_within_ms).saturating_add(1);
+        let lost_at = |slot| slot_after(slot).map_or_else(|| late_at(slot), |next| next.min(late_at(slot)));
+        if now_ms < lost_at(first) {
+            return Step::Wait(Some(lost_at(first)));
+        }
+        let action = match self.skip {
+            // The cluster may have taken it, and a longer one would then count its slots again.
+            Some((after_ms, action)) if after_ms == reached_ms => action,
+            _ => {
+                let lost_after = |time| slot_after(time).filter(|slot| lost_at(*slot) <= now_ms);
+                let (slot_ms, missed) = newest_due(first, now_ms, lost_after);
+                Action::Skip { slot_ms, missed, next_ms: slot_after(slot_ms) }
+            }
+        };
+        self.skip = Some((reached_ms, action));
+        Step::Propose(self.entry_for(action))
+    }
+
     /// Ends the run, and returns the entry to send before the turn is given up. `None` without a run.
     ///
     /// Don't call it for a run that you stopped because its turn ended.
@@ -169,9 +214,13 @@ impl Planner {
     }
 
     fn entry(&self) -> Option<Entry> {
+        self.proposed.map(|action| self.entry_for(action))
+    }
+
+    fn entry_for(&self, action: Action) -> Entry {
         let newest = self.progress.notices.iter().flatten().next_back().map_or(0, |notice| notice.number);
         let noticed = self.noticed.unwrap_or(newest);
-        self.proposed.map(|action| Entry { noticed, ..Entry::new(self.turn, self.progress.version, action) })
+        Entry { noticed, ..Entry::new(self.turn, self.progress.version, action) }
     }
 
     //= docs/protocol.md#sc-4

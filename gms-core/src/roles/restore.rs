@@ -29,6 +29,8 @@ pub(crate) struct Restorer {
     since: Option<Timestamp>,
     memos: BTreeMap<MemberId, Option<Schedules>>,
     has_asked: bool,
+    /// Where a schedule would have begun anew right after the rest.
+    after_rest_ms: Option<u64>,
 }
 
 impl Restorer {
@@ -51,6 +53,9 @@ impl Restorer {
     /// Asks for the memos that are missing. `own` is this member's.
     pub(crate) fn fetch(&mut self, facts: &Facts, own: Option<&Memo>, out: &mut Outbox) {
         if self.is_restoring() && facts.view.is_holder(&facts.me.id) {
+            if facts.now >= facts.rest_ends && self.after_rest_ms.is_none() {
+                self.after_rest_ms = facts.schedules_begin_ms();
+            }
             self.memos.entry(facts.me.id).or_insert_with(|| own?.schedules.clone());
             let is_repeated = std::mem::replace(&mut self.has_asked, true);
             for member in self.missing(&facts.view) {
@@ -102,6 +107,16 @@ impl Restorer {
         (facts.now >= facts.rest_ends && facts.now.since(self.since?) >= patience).then_some(false)
     }
 
+    /// No older cluster can act after the rest, so the slots that came due while this one waited have not run.
+    //= docs/protocol.md#sc-8
+    fn gap_end_ms(&self, facts: &Facts, from_ms: u64) -> u64 {
+        planted!(GapsLastUntilRestore => return from_ms);
+        let waited_ms = u64::try_from(facts.now.since(facts.rest_ends).as_millis()).unwrap_or(u64::MAX);
+        // Counting back alone would trust this clock's rate, and the reading alone that no clock was corrected since.
+        self.after_rest_ms
+            .map_or(from_ms, |read_ms| read_ms.clamp(from_ms.saturating_sub(waited_ms), from_ms))
+    }
+
     /// The schedules and the terms for the view with this token, once they can be told. `from_ms` is where a
     /// schedule would begin anew.
     pub(super) fn restored(
@@ -113,7 +128,11 @@ impl Restorer {
         self.since?;
         let mut memos: Vec<&Schedules> = self.memos.values().flatten().collect();
         memos.sort_by_key(|memo| std::cmp::Reverse(memo.rank()));
-        let gap_until = if self.is_intact(facts, memos.first().copied())? { None } else { Some(from_ms?) };
+        let gap_until = if self.is_intact(facts, memos.first().copied())? {
+            None
+        } else {
+            Some(self.gap_end_ms(facts, from_ms?))
+        };
         let jobs = merge(&memos).into_iter().map(|(role, mut mark)| {
             if let Some(progress) = &mut mark.progress {
                 gap_until.into_iter().for_each(|from_ms| progress.begin_after_gap(from_ms));

@@ -323,7 +323,7 @@ impl Turns {
     pub(crate) fn propose(&mut self, role: &str, entry: Entry) {
         if self.held(role).is_some_and(|(turn, _)| turn == entry.turn) {
             let known = &mut self.update(role).entry;
-            if known.is_none_or(|known| (known.turn, known.after) <= (entry.turn, entry.after)) {
+            if known.is_none_or(|known| !entry.is_outdated_by(known)) {
                 *known = Some(entry);
             }
         }

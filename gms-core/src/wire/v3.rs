@@ -26,6 +26,7 @@ const NOTICES: u8 = 9;
 const RUNNING: u8 = 10;
 const LAST: u8 = 11;
 const RAN_ON: u8 = 12;
+const PASSED: u8 = 13;
 
 const UPDATE_NOTICED: u8 = 1;
 const UPDATE_ORDER: u8 = 2;
@@ -126,6 +127,7 @@ pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
         write_field(bytes, LAST, it.last.map(|(run, outcome)| (outcome, details(run))));
     }
     write_field(bytes, RAN_ON, mark.ran_on.as_ref());
+    write_field(bytes, PASSED, mark.progress.and_then(|it| it.passed_ms));
     bytes.extend(&mark.unknown);
 }
 
@@ -134,7 +136,7 @@ pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
     for (tag, field) in fields(bytes) {
         match (tag, &mut mark.progress) {
             (RAN_ON, _) => mark.ran_on = value_of(field),
-            (REVISION..=LAST, Some(progress)) => drop(read_progress_field(progress, tag, field)),
+            (REVISION..=LAST | PASSED, Some(progress)) => drop(read_progress_field(progress, tag, field)),
             _ => mark.unknown.extend(field),
         }
     }
@@ -150,6 +152,7 @@ fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
         EARLIER => {
             it.earlier = value_of(field).map(|(run, outcome, more)| (with_details(run, more), outcome))
         }
+        PASSED => it.passed_ms = value_of(field),
         RETRY => it.retry = value_of(field),
         SUCCEEDED => it.succeeded_ms = value_of(field),
         NOTICES => {

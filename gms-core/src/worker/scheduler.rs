@@ -82,7 +82,8 @@ impl Scheduler {
             if job.lease.is_over || job.is_unfit || self.has_had_time(cx, job.spec) {
                 job.program.stop(cx);
             }
-            // A run may take days, and the notices of earlier ones must not wait for its end.
+            // A run may take days or hang, and no notice must wait for its end.
+            self.skip_lost_slots(cx, &mut job);
             self.notices.advance(cx, job.claim.member, self.planner.notice());
         }
         // A result is sent until the turn ends, and at least once.
@@ -95,6 +96,20 @@ impl Scheduler {
         }
         self.set_standby(cx, false);
         Some(self.next.clone())
+    }
+
+    fn skip_lost_slots(&mut self, cx: &mut Context, job: &mut Parts<'_>) {
+        let (Some(progress), false) = (job.claim.progress(), job.lease.is_over) else { return };
+        self.log(cx, &progress);
+        let (member, slot_after) = (job.claim.member, |ms| job.spec.calendar.slot_after(&progress, ms));
+        match self.planner.step_during_run(&progress, cx.now_ms(member), slot_after) {
+            Step::Propose(entry) => job.outbox.put(entry),
+            Step::Wait(until_ms) => {
+                job.outbox.withdraw();
+                cx.alarm = until_ms.map(|ms| (member, ms));
+            }
+            Step::Run(_) | Step::Done => unreachable!("the run goes on"),
+        }
     }
 
     /// Whether the worker stops, and the run has had its time to finish.

@@ -143,7 +143,15 @@ impl SlotsAreCounted {
         self.moved_at = look.now;
         let period = period_ms(&schedule);
         let (from_ms, earlier) = match self.newest.remove(&cluster) {
-            Some(old) if old.schedule == schedule => (old.progress.from_ms, None),
+            Some(Seen { schedule: same, progress: old }) if same == schedule => {
+                // The last schedule had a slot due that this one lacks, and no later one runs in its place (sc-15).
+                let is_dropped =
+                    old.next_ms.is_some_and(|ms| ms == old.from_ms + 1 && !ms.is_multiple_of(period))
+                        && new.next_ms > old.next_ms
+                        && through_ms(&new) == old.from_ms;
+                self.earlier.entry((same, old.from_ms)).and_modify(|count| *count += u64::from(is_dropped));
+                (old.from_ms, None)
+            }
             // A changed schedule keeps its counts, and retries or counts the run that was going.
             Some(old) => (new.from_ms, Some(counted(&old.progress))),
             // A new cluster goes on from a known beginning, or keeps some counts.

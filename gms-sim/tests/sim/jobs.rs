@@ -3,7 +3,7 @@
 use gms_core::roles::{Outcome, Progress};
 use gms_sim::Scenario;
 
-use crate::run;
+use crate::{run, seconds};
 
 const DURABLE: &str = "{ at = '0s', do = 'state-dir', hosts = '0-2', sync = '200ms' },
     { at = '0s', do = 'durable-schedules', hosts = '0-2', on = true },";
@@ -60,6 +60,84 @@ pub(crate) fn entries_get_lost(seed: u64) -> Scenario {
 pub(crate) fn power_cut_after_pause(seed: u64) -> Scenario {
     let faults = "{ at = '10s', do = 'roles', host = 0, command = 'pause' }, { at = '10100ms', do = 'restart', hosts = '0-2' }";
     crontab(seed, "every = '20s'", &format!("{DURABLE}{faults}"))
+}
+
+/// The run of 6 s hangs until 26 s, and the next until the end.
+pub(crate) fn run_hangs(seed: u64) -> Scenario {
+    crontab(seed, "every = '8s', hangs = 1, start_within = '1s', on_failure = true", "")
+}
+
+/// The time at 18 s passes without a majority, and that at 28 s while the new cluster waits for the third seed.
+pub(crate) fn seed_stays_down(seed: u64) -> Scenario {
+    let faults = "{ at = '12s', do = 'crash', hosts = [1, 2] }, { at = '20s', do = 'start', host = 1 }";
+    crontab(seed, "every = '10s', on_failure = true", faults)
+}
+
+/// No worker runs at 18 s, and these faults follow before they are back.
+fn while_due(seed: u64, faults: &str) -> Scenario {
+    let away = "{ at = '10s', do = 'stop-worker', hosts = '0-2' }, { at = '25s', do = 'start-worker', hosts = '0-2' },";
+    crontab(seed, "every = '20s'", &format!("{DURABLE}{away}{faults}"))
+}
+
+pub(crate) fn changed_while_due(seed: u64) -> Scenario {
+    while_due(seed, "{ at = '20s', do = 'job', hosts = '0-2', every = '10s' }")
+}
+
+pub(crate) fn paused_while_due(seed: u64) -> Scenario {
+    while_due(
+        seed,
+        "{ at = '20s', do = 'roles', host = 0, command = 'pause' }, { at = '30s', do = 'roles', host = 0, command = 'resume' }",
+    )
+}
+
+#[test]
+//= docs/protocol.md#sc-14
+fn times_are_missed_while_a_run_hangs() {
+    let hangs = |line: &str, faults: &str| {
+        ends(|seed| Scenario {
+            run_for: seconds(25),
+            ..crontab(seed, &format!("every = '8s', hangs = 1, {line}"), faults)
+        })
+    };
+    let drain = "{ at = '10s', do = 'drain', hosts = '0-2', on = true }";
+    // Without a limit, the time at 22 s may still run.
+    for (line, faults, missed) in [("start_within = '1s'", drain, 2), ("on_failure = true", "", 1)] {
+        for it in hangs(line, faults) {
+            assert_eq!(
+                (it.running.unwrap().attempt, it.finished, it.missed, it.passed_ms),
+                (1, 0, missed, Some(it.from_ms)),
+                "{line}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_hung_run_is_still_watched_after_a_lower_wire_version_has_dropped_its_pause() {
+    let faults = "{ at = '8s', do = 'roles', host = 0, command = 'pause' },
+        { at = '9s', do = 'limit-wire', host = 0, version = 2 }, { at = '11s', do = 'limit-wire', host = 0, version = 3 }";
+    let script = |seed| Scenario {
+        run_for: seconds(18),
+        ..crontab(seed, "every = '8s', hangs = 1, start_within = '1s'", faults)
+    };
+    assert_eq!(ends(script).map(|it| (it.finished, it.missed)), [(0, 1); 3]);
+}
+
+#[test]
+//= docs/protocol.md#sc-8
+fn a_time_that_comes_while_the_cluster_waits_for_a_seed_runs_late() {
+    assert_eq!(ends(seed_stays_down).map(|it| (it.finished, it.missed)), [(4, 0); 3]);
+}
+
+#[test]
+//= docs/protocol.md#sc-5
+//= docs/protocol.md#sc-15
+fn a_due_time_runs_or_is_counted_after_a_change_or_a_pause() {
+    let counts = |it: Progress| (it.finished, it.missed);
+    assert_eq!(ends(changed_while_due).map(counts), [(4, 0); 3]);
+    let lacks_it = |seed| while_due(seed, "{ at = '20s', do = 'job', hosts = '0-2', every = '40s' }");
+    assert_eq!(ends(lacks_it).map(counts), [(1, 1); 3]);
+    assert_eq!(ends(paused_while_due).map(counts), [(1, 1); 3]);
 }
 
 #[test]

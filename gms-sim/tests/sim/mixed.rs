@@ -74,7 +74,7 @@ fn schedules_survive_days_of_restarts() {
 
 #[test]
 fn days_of_crontabs_break_no_invariant() {
-    let seeds = chosen().unwrap_or_else(|| 0..short_or_full(FEW_SEEDS, SEEDS));
+    let seeds = chosen().unwrap_or_else(|| 0..short_or_full(2, MAINTENANCE_SEEDS));
     all_hold(&seeds.map(mixed::crontabs).collect::<Vec<_>>(), |_| false);
 }
 

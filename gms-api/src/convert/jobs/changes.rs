@@ -152,7 +152,11 @@ impl Teller<'_> {
             }
             None => self.tell(Kind::Schedule, format!("{follows}. Earlier times are unknown, and don't run")),
             Some(before) => {
-                if before.from_ms != now.from_ms && before.paused_ms.is_some() == now.paused_ms.is_some() {
+                let is_changed =
+                    old.mark.as_ref().is_some_and(|mark| mark.schedule.as_ref() != Some(&schedule));
+                let begins_anew = before.from_ms != now.from_ms && before.version != now.version
+                    || now.from_ms < before.from_ms;
+                if is_changed || begins_anew && before.paused_ms.is_some() == now.paused_ms.is_some() {
                     self.tell(Kind::Schedule, format!("{follows}. Earlier times start no new run"));
                 }
                 self.orders(&before, &now);
@@ -202,6 +206,11 @@ impl Teller<'_> {
             };
             self.list
                 .push(JobChange { result: Some(words::result((run, outcome))), ..self.entry(kind, text) });
+        }
+        if let Some(slot_ms) = now.passed_ms
+            && now.passed_ms != before.passed_ms
+        {
+            self.tell(Kind::RunsMissed, words::passed(&name, slot_ms));
         }
         let Some(run) = now.running else { return };
         if let Some(retry) = now.retry.filter(|_| now.retry != before.retry) {

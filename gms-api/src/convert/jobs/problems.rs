@@ -145,6 +145,12 @@ impl Problems {
             let busy = if job.state == JobState::Running { ": the one before is still running" } else { "" };
             let what = format!("{name} has not started its run of {}{busy}", words::time(due));
             list.push(warning("run_overdue", &what, why));
+        // An older proposer passes the field on unread, so a later run may not have cleared it.
+        } else if let Some(slot_ms) =
+            progress.passed_ms.filter(|ms| newest.is_none_or(|run| run.slot_ms < *ms))
+        {
+            let busy = if job.state == JobState::Running { ": an earlier one is still running" } else { "" };
+            list.push(warning("runs_missed", &format!("{}{busy}", words::passed(name, slot_ms)), why));
         } else if let Some(run) = newest.filter(|run| run.missed > 0 && !progress.is_acknowledged) {
             list.push(warning("runs_missed", &words::missed(name, run), why));
         }

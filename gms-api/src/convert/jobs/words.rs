@@ -60,6 +60,10 @@ pub(super) fn gap(job: &str, gap: Gap) -> String {
     format!("{job} may not have run from {from} to {until}, because most seeds lost their memory")
 }
 
+pub(super) fn passed(job: &str, slot_ms: u64) -> String {
+    format!("{job} missed its run of {}", time(slot_ms))
+}
+
 pub(super) fn missed(job: &str, next: Run) -> String {
     let runs = if next.missed == 1 { "run" } else { "runs" };
     format!("{job} missed {} {runs} before that of {}", next.missed, time(next.slot_ms))

@@ -75,6 +75,19 @@ fn a_late_time_is_reported_as_missed() {
 }
 
 #[test]
+fn a_hung_run_holds_up_no_notice() {
+    both_ways(|host, lead| {
+        let flags = format!("--schedule '@every 2s' --start-within 2s --on-failure '{NOTE}' -- sleep 1000");
+        let _owner = host.spawn(&format!("{} {flags}", lead("b")));
+        host.wait_for("notices", "x 0 missed -\n");
+        wait_until("status names the missed run", || {
+            host.expect("gms status; true", 0, "").contains("an earlier one is still running")
+        });
+        assert_eq!(progress(host)["finished"], 0);
+    });
+}
+
+#[test]
 fn owners_obey_pauses_and_manual_runs() {
     both_ways(|host, lead| {
         host.expect("rm go", 0, "");

@@ -112,6 +112,7 @@ fn rows() -> Vec<Example> {
         retry: Some(Retry::new(12, Outcome::TimedOut)),
         succeeded_ms: Some(13),
         notices: [Some(Notice::new(14, 15, 16, Outcome::Interrupted, 17)), None, None, None],
+        passed_ms: None,
         notices_made: 18,
     };
     let mark = RoleMark {

@@ -45,11 +45,38 @@ impl Progress {
             self.notices.rotate_left(1);
         }
         if self.running.is_some_and(|run| run.turn == turn) {
+            if let Action::Skip { slot_ms, missed, next_ms } = action {
+                self.skip_during_run(slot_ms, missed)?;
+                // With a new version, the owner would start its run again.
+                return Some(Self { next_ms, revision: version, ..self });
+            }
             self.end_attempt(action, now_ms)?;
         } else {
             self.go_on(action, Run { turn, started_ms: now_ms, ..Run::default() })?;
         }
         Some(self.renewed(version))
+    }
+
+    //= docs/protocol.md#sc-14
+    fn skip_during_run(&mut self, slot_ms: u64, missed: u32) -> Option<()> {
+        if !self.has_orders || self.paused_ms.is_some() || slot_ms <= self.through_ms().max(self.from_ms) {
+            return None;
+        }
+        self.pass_over(slot_ms, missed.saturating_add(1));
+        self.from_ms = slot_ms;
+        Some(())
+    }
+
+    /// The next slot, if it should have started by now, or before the pause.
+    fn overdue_ms(&self, now_ms: u64) -> Option<u64> {
+        self.next_ms.filter(|next_ms| self.from_ms < *next_ms && *next_ms < self.paused_ms.unwrap_or(now_ms))
+    }
+
+    /// Counts slots as missed that no run or result will show.
+    //= docs/protocol.md#sc-15
+    fn pass_over(&mut self, slot_ms: u64, count: u32) {
+        self.miss(slot_ms, count);
+        self.passed_ms = Some(slot_ms);
     }
 
     //= docs/protocol.md#sc-4
@@ -76,7 +103,14 @@ impl Progress {
         let is_newer = action.due_ms().is_some_and(|slot_ms| slot_ms > self.through_ms());
         let is_paused = self.paused_ms.is_some();
         match action {
-            Action::Announce(next_ms) => self.next_ms = next_ms,
+            Action::Announce(next_ms) => {
+                if let Some(due_ms) = self.overdue_ms(new.started_ms)
+                    && next_ms.is_none_or(|next_ms| next_ms > due_ms)
+                {
+                    self.pass_over(due_ms, 1);
+                }
+                self.next_ms = next_ms;
+            }
             Action::End(Outcome::Interrupted) if self.running.is_some() => self.give_up_run(),
             Action::Start { slot_ms, missed, next_ms } if is_newer && !is_paused => {
                 // An owner of 0.1.2 counts from the last run, even if that belongs to an earlier schedule.
@@ -113,7 +147,7 @@ impl Progress {
 
     fn begin(&mut self, run: Run) {
         self.give_up_run();
-        (self.running, self.requested_ms) = (Some(Run { attempt: 1, ..run }), None);
+        (self.running, self.requested_ms, self.passed_ms) = (Some(Run { attempt: 1, ..run }), None, None);
     }
 
     fn miss(&mut self, slot_ms: u64, count: u32) {
@@ -160,17 +194,42 @@ impl Progress {
         self.earlier = self.last.take().or(self.earlier);
     }
 
+    /// Goes over to another schedule. The results and the open run stay, so the next owner retries that run or reports it.
+    //= docs/protocol.md#sc-5
+    pub(crate) fn change_schedule(&mut self, now_ms: u64) {
+        let reached_ms = self.through_ms().max(self.from_ms);
+        let newest = self.running.or_else(|| Some(self.last?.0));
+        let clear_until_ms = match self.next_ms {
+            Some(next_ms) => now_ms.min(next_ms.saturating_sub(1)),
+            // That run's start has said that the old schedule is over.
+            None if newest.is_some_and(|run| !run.is_manual && run.slot_ms > self.from_ms) => now_ms,
+            // No owner has told the next slot, so any time may have been one.
+            None => reached_ms,
+        };
+        // The old schedule would not have retried it either.
+        if self.next_ms.is_some_and(|next_ms| next_ms <= now_ms) {
+            self.give_up_run();
+        }
+        self.from_ms = reached_ms.max(clear_until_ms);
+        // If the new schedule lacks that slot, it counts as missed when the owner tells a later one.
+        self.next_ms = self.overdue_ms(now_ms);
+    }
+
     /// Begins anew at `from_ms`, because an earlier cluster may have come further than this.
     //= docs/protocol.md#sc-8
     pub(crate) fn begin_after_gap(&mut self, from_ms: u64) {
         let until_ms = from_ms.max(self.through_ms()).max(self.from_ms);
         // If no owner has told the next slot, any time may have been one.
         let first = self.next_ms.unwrap_or_else(|| self.through_ms().max(self.from_ms).saturating_add(1));
-        if first <= until_ms && self.paused_ms.is_none() {
-            self.gap = Some(Gap { from_ms: self.gap.map_or(first, |older| older.from_ms), until_ms });
-        }
+        let was_due = self.paused_ms.is_none() || self.overdue_ms(until_ms).is_some();
         self.give_up_run();
         self.begin_at(until_ms);
+        if first <= until_ms && was_due {
+            self.gap = Some(Gap { from_ms: self.gap.map_or(first, |older| older.from_ms), until_ms });
+            planted!(GapsAreSilent => return);
+            // Older members can read no further outcome.
+            self.notify(Notice::new(0, first, 0, Outcome::Interrupted, 1));
+        }
     }
 
     /// Carries an order out in the view with the token `revision`. `turn` is that of the owner.
@@ -180,7 +239,7 @@ impl Progress {
         match order {
             Order::Run => self.requested_ms = self.requested_ms.or(Some(now_ms)),
             Order::Pause => self.paused_ms = self.paused_ms.or(Some(now_ms)),
-            Order::Acknowledge => (self.is_acknowledged, self.gap) = (true, None),
+            Order::Acknowledge => (self.is_acknowledged, self.gap, self.passed_ms) = (true, None, None),
             Order::Resume => self.resume((revision, now_ms), turn),
         }
         if *self != before {
@@ -192,6 +251,12 @@ impl Progress {
         // A young schedule begins a little in the future on purpose. No cluster's R comes near this.
         let is_ahead = self.from_ms > now_ms.saturating_add(30 * 60 * 1_000)
             || self.through_ms() > now_ms.max(self.from_ms);
+        planted!(PausesDropDueSlots => self.next_ms = None);
+        if self.paused_ms.is_some()
+            && let Some(due_ms) = self.overdue_ms(now_ms).filter(|due_ms| *due_ms <= now_ms)
+        {
+            self.pass_over(due_ms, 1);
+        }
         // The end of a pause never goes back, because this clock may be the wrong one.
         let goes_back = match self.paused_ms.take() {
             Some(_) => false,

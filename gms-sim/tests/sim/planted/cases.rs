@@ -46,6 +46,7 @@ pub(crate) static MIXED: Workload = plain("mixed", mixed::scenario);
 pub(crate) static SINGLE: Workload =
     plain("mixed without shards", |seed| Scenario { shards: 0, ..mixed::scenario(seed) });
 pub(crate) static CRONTABS: Workload = plain("crontabs", mixed::crontabs);
+static GAP: Workload = plain("a seed stays down", jobs::seed_stays_down);
 static JOB: Workload = plain("a scheduled job moves", clients::job_moves);
 static FAST_CLOCK: Workload = plain("the coordinator's clock is ahead", clients::clock_is_ahead);
 static SPLIT: Workload = plain("even split", scripts::even_split);
@@ -198,7 +199,7 @@ pub(crate) static CASES: &[Case] = &[
         24,
         "began after",
     ),
-    case(&[RetriesNeverEnd], &plain("a job always fails", jobs::always_fails), 2, "retried too often"),
+    case(&[RetriesNeverEnd], &plain("a job always fails", jobs::always_fails), 2, "not wait for its delay"),
     case(&[LateSlotsStart], &plain("workers return late", jobs::workers_return_late), 2, "started too late"),
     case(
         &[FailedNoticeIsDropped],
@@ -224,6 +225,23 @@ pub(crate) static CASES: &[Case] = &[
         16,
         "a paused job ran",
     ),
+    case(&[AlarmsWaitForRun], &plain("a run hangs", jobs::run_hangs), 2, "reported Missed"),
+    case(&[GapsAreSilent], &GAP, 2, "reported Gap"),
+    case(&[GapsLastUntilRestore], &GAP, 2, "no older cluster can have run"),
+    case(
+        &[ChangesDropDueSlots],
+        &plain("a late job gets another schedule", jobs::changed_while_due),
+        2,
+        "neither run nor counted",
+    ),
+    case(
+        &[PausesDropDueSlots],
+        &plain("a late job is paused", jobs::paused_while_due),
+        2,
+        "neither run nor counted",
+    ),
+    case(&[AlarmsWaitForRun], &CRONTABS, 100, "reported Missed"),
+    case(&[ChangesDropDueSlots], &CRONTABS, 100, "neither run nor counted"),
     case(&[RetryKeepsAttempt], &JOB, 16, "began after"),
     case(&[TurnsForgetProgress], &JOB, 8, "the counts don't add up"),
 ];
