@@ -95,9 +95,10 @@ impl RoleTracker {
             let owned = facts.view.role(&turn.role).and_then(|role| LastTurn::of(&facts.view, role));
             let Some(last) = owned.or_else(|| self.deposed.get(&turn.role).copied()) else { continue };
             if last.token == turn.token
+                && self.released.get(&turn.role) != Some(&turn.token)
                 && last.key.is_some_and(|key| key.verifies(turn))
-                && self.released.insert(turn.role.clone(), turn.token) != Some(turn.token)
             {
+                self.released.insert(turn.role.clone(), turn.token);
                 self.look_now(facts);
             }
         }
