@@ -8,7 +8,7 @@ use gms_quic::certs::{self, Validity};
 use rustix::process::Signal;
 
 use crate::quic::{QUIC, cluster};
-use crate::support::{Member, outcome, run, seeds};
+use crate::support::{Member, free_addr, outcome, run, seeds};
 
 fn flag(dir: &Path, name: &str) -> String {
     dir.join(name).display().to_string()
@@ -194,6 +194,46 @@ fn a_foreign_ca_is_warned_of_and_the_way_through_both_is_not() {
     put(&first, &before);
     let said = told();
     assert!(is_warned(&said), "{said:?}");
+}
+
+#[test]
+fn a_member_that_is_left_out_of_a_new_ca_loses_its_rights() {
+    let [old, new] = [(); 2].map(|()| certs::authority("gms CA", day()).unwrap());
+    let (folders, addrs) = ([(); 3].map(|()| Folder::new()), [(); 3].map(|()| free_addr()));
+    let put =
+        |n: usize, file: &str, text: &str| std::fs::write(folders[n].dir.path().join(file), text).unwrap();
+    let issue = |n: usize, ca: &certs::Pem| {
+        let made = certs::member(ca, "default", "m", day()).unwrap();
+        put(n, "m.pem", &made.cert);
+        put(n, "m.key", &made.key);
+    };
+    let mut members = [0, 1, 2].map(|n| {
+        put(n, "ca.pem", &format!("{}{}", old.cert, new.cert));
+        issue(n, &old);
+        Member::start_at(&format!("m{n}"), &addrs[n], &[&addrs.join(",")], &folders[n].flags())
+    });
+    members.iter_mut().for_each(Member::wait_lease);
+
+    (0..2).for_each(|n| issue(n, &new));
+    members[0].wait_answer("GET /v1/certificates", |answer| {
+        let is_signed = |row: &&serde_json::Value| {
+            let ca = &answer["authorities"][usize::from(row["name"] != "m2")];
+            row["certificate"]["authority"] == ca["fingerprint"]
+        };
+        answer["members"].as_array().into_iter().flatten().filter(is_signed).count() == 3
+    });
+    let table = String::from_utf8(run(&["certs", "status", "--at", &members[0].http]).stdout).unwrap();
+    assert_eq!(table.matches("m0 trusts the CA").count(), 2, "{table}");
+    let end = table.lines().find(|line| line.starts_with("m0  ")).unwrap().rsplit(' ').next().unwrap();
+    let left = humantime::parse_rfc3339(end).unwrap().elapsed().unwrap_err().duration();
+    assert_eq!(left.as_secs() / 3600, 23, "{table}");
+
+    (0..2).for_each(|n| put(n, "ca.pem", &new.cert));
+    let view = members[0].wait_gone("crashed", "m2");
+    // It still runs, so its roles must wait for the end of its lease.
+    assert_eq!(view["removals"][0]["evidence"]["verdict"], "silent", "{view}");
+    members[2].wait_event("lease_ended");
+    members[0].wait_answer("GET /v1/view", |view| view["state"] == "member");
 }
 
 #[test]
