@@ -7,16 +7,18 @@
 //! ```
 
 #![allow(clippy::print_stdout, reason = "an example that prints")]
-#![allow(clippy::disallowed_methods, reason = "the schedule follows the wall clock")]
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
-use gms_core::{Gms, JobResult, Token, Turn};
+use gms_core::roles::{Outcome, Planner, Run, Step};
+use gms_core::{Gms, JobResult, RoleOptions, Turn};
 use gms_udp::UdpTransport;
 
 /// How long a run may go on after a handover was asked for. Losing the role cancels it at once.
 const GRACE: Duration = Duration::from_secs(10);
+/// How often one time is started, if its owners keep dying during the run.
+const ATTEMPTS: u32 = 3;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -24,30 +26,45 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let [bind, seeds, seconds] = args.as_slice() else {
         return Err("usage: scheduled_job BIND SEED,SEED,… SECONDS".into());
     };
-    let seconds = seconds.parse::<u64>()?.max(1);
+    let seconds = u64::from(seconds.parse::<u32>()?.max(1));
     let transport = UdpTransport::bind(bind.as_str()).await?;
     let (gms, _events) =
         Gms::builder("jobs").name(bind.as_str()).join(seeds.split(',')).start(transport).await?;
-    gms.role("report")?.run(GRACE, |turn| keep_the_schedule(turn, seconds)).await?;
+    let options = RoleOptions::new().schedule(format!("@every {seconds}s"));
+    gms.role_with("report", options)?.run(GRACE, |turn| keep_the_schedule(turn, seconds * 1000)).await?;
     Ok(())
 }
 
-/// Runs the job again and again, until another member should have it.
-async fn keep_the_schedule(turn: Arc<Turn>, seconds: u64) -> JobResult {
-    loop {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        // All members count from the same moment, so the next owner goes on where this one stops.
-        let next = (now.as_secs() / seconds + 1) * seconds;
-        tokio::select! {
-            () = tokio::time::sleep(Duration::from_secs(next) - now) => run(next, turn.token()).await,
-            // Between two runs is the best moment to hand over.
-            () = turn.handover_asked() => return Ok(()),
+/// Runs each time that is due. The cluster records each start and end, so the next owner goes on where this one stops.
+async fn keep_the_schedule(turn: Arc<Turn>, period_ms: u64) -> JobResult {
+    let mut planner = Planner::new(turn.token(), ATTEMPTS);
+    while let Some(progress) = turn.progress() {
+        if turn.should_stop() {
+            planner.wind_down();
         }
+        let own_clock = u64::try_from(UNIX_EPOCH.elapsed()?.as_millis())?;
+        let now = turn.cluster_time_ms().unwrap_or(own_clock);
+        // The clock may step, and a handover may be asked for, so no wait is longer than this.
+        let mut wait_ms = 1000;
+        match planner.step(&progress, now, |time| Some((time / period_ms + 1) * period_ms)) {
+            Step::Run(run) => {
+                planner.finish(report(run).await);
+                continue;
+            }
+            Step::Propose(entry) => turn.propose(entry),
+            Step::Wait(Some(until)) => wait_ms = until.saturating_sub(now).clamp(1, wait_ms),
+            Step::Wait(None) => {}
+            Step::Done => break,
+        }
+        let changed = turn.progress_changed(progress.version);
+        let _ = tokio::time::timeout(Duration::from_millis(wait_ms), changed).await;
     }
+    Ok(())
 }
 
-/// The job. A real one would do something here, and send the token and the time of the run along with it. The storage can then refuse
-/// an old owner, and a run that was done before: clocks differ, and the next owner's may be late.
-async fn run(due: u64, token: Token) {
-    println!("run {due} with token {token}");
+/// The job. A real one would send the token and the time along with its writes. The storage can then refuse an old owner,
+/// and skip what an interrupted attempt has done.
+async fn report(run: Run) -> Outcome {
+    println!("run {} attempt {} with token {}", run.slot_ms / 1000, run.attempt, run.turn);
+    Outcome::Exited(0)
 }

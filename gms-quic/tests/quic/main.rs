@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 
+mod example;
 mod hostile;
 mod identity;
 mod own_certificates;

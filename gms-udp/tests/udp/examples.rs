@@ -71,16 +71,17 @@ fn a_scheduled_job_runs_once_each_time() {
     let seeds = members.join(",");
     let mut jobs = Example::of("scheduled_job");
     members.iter().for_each(|bind| jobs.start(&[bind, &seeds, "1"]));
-    let (first, _) = jobs.wait("run");
-    jobs.wait("run");
-    jobs.signal(first, Signal::KILL);
-    let mut runs = Vec::new();
-    while runs.len() < 4 {
+    // A run that the kill interrupts comes again, as the next attempt.
+    let next = || {
         let (place, line) = jobs.wait("run");
-        runs.push((line.split(' ').nth(1).unwrap().parse::<u64>().unwrap(), place));
-    }
+        ([1, 3].map(|word| line.split(' ').nth(word).unwrap().parse::<u64>().unwrap()), place)
+    };
+    let mut runs = vec![next(), next()];
+    let first = runs[1].1;
+    jobs.signal(first, Signal::KILL);
+    runs.extend((0..4).map(|_| next()));
     assert!(runs.windows(2).all(|pair| pair[0].0 < pair[1].0), "a time came twice: {runs:?}");
-    assert_ne!(runs[3].1, first);
+    assert_ne!(runs[5].1, first);
 }
 
 #[test]
@@ -110,7 +111,9 @@ async fn examples_hand_over_when_asked() {
     for (cluster, name, seed) in [("fenced", "writer", worker), ("jobs", "report", scheduler)] {
         let transport = gms_udp::UdpTransport::bind(free_addr().as_str()).await.unwrap();
         let (gms, _events) = gms_core::Gms::builder(cluster).join([seed]).start(transport).await.unwrap();
-        let mut role = gms.role(name).unwrap();
+        let options = gms_core::RoleOptions::new();
+        let options = if name == "report" { options.schedule("@every 1s") } else { options };
+        let mut role = gms.role_with(name, options).unwrap();
         let moved = async {
             let mut views = gms.watch_view();
             views
