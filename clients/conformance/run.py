@@ -30,7 +30,6 @@ COMMANDS = {
 # Cases that a client leaves out although it has their features, each with the reason.
 EXEMPT = {
     "rust": {
-        "failover.an_address_that_refuses_is_passed_over": "a gap in rule 7: gms ends at the first refusal",
         "proof.without_proof_the_time_must_run_out": "gms guards its program, so proof has no switch",
         "roles.a_wrong_name_is_refused": "gms refuses the name itself, so no member sends a code",
         "rules.a_late_answer_revives_nothing": "gms kills late work, which a case of its own checks",

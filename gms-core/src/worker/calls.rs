@@ -145,6 +145,8 @@ pub enum Reason {
     Full,
     /// The member is too old for this call.
     Unsupported,
+    /// A refusal without a code, such as 403. It may be the fault of one address, or of a proxy.
+    Denied,
     /// Asking again would not help.
     Refused,
 }

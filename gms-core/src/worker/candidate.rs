@@ -133,7 +133,7 @@ impl Candidate {
     fn fail_over(&mut self, cx: &mut Context, spec: &JobSpec, obstacle: Obstacle) {
         let reason = obstacle.reason;
         self.note(cx, spec, obstacle.clone());
-        let is_final = matches!(reason, Reason::Held | Reason::Refused | Reason::Unsupported);
+        let is_final = matches!(reason, Reason::Held | Reason::Refused);
         if !is_final && !self.stays(cx, reason) && self.member + 1 < cx.members.len() {
             (self.member, self.open_at) = (self.member + 1, cx.now);
             return;
@@ -143,7 +143,8 @@ impl Candidate {
             lock.is_try && !matches!(reason, Reason::Starting | Reason::Lapsed)
                 || self.searches_since.is_some_and(|began| cx.now.since(began) >= lock.connect_timeout)
         });
-        if is_final || reason == Reason::Full || is_out_of_time {
+        if is_final || matches!(reason, Reason::Full | Reason::Denied | Reason::Unsupported) || is_out_of_time
+        {
             if !spec.is_in_crontab {
                 self.refusal = Some(obstacle);
             } else if self.warned.insert(obstacle.sentence.clone()) {
@@ -157,6 +158,8 @@ impl Candidate {
             Reason::Conflict => true,
             // The crontab's own claim warns once for all its jobs.
             Reason::Unavailable | Reason::Draining => !spec.is_in_crontab,
+            // The refusal of the last address is reported as an error.
+            Reason::Denied | Reason::Unsupported => !spec.is_in_crontab && self.member + 1 < cx.members.len(),
             _ => false,
         };
         let waits = spec.lock().is_none_or(|lock| !lock.is_try);

@@ -299,3 +299,15 @@ fn an_older_member_gets_a_renewal_for_each_claim() {
     bench.pass(T / 4);
     assert!(asks!(bench, Call::Renew(_, Some(TURN))) && !asks!(bench, Call::RenewAll(_)));
 }
+
+#[test]
+fn a_refusal_without_a_code_counts_only_at_the_last_address() {
+    for (reason, tries) in [(Reason::Denied, 2), (Reason::Unsupported, 2), (Reason::Refused, 1)] {
+        let mut bench = Bench::client(false);
+        bench.handle(Input::Add(JOB, JobSpec::new("job", JobKind::Service)));
+        for member in 0..tries {
+            assert_eq!(answer!(bench, Call::Open(..), fails(reason)).member, member);
+        }
+        assert_eq!(bench.take(), [JobOutput::Finished(Finish::GaveUp(Obstacle::new(reason, "no")))]);
+    }
+}

@@ -64,6 +64,7 @@ pub(super) fn reason(status: u16, code: Option<&str>) -> Reason {
         (410, _) => Reason::Lapsed,
         (408 | 500.., _) | (_, Some("too_many_requests")) => Reason::Unavailable,
         (404, _) => Reason::Unsupported,
-        _ => Reason::Refused,
+        (409, _) | (_, Some(_)) => Reason::Refused,
+        (_, None) => Reason::Denied,
     }
 }
