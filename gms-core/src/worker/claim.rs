@@ -197,7 +197,13 @@ impl Claim {
 
     /// A renewal has failed. A turn lasts as long as its time, but a waiting client does better elsewhere.
     pub(super) fn fail(&mut self, sent: Timestamp, error: Obstacle) {
-        if error.reason != Reason::Unavailable || self.lease.is_none() && self.heard_at <= sent {
+        let is_lost = match error.reason {
+            Reason::Unavailable => self.lease.is_none() && self.heard_at <= sent,
+            // A proxy may answer so while the member still has the claim.
+            Reason::Denied | Reason::Unsupported => self.lease.is_none(),
+            _ => true,
+        };
+        if is_lost {
             self.lose(error);
         }
     }

@@ -311,3 +311,16 @@ fn a_refusal_without_a_code_counts_only_at_the_last_address() {
         assert_eq!(bench.take(), [JobOutput::Finished(Finish::GaveUp(Obstacle::new(reason, "no")))]);
     }
 }
+
+#[test]
+fn a_refusal_without_a_code_ends_no_turn_early() {
+    for reason in [Reason::Denied, Reason::Unsupported] {
+        let mut bench = Bench::running(JobKind::Service, None);
+        answer!(bench, Call::Watch(..), fails(reason));
+        bench.pass(T / 4);
+        answer!(bench, Call::Renew(..), fails(reason));
+        assert_eq!(bench.take(), []);
+        bench.pass(T);
+        assert_eq!(bench.take(), [JobOutput::Stop]);
+    }
+}
