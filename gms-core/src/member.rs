@@ -3,11 +3,13 @@
 mod delta;
 mod requests;
 
+use std::fmt;
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
 use crate::model::request::RoleWish;
+use crate::model::secret::TurnKey;
 use crate::seeds::{SeedName, SeedsTag};
 use crate::token::Token;
 use crate::wire::v3::{self, Extension};
@@ -62,7 +64,7 @@ impl Extension for Access {
 }
 
 /// The record of a member: its id, and the attributes that others see.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// This incarnation.
     pub id: MemberId,
@@ -89,6 +91,28 @@ pub struct Member {
     /// Fields that later builds add, by number, at most [`EXTENSIONS_MAX`]. This build passes them on.
     //= docs/protocol.md#wr-8
     pub extensions: Vec<(u8, Vec<u8>)>,
+}
+
+impl fmt::Debug for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Programs log events and views, and the key releases every turn of this member. A delta may hold it too.
+        let shown: Vec<_> =
+            self.extensions.iter().filter(|it| it.0 != TurnKey::NUMBER && !self.is_delta()).collect();
+        f.debug_struct("Member")
+            .field("id", &self.id)
+            .field("name", &self.name)
+            .field("endpoint", &self.endpoint)
+            .field("seat", &self.seat)
+            .field("started_with", &self.started_with)
+            .field("tags", &self.tags)
+            .field("drains", &self.drains)
+            .field("roles", &self.roles)
+            .field("version", &self.version)
+            .field("build", &self.build)
+            .field("wire", &self.wire)
+            .field("extensions", &shown)
+            .finish()
+    }
 }
 
 impl Member {

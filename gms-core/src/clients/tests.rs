@@ -381,6 +381,14 @@ fn a_closed_group_wins_no_shard_back() {
     assert_eq!(server.turns(id), turns[1..]);
 }
 
+#[test]
+fn a_printed_record_hides_the_key_of_its_secrets() {
+    let mut record = member(0);
+    record.set_extension(Some(&crate::model::secret::TurnKey([77; 32])));
+    assert_ne!(record, member(0));
+    assert_eq!(format!("{record:?}"), format!("{:?}", member(0)));
+}
+
 const SESSION: SessionId = SessionId(1);
 
 impl Server {
