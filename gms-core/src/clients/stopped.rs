@@ -3,16 +3,21 @@
 //! A restarted member can't check such a word: it has never seen the record of the member that lent the turn.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::member::is_name;
 use crate::model::secret::{StoppedTurn, TurnKey};
 use crate::node::Node;
 use crate::roles::Owner;
 use crate::time::Timestamp;
+use crate::token::Token;
 use crate::view::View;
 use crate::wire::Feature;
 
-use super::{CLAIMS_MAX, Clients};
+use super::{CLAIMS_MAX, ClaimId, Clients};
+
+/// Most words that are repeated every T/20.
+const FEW_WORDS: usize = 128;
 
 #[derive(Debug, Default)]
 pub(super) struct StoppedTurns {
@@ -25,22 +30,28 @@ pub(super) struct StoppedTurns {
 }
 
 impl StoppedTurns {
+    /// Many words are repeated less often, or checking them would keep the holders from deciding.
+    fn repeat_interval(&self, node: &Node) -> Duration {
+        if self.kept.len() > FEW_WORDS { node.member_timeout() / 4 } else { node.member_timeout() / 20 }
+    }
+
     //= docs/protocol.md#cl-10
     pub(super) fn pass_on(&mut self, now: Timestamp, node: &mut Node) {
         let Some(repeat_at) = self.repeat_at else { return };
         if repeat_at <= now {
             self.kept.retain(|_, until| now < *until);
             self.due = self.kept.keys().cloned().collect();
-            self.repeat_at = (!self.kept.is_empty()).then(|| now + node.member_timeout() / 20);
+            self.repeat_at = (!self.kept.is_empty()).then(|| now + self.repeat_interval(node));
         }
         let Some(view) = node.view() else { return };
         let mut turns = Vec::new();
         for turn in std::mem::take(&mut self.due) {
-            if !may_count(view, &turn) {
-                self.kept.remove(&turn);
-            } else if node.turns().has_late_result(view, &turn.role, turn.token) {
+            // A word that is held back comes here with every step, so its secret is checked only afterwards.
+            if node.turns().has_late_result(view, &turn.role, turn.token) {
                 // The next owner would repeat a run that has finished.
                 self.due.insert(turn);
+            } else if !may_count(view, &turn) {
+                self.kept.remove(&turn);
             } else if turn.token <= view.token() {
                 turns.push(turn);
             }
@@ -90,13 +101,18 @@ impl Clients {
 
     /// Releases those of the turns that this member has lent.
     pub(crate) fn release_lent(&mut self, node: &mut Node, turns: &[StoppedTurn]) {
+        // Each release passes over all turns of its claim, so a claim gets only one.
+        let mut by_claim: BTreeMap<ClaimId, Vec<(String, Token)>> = BTreeMap::new();
         for turn in turns {
             let queue = self.queues.get(node.turns().wish_name(&turn.role));
             if let Some(&id) = queue.and_then(|queue| queue.holders.get(&turn.role))
                 && node.turns().key.is_some_and(|key| key.verifies(turn))
             {
-                self.release(node, id, &[(turn.role.clone(), turn.token)]);
+                by_claim.entry(id).or_default().push((turn.role.clone(), turn.token));
             }
+        }
+        for (id, named) in by_claim {
+            self.release(node, id, &named);
         }
     }
 }
