@@ -17,6 +17,7 @@ use crate::model::job::{
     Terms,
 };
 use crate::model::request::{Kind, Requests, RoleRequest, RoleWish};
+use crate::model::secret::{StoppedTurn, TurnSecret};
 use crate::testing::member;
 use crate::token::Token;
 use crate::wire::decode::value_bytes;
@@ -49,7 +50,8 @@ fn version_4() -> Vec<String> {
     let mut lines =
         vec![format!("frame Update {}\n", hex(&encoded_frame(&Frame { head: head.clone(), body })))];
     let segment = NoteBody::Segment { id: 5, index: 1, count: 300, bytes: vec![7] };
-    for body in [segment, NoteBody::SegmentAck { id: 5, index: 299 }] {
+    let stopped = NoteBody::Stopped(vec![StoppedTurn::new("job", Token(300), TurnSecret([9; 16]))]);
+    for body in [segment, NoteBody::SegmentAck { id: 5, index: 299 }, stopped] {
         let (note, mut bytes) = (Note { head: head.clone(), body }, Vec::new());
         encode_note(&note, &mut bytes).unwrap();
         lines.push(format!("note {} {}\n", note.body.name(), hex(&bytes)));
