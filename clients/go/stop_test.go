@@ -230,3 +230,22 @@ func ExampleFakeTurn() {
 	// true true <nil>
 	// 0s context canceled
 }
+
+func TestALockHasNoGracePeriodBeyondTheTurnAroundIt(t *testing.T) {
+	client, _ := moving(t)
+	role := NewFakeTurn("role", 1)
+	ctx, cancel := context.WithCancel(role.Turn)
+	defer cancel()
+	err := client.Lock(ctx, "x", func(lock *Turn) error {
+		role.End()
+		select {
+		case <-lock.Done():
+			return nil
+		case <-time.After(patience):
+			return errors.New("the work went on after the loss of its role")
+		}
+	}, Grace(time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -75,7 +75,25 @@ func (t *Turn) derive(parent context.Context) {
 			sleep(ctx, gentle.period)
 			cancel()
 		}()
+		if outer, ok := parent.Value(nearestTurn{}).(*Turn); ok {
+			go t.cancelWith(outer, parent)
+		}
 	}
+}
+
+// nearestTurn is the context key under which every turn gives itself.
+type nearestTurn struct{}
+
+// cancelWith ends the grace period with the outer turn, whose next owner may be about to start.
+// It waits for the parent too, which the caller may have detached from that turn.
+func (t *Turn) cancelWith(outer *Turn, parent context.Context) {
+	for _, ctx := range []context.Context{parent, outer.ctx} {
+		select {
+		case <-ctx.Done():
+		case <-t.ctx.Done():
+		}
+	}
+	t.cancel()
 }
 
 // ShouldStop reports whether the work should finish its step and return. Once true, it stays true.
@@ -151,7 +169,7 @@ func (t *Turn) Deadline() (time.Time, bool) { return t.ctx.Deadline() }
 
 // Value implements context.Context.
 func (t *Turn) Value(key any) any {
-	if t.lock != (heldLock{}) && key == t.lock {
+	if key == (nearestTurn{}) || t.lock != (heldLock{}) && key == t.lock {
 		return t
 	}
 	return t.ctx.Value(key)

@@ -37,6 +37,7 @@ func Timeout(d time.Duration) Option {
 
 // Grace lets the work finish its step at a planned stop. [Turn.ShouldStop] turns true at once, but the
 // turn is cancelled only after d. A lost turn has no grace period. The default is 0.
+// If the caller's context derives from another turn, the period ends when that turn is cancelled.
 func Grace(d time.Duration) Option { return func(c *candidacy) { c.grace = d } }
 
 // KillIfLate has the kernel kill this process with SIGKILL if a turn runs out before its work has
