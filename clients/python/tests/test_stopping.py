@@ -68,6 +68,20 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
             await asyncio.sleep(0.005)
         self.assertEqual((caller.cancelled(), seen), (True, ["cleaned up"]))
 
+    async def test_no_work_starts_in_a_lost_turn(self):
+        turn, seen = AsyncFakeTurn("job"), []
+
+        async def work(_):
+            seen.append("started")
+
+        turn.end()
+        await turn.run(work)
+        self.assertEqual(seen, [])
+        turn._is_lock = True
+        with self.assertRaises(TurnLost):
+            await turn.run(work)
+        self.assertEqual(seen, [])
+
     async def test_an_error_in_an_active_turn_is_raised(self):
         with self.assertRaises(ZeroDivisionError):
             await AsyncFakeTurn("job").run(lambda turn: turn.to_thread(divmod, 1, 0))

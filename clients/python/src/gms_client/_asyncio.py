@@ -137,8 +137,12 @@ class AsyncTurn(BaseTurn):
         `close`, it first gets the client's `grace`. After a stop, the work's exception is only logged.
 
         Nobody continues the work of a lock. So there, every exception is raised, and `TurnLost` says that
-        the turn has cancelled the work.
+        the turn has cancelled the work. In a turn that is already lost, no work starts.
         """
+        if not self._grant.intact_for():
+            if self._is_lock:
+                raise TurnLost(f"lost {self.role!r} with token {self.token} before the work had begun")
+            return
         task = asyncio.ensure_future(work(self))
         watcher = asyncio.create_task(self._outlast_grace())
         try:
