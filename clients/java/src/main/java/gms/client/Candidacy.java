@@ -480,7 +480,7 @@ final class Candidacy {
     }
 
     /** Runs a made-up turn while the real one is awaited, so that a takeover finds its code loaded. */
-    private void rehearse(Endpoint at) {
+    void rehearse(Endpoint at) {
         JsonObject answer = Text.parse("{\"turns\": [{\"role\": \"warm-up\", \"token\": 1, \"valid_for_ms\": 60000}]}");
         Claim dummy = new Claim(client, at, new Endpoint.Route(), answer, answer);
         Candidacy standIn = new Candidacy(client, name, answer, turn -> turn.isActive());
@@ -488,6 +488,8 @@ final class Candidacy {
         new LockTurn(grant, new Candidacy(client, name, answer, null)).isActive();
         dummy.hasTurn();
         standIn.start(dummy, List.of(grant));
+        // It has no keeper to do this, and would keep the timer's thread alive for ever.
+        Watchdog.remove(standIn);
     }
 
     /** Warns once of each outage. Every member is starting at first, and every free lock is undecided. */

@@ -14,6 +14,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.time.Duration;
+import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -185,6 +186,17 @@ class StopTest {
         assertFalse(client.tryLock("x", turn -> runs.incrementAndGet()));
         assertEquals(1, runs.get());
         assertEquals(1, givenBack.get());
+    }
+
+    @Test
+    void theWarmUpLeavesNothingToWatch() throws ReflectiveOperationException {
+        connect(HOUR);
+        var field = Watchdog.class.getDeclaredField("WATCHED");
+        field.setAccessible(true);
+        Set<?> watched = (Set<?>) field.get(null);
+        Set<?> before = Set.copyOf(watched);
+        new Candidacy(client, "x", Text.parse("{}"), null).rehearse(client.endpoints.get(0));
+        assertTrue(before.containsAll(watched));
     }
 
     @Test
