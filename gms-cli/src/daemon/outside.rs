@@ -46,7 +46,7 @@ const SERVICE: &str = "gms can't stop a service that this command starts, so it 
 const WRAPPERS: &[&str] = &[
     "!", "bash", "chronic", "chrt", "command", "dash", "do", "doas", "elif", "else", "env", "exec", "flock",
     "if", "ionice", "nice", "nohup", "runuser", "setsid", "sh", "stdbuf", "su", "sudo", "then", "time",
-    "timeout", "until", "while", "zsh", "{",
+    "timeout", "until", "while", "xargs", "zsh", "{",
 ];
 
 /// A warning about the first such command in this shell script.
@@ -54,8 +54,13 @@ pub(crate) fn warning(script: &str) -> Option<&'static str> {
     script.split(['\n', ';', '&', '|', '(', ')', '`']).find_map(|command| {
         let words = command.split(|c: char| c.is_whitespace() || c == '"' || c == '\'');
         let names = words.filter(|word| !word.is_empty() && !word.contains('='));
-        of_command(&names.map(|word| word.rsplit('/').next().unwrap_or(word)).collect::<Vec<_>>())
+        of_command(&names.map(program_name).collect::<Vec<_>>())
     })
+}
+
+/// A script in `/etc/init.d` does what `service` does.
+fn program_name(path: &str) -> &str {
+    if path.starts_with("/etc/init.d/") { "service" } else { path.rsplit('/').next().unwrap_or(path) }
 }
 
 fn of_command(words: &[&str]) -> Option<&'static str> {
@@ -89,6 +94,8 @@ mod tests {
             ("systemctl start --wait nginx", "services.md"),
             ("/bin/sh -c /usr/bin/systemctl --user restart web", "services.md"),
             ("test -e /x && service nginx start", "services.md"),
+            ("/etc/init.d/nginx start", "services.md"),
+            ("cat names | xargs -n 1 docker start", "inside the container"),
             ("systemd-run --wait backup", "services.md"),
             ("A=b sudo -u app docker exec db pg_dump > dump", "inside the container"),
             ("cd /srv; flock -n x.lock bash -c 'docker compose up'", "inside the container"),
@@ -111,6 +118,7 @@ mod tests {
             "ssh -NL 80:localhost:80 host",
             "systemd-run --scope ./work",
             "./my-service start",
+            "/etc/init.d/nginx reload",
         ] {
             assert_eq!(warning(script), None, "{script}");
         }
