@@ -40,6 +40,7 @@ final class Candidacy {
     /** Why no member gives turns at present. */
     private volatile Unavailable outage;
     private volatile boolean hasWarned;
+    private volatile boolean isAsync;
     /** Why the session has given the claim back. */
     private volatile GmsException dismissal;
 
@@ -75,6 +76,7 @@ final class Candidacy {
     }
 
     synchronized CompletableFuture<Void> serveAsync() {
+        isAsync = true;
         result.whenComplete((none, error) -> {
             stop(null);
             // Perhaps nobody looks at the result.
@@ -410,7 +412,7 @@ final class Candidacy {
             this.grant = grant;
             previous = lastWork.put(grant.role, done);
             // Threads that the work starts inherit this.
-            setDaemon(caller.isDaemon());
+            setDaemon(isAsync || caller.isDaemon());
         }
 
         void launch() {

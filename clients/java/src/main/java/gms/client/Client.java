@@ -84,6 +84,7 @@ public final class Client implements AutoCloseable {
 
     /**
      * Is {@link #role(String, Options, Work)} without a thread that waits, so it does not keep the JVM alive.
+     * The work runs on a daemon thread: call {@link #close} before the JVM exits, or in a shutdown hook.
      * The result completes when {@code role} would return or throw. A failure is also logged.
      * Cancelling the result is a planned stop, for whose end only {@link #close} waits.
      */
@@ -105,14 +106,16 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Waits for a lock without limit.
+     * Waits for a lock without limit. A thread counts as the holder until its {@link LockTurn} is closed.
+     * If it has handed that to another thread, it must ask again with {@link #lock(String, Duration)}.
      *
      * @throws IllegalStateException if this thread holds the lock, which is not reentrant
      */
     public LockTurn lock(String name) throws InterruptedException {
         String title = title("lock", name);
         if (candidacies.stream().anyMatch(candidacy -> candidacy.isHeldByCaller(title))) {
-            throw new IllegalStateException(title + " is not reentrant, and this thread holds it");
+            throw new IllegalStateException(title + " is not reentrant, and this thread holds it: "
+                    + "if another thread closes it, pass a timeout");
         }
         return lock(name, Duration.ofMillis(Clock.FOREVER));
     }

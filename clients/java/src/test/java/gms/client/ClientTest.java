@@ -15,6 +15,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -85,6 +86,26 @@ class ClientTest {
         });
         assertSame(failure, assertThrows(ExecutionException.class, role::get).getCause());
         assertEquals(1, closes.get());
+    }
+
+    @Test
+    void onlyABlockingRoleKeepsTheJvmAlive() {
+        Client.Work<IOException> work = turn -> {
+            throw new IOException("daemon: " + Thread.currentThread().isDaemon());
+        };
+        assertEquals("daemon: false", assertThrows(IOException.class, () -> client.role("x", work)).getMessage());
+        var role = client.roleAsync("x", new Options(), work);
+        assertEquals("daemon: true", assertThrows(ExecutionException.class, role::get).getCause().getMessage());
+    }
+
+    @Test
+    void aHolderMayAskAgainWithATimeout() throws InterruptedException {
+        try (LockTurn first = client.lock("x")) {
+            assertTrue(assertThrows(IllegalStateException.class, () -> client.lock("x")).getMessage().contains("pass a timeout"));
+            try (LockTurn second = client.lock("x", ChronoUnit.FOREVER.getDuration())) {
+                assertEquals(first.name(), second.name());
+            }
+        }
     }
 
     @Test
