@@ -31,6 +31,31 @@ class Lead(Case):
         node = self.node("unix:/absent", code)
         self.assertEqual([node.line() for _ in range(3)], ["7 true false", "7 false false", "7 false true"])
 
+    def test_an_aborted_job_sends_its_secret_only_if_it_returns(self):
+        code = """
+            import http from "node:http";
+            import { json } from "node:stream/consumers";
+            import { setTimeout as sleep } from "node:timers/promises";
+
+            // This member forgets each claim as soon as its job has begun.
+            let token = 0;
+            let begun = 0;
+            http.createServer(async (request, response) => {
+              if (request.url === "/v1/releases") console.log((await json(request)).turns[0].secret);
+              if (request.url === "/v1/claims") token += 1;
+              const turns = [{ role: "job", token, secret: `secret${token}`, valid_for_ms: 60000 }];
+              response.statusCode = begun === token ? 410 : 200;
+              response.end(JSON.stringify({ id: "c", version: 1, renew_within_ms: 10000, turns }));
+            }).listen(process.env.GMS_AT.slice(5));
+
+            await lead("job", async (turn) => {
+              begun = turn.token;
+              const call = sleep(60000, undefined, { signal: turn.signal });
+              await (turn.token === 1 ? call : call.catch(() => {}));
+            }, { proof: false });
+            """
+        self.assertEqual(self.node(f"unix:{self.folder}/member", code).line(), "secret2")
+
     def test_a_claim_needs_no_new_lookup(self):
         folder = self.folder
         gms("certs", "ca", "--out", folder)

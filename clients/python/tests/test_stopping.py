@@ -1,13 +1,17 @@
 """Python's own ways to stop: tasks, task groups and threads. Also the turns for unit tests."""
 
 import asyncio
+import math
+import signal
 import sys
+import textwrap
+import threading
 import time
 import unittest
 
 from gms_client import AsyncClient, Client, TurnLost
 from gms_client.testing import AsyncFakeTurn, FakeTurn
-from support import DEADLINE, Case, T, eventually
+from support import DEADLINE, ROOT, SOON, Case, T, eventually
 
 
 class Fakes(unittest.TestCase):
@@ -102,6 +106,71 @@ class Members(Case):
         self.assertRaisesRegex(RuntimeError, "not reentrant", client.lock(self.job)(lambda: inner()))
         with client.lock(self.job), client.lock(self.job + "b") as other:
             self.assertTrue(other.active)
+
+    def test_work_that_takes_the_lock_around_it_fails(self):
+        client = AsyncClient(self.member().at)
+        again = client.lock(self.job)(self.fail)
+
+        async def test():
+            async with client, client.lock(self.job) as turn, client.lock(self.job + "b") as other:
+                for run in (
+                    lambda: turn.run(again),
+                    lambda: other.run(again),
+                    lambda: turn.run(lambda _: asyncio.gather(again())),
+                    lambda: asyncio.create_task(turn.run(lambda _: other.run(again))),
+                ):
+                    with self.assertRaisesRegex(RuntimeError, "not reentrant"):
+                        await run()
+
+        asyncio.run(asyncio.wait_for(test(), 3 * SOON))
+
+    def test_work_waits_for_a_lock_that_is_not_around_it(self):
+        client, tokens = AsyncClient(self.member().at), []
+
+        async def take(_):
+            async with client.lock(self.job) as turn:
+                tokens.append(turn.token)
+
+        async def test():
+            async with client:
+                async with client.lock(self.job) as turn:
+                    rival = asyncio.create_task(AsyncFakeTurn("other").run(take))
+                    await turn.run(lambda _: asyncio.sleep(0.05))
+                await rival
+            self.assertGreater(tokens[0], turn.token)
+
+        asyncio.run(test())
+
+    def test_a_timeout_waits_for_a_turn_that_another_thread_releases(self):
+        client = self.client(self.member())
+        with client.lock(self.job) as first:
+            self.assertRaisesRegex(RuntimeError, "pass a timeout", client.lock(self.job).__enter__)
+            threading.Timer(0.05, first.release).start()
+            with client.lock(self.job, timeout=math.inf) as second:
+                self.assertGreater(second.token, first.token)
+
+    def test_the_guides_asyncio_example_finishes_its_step_after_a_signal(self):
+        section = (ROOT / "docs/guide/clients.md").read_text().split("### asyncio")[1]
+        example = section.split("```")[1].removeprefix("python")
+        member = self.member()
+        for number in (signal.SIGTERM, signal.SIGINT):
+            steps = f"""
+                import asyncio
+                from gms_client import AsyncClient
+
+                def migrate(token):
+                    pass
+
+                async def bill_next(token):
+                    try:
+                        os.kill(os.getpid(), {number:d})
+                        await asyncio.sleep(0.3)
+                    except asyncio.CancelledError:
+                        print("cancelled")
+                        raise
+                """
+            program = self.python(member, textwrap.dedent(steps) + example + "print('finished')")
+            self.assertEqual(program.line(), "finished")
 
     def test_shards_are_renewed_for_the_grace_period_and_no_longer(self):
         with self.client(self.member(timeout=4 * T), grace=6 * T).shards(self.job, 1) as turns:

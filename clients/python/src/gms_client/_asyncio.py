@@ -16,7 +16,7 @@ from ._errors import TurnLost
 from ._events import Event, Subscription
 from ._failover import log
 from ._grant import Grant
-from ._scopes import AsyncLock, AsyncTurns
+from ._scopes import AsyncLock, AsyncTurns, awaiting_work
 from ._system import Notifier, now
 from ._view import Member, Role
 
@@ -143,14 +143,15 @@ class AsyncTurn(BaseTurn):
             if self._is_lock:
                 raise TurnLost(f"lost {self.role!r} with token {self.token} before the work had begun")
             return
-        task = asyncio.ensure_future(work(self))
-        watcher = asyncio.create_task(self._outlast_grace())
-        try:
-            await asyncio.wait([task, watcher], return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            watcher.cancel()
-            was_cut_short = task.cancel()
-            await _outlast(task)
+        with awaiting_work(self):
+            task = asyncio.ensure_future(work(self))
+            watcher = asyncio.create_task(self._outlast_grace())
+            try:
+                await asyncio.wait([task, watcher], return_when=asyncio.FIRST_COMPLETED)
+            finally:
+                watcher.cancel()
+                was_cut_short = task.cancel()
+                await _outlast(task)
         if was_cut_short and task.cancelled():
             if self._is_lock:
                 raise TurnLost(f"the work under {self.role!r} with token {self.token} was cancelled")

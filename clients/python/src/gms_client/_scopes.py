@@ -10,7 +10,8 @@ import threading
 import traceback
 import warnings
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager, suppress
+from contextvars import ContextVar
 from functools import wraps
 from types import FrameType
 from typing import Any, Generic, TypeVar, cast
@@ -24,6 +25,23 @@ A = TypeVar("A", bound=Callable[..., Awaitable[Any]])
 
 # How the versions of CPython start a `with` or an `async with`. Missing one only puts its blocks in doubt.
 _ENTERS = {"SETUP_WITH", "BEFORE_WITH", "LOAD_SPECIAL", "YIELD_FROM", "SEND"}
+
+# For each `turn.run` around this task, its turn and the frames that wait for it.
+_runs: ContextVar[tuple[set[object], ...]] = ContextVar("gms_runs", default=())
+
+
+@contextmanager
+def awaiting_work(turn: BaseTurn) -> Generator[None, None, None]:
+    """Tasks that start in here count as nested in the turn, and in the caller's locks."""
+    around: set[object] = {turn, *(frame for frame, _ in traceback.walk_stack(sys._getframe()))}
+    _runs.set((*_runs.get(), around))
+    try:
+        yield
+    finally:
+        # A task that outlives the work keeps its context, but the holder no longer waits for it.
+        around.clear()
+        # `reset` would raise if the garbage collector ends the caller in another context.
+        _runs.set(tuple(run for run in _runs.get() if run))
 
 
 class _BaseTurns(Generic[S]):
@@ -111,6 +129,11 @@ class _Block(Generic[S]):
         last_two = frame.f_code.co_code[: frame.f_lasti + 1 : 2].rstrip(b"\0")[-2:]
         self.frame = frame if any(dis.opname[code] in _ENTERS for code in last_two) else None
 
+    def encloses(self, owner: object, caller: FrameType) -> bool:
+        if any(self.turn in around or self.frame in around for around in _runs.get()):
+            return True
+        return self.owner is owner and any(frame is self.frame for frame, _ in traceback.walk_stack(caller))
+
 
 class _BaseLock(Generic[S]):
     def __init__(
@@ -130,10 +153,12 @@ class _BaseLock(Generic[S]):
 
     def _refuse_deadlock(self, owner: object, caller: FrameType) -> None:
         for block in self._held.copy():
-            is_mine = block.owner is owner and (block in self._blocks or block.turn.role == self._name)
-            would_wait = self._timeout is None and is_mine and block.turn.remaining
-            if would_wait and any(frame is block.frame for frame, _ in traceback.walk_stack(caller)):
-                raise RuntimeError(f"lock {block.turn.role!r} is not reentrant, and the caller holds it")
+            is_same = block in self._blocks or block.turn.role == self._name
+            if self._timeout is None and is_same and block.turn.remaining and block.encloses(owner, caller):
+                raise RuntimeError(
+                    f"lock {block.turn.role!r} is not reentrant, and the caller holds it: "
+                    "if another thread or task releases it, pass a timeout"
+                )
 
     def _begin_block(self, block: _Block[S]) -> None:
         self._blocks.append(block)
