@@ -403,6 +403,22 @@ impl Drop for QuicTransport {
     }
 }
 
+/// A task that is ended when nobody waits for it.
+pub(crate) struct Running<T>(pub(crate) JoinHandle<T>);
+
+impl<T> Running<T> {
+    /// Its result, or nothing where the transport closed before.
+    pub(crate) async fn result(mut self) -> Option<T> {
+        (&mut self.0).await.ok()
+    }
+}
+
+impl<T> Drop for Running<T> {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -421,21 +437,5 @@ mod tests {
         one.shared.peers().link(clock::now(), &rival, Duration::ZERO);
         one.shared.peers().unlink(&rival);
         assert_eq!(one.open_watch(at, member).await.handshake(), Ok(()));
-    }
-}
-
-/// A task that is ended when nobody waits for it.
-pub(crate) struct Running<T>(pub(crate) JoinHandle<T>);
-
-impl<T> Running<T> {
-    /// Its result, or nothing where the transport closed before.
-    pub(crate) async fn result(mut self) -> Option<T> {
-        (&mut self.0).await.ok()
-    }
-}
-
-impl<T> Drop for Running<T> {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }
