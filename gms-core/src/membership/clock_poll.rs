@@ -15,7 +15,7 @@ use super::seed_table::{SeedTable, asked, seat_of, time_of};
 
 /// How many T lie between two rounds. Holders tell each other of steps, so rounds only follow drift and older releases.
 const ROUND_EVERY: u32 = 12;
-/// The same while this member's clock seems wrong: the others may have been set a moment after it.
+/// The same while a clock seems wrong. If it is this member's, the others may have been set a moment after it.
 const ROUND_EVERY_IF_WRONG: u32 = 2;
 /// The questions to one holder whose answers count: those of more than T, with the default timing.
 const OPEN_MAX: usize = 8;
@@ -73,7 +73,7 @@ impl ClockPoll {
             return;
         }
         let round_at = self.round_at.get_or_insert(facts.now);
-        if record.clock_error_ms().is_some() {
+        if record.clock_error_ms().is_some() || awaits_correction(facts) {
             *round_at = (*round_at).min(facts.now + facts.timing().member_timeout * ROUND_EVERY_IF_WRONG);
         }
         self.awaited.retain(|id, _| view.is_holder(id));
@@ -163,6 +163,15 @@ impl ClockPoll {
         let round_at = self.round_at.filter(|_| !facts.isolated)?;
         Some(self.awaited.values().map(|awaited| awaited.next_at).fold(round_at, Timestamp::min))
     }
+}
+
+/// Whether the seats' clocks disagree, and no holder will tell this member when one is set.
+fn awaits_correction(facts: &Facts) -> bool {
+    if facts.view.is_holder(&facts.me.id) {
+        return false;
+    }
+    let clocks = facts.seat_clocks.read(facts.now, &facts.view, &facts.me.id, facts.clock);
+    clocks.cluster_time_us().is_some() && !clocks.agree()
 }
 
 fn other_holders(facts: &Facts) -> impl Iterator<Item = &Member> {

@@ -7,12 +7,10 @@ use gms_core::Timestamp;
 use gms_core::member::ClusterId;
 use gms_core::roles::{Outcome, Progress};
 
-use crate::client::Client;
 use crate::client::job::{ATTEMPTS, JOB, SCHEDULES_SINCE, period_ms, through_ms};
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
 use crate::process::{Process, seed_host};
-use crate::scenario::Fault;
 
 use super::clients::is_waiting;
 use super::progress::{are_together, time_limit};
@@ -20,9 +18,6 @@ use super::schedules_survive::WAITS;
 
 /// Longest time without progress where all is well, in T: a blocked role, a new schedule, a period, and wrong clocks.
 const STALL_MAX: u32 = 8;
-
-/// How often a member asks for the seats' clocks, in T.
-const CLOCK_ROUND: u32 = 12;
 
 /// What a view said about the job.
 #[derive(Debug)]
@@ -85,8 +80,6 @@ pub(crate) struct SlotsAreCounted {
     /// The slots and attempts that clients started.
     started: BTreeSet<(u64, u32)>,
     moved_at: Timestamp,
-    /// When members without a seat know that the clocks of a majority are right again (sc-12).
-    clocks_known_at: Timestamp,
     next_look: Timestamp,
     tally: Tally,
 }
@@ -200,14 +193,7 @@ impl SlotsAreCounted {
         }
         self.next_look = look.now + look.scenario.member_timeout / 4;
         let mut jobs = look.truth.clients.iter().filter(|client| client.job.is_some());
-        let has_jumped =
-            || look.scenario.faults.iter().any(|step| matches!(step.fault, Fault::JumpWallClock { .. }));
-        let lacks_seat = |client: &Client| seed_hosts(look).all(|seed| seed.host != client.host);
-        if have_right_clocks(look).is_err() && has_jumped() && jobs.clone().any(lacks_seat) {
-            self.clocks_known_at = look.now + time_limit(look, look.now, CLOCK_ROUND);
-        }
-        let knows_clocks = Exemption::WrongClocks.when(look.now < self.clocks_known_at);
-        let is_well = || are_together(look).and_then(|()| may_go_on(look)).and(knows_clocks);
+        let is_well = || are_together(look).and_then(|()| may_go_on(look));
         if !jobs.any(|client| is_waiting(look, client)) || self.tally.admit(is_well()).is_none() {
             self.moved_at = look.now;
         }
