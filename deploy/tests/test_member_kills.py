@@ -67,8 +67,10 @@ class MemberKills(Systemd):
 
     def turns(self) -> list[Turn]:
         """Oldest first. The containers share one clock."""
-        rows = [(*line.split(), host) for host in self.hosts for line in host.sh(SPANS).splitlines()]
-        return sorted(Turn(int(token), float(first), float(last), host) for token, first, last, host in rows)
+        rows = [(line.split(), host) for host in self.hosts for line in host.sh(SPANS).splitlines()]
+        return sorted(
+            Turn(int(token), float(first), float(last), host) for (token, first, last), host in rows
+        )
 
     def turn_after(self, token: int) -> "Turn | None":
         return next((it for it in self.turns() if it.token > token), None)
