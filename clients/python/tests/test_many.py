@@ -1,6 +1,7 @@
 """Many clients on one member."""
 
 import resource
+import signal
 from pathlib import Path
 
 from support import DEADLINE, LONG, Case, Member
@@ -9,6 +10,8 @@ from support import DEADLINE, LONG, Case, Member
 class Many(Case):
     def test_one_member_serves_1000_clients(self):
         self.need("8192 open files", resource.getrlimit(resource.RLIMIT_NOFILE)[1] >= 8192)
+        # The usual alarm would come before the deadline for the grants below.
+        signal.alarm(8 * DEADLINE)
         member = Member(self, "m1", timeout=LONG)
         member.wait_for("lease_started")
         code = """
