@@ -96,6 +96,16 @@ impl SeedTable {
         self.outsiders = self.outsiders_among(&self.outsiders);
     }
 
+    /// Notes which seats have a new holder in `view`, whose list this table has adopted.
+    pub(crate) fn note_holders(&mut self, now: Timestamp, view: &View) {
+        for (seed, holder) in self.seeds.iter_mut().zip(view.holders()) {
+            let holder = holder.map(|holder| holder.id);
+            if seed.holder.map(|(id, _)| id) != holder {
+                seed.holder = holder.map(|id| (id, time_of(asked(now, 0))));
+            }
+        }
+    }
+
     /// Where host names lead at the moment. Returns whether that is news.
     //= docs/protocol.md#wr-5
     pub(crate) fn resolve(&mut self, found: &[(SeedName, SocketAddr)]) -> bool {
@@ -106,7 +116,7 @@ impl SeedTable {
             else {
                 continue;
             };
-            *seed = Seed::new(name.clone(), Some(addr));
+            *seed = Seed { holder: seed.holder, ..Seed::new(name.clone(), Some(addr)) };
             is_news = true;
         }
         is_news
@@ -378,9 +388,12 @@ impl SeedTable {
     pub(crate) fn lost_seats(&self, now: Timestamp, view: &View) -> usize {
         // One process at a time answers at a name: whoever does, with whatever list, shows that the holder is gone.
         let is_elsewhere = |seat: usize, holder: &Member| {
-            let speaker = self.seeds.get(seat).and_then(|seed| seed.speaker);
-            let recent = speaker.filter(|s| now.since(s.asked) < view.timing().member_timeout / 4);
+            let Some(seed) = self.seeds.get(seat) else { return false };
+            let seated_at = seed.holder.map_or(Timestamp::ZERO, |(_, since)| since);
+            let recent = seed.speaker.filter(|s| now.since(s.asked) < view.timing().member_timeout / 4);
             recent.is_some_and(|speaker| match speaker.cluster {
+                // That may be the holder's predecessor.
+                _ if speaker.id != holder.id && speaker.asked < seated_at => false,
                 Some(cluster) => cluster != view.cluster(),
                 // The holder itself may not have seen its first view yet.
                 None => speaker.id != holder.id,

@@ -129,6 +129,7 @@ impl InView {
         };
         member.facts.rest_for(first.rest);
         member.seeds.adopt(now, member.facts.view.seeds());
+        member.seeds.note_holders(now, &member.facts.view);
         member.seeds.ask_anew(now);
         member.roles.handle_view_installed(&member.facts, None);
         member.follow_schedules();

@@ -66,6 +66,22 @@ fn a_vacant_seat_is_lost() {
 
 #[test]
 //= docs/protocol.md#st-6
+fn a_seat_is_not_lost_to_its_holders_predecessor() {
+    let mut test = Fixture::new(View::clone(&leave(&view_of(3), &[2]).0), 0);
+    test.answers(1, isolated(in_cluster(11, OTHER, 1, 9)));
+    test.facts.at(10_010);
+    test.seeds.note_holders(test.facts.now, &test.facts.view);
+    assert_eq!(test.in_contact(), None);
+
+    let successor = ClusterInfo { seeds: test.facts.view.seeds().clone(), ..stranger(12) };
+    test.facts.at(10_030);
+    test.seeds.hear(test.facts.now, &answer(successor, 1, 10_020));
+    test.seeds.note_holders(test.facts.now, &test.facts.view);
+    assert_eq!(test.in_contact(), Some(ExclusionCause::MajorityRestarted));
+}
+
+#[test]
+//= docs/protocol.md#st-6
 fn a_seat_is_lost_to_strangers_only() {
     let mut test = Fixture::new(view_of(3), 0);
     test.answers(1, stranger(1));

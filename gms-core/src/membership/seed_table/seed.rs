@@ -41,6 +41,8 @@ pub(super) struct Seed {
     /// When it last answered, be it that nobody listens.
     pub(super) answered_at: Timestamp,
     pub(super) speaker: Option<Speaker>,
+    /// The seat's holder in this member's view, and since when the member has known that.
+    pub(super) holder: Option<(MemberId, Timestamp)>,
     pub(super) heard: Option<Heard>,
     pub(super) answered: Answered,
     /// What its datagrams say without being understood, and when: they may do so although its streams are.
@@ -63,6 +65,7 @@ impl Seed {
             answer,
             answered_at: Timestamp::ZERO,
             speaker: None,
+            holder: None,
             heard: None,
             answered: Answered::default(),
             misfit: None,

@@ -115,6 +115,7 @@ impl InView {
         }
         self.heartbeats.settle_recipients(&mut self.facts);
         self.take_over_seats(&old);
+        self.seeds.note_holders(self.facts.now, &self.facts.view);
         self.catch_up.handle_view_installed(self.facts.view.id());
         if self.has_joined() {
             let news = ViewChange::between(&old, &self.facts.view, change);
