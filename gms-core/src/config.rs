@@ -41,7 +41,7 @@ pub struct Timing {
     /// firewall reads its rules again, say, costs a living member its place. Default 10 ms, at most
     /// `check_timeout`; four smoothed round trips if those are longer. Proof of death ends the wait. No Geode counterpart.
     pub refused_grace: Duration,
-    /// Who gets heartbeats. No Geode counterpart: there only the ring neighbour and whoever one talks to anyway.
+    /// Which members get heartbeats. Geode has no such setting: it uses the ring neighbour and other traffic.
     pub heartbeat_recipients: HeartbeatRecipients,
     /// Whether refused connections count as proof of a death. Default `fast`. No Geode counterpart: there a refused
     /// connection of the coordinator alone is enough.
@@ -285,11 +285,11 @@ pub enum ConfigError {
     OutOfBounds {
         /// The knob's name as a flag.
         knob: &'static str,
-        /// What was set.
+        /// The rejected value.
         value: String,
-        /// Smallest value.
+        /// The smallest allowed value.
         min: String,
-        /// Largest value.
+        /// The largest allowed value.
         max: String,
     },
     /// The cluster's name is empty, too long or has control characters.
@@ -349,8 +349,8 @@ pub enum HeartbeatRecipients {
     Auto,
     /// All members, whatever the view's size.
     All,
-    /// The seeds and so many members before it in the ring, whatever the view's size; 1 to 32. Fewer: losses side by
-    /// side are found later; more: traffic.
+    /// The seeds and this number of ring predecessors (1 to 32), whatever the view's size. A larger number
+    /// detects the loss of adjacent members sooner, but costs more traffic.
     Predecessors(u16),
 }
 

@@ -90,7 +90,7 @@ pub enum SetupError {
     Member {
         /// The member's name.
         name: String,
-        /// What is wrong.
+        /// Why the member's record is invalid.
         fault: RecordFault,
     },
 }
@@ -229,7 +229,7 @@ impl Engine {
         })
     }
 
-    /// The next incarnation, which takes the clients with it. This one stays as it ended, for whoever looks on.
+    /// Returns the next incarnation and moves the clients to it. This engine keeps its final state.
     pub fn rejoin(&mut self, now: Timestamp, id: MemberId, seed: u64) -> Result<Self, SetupError> {
         assert!(self.node.is_stopped(), "a process has one node at a time");
         let mut past = self.node.past();

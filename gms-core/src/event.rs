@@ -24,12 +24,12 @@ pub use warning::{SharedSeedName, Warning};
 
 pub use crate::message::JoinRefusal;
 
-/// Why somebody who is there can't be talked to, whatever is said.
+/// Why a peer is incompatible with this member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 #[doc(alias = "mismatch")]
 pub enum Misfit {
-    /// It speaks another transport.
+    /// The peer uses another transport.
     #[error("speaks another transport")]
     Transport,
     /// It belongs to a cluster of another name.
@@ -46,9 +46,9 @@ pub enum Misfit {
 /// A member as events name it, also after it left the view.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Subject {
-    /// The incarnation.
+    /// The id of the member's incarnation.
     pub id: MemberId,
-    /// Its name.
+    /// The member's name.
     pub name: String,
 }
 
@@ -63,9 +63,9 @@ impl From<&Member> for Subject {
 pub struct QuorumReport {
     /// Seeds in contact, the own one included.
     pub seeds_reachable: usize,
-    /// How many are needed to decide.
+    /// The number of seeds needed for a quorum.
     pub seeds_needed: usize,
-    /// How many there are.
+    /// The total number of seeds.
     pub seeds_total: usize,
     /// Seeds that are not in contact.
     pub unreachable: Vec<SeedName>,
@@ -80,13 +80,13 @@ pub struct ContactReport {
     pub heard_by: Vec<String>,
 }
 
-/// Why a member is no member any more without having asked for it.
+/// Why a member was excluded from the cluster without asking to leave.
 #[derive(Clone, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum ExclusionCause {
-    /// A verdict.
+    /// The failure detector declared the member dead, on this evidence.
     Crashed(Arc<Evidence>),
-    /// An operator.
+    /// An operator removed the member.
     Expelled {
         /// The operator's reason.
         reason: String,
@@ -96,7 +96,7 @@ pub enum ExclusionCause {
     /// The single changes are not known; a view of its own former members does not contain it. Also follows
     /// [`Event::AddressChanged`].
     Unknown,
-    /// So many seeds were restarted that those which are left can't decide anything any more.
+    /// Too many seeds restarted: the remaining ones can't form a majority.
     MajorityRestarted,
     /// A majority of the seeds is up again, but not enough of them are left of this member's view.
     MajorityElsewhere,
@@ -157,7 +157,7 @@ pub enum StopReason {
 /// What one seed answered to a joiner.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SeedAnswer {
-    /// Nothing came back.
+    /// The seed did not answer.
     NoAnswer,
     /// Its stream was refused: nobody listens there.
     Refused,
@@ -177,7 +177,7 @@ pub enum SeedAnswer {
     Coordinator(SocketAddr),
     /// It belongs to a cluster of another name.
     OtherCluster(String),
-    /// Somebody is there who can't be talked to.
+    /// The process at the seed's address is incompatible with this member.
     Misfit(Misfit),
 }
 
@@ -200,7 +200,7 @@ pub struct JoinFailure {
     pub refusal: Option<JoinRefusal>,
     /// Each seed asked and what it last answered.
     pub seeds: Vec<(SeedName, SeedAnswer)>,
-    /// How long it was tried.
+    /// How long the member tried to join.
     pub tried_for: Duration,
 }
 
@@ -210,7 +210,7 @@ pub struct JoinFailure {
 pub enum Event {
     /// The member is in a view for the first time.
     Joined {
-        /// That view.
+        /// The first view that this member installed.
         view: Arc<View>,
     },
     /// A view is in place.
@@ -221,7 +221,7 @@ pub enum Event {
         member: Subject,
         /// The accuser.
         by: Subject,
-        /// Why.
+        /// Why the member is suspected.
         reason: Reason,
         /// How long the accuser had not heard it.
         silent_for: Duration,
@@ -230,14 +230,14 @@ pub enum Event {
     FinalCheckStarted {
         /// The suspect.
         member: Subject,
-        /// Why.
+        /// Why the final check started.
         reason: Reason,
     },
     /// The suspect answered.
     FinalCheckPassed {
         /// The suspect.
         member: Subject,
-        /// What was seen.
+        /// The observations that led to the verdict.
         evidence: Arc<Evidence>,
     },
     /// The suspect is gone or stayed silent; its removal follows when a majority agrees.
@@ -246,14 +246,14 @@ pub enum Event {
         member: Subject,
         /// `gone` or `silent`.
         verdict: Verdict,
-        /// What was seen.
+        /// The observations that led to the verdict.
         evidence: Arc<Evidence>,
     },
     /// A suspicion ended without removal.
     MemberCleared {
         /// The former suspect.
         member: Subject,
-        /// Who says so: the member itself, or the one that checked it.
+        /// The member that cleared the suspicion: the suspect itself, or its checker.
         by: Subject,
     },
     /// The majority can't be reached.
@@ -268,7 +268,7 @@ pub enum Event {
     Excluded {
         /// The number of the view that it is not in.
         view: ViewId,
-        /// Why.
+        /// Why this member was excluded.
         cause: ExclusionCause,
     },
     /// A new incarnation is in, after an exclusion.
@@ -278,7 +278,7 @@ pub enum Event {
     },
     /// This process stood still.
     Paused {
-        /// For how long.
+        /// How long the pause lasted.
         lasted: Duration,
     },
     /// A pair's link works badly while the member lives.
@@ -297,65 +297,65 @@ pub enum Event {
     },
     /// The member owns a role from now on, until the turn ends.
     RoleAcquired {
-        /// The role.
+        /// The role's name.
         role: String,
         /// The token of the turn: larger than that of every earlier turn of this role.
         token: Token,
     },
     /// A turn has ended: the application must stop working on the role.
     RoleLost {
-        /// The role.
+        /// The role's name.
         role: String,
         /// The token of the turn.
         token: Token,
     },
     /// The role is wanted elsewhere: the application should finish its work and give the turn up. It goes on until then.
     HandoverAsked {
-        /// The role.
+        /// The role's name.
         role: String,
         /// The token of the turn.
         token: Token,
     },
     /// The member is in no cluster yet: what each seed last answered.
     Waiting {
-        /// The seeds.
+        /// Each seed, with its last answer.
         seeds: Vec<(SeedName, SeedAnswer)>,
         /// The last refusal, if any came.
         refusal: Option<JoinRefusal>,
     },
     /// The clock of a seed's host shows another time than this one's. Tokens may go back if the difference grows.
     ClockDiffers {
-        /// The seed.
+        /// The seed's name.
         seed: SeedName,
-        /// By how much.
+        /// The absolute difference between the two wall clocks.
         by: Duration,
     },
     /// A process with other settings answers at the name of a seed that is missing. Two clusters may be running.
     SeedMisfit {
-        /// The seed.
+        /// The seed's name.
         seed: SeedName,
-        /// What is wrong with it.
+        /// The answer that shows the mismatch.
         answer: SeedAnswer,
     },
     /// This member, as coordinator, refuses a process that wants to join.
     JoinerRefused {
-        /// The process.
+        /// The process that asked to join.
         joiner: Subject,
-        /// Where it is.
+        /// The joiner's address.
         address: SocketAddr,
-        /// Why.
+        /// Why the join was refused.
         reason: JoinRefusal,
     },
     /// Another member coordinates.
     CoordinatorChanged {
-        /// The former one.
+        /// The previous coordinator.
         from: Subject,
-        /// The new one.
+        /// The new coordinator.
         to: Subject,
     },
     /// The member stopped; nothing follows.
     Stopped {
-        /// Why.
+        /// Why the member stopped.
         reason: StopReason,
     },
     /// The reader was too slow: this many events are missing before the next one.
@@ -373,9 +373,9 @@ pub enum Event {
     /// This host has another address. The member gives up its view, if it has one, and joins under a new id.
     #[non_exhaustive]
     AddressChanged {
-        /// What it advertised.
+        /// The previously advertised address.
         from: SocketAddr,
-        /// What it advertises from here on.
+        /// The newly advertised address.
         to: SocketAddr,
     },
 }
@@ -383,7 +383,7 @@ pub enum Event {
 /// A link as one member measures it from numbers and echoes.
 #[derive(Clone, PartialEq, Debug)]
 pub struct LinkReport {
-    /// The other end.
+    /// The member at the other end of the link.
     pub member: Subject,
     /// Share of datagrams towards this member that were lost, 0 to 1.
     pub loss_in: f32,

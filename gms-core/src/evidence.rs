@@ -111,16 +111,16 @@ pub enum Verdict {
     Alive,
     /// Proof that its process is gone.
     Gone,
-    /// Time ran out.
+    /// The suspect did not answer before the deadline.
     Silent,
 }
 
-/// One accusation.
+/// One member's report that it suspects another.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Accusation {
-    /// Who accused.
+    /// The accusing member.
     pub by: MemberId,
-    /// Why.
+    /// Why the accuser suspects the member.
     pub reason: Reason,
     /// How long the accuser had not heard the member.
     pub silent_for: Duration,
@@ -137,7 +137,7 @@ pub enum Finding {
     Refused,
     /// Another incarnation answered.
     Other(MemberId),
-    /// Nothing.
+    /// The verifier got no answer from the suspect.
     Silent,
 }
 
@@ -165,13 +165,13 @@ pub struct VerifierReport {
 /// The chain that led to a verdict, and for a removal the fences that allowed it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Evidence {
-    /// Who ran the final check.
+    /// The member that ran the final check.
     pub checker: MemberId,
     /// Why the final check was started.
     pub reason: Reason,
     /// Accusations, in the order of arrival.
     pub accusations: Vec<Accusation>,
-    /// Accusations beyond [`ACCUSATIONS_MAX`].
+    /// The number of accusations omitted beyond [`ACCUSATIONS_MAX`].
     pub more_accusations: u32,
     /// How long the checker had not heard the member at the verdict.
     pub silent_for: Duration,

@@ -17,7 +17,7 @@ use crate::time::Timestamp;
 use crate::token::Token;
 use crate::wire::{WireVersion, WireVersions};
 
-/// One thing that happened outside.
+/// An input to the protocol: a message, an I/O result, a command or a timeout.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Input {
@@ -27,18 +27,18 @@ pub enum Input {
         from: SocketAddr,
         /// When it was read from the socket; not later than the `now` passed beside.
         received_at: Timestamp,
-        /// What it says.
+        /// The decoded datagram.
         datagram: Datagram,
     },
     /// A frame was read.
     Frame {
         /// The connection's remote address.
         from: SocketAddr,
-        /// Where to answer.
+        /// The connection on which to reply.
         reply: ReplyHandle,
         /// When it was read from the connection.
         received_at: Timestamp,
-        /// What it says.
+        /// The decoded frame.
         frame: Frame,
     },
     /// A frame was read from a datagram.
@@ -47,7 +47,7 @@ pub enum Input {
     DatagramOnStream {
         /// When it was read from the connection.
         received_at: Timestamp,
-        /// What it says.
+        /// The decoded datagram.
         datagram: Datagram,
     },
     /// A note was read.
@@ -83,19 +83,19 @@ pub enum Input {
     /// The network says that a datagram sent to this address found nobody. A hint: its rate is limited, and anybody
     /// can forge it.
     Unreachable {
-        /// Where the datagram went.
+        /// The datagram's destination address.
         to: SocketAddr,
     },
-    /// Somebody at this address speaks, and can't be talked to. A hint for people: anybody can forge it.
+    /// An incompatible peer is at this address. Use it for diagnostics only: anyone can forge it.
     Misfit {
-        /// Where somebody is.
+        /// The incompatible peer's address.
         at: SocketAddr,
-        /// Why not.
+        /// Why the peer is incompatible.
         misfit: Misfit,
     },
     /// A checker asks on a fresh connection.
     CheckAsked {
-        /// Where to answer.
+        /// The handle with which to answer the check.
         handle: CheckHandle,
         /// The question.
         request: CheckRequest,
@@ -125,7 +125,7 @@ pub enum Update {
     MemoStored(Result<Token, String>),
 }
 
-/// One thing to do.
+/// An action that the protocol asks its driver to perform.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Output {
@@ -144,7 +144,7 @@ pub enum Output {
         frame: Box<Frame>,
         /// Give up after this time.
         deadline: Duration,
-        /// Names it in the report.
+        /// Identifies the frame in a failure report.
         token: FrameToken,
     },
     /// Send a frame in a datagram, for a member whose streams may be cut. Drop it if it doesn't fit.
@@ -189,9 +189,9 @@ pub enum Output {
     /// Make a fresh connection and put the check's question; report
     /// [`Input::ProbeDone`].
     StartProbe {
-        /// Names it in the report.
+        /// Identifies the probe in its result.
         probe: ProbeId,
-        /// Where to and what to ask.
+        /// The address to probe and the request to send.
         target: CheckTarget,
         /// Report `TimedOut` after this time.
         deadline: Duration,
@@ -204,7 +204,7 @@ pub enum Output {
     /// Open a connection to a member's check address and keep it open; report
     /// [`Input::WatchEnded`] when it ends or can't be opened.
     StartWatch {
-        /// Names it in the report.
+        /// Identifies the connection in the report of its end.
         watch: WatchId,
         /// The destination.
         address: SocketAddr,
@@ -223,13 +223,13 @@ pub enum Output {
         /// The answer.
         answer: CheckAnswer,
     },
-    /// Tell the application.
+    /// Deliver an event to the application.
     Event(Event),
     /// A command's result.
     CommandDone {
         /// The token of the command.
         token: CommandToken,
-        /// What it brought.
+        /// The command's result.
         result: CommandResult,
     },
     /// Write this list to disk and sync it; report [`Update::SeedsStored`].
@@ -261,7 +261,7 @@ pub struct CommandToken(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SendFailure {
-    /// Nobody listens there.
+    /// The destination refused the connection.
     #[error("connection refused")]
     Refused,
     /// The connection broke.
@@ -276,7 +276,7 @@ pub enum SendFailure {
     /// The queue towards that address is full, or the transport is closed.
     #[error("not queued")]
     NotQueued,
-    /// Somebody is there who can't be talked to.
+    /// The peer is incompatible with this member.
     #[error("{0}")]
     Misfit(Misfit),
     /// It failed on this side: no file descriptor, no local address, forbidden.
@@ -284,7 +284,7 @@ pub enum SendFailure {
     Local,
 }
 
-/// Why a member does not look at what a message says, although it was understood.
+/// Why a member ignored a well-formed message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
@@ -298,7 +298,7 @@ pub enum DropCause {
 }
 
 impl DropCause {
-    /// Its name in counters.
+    /// The cause's name in counters, in snake case.
     pub fn name(self) -> &'static str {
         self.into()
     }
@@ -320,7 +320,7 @@ pub enum Command {
     },
     /// Check a member; the result comes as [`Output::CommandDone`](crate::protocol::Output::CommandDone).
     Check {
-        /// Names the result.
+        /// Identifies the command in its result.
         token: CommandToken,
         /// The member in question.
         member: MemberId,
@@ -334,14 +334,14 @@ pub enum Command {
     },
     /// Have the seed list changed by one entry; see [`Node::refuses_seeds`](crate::protocol::Node::refuses_seeds).
     ChangeSeeds {
-        /// The entry.
+        /// The seed to add or remove.
         change: SeedChange,
         /// Seeds that don't run, and the one removed last: the operator says that they will start with the cluster's list.
         confirmed: Vec<SeedName>,
     },
-    /// Go on without seeds that are off for good, and have the majority with them.
+    /// Continue without a majority of the seeds, which is permanently lost.
     Recover {
-        /// These seeds.
+        /// The seeds that are permanently lost.
         lost: Vec<SeedName>,
     },
     /// The application's watchdog: sick, or well again.
@@ -371,15 +371,15 @@ pub enum Command {
 /// What an application wants of a role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RoleCommand {
-    /// To own it.
+    /// Become a candidate for the role.
     Take,
-    /// To own its share of a group with this number of shards. The role is the group's name.
+    /// Ask for a share of a group with this number of shards. The role is the group's name.
     TakeShards(u16),
-    /// To own no further shards of a group. It may still work on those that it has.
+    /// Accept no more shards of a group. The application may keep working on those it has.
     CloseShards,
-    /// To give up the turn with this token: it has stopped working in it.
+    /// Give up the turn with this token. The application has stopped working in it.
     GiveUp(Token),
-    /// To own it no more: it has stopped working on it.
+    /// Withdraw from the role. The application has stopped working on it.
     Quit,
 }
 
@@ -413,7 +413,7 @@ pub struct CheckTarget {
     pub request: CheckRequest,
 }
 
-/// What a command brought.
+/// The result of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CommandResult {
     /// A check ended.

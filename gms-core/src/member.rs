@@ -53,7 +53,7 @@ impl Endpoint {
 pub enum Access {
     /// Every local user.
     Everyone,
-    /// Whoever may take a role there: the holders of its secret, and the users of its socket.
+    /// Any client that may take a role there: the holders of its secret, and the users of its socket.
     Clients,
     /// Its operators.
     Operators,
@@ -66,11 +66,11 @@ impl Extension for Access {
 /// The record of a member: its id, and the attributes that others see.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// This incarnation.
+    /// The id of this incarnation.
     pub id: MemberId,
     /// The name users know it by; unique among live members, at most [`NAME_BYTES_MAX`] bytes.
     pub name: String,
-    /// Where it is reached.
+    /// The addresses at which peers reach the member.
     pub endpoint: Endpoint,
     /// The seed that it is, if it is one: the name in the seed list that leads to it. It has a vote.
     pub seat: Option<SeedName>,
@@ -196,8 +196,8 @@ impl Member {
         self.extensions.iter().map(|(_, bytes)| bytes.len()).sum()
     }
 
-    /// What is out of bounds in this record, if anything: checked by a joiner before it starts and by whoever
-    /// receives a record from outside.
+    /// Why this record is invalid, or `None` if it is valid. A joiner checks its own record before it starts,
+    /// and members check each record that they receive.
     pub fn fault(&self) -> Option<RecordFault> {
         if !is_name(&self.name) {
             return Some(RecordFault::Name);

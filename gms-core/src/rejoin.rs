@@ -66,8 +66,8 @@ impl RejoinBackoff {
         std::mem::replace(&mut self.is_out, false)
     }
 
-    /// An incarnation ended for `reason`: how long to wait before the next one begins, or `None` where there is none. `rejoin` says
-    /// whether the process comes back after an exclusion at all, `is_seed` whether it has a vote.
+    /// The delay before rejoining after an incarnation ended for `reason`, or `None` to stay stopped.
+    /// `rejoin` says whether the process rejoins after an exclusion, and `is_seed` whether it has a vote.
     pub fn after(
         &mut self,
         now: Timestamp,

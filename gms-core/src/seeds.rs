@@ -107,9 +107,9 @@ impl fmt::Debug for SeedName {
 /// One step from one seed list to the next.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum SeedChange {
-    /// One more seed.
+    /// Add this seed to the list.
     Add(SeedName),
-    /// One seed less.
+    /// Remove this seed from the list.
     Remove(SeedName),
 }
 
@@ -124,9 +124,9 @@ pub enum SeedError {
     /// One seed is malformed.
     #[error("seed {seed:?} {why}: write HOST:PORT, IP:PORT or [IPV6]:PORT")]
     Malformed {
-        /// What was given.
+        /// The rejected seed, as given.
         seed: String,
-        /// What is wrong with it.
+        /// Why the seed is malformed.
         why: &'static str,
     },
     /// There are more than [`SEEDS_MAX`].
@@ -193,12 +193,12 @@ impl SeedList {
         self.is_recovered
     }
 
-    /// How many seats there are.
+    /// The number of seeds, and so of seats.
     pub const fn len(&self) -> usize {
         self.names.len()
     }
 
-    /// Whether there is none: true only of a list that nobody uses yet.
+    /// Whether the list has no seeds. A list in use is never empty.
     pub const fn is_empty(&self) -> bool {
         self.names.is_empty()
     }
@@ -246,7 +246,7 @@ impl SeedList {
         lacks(self, other) + lacks(other, self) <= 1
     }
 
-    /// What stands for these names.
+    /// A four-byte hash of the seed names.
     pub fn tag(&self) -> SeedsTag {
         let digest = blake3::hash(self.to_string().as_bytes());
         let [a, b, c, d, ..] = *digest.as_bytes();

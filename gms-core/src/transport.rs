@@ -26,7 +26,7 @@ mod certificates;
 #[cfg(any(test, feature = "testing"))]
 pub mod memory;
 
-/// Something that arrived.
+/// A message or a network report that the transport received.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Incoming {
     /// A datagram.
@@ -35,25 +35,25 @@ pub enum Incoming {
         from: SocketAddr,
         /// When it was read from the socket.
         received_at: Timestamp,
-        /// Its bytes.
+        /// The datagram's payload.
         bytes: Bytes,
     },
     /// A whole frame.
     Frame {
         /// The connection's remote address.
         from: SocketAddr,
-        /// Where an answer goes.
+        /// The connection on which to reply.
         reply: ReplyHandle,
         /// When its last byte was read.
         received_at: Timestamp,
-        /// Its bytes, without the length.
+        /// The frame's payload, without the length prefix.
         bytes: Bytes,
     },
     /// A question on a fresh connection, to be answered with [`Transport::answer_check`].
     Check {
         /// The connection's remote address.
         from: SocketAddr,
-        /// Where the answer goes.
+        /// The handle with which to answer the check.
         handle: CheckHandle,
         /// The question's bytes, without the length.
         bytes: Bytes,
@@ -61,15 +61,15 @@ pub enum Incoming {
     /// The network says that a datagram sent to this address found nobody (ICMP port unreachable, read from the
     /// socket's error queue). Transports that can't see it never say it.
     Unreachable {
-        /// Where the datagram went.
+        /// The datagram's destination address.
         to: SocketAddr,
     },
-    /// Somebody at this address speaks, and can't be talked to. Anybody can forge it, so it only explains failures. A transport says it
-    /// a few times a second at most.
+    /// An incompatible peer is at this address. Anyone can forge this report, so it only explains failures. A
+    /// transport reports it at most a few times a second.
     Misfit {
-        /// Where somebody is.
+        /// The incompatible peer's address.
         at: SocketAddr,
-        /// Why not.
+        /// Why the peer is incompatible.
         misfit: Misfit,
     },
 }
@@ -77,7 +77,7 @@ pub enum Incoming {
 /// A datagram to be sent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Outgoing {
-    /// Where to.
+    /// The datagram's destination address.
     pub to: SocketAddr,
     /// Its bytes, at most [`DATAGRAM_BYTES_MAX`].
     pub bytes: Bytes,
@@ -92,7 +92,7 @@ pub enum ProbeReply {
     Refused,
     /// Accepted, then closed or reset without an answer.
     Reset,
-    /// Time ran out.
+    /// No answer arrived before the deadline.
     TimedOut,
     /// The network says that there is no way (EHOSTUNREACH, ENETUNREACH).
     Unreachable,
@@ -240,7 +240,7 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
-    /// Counters.
+    /// A snapshot of the transport's counters.
     fn stats(&self) -> TransportStats;
 
     /// Closes sockets and ends threads; returns when they are closed. Pending calls end with errors.
@@ -364,7 +364,7 @@ impl fmt::Debug for Watch<'_> {
 pub enum DropReason {
     /// It can't be opened: it was forged, damaged, or meant for an earlier run of this process.
     Forged,
-    /// It came before.
+    /// The message is a replay of an earlier one.
     Replayed,
     /// Its sender uses another key or certificate, or none.
     OtherKey,
@@ -388,7 +388,7 @@ impl DropReason {
     /// All of them, in order.
     pub const ALL: &[Self] = <Self as strum::VariantArray>::VARIANTS;
 
-    /// Its name in counters.
+    /// The reason's name in counters.
     pub fn name(self) -> &'static str {
         self.into()
     }

@@ -124,11 +124,11 @@ pub struct View {
 pub struct Founding {
     /// The new cluster's id.
     pub cluster: ClusterId,
-    /// Its name.
+    /// The new cluster's name.
     pub cluster_name: String,
-    /// Its timing, for good.
+    /// The new cluster's timing.
     pub timing: Timing,
-    /// Where its tokens begin.
+    /// The base of the fencing tokens: a view's token is this plus the view's number.
     pub epoch: u64,
     /// The seed list.
     pub seeds: SeedList,
@@ -185,7 +185,7 @@ impl View {
         self
     }
 
-    /// The number.
+    /// The view's number, as a typed id.
     pub const fn id(&self) -> ViewId {
         self.id
     }
@@ -306,7 +306,7 @@ impl View {
         self.members.iter().map(|m| &*m.member)
     }
 
-    /// How many members there are.
+    /// The number of members.
     pub const fn len(&self) -> usize {
         self.members.len()
     }
@@ -346,14 +346,14 @@ impl View {
         self.member(id).map_or_else(|| id.to_string()[..8].to_owned(), |m| m.name.clone())
     }
 
-    /// The order of office: the coordinator that the view names, and behind it the other holders of seats, oldest first. Nobody
-    /// else ever coordinates.
+    /// The coordinator succession order: the current coordinator, then the other voters (seat holders),
+    /// oldest first. No other member ever coordinates.
     //= docs/protocol.md#st-8
     pub fn office(&self) -> impl Iterator<Item = &Member> {
         self.index.office().map(|place| &*self.members[place].member)
     }
 
-    /// Place of `id` in the order of office.
+    /// The position of `id` in the succession order: 0 for the coordinator, `None` if `id` holds no seat.
     pub fn office_place(&self, id: &MemberId) -> Option<usize> {
         self.office().position(|m| m.id == *id)
     }

@@ -76,14 +76,14 @@ impl fmt::Display for WireVersion {
 /// The versions that a member speaks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct WireVersions {
-    /// The oldest.
+    /// The oldest supported version.
     pub oldest: WireVersion,
     /// The newest, or the newest that an operator allows.
     pub newest: WireVersion,
 }
 
 impl WireVersions {
-    /// What this build speaks.
+    /// The wire versions that this build supports.
     pub fn of_this_build() -> Self {
         planted!(NextBuild => return Self { oldest: WireVersion(1), newest: WireVersion(5) });
         Self { oldest: WireVersion(1), newest: WireVersion::V4 }

@@ -12,7 +12,7 @@ pub use crate::io::{
 };
 pub use crate::proof::WatchEnd;
 
-/// One thing that happened outside.
+/// An input to the protocol: a message, an I/O result, a command or a timeout.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Input {
     /// A datagram was read.
@@ -21,18 +21,18 @@ pub enum Input {
         from: SocketAddr,
         /// When it was read from the socket; not later than the `now` passed beside.
         received_at: Timestamp,
-        /// What it says.
+        /// The decoded datagram.
         datagram: Datagram,
     },
     /// A frame was read.
     Frame {
         /// The connection's remote address.
         from: SocketAddr,
-        /// Where to answer.
+        /// The connection on which to reply.
         reply: ReplyHandle,
         /// When it was read from the connection.
         received_at: Timestamp,
-        /// What it says.
+        /// The decoded frame.
         frame: Frame,
     },
     /// A frame could not be delivered.
@@ -59,19 +59,19 @@ pub enum Input {
     /// The network says that a datagram sent to this address found nobody. A hint: its rate is limited, and anybody
     /// can forge it.
     Unreachable {
-        /// Where the datagram went.
+        /// The datagram's destination address.
         to: SocketAddr,
     },
     /// Somebody at this address speaks, and can't be talked to. A hint for people: anybody can forge it.
     Misfit {
-        /// Where somebody is.
+        /// The incompatible peer's address.
         at: SocketAddr,
-        /// Why not.
+        /// Why the peer is incompatible.
         misfit: Misfit,
     },
     /// A checker asks on a fresh connection.
     CheckAsked {
-        /// Where to answer.
+        /// The handle with which to answer the check.
         handle: CheckHandle,
         /// The question.
         request: CheckRequest,

@@ -9,7 +9,7 @@ use crate::message::{CheckAnswer, Datagram, Frame};
 
 pub use crate::io::{CheckTarget, CommandResult, Destination, FrameToken, ProbeId, WatchId};
 
-/// One thing to do.
+/// An action that the protocol asks its driver to perform.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Output {
     /// Send a datagram, best effort.
@@ -72,7 +72,7 @@ pub enum Output {
     CommandDone {
         /// The token of the command.
         token: CommandToken,
-        /// What it brought.
+        /// The command's result.
         result: CommandResult,
     },
 }

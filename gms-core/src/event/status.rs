@@ -23,7 +23,7 @@ pub struct Lease {
     pub until: Timestamp,
 }
 
-/// Where a member stands.
+/// A member's lifecycle state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum State {
@@ -41,11 +41,11 @@ pub enum State {
     Leaving,
 }
 
-/// How another member looks from here.
+/// Another member's health, as this member sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum MemberStatus {
-    /// Nothing is wrong.
+    /// The member is neither suspected nor being checked.
     Alive,
     /// Suspected, here or by an accuser.
     Suspect,
@@ -56,11 +56,11 @@ pub enum MemberStatus {
 /// One member's row in [`Status`].
 #[derive(Clone, PartialEq, Debug)]
 pub struct MemberRow {
-    /// Its record.
+    /// The member's record.
     pub member: Member,
     /// First view that contains it.
     pub joined_in: ViewId,
-    /// How it looks from here.
+    /// The member's health, as the reporting member sees it.
     pub status: MemberStatus,
     /// Time since the last contact; zero for oneself, and for one that sends no heartbeats here (large views).
     pub silent_for: Duration,
@@ -77,9 +77,9 @@ pub struct MemberRow {
 /// One seed's row in [`Status`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SeedRow {
-    /// Its name.
+    /// The seed's name.
     pub name: SeedName,
-    /// The member that holds it, by name.
+    /// The name of the member that holds this seed's seat, or `None` if no holder is known.
     pub member: Option<String>,
     /// Whether that member is in contact.
     pub is_reachable: bool,
@@ -92,13 +92,13 @@ pub struct SeedRow {
 pub struct Status {
     /// This incarnation's record.
     pub me: Member,
-    /// Where it stands.
+    /// This member's lifecycle state.
     pub state: State,
     /// The installed view, if any.
     pub view: Option<Arc<View>>,
     /// How many seeds are in contact, and how many are needed.
     pub quorum: QuorumReport,
-    /// The seeds.
+    /// The status of each seed.
     pub seeds: Vec<SeedRow>,
     /// Names of the members that were started with another seed list than the cluster has.
     pub outdated: Vec<String>,

@@ -11,16 +11,16 @@ use super::Subject;
 /// A member removed by a verdict.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Removed {
-    /// Who.
+    /// The removed member.
     pub member: Subject,
-    /// Why: the whole chain.
+    /// The evidence that led to the removal.
     pub evidence: Arc<Evidence>,
 }
 
 /// A member removed by an operator.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ExpelledMember {
-    /// Who.
+    /// The expelled member.
     pub member: Subject,
     /// The operator's reason.
     pub reason: String,
@@ -34,15 +34,15 @@ pub struct ExpelledMember {
 /// has restarted is in both, under two ids.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ViewChange {
-    /// The view.
+    /// The newly installed view.
     pub view: Arc<View>,
-    /// Who joined. The first view after joining or rejoining lists every member.
+    /// The members that joined. The first view after joining or rejoining lists every member.
     pub joined: Vec<Subject>,
-    /// Who left by its own wish.
+    /// The members that left gracefully.
     pub left: Vec<Subject>,
-    /// Who was removed by a verdict.
+    /// The members that the failure detector removed.
     pub crashed: Vec<Removed>,
-    /// Who was removed by an operator.
+    /// The members that an operator removed.
     pub expelled: Vec<ExpelledMember>,
     /// Members that are gone since the last installed view, where the single changes between are not known (the
     /// member caught up by a whole view or rejoined, or the reader lagged).

@@ -16,9 +16,9 @@ pub enum Warning {
     /// A process keeps asking for this cluster with a seed list that does not fit.
     #[non_exhaustive]
     OtherSeeds {
-        /// Where the process is.
+        /// The other process's address.
         address: SocketAddr,
-        /// Its list.
+        /// The other process's seed list.
         seeds: SeedList,
     },
     /// A seed's name has come to lead to this member and elsewhere.
@@ -26,7 +26,7 @@ pub enum Warning {
     /// An owner has kept a role for three member timeouts after it was asked to hand it over.
     #[non_exhaustive]
     StuckHandover {
-        /// The role.
+        /// The role's name.
         role: String,
         /// The owner's name.
         owner: String,
@@ -48,7 +48,7 @@ pub enum Warning {
     /// A member's wall clock is more than a member timeout from those of the seeds.
     #[non_exhaustive]
     WrongClock {
-        /// Its name.
+        /// The member's name.
         member: String,
         /// How far its clock is ahead, or behind if negative.
         ahead_ms: i64,
@@ -56,7 +56,7 @@ pub enum Warning {
     /// A schedule has come further than the seeds' clocks, so nothing runs until they have caught up.
     #[non_exhaustive]
     ScheduleInFuture {
-        /// The role.
+        /// The role's name.
         role: String,
         /// How far its progress is ahead.
         ahead: Duration,
@@ -80,7 +80,7 @@ pub enum Warning {
 }
 
 impl Warning {
-    /// What to do about it.
+    /// Advice to the operator on how to resolve this warning.
     pub const fn advice(&self) -> &'static str {
         match self {
             Self::OtherSeeds { .. } => {
@@ -195,9 +195,9 @@ fn rounded(span: Duration) -> String {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct SharedSeedName {
-    /// The name.
+    /// The seed's name.
     pub seed: SeedName,
-    /// Where it leads, sorted.
+    /// The addresses that the name leads to, sorted.
     pub addresses: Vec<SocketAddr>,
 }
 

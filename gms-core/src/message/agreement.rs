@@ -55,7 +55,7 @@ pub enum UnfinishedReason {
 /// A member that a proposer wants to remove for silence.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FenceTarget {
-    /// The member.
+    /// The member to fence.
     pub member: MemberId,
     /// The final check that found it silent.
     pub check: CheckId,

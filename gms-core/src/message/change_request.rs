@@ -11,7 +11,7 @@ use crate::view::{Expelled, ViewId};
 
 use super::UnfinishedReason;
 
-/// Something that the next view should say. Whoever asks for it does so until a view answers it.
+/// A request for a change in the next view. The sender repeats it until a view answers it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::EnumCount, strum::IntoStaticStr)]
 pub enum ChangeRequest {
     /// This member leaves, by its own wish.
@@ -22,7 +22,7 @@ pub enum ChangeRequest {
     Update(Arc<Member>),
     /// The cluster has other seeds, because an operator wants it.
     ChangeSeeds {
-        /// The entry.
+        /// The seed to add or remove.
         change: SeedChange,
         /// Seeds of which the operator says that they will start with the cluster's list.
         confirmed: Vec<SeedName>,

@@ -10,7 +10,7 @@ use crate::view::ViewId;
 pub struct CheckRequest {
     /// The checker's cluster.
     pub cluster: ClusterId,
-    /// The incarnation meant.
+    /// The incarnation that the checker wants to reach.
     pub target: MemberId,
     /// The checker's view.
     pub view: ViewId,
@@ -20,13 +20,13 @@ pub struct CheckRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum CheckAnswer {
-    /// It is me.
+    /// The responder is the target incarnation.
     Ok,
-    /// I am another incarnation.
+    /// The responder is another incarnation, with this id.
     Other(MemberId),
-    /// It is me, and my application does not work.
+    /// The responder is the target, but its application is unhealthy.
     Sick,
-    /// It is me, and I am a member of another cluster: never of yours.
+    /// The responder is the target, but belongs to another cluster than the checker.
     Elsewhere,
     /// It is me, and I am in no view yet: no sign that the view which lists me has reached me.
     Joining,

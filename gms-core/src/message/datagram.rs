@@ -15,9 +15,9 @@ use super::{AccusationId, CheckId, Head, RequestId, Zeros};
 /// A message of the datagram channel.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Datagram {
-    /// Who, to whom, in what state.
+    /// The header: sender, recipient and the sender's state.
     pub head: Head,
-    /// What.
+    /// The message's type and payload.
     pub body: DatagramBody,
 }
 
@@ -37,7 +37,7 @@ pub enum Answers {
 pub struct SuspectRequest {
     /// The accused.
     pub member: MemberId,
-    /// Why.
+    /// Why the member is suspected.
     pub reason: Reason,
     /// How long the accuser has not heard it.
     pub silent_for: Duration,
@@ -50,7 +50,7 @@ pub struct SuspectRequest {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct Asked(pub u64);
 
-/// What a process says about itself and its cluster, to whoever asks.
+/// A process's description of itself and its cluster, sent in reply to discovery.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ClusterInfo {
     /// Name of the cluster that the sender is in or wants to be in.
@@ -80,7 +80,7 @@ pub struct Membership {
     pub cluster: ClusterId,
     /// Its coordinator as the sender sees it.
     pub coordinator: MemberId,
-    /// Where that is reached.
+    /// The coordinator's addresses.
     pub endpoint: Endpoint,
     /// Number of the sender's view.
     pub view: ViewId,
@@ -115,23 +115,23 @@ pub enum DatagramBody {
     },
     /// Coordinator to all: a suspicion is cleared. Never counts as contact with the member. Not answered.
     FinalCheckPassed {
-        /// Who answered.
+        /// The suspect that answered.
         member: MemberId,
     },
     /// Coordinator to verifier: look for yourself. Answered by [`DatagramBody::VerifyReply`].
     VerifyRequest {
         /// The final check.
         check: CheckId,
-        /// Whom to look at.
+        /// The member to check.
         suspect: MemberId,
     },
     /// Verifier to coordinator. With check 0, a report to the holders about an owner. Not answered.
     VerifyReply {
         /// The final check.
         check: CheckId,
-        /// Whom it looked at.
+        /// The member that the verifier checked.
         suspect: MemberId,
-        /// What it found.
+        /// The result of the verifier's check.
         finding: Finding,
     },
     /// Joiner to seed, padded to the answer's size. Answered by [`DatagramBody::Coordinator`].
@@ -142,7 +142,7 @@ pub enum DatagramBody {
         asker: MemberId,
         /// When it asks, on its own clock.
         asked: Asked,
-        /// Its seed list.
+        /// The joiner's seed list.
         seeds: SeedList,
         /// Zeros, so that an answer is never larger than the question.
         padding: Zeros,

@@ -17,9 +17,9 @@ use super::{
 /// A message of the stream channel.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Frame {
-    /// Who, to whom, in what state.
+    /// The header: sender, recipient and the sender's state.
     pub head: Head,
-    /// What.
+    /// The message's type and payload.
     pub body: FrameBody,
 }
 
@@ -39,14 +39,14 @@ pub enum FrameBody {
         base: ViewId,
         /// Digest of that view.
         base_digest: Digest,
-        /// Whom it is about.
+        /// The members to fence.
         members: Vec<FenceTarget>,
     },
     /// Member to proposer: granted, until a newer view.
     Fenced {
         /// The base of the fence.
         base: ViewId,
-        /// Whom it is about.
+        /// The fenced member.
         member: MemberId,
         /// The final check named in the request.
         check: CheckId,
@@ -55,18 +55,18 @@ pub enum FrameBody {
     NotYet {
         /// The base of the fence.
         base: ViewId,
-        /// Whom it is about.
+        /// The member that the proposer asked to fence.
         member: MemberId,
         /// The final check named in the request.
         check: CheckId,
-        /// Time left.
+        /// The time left until the sender can grant the fence.
         left: Duration,
     },
     /// Member to proposer: heard since the final check began. The proposer clears the member.
     Heard {
         /// The base of the fence.
         base: ViewId,
-        /// Whom it is about.
+        /// The member that the proposer asked to fence.
         member: MemberId,
         /// The final check named in the request.
         check: CheckId,
@@ -79,7 +79,7 @@ pub enum FrameBody {
         asker: MemberId,
         /// When it asks, on its own clock.
         asked: Asked,
-        /// Its seed list.
+        /// The joiner's seed list.
         seeds: SeedList,
     },
     /// As the datagram of the same name.
@@ -96,9 +96,9 @@ pub enum FrameBody {
         /// The joiner's seed list.
         seeds: SeedList,
     },
-    /// Coordinator to joiner.
+    /// Coordinator to joiner: the join is refused.
     JoinRefused {
-        /// Why.
+        /// Why the join was refused.
         reason: JoinRefusal,
     },
     /// Member to coordinator, and to all holders of seats if no view answers it.
@@ -107,7 +107,7 @@ pub enum FrameBody {
     /// Answered by `Promised` or `Refused`.
     #[doc(alias = "phase 1a")]
     Promise {
-        /// Its ballot.
+        /// The coordinator's ballot.
         ballot: Ballot,
         /// The view whose successor is to be decided.
         base: ViewId,
@@ -119,7 +119,7 @@ pub enum FrameBody {
     Promised {
         /// The ballot promised.
         ballot: Ballot,
-        /// The base.
+        /// The view whose successor is being decided.
         base: ViewId,
         /// The change accepted before, and in which ballot.
         accepted: Option<(Ballot, Change)>,
@@ -128,7 +128,7 @@ pub enum FrameBody {
     /// Despite its name, this is not phase 1. Answered by `Accepted` or `Refused`.
     #[doc(alias("Accept", "phase 2a"))]
     Prepare {
-        /// Its ballot.
+        /// The coordinator's ballot.
         ballot: Ballot,
         /// The change proposed.
         change: Change,
@@ -138,7 +138,7 @@ pub enum FrameBody {
     Accepted {
         /// The ballot accepted.
         ballot: Ballot,
-        /// The base.
+        /// The view whose successor is being decided.
         base: ViewId,
     },
     /// Member to coordinator: neither promised nor accepted.
@@ -147,19 +147,19 @@ pub enum FrameBody {
         ballot: Ballot,
         /// The base it was for.
         base: ViewId,
-        /// Why not.
+        /// Why the ballot was refused.
         why: Refusal,
     },
-    /// Member to whoever sent the install: lets leavers go.
+    /// Acknowledges an `Install`, so that its sender can release leaving members.
     Installed {
         /// The view installed.
         view: ViewId,
     },
-    /// Coordinator to members; whoever is ahead, to whoever asks. Answered by `Installed`.
+    /// Delivers a view, from the coordinator or in reply to a request. Answered by `Installed`.
     Install(Installation),
-    /// Behind to ahead. Answered by `Install`.
+    /// Asks a member with a newer view to send it. Answered by `Install`.
     ViewRequest {
-        /// The number held.
+        /// The number of the sender's current view.
         held: ViewId,
     },
     /// Coordinator to joiner, in place of a view that is too large for it to send to all who join: it is a member. The
@@ -167,9 +167,9 @@ pub enum FrameBody {
     Admitted {
         /// The view that contains it.
         view: ViewId,
-        /// Who can give it that view.
+        /// The member from which the joiner can fetch the view.
         giver: MemberId,
-        /// Where that is reached.
+        /// The giver's addresses.
         endpoint: Endpoint,
     },
 }

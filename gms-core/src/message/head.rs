@@ -11,11 +11,11 @@ use crate::wire::WireVersion;
 pub struct Flags {
     /// Without two-way contact to a majority.
     pub isolated: bool,
-    /// Its application does not work.
+    /// The sender's application is unhealthy.
     pub sick: bool,
     /// A coordinator that loses too much time to pauses.
     pub paused: bool,
-    /// It asked to leave.
+    /// The sender has asked to leave.
     pub leaving: bool,
 }
 
@@ -31,7 +31,7 @@ impl Flags {
 /// The newest datagram received from the recipient, and how long ago.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct Echo {
-    /// Its number.
+    /// The sequence number being echoed.
     pub number: u64,
     /// Time since it was read from the socket, in microseconds; the largest value stands for longer.
     pub age_us: u32,
@@ -52,7 +52,7 @@ pub struct Head {
     pub view: ViewId,
     /// The change that it has accepted for that view.
     pub accepted: Option<DigestTag>,
-    /// Its state.
+    /// The sender's state.
     pub flags: Flags,
     /// Count of datagrams (on streams: of frames) to this recipient, from 1; 0 to strangers.
     pub number: u64,

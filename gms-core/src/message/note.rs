@@ -8,9 +8,9 @@ use crate::model::secret::StoppedTurn;
 /// A message between two members of one view. It is no contact, and its head has no number and no echo.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Note {
-    /// Who, to whom, in what state.
+    /// The header: sender, recipient and the sender's state.
     pub head: Head,
-    /// What.
+    /// The message's type and payload.
     pub body: NoteBody,
 }
 
@@ -24,7 +24,7 @@ pub enum NoteBody {
     Memo(Vec<u8>),
     /// A question of the sender's application. Answered by `Answer`.
     Ask {
-        /// Names the answer.
+        /// The question's id, which the answer repeats.
         id: u64,
         /// The question.
         bytes: Vec<u8>,
@@ -62,7 +62,7 @@ pub enum NoteBody {
     SegmentAck {
         /// The id of its message.
         id: u64,
-        /// Its place.
+        /// The index of the acknowledged segment, from 0.
         index: u16,
     },
     /// The sender gets the recipient's datagrams only on streams.
@@ -73,7 +73,7 @@ pub enum NoteBody {
     Stopped(Vec<StoppedTurn>),
     /// A note of a later build. It is ignored.
     Unknown {
-        /// Its kind.
+        /// The tag that identifies the note's type.
         tag: u8,
         /// What follows the tag.
         bytes: Vec<u8>,

@@ -33,7 +33,7 @@ pub enum JoinRefusal {
     Seeds {
         /// The joiner's seeds.
         joiner: String,
-        /// The cluster's.
+        /// The cluster's seeds.
         cluster: String,
     },
     /// A living member holds the joiner's seat.
@@ -53,9 +53,9 @@ pub enum JoinRefusal {
         "this build speaks wire version {joiner}, and the cluster uses {cluster}: start another build, or see `gms versions --help`"
     )]
     WireVersion {
-        /// What the joiner speaks.
+        /// The wire versions that the joiner supports.
         joiner: WireVersions,
-        /// What the cluster uses.
+        /// The wire version that the cluster uses.
         cluster: WireVersion,
     },
     /// Too many joiners at once, or a cluster of [`MEMBERS_MAX`] members.

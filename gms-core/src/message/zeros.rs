@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::DATAGRAM_BYTES_MAX;
 
-/// So many zeros, on the wire. In memory and in traces it is their number.
+/// Padding of this many zero bytes on the wire. Memory and traces hold only the count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Zeros(pub usize);
 

@@ -70,7 +70,7 @@ impl ClaimRequest {
     }
 }
 
-/// Where a claim stands.
+/// The current state of a client's claim.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct ClaimState {

@@ -65,7 +65,7 @@ impl RoleOptions {
         self
     }
 
-    /// Asks an owner with a lower priority to hand over, once this candidate has been fit for so long.
+    /// Asks an owner with a lower priority to hand over, once this candidate has been fit for `time`.
     ///
     /// The time starts again after each of its turns, and when its member drains or loses its lease.
     #[must_use]

@@ -140,7 +140,7 @@ pub enum MoveRefusal {
     /// No member wants a role of that name.
     #[error("there is no role {role:?}; {known}")]
     NoSuchRole {
-        /// The name.
+        /// The role's name.
         role: String,
         /// A sentence that names those there are.
         known: String,
@@ -154,7 +154,7 @@ pub enum MoveRefusal {
     /// The member owns it.
     #[error("{member} owns {role:?} already")]
     IsOwner {
-        /// The role.
+        /// The role's name.
         role: String,
         /// The member's name.
         member: String,
@@ -167,7 +167,7 @@ pub enum MoveRefusal {
         "{member} does not ask for {role:?}: start the program that does this job there, or choose another member"
     )]
     NotWanted {
-        /// The role.
+        /// The role's name.
         role: String,
         /// The member's name.
         member: String,

@@ -133,7 +133,8 @@ impl Node {
         }
     }
 
-    /// The view in place, also before the first contact to its majority: for whoever looks on from outside, such as a simulator.
+    /// The installed view, even before the first contact with its majority. For observers such as a
+    /// simulator.
     pub fn view_in_place(&self) -> Option<&Arc<View>> {
         match &self.phase {
             Phase::InView(member) => Some(&member.facts.view),

@@ -7,7 +7,7 @@ use crate::member::{Endpoint, canonical};
 /// Where peers reach this member, if not at the address that its transport is bound to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Advertise {
-    /// The address.
+    /// The IP address to advertise.
     pub ip: IpAddr,
     /// The port, where a translator maps it to another; for datagrams and connections alike.
     pub port: Option<u16>,

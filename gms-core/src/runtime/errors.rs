@@ -25,7 +25,7 @@ pub enum StartError {
     Member {
         /// The member's name.
         name: String,
-        /// What is wrong.
+        /// Why the member's record is invalid.
         fault: RecordFault,
     },
     /// The token file can't be used.

@@ -117,12 +117,12 @@ const BOUNDS_MS: [u64; 16] =
 pub struct Histogram {
     /// The upper bound of each bucket, and how many durations fell into it alone. The last bucket has no bound.
     pub buckets: Vec<(Option<Duration>, u64)>,
-    /// All durations together.
+    /// The sum of all recorded durations.
     pub sum: Duration,
 }
 
 impl Histogram {
-    /// How many durations there were.
+    /// The number of recorded durations.
     pub fn count(&self) -> u64 {
         self.buckets.iter().map(|(_, count)| count).sum()
     }

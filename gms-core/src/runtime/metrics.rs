@@ -25,31 +25,31 @@ pub enum Kind {
     Gauge,
     /// A number that only grows while the member runs.
     Counter,
-    /// Durations by size.
+    /// Durations, counted in buckets.
     Histogram,
 }
 
-/// One metric.
+/// A metric with its description and samples.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Metric {
-    /// Its name.
+    /// The metric's name.
     pub name: &'static str,
-    /// What it says, as one sentence.
+    /// The help text, as one sentence.
     pub help: &'static str,
-    /// What it is.
+    /// The Prometheus metric type.
     pub kind: Kind,
     /// Name of the label that tells its samples apart; empty if there is only one.
     pub label: &'static str,
-    /// Its values, each with that of the label.
+    /// The samples, as pairs of label value and metric value.
     pub samples: Vec<(String, Value)>,
 }
 
 /// The value of one sample.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Value {
-    /// That of a gauge or a counter.
+    /// The value of a gauge or a counter.
     Number(f64),
-    /// That of a histogram.
+    /// The value of a histogram.
     Durations(Histogram),
 }
 

@@ -36,9 +36,9 @@ pub enum AskError {
 /// A member's question. Dropping it lets the asker time out.
 #[non_exhaustive]
 pub struct Question {
-    /// Who asks.
+    /// The member that sent the question.
     pub from: MemberId,
-    /// What it asks.
+    /// The question's payload.
     pub bytes: Vec<u8>,
     id: u64,
     tell: Tell,

@@ -30,7 +30,7 @@ pub struct Stats {
     pub probes_started: u64,
     /// Checks of other members answered.
     pub checks_answered: u64,
-    /// Events told.
+    /// Events emitted to the application.
     pub events: u64,
     /// Iterations of the loop.
     pub turns: u64,
@@ -42,7 +42,7 @@ pub struct Stats {
     pub incarnations: u64,
     /// Durations of checks, of detections, and of the loop's delays.
     pub measured: Measured,
-    /// What the transport counts.
+    /// The transport's counters.
     pub transport: TransportStats,
 }
 

@@ -20,13 +20,13 @@ pub trait TraceSink: Send + 'static {
 /// One step of a member.
 #[derive(Clone, Debug)]
 pub struct TraceStep<'a> {
-    /// When, on the member's clock.
+    /// The time of the step, on the member's clock.
     pub at: Timestamp,
-    /// When, on the wall clock.
+    /// The time of the step, on the wall clock.
     pub wall: SystemTime,
     /// The incarnation whose step it is.
     pub me: &'a Member,
-    /// What.
+    /// What happened in this step.
     pub kind: StepKind<'a>,
 }
 
@@ -35,83 +35,83 @@ pub struct TraceStep<'a> {
 pub enum StepKind<'a> {
     /// A datagram goes out.
     SentDatagram {
-        /// Where to.
+        /// The datagram's destination address.
         to: SocketAddr,
-        /// What.
+        /// The outgoing datagram.
         datagram: &'a Datagram,
     },
     /// A datagram came in.
     ReceivedDatagram {
-        /// Where from.
+        /// The sender's address.
         from: SocketAddr,
-        /// What.
+        /// The received datagram.
         datagram: &'a Datagram,
     },
     /// A frame is handed to the transport.
     SentFrame {
-        /// Where to.
+        /// The frame's destination.
         to: Destination,
-        /// What.
+        /// The outgoing frame.
         frame: &'a Frame,
     },
     /// A frame could not be delivered.
     FrameFailed {
-        /// Where it was going.
+        /// The frame's destination.
         to: Destination,
         /// The message's name.
         name: &'static str,
-        /// Why.
+        /// Why delivery failed.
         failure: SendFailure,
     },
     /// A frame came in.
     ReceivedFrame {
-        /// Where from.
+        /// The sender's address.
         from: SocketAddr,
-        /// What.
+        /// The received frame.
         frame: &'a Frame,
     },
-    /// A fresh connection is made.
+    /// A probe started on a new connection.
     ProbeStarted {
-        /// Where to, and what is asked.
+        /// The probe's address and request.
         target: &'a CheckTarget,
     },
-    /// A fresh connection brought something.
+    /// A probe ended.
     ProbeDone {
-        /// Where to, and what was asked.
+        /// The probe's address and request.
         target: &'a CheckTarget,
-        /// What it brought.
+        /// The probe's result.
         outcome: ProbeOutcome,
     },
     /// A watch connection is opened.
     WatchStarted {
-        /// Where to.
+        /// The watched member's address.
         address: SocketAddr,
     },
     /// A watch connection ended, or could not be opened.
     WatchEnded {
-        /// Where to.
+        /// The watched member's address.
         address: SocketAddr,
-        /// How.
+        /// How the connection ended.
         end: WatchEnd,
     },
-    /// A datagram found nobody.
+    /// The network reported a datagram's destination as unreachable.
     Unreachable {
-        /// Where it went.
+        /// The datagram's destination address.
         to: SocketAddr,
     },
     /// A check of another member came in.
     CheckAsked {
-        /// Where from.
+        /// The checker's address.
         from: SocketAddr,
         /// The question.
         request: &'a CheckRequest,
     },
-    /// It is answered.
+    /// This member answered a check.
     CheckAnswered {
         /// The answer.
         answer: CheckAnswer,
     },
-    /// The application is told.
+    /// An event was emitted to the application.
     Event(&'a Event),
 }
 

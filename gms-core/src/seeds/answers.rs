@@ -102,7 +102,7 @@ pub enum RecoveryRefusal {
     /// The list has no such seeds.
     #[error("not in the seed list: {}", names(.0))]
     Unknown(Vec<SeedName>),
-    /// Somebody answers there.
+    /// A process still answers at each of these seeds.
     #[error("not lost, since a process answers there: {}", names(.0))]
     Answering(Vec<SeedName>),
     /// Nobody would be left to decide.

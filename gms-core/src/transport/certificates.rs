@@ -10,7 +10,7 @@ use std::time::SystemTime;
 pub struct Certificate {
     /// The first eight hexadecimal digits of its SHA-256 fingerprint.
     pub fingerprint: String,
-    /// Whom it names, such as `CN=orders-1`.
+    /// The certificate's subject, such as `CN=orders-1`.
     pub subject: String,
     /// When it expires, or an intermediate certificate that comes with it, if that is sooner.
     pub expires_at: SystemTime,

@@ -18,7 +18,7 @@ use crate::wire::Feature;
 /// A member that leaves a view because it is dead or silent, and why.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Crashed {
-    /// Who.
+    /// The removed member.
     pub member: MemberId,
     /// The whole chain that led here: accusations, final check, fences.
     pub evidence: Arc<Evidence>,
@@ -27,7 +27,7 @@ pub struct Crashed {
 /// A member that an operator removed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Expelled {
-    /// Who.
+    /// The expelled member.
     pub member: MemberId,
     /// The operator's reason.
     pub reason: String,
@@ -42,16 +42,16 @@ pub struct Change {
     pub base: ViewId,
     /// Digest of that view.
     pub base_digest: Digest,
-    /// Who coordinates from then on: whoever proposed this first, or its successor where that leaves.
+    /// The new view's coordinator: the original proposer, or its successor if the proposer leaves.
     pub coordinator: MemberId,
-    /// Who joins, in the order of the new view.
+    /// The members that join, in the order of the new view.
     #[serde(deserialize_with = "records_by_value")]
     pub joined: Vec<Arc<Member>>,
-    /// Who leaves by its own wish.
+    /// The members that leave gracefully.
     pub left: Vec<MemberId>,
-    /// Who is removed by a verdict.
+    /// The members that the failure detector removes.
     pub crashed: Vec<Crashed>,
-    /// Who is removed by an operator.
+    /// The members that an operator removes.
     pub expelled: Vec<Expelled>,
     /// New records of members that stay: another seat, other tags.
     #[serde(deserialize_with = "records_by_value")]
@@ -324,7 +324,7 @@ fn records_by_value<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Ar
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChangeError {
-    /// It belongs to another base.
+    /// The change is based on another view.
     #[error("change of view {change} does not apply to view {view}")]
     OtherBase {
         /// The change's base.

@@ -12,7 +12,7 @@ use super::{Having, View, ViewId};
 /// Who owns a role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Owner {
-    /// This member.
+    /// The member with this id owns the role.
     Member(MemberId),
     /// Nobody, and nobody works on it any more.
     Free,
@@ -23,35 +23,35 @@ pub enum Owner {
 /// One role of a view.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Role {
-    /// Its name.
+    /// The role's name.
     pub name: String,
-    /// Who owns it.
+    /// The role's owner, or whether the role is free or blocked.
     pub owner: Owner,
-    /// The view that made it so.
+    /// The view that last set `owner`.
     pub since: ViewId,
-    /// Who should have it next: its owner is asked to hand it over.
+    /// The member to which the owner is asked to hand over, or `None` for no handover.
     pub to: Option<MemberId>,
 }
 
 /// What a change makes of one role.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RoleChange {
-    /// The role.
+    /// The role's name.
     pub role: String,
-    /// Its owner from now on. The same member again has a new turn. Without an owner here, the turn goes on.
+    /// The new owner, or `None` if the current turn continues. Naming the same member starts a new turn.
     pub owner: Option<Owner>,
-    /// Who should have it next.
+    /// The member to which the owner is asked to hand over, or `None` for no handover.
     pub to: Option<MemberId>,
 }
 
 /// A role that an operator wants elsewhere. It names the turn that is to end, so that it says nothing about later ones.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Move {
-    /// The role.
+    /// The role's name.
     pub role: String,
     /// The turn that is to end.
     pub turn: Token,
-    /// Who should have the role next.
+    /// The member that should own the role next.
     pub to: MemberId,
 }
 
@@ -68,7 +68,7 @@ impl RoleChange {
 }
 
 impl Role {
-    /// The member that owns it.
+    /// The member that owns the role, or `None` if it is free or blocked.
     pub const fn member(&self) -> Option<MemberId> {
         match self.owner {
             Owner::Member(id) => Some(id),
