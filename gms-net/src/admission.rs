@@ -13,11 +13,11 @@ const TRUSTED_MAX: usize = 4 * MEMBERS_MAX;
 /// What happens to a new connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// There is room.
+    /// Accept the connection: there is room.
     Admit,
-    /// There is room once this older one, which has brought nothing whole yet, is closed.
+    /// Accept the connection after closing this older one, which has not sent a whole frame yet.
     Replace(usize),
-    /// All others have proven to be of use: this one is closed.
+    /// Close the new connection: no older one can be evicted.
     Refuse,
 }
 
@@ -50,7 +50,7 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Nobody is in; at most `max` strangers may be, and `per_source_max` from one address.
+    /// Creates an empty table for at most `max` unauthenticated connections, `per_source_max` per address.
     pub fn new(max: usize, per_source_max: usize) -> Self {
         let wanted = max.saturating_add(TRUSTED_MAX);
         let total_max = incoming_max(wanted);
@@ -77,7 +77,7 @@ impl Admission {
         }
     }
 
-    /// Counts a connection in.
+    /// Registers an admitted connection.
     pub fn enter(&mut self, ip: IpAddr, serial: usize) {
         self.connections += 1;
         self.fresh.insert(serial);
@@ -100,7 +100,7 @@ impl Admission {
         self.connections + self.trusted.len() >= self.total_max
     }
 
-    /// The connection brought a whole frame.
+    /// Records that the connection delivered a whole frame.
     pub fn prove(&mut self, ip: IpAddr, serial: usize) {
         if self.fresh.remove(&serial)
             && let Some(source) = self.sources.get_mut(&ip)
@@ -109,7 +109,7 @@ impl Admission {
         }
     }
 
-    /// Counts a connection out that was counted in.
+    /// Unregisters a connection that was registered with `enter`.
     pub fn leave(&mut self, ip: IpAddr, serial: usize) {
         if self.trusted.remove(&serial) {
             return;

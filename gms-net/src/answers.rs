@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gms_core::Timestamp;
 
-/// Allows so many answers in each second, to all strangers together. Whoever gets none asks again.
+/// A rate limit on answers, shared by all unknown peers. A peer that gets no answer asks again.
 #[derive(Debug)]
 pub struct Answers {
     per_second: u32,
@@ -13,12 +13,12 @@ pub struct Answers {
 }
 
 impl Answers {
-    /// None was given yet.
+    /// Creates a limit of `per_second` answers a second.
     pub fn new(per_second: u32) -> Self {
         Self { per_second, given: 0, since: Timestamp::ZERO }
     }
 
-    /// Whether one more may be given at `now`; it counts as given then.
+    /// Counts one answer at `now`, or returns `false` if the limit is reached.
     //= docs/protocol.md#wr-4
     pub fn take(&mut self, now: Timestamp) -> bool {
         if now.since(self.since) >= Duration::from_secs(1) {

@@ -59,7 +59,7 @@ impl Counters {
         self.dropped.add(reason);
     }
 
-    /// All of them at this moment.
+    /// A snapshot of all counters.
     pub fn stats(&self) -> TransportStats {
         TransportStats {
             datagrams_sent: self.datagrams_sent.read(),

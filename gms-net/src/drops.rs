@@ -13,7 +13,7 @@ const SAID_EVERY: Duration = Duration::from_secs(60);
 /// Fewer are no news. When a member restarts, each other one sends it a datagram or two that it can't open.
 const WORTH_SAYING: u64 = 1000;
 
-/// Counters by cause.
+/// Counters of dropped traffic, by reason.
 #[derive(Debug, Default)]
 pub struct Drops {
     counts: [AtomicU64; DropReason::ALL.len()],
@@ -29,7 +29,7 @@ struct Said {
 }
 
 impl Drops {
-    /// Counts one.
+    /// Counts one drop, and occasionally logs a summary.
     pub fn add(&self, reason: DropReason) {
         self.counts[reason as usize].fetch_add(1, Ordering::Relaxed);
         // The clock is read once in a while only: a flood costs as little as it can.
@@ -40,7 +40,7 @@ impl Drops {
         }
     }
 
-    /// All of them at this moment.
+    /// A snapshot of all drop counters.
     pub fn read(&self) -> Dropped {
         let mut dropped = Dropped::default();
         for (reason, count) in DropReason::ALL.iter().zip(&self.counts) {

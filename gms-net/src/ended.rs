@@ -17,14 +17,14 @@ pub struct Ended {
 }
 
 impl Ended {
-    /// Says that it has.
+    /// Signals that the transport's thread has ended.
     pub fn set(&self) {
         *self.is_set.lock().unwrap_or_else(PoisonError::into_inner) = true;
         self.signal.notify_all();
         self.notify.notify_waiters();
     }
 
-    /// Waits until it has.
+    /// Waits until the transport's thread has ended.
     pub async fn wait(&self) {
         loop {
             let notified = self.notify.notified();
@@ -35,7 +35,7 @@ impl Ended {
         }
     }
 
-    /// The same for callers that can't await; for [`DROP_WAIT_MAX`] at most.
+    /// Blocks until the transport's thread has ended, for at most [`DROP_WAIT_MAX`].
     pub fn block(&self) {
         let is_set = self.is_set.lock().unwrap_or_else(PoisonError::into_inner);
         // Whether it ended or time ran out, there is nothing more to be done.

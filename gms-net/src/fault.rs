@@ -5,15 +5,15 @@ use std::io;
 /// What an error of the system says about the far side of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// ECONNREFUSED.
+    /// The connection was refused (`ECONNREFUSED`).
     Refused,
     /// The connection was there and is gone.
     Broken,
     /// The kernel gave up waiting.
     TimedOut,
-    /// The network says that there is no way.
+    /// The peer's host or network is unreachable.
     Unreachable,
-    /// It failed on this side.
+    /// A local or unrecognized error, which says nothing about the peer.
     Local,
 }
 

@@ -33,7 +33,7 @@ pub struct Assembler {
 }
 
 impl Assembler {
-    /// Nothing is held; frames have at most `frame_bytes_max` bytes.
+    /// Creates an empty assembler for frames of at most `frame_bytes_max` bytes.
     pub fn new(frame_bytes_max: usize) -> Self {
         Self { buffer: BytesMut::new(), frame_bytes_max }
     }
@@ -43,12 +43,12 @@ impl Assembler {
         self.buffer.is_empty()
     }
 
-    /// Bytes that are held.
+    /// The number of buffered bytes.
     pub fn len(&self) -> usize {
         self.buffer.len()
     }
 
-    /// Bytes of memory that it takes.
+    /// The buffer's memory use, in bytes.
     pub fn capacity(&self) -> usize {
         self.buffer.capacity()
     }

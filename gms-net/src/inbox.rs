@@ -6,16 +6,16 @@ use std::sync::{Mutex, PoisonError};
 use gms_core::transport::{Incoming, TransportError};
 use tokio::sync::Notify;
 
-/// How much more the reader's queue takes.
+/// The remaining capacity of the reader's queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Room {
-    /// Datagrams, and reports of those that found nobody.
+    /// Free slots for datagrams, and for reports of unreachable or incompatible peers.
     pub datagrams: usize,
-    /// Checks.
+    /// Free slots for check requests.
     pub checks: usize,
-    /// Frames.
+    /// Free slots for frames.
     pub frames: usize,
-    /// Bytes of frames.
+    /// Free space for frames, in bytes.
     pub frame_bytes: usize,
 }
 
@@ -30,7 +30,7 @@ impl Room {
         self.checks > 0
     }
 
-    /// Whether whoever was held back can go on, whatever it brings.
+    /// Whether there is room for both a frame and a check, so that paused connections can resume.
     pub fn for_both(&self) -> bool {
         self.for_frame() && self.for_check()
     }
@@ -68,7 +68,7 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    /// An empty queue that takes so much.
+    /// Creates an empty queue with the capacity `empty`.
     pub fn new(empty: Room) -> Self {
         let inner = Inner { items: Vec::new(), room: empty, loop_waits: false, end: None };
         Self { inner: Mutex::new(inner), arrived: Notify::new(), empty }
@@ -146,7 +146,7 @@ impl Inbox {
         self.arrived.notify_one();
     }
 
-    /// Why nothing more comes.
+    /// The error that ended the queue, or `Closed` if none was recorded.
     pub fn why_ended(&self) -> TransportError {
         self.lock().end.clone().unwrap_or(TransportError::Closed)
     }

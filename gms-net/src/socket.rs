@@ -27,7 +27,7 @@ const ERRORS_OF_OTHERS: usize = 4;
 ///
 /// # Errors
 ///
-/// What the system says.
+/// The operating system's error.
 pub fn bind_udp(addr: SocketAddr, receive_buffer: usize, send_buffer: usize) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, None)?;
     prepare(&socket, addr)?;
@@ -50,7 +50,7 @@ pub fn bind_udp(addr: SocketAddr, receive_buffer: usize, send_buffer: usize) -> 
 ///
 /// # Errors
 ///
-/// What the system says.
+/// The operating system's error.
 pub fn prepare(socket: &Socket, addr: SocketAddr) -> io::Result<()> {
     if addr.is_ipv6() {
         let dual = addr.ip() == Ipv6Addr::UNSPECIFIED;
@@ -59,11 +59,11 @@ pub fn prepare(socket: &Socket, addr: SocketAddr) -> io::Result<()> {
     socket.set_nonblocking(true)
 }
 
-/// Where a socket is bound.
+/// The local address to which `socket` is bound.
 ///
 /// # Errors
 ///
-/// What the system says.
+/// The operating system's error.
 pub fn local_addr(socket: &Socket) -> io::Result<SocketAddr> {
     socket.local_addr()?.as_socket().ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
 }
@@ -97,8 +97,8 @@ pub fn incoming_max(asked: usize) -> usize {
 const BIND_TRIES: u32 = 10;
 const BIND_AGAIN_AFTER: Duration = Duration::from_millis(25);
 
-/// Binds, and where the address is in use tries again for a quarter of a second, for which tokio's timer must be enabled: a killed
-/// process holds its port until its kernel has torn it down, and whoever restarts it at once would find it in use.
+/// Calls `bind`, and retries for 250 ms while the address is in use. Needs tokio's timer. A killed process
+/// holds its port briefly, so an immediate restart would otherwise fail.
 ///
 /// # Errors
 ///
