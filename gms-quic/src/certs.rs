@@ -17,9 +17,9 @@ const BACKDATED: Duration = Duration::from_secs(3600);
 /// A certificate and its private key, as PEM.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Pem {
-    /// The certificate.
+    /// The PEM-encoded certificate.
     pub cert: String,
-    /// The private key: whoever has it is the member, or may vouch for members.
+    /// The PEM-encoded private key. Anyone who has it can act as the member, or as the CA.
     pub key: String,
 }
 
@@ -35,12 +35,12 @@ pub enum CertsError {
     /// The CA's certificate or key can't be used.
     #[error("the CA's certificate and key can't be used: {0}: name the PEM files that `gms certs ca` wrote")]
     Authority(String),
-    /// The library refuses.
+    /// The certificate library failed with this message.
     #[error("no certificate can be made: {0}")]
     Refused(String),
 }
 
-/// When a certificate is valid.
+/// A certificate's validity period.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Validity {
     from: OffsetDateTime,
@@ -48,19 +48,19 @@ pub struct Validity {
 }
 
 impl Validity {
-    /// From an hour ago, so that clocks may differ, for so long from this moment; the end of the year 9999 is the end.
+    /// Valid until `time` from now, at most through the year 9999. Backdated an hour for clock skew.
     pub fn for_next(time: Duration) -> Self {
         let now = OffsetDateTime::now_utc();
         Self { from: now - BACKDATED, until: later(now, time) }
     }
 
-    /// For so long, up to some time ago.
+    /// A period of length `time` that ended `ago` before now.
     pub fn ended(ago: Duration, time: Duration) -> Self {
         let until = earlier(OffsetDateTime::now_utc(), ago);
         Self { from: earlier(until, time), until }
     }
 
-    /// For so long, from some time ahead.
+    /// A period of length `time` that begins `ahead` after now.
     pub fn begins_in(ahead: Duration, time: Duration) -> Self {
         let from = later(OffsetDateTime::now_utc(), ahead);
         Self { from, until: later(from, time) }
@@ -76,7 +76,7 @@ fn earlier(date: OffsetDateTime, by: Duration) -> OffsetDateTime {
     date.saturating_sub(by.try_into().unwrap_or(time::Duration::MAX))
 }
 
-/// A CA.
+/// Generates a self-signed CA certificate and its private key.
 ///
 /// # Errors
 ///

@@ -35,7 +35,7 @@ pub enum Identity {
 pub struct TlsFiles {
     /// The member's certificate, and those between it and the CA's.
     pub cert: PathBuf,
-    /// Its private key.
+    /// The file with the member's private key.
     pub key: PathBuf,
     /// The certificates of the CAs whose members are let in.
     pub ca: PathBuf,

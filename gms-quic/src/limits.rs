@@ -64,9 +64,9 @@ pub(crate) const CHECK_RTT: Duration = Duration::from_millis(30);
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Incoming connections at once that have shown no valid certificate. Default 1024. At the bound the oldest that has
-    /// brought nothing makes room; where there is none, the new one is refused. Too small: without certificates, members of
-    /// large views are turned away.
+    /// Maximum number of incoming connections without a valid certificate. Default 1024. At the limit, the
+    /// oldest that has delivered nothing is evicted; failing that, the new one is refused. Without
+    /// certificates, too small a limit turns away members of large views.
     pub incoming: usize,
     /// Incoming connections at once from one IP address, same rule. Default 512. Too large: one host can take half of
     /// [`incoming`](Self::incoming).
@@ -79,7 +79,8 @@ pub struct Limits {
     pub dial_wait: Duration,
     /// Time from the first byte of a frame to its last. Default 10 s.
     pub half_frame: Duration,
-    /// Time for a check's question to arrive, and for its answer to be taken. Default 5 s.
+    /// Handshake timeout for an incoming TCP watch connection, and the timeout for reading a check's request
+    /// and for sending its answer. Default 5 s each.
     pub first_words: Duration,
     /// Time for a check's question to be answered by the reader. Default 30 s.
     pub unanswered_check: Duration,

@@ -13,17 +13,17 @@ use crate::dates;
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum TlsError {
-    /// A file is the culprit.
+    /// A certificate, key or CA file can't be used.
     #[error("{part} {file}: {fault}", file = .file.display())]
     File {
-        /// What it was named as.
+        /// Whether the file was given as the certificate, the key or the CA.
         part: TlsPart,
-        /// Which.
+        /// The file's path.
         file: PathBuf,
-        /// What is wrong with it.
+        /// Why the file can't be used.
         fault: TlsFault,
     },
-    /// The library refuses what is right as far as can be told, in its words.
+    /// The TLS library rejected the configuration with this message.
     #[error("certificates can't be used: {0}")]
     Library(String),
 }
@@ -33,7 +33,7 @@ pub enum TlsError {
 pub enum TlsPart {
     /// The member's certificate.
     Cert,
-    /// Its private key.
+    /// The member's private key.
     Key,
     /// The CAs' certificates.
     Ca,
@@ -53,7 +53,7 @@ impl std::fmt::Display for TlsPart {
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum TlsFault {
-    /// It can't be read.
+    /// The file can't be read.
     #[error("can't be read ({0}): name a PEM file that this process may read")]
     Unreadable(String),
     /// It is a FIFO, a socket or a device.
@@ -62,7 +62,7 @@ pub enum TlsFault {
     /// It is larger than any such file.
     #[error("is larger than 1 MiB: name a PEM file")]
     TooLarge,
-    /// It holds no certificate.
+    /// The file holds no PEM certificate.
     #[error("holds no certificate in PEM form (-----BEGIN CERTIFICATE-----): name the file that does")]
     NoCertificate,
     /// It begins as DER does, the binary form of certificates and keys.
@@ -73,25 +73,25 @@ pub enum TlsFault {
     /// It holds certificates, none of which is a CA's.
     #[error("holds no certificate of a CA: name the file with the one that signed the members'")]
     NoAuthority,
-    /// It holds no private key.
+    /// The file holds no unencrypted PEM private key.
     #[error(
         "holds no private key in PEM form, or one that needs a pass phrase: name the file that was made together with the \
          certificate, without a pass phrase"
     )]
     NoKey,
-    /// It begins as PEM and does not go on so, or holds what is no certificate.
+    /// The file holds malformed PEM or an invalid certificate.
     #[error("is damaged ({0}): write it anew")]
     Damaged(String),
-    /// The certificate's time is over.
+    /// The certificate has expired.
     #[error("its certificate expired at {at}: make a new one, or look at this machine's clock")]
     Expired {
-        /// When, as RFC 3339.
+        /// The expiry time, in RFC 3339 format.
         at: String,
     },
-    /// The certificate's time has not begun.
+    /// The certificate is not valid yet.
     #[error("its certificate is not valid before {at}: wait, or look at this machine's clock")]
     NotYetValid {
-        /// When it will be, as RFC 3339.
+        /// The start of the validity period, in RFC 3339 format.
         at: String,
     },
     /// None of the CAs' certificates has signed it.
@@ -101,16 +101,16 @@ pub enum TlsFault {
         ca = .ca.display()
     )]
     OtherAuthority {
-        /// Where the CAs are.
+        /// The path of the CA file.
         ca: PathBuf,
     },
-    /// It is for another cluster.
+    /// The certificate is for another cluster.
     #[error("its certificate is not for this cluster: it must bear the DNS name {name}")]
     OtherName {
-        /// What it should bear.
+        /// The DNS name that the certificate must have.
         name: String,
     },
-    /// It may not be used for what members do.
+    /// The certificate lacks this extended key usage.
     #[error(
         "its certificate lacks the extended key usage {0}: members are servers and clients by turns, so make one with both"
     )]
@@ -121,7 +121,7 @@ pub enum TlsFault {
     /// The private key is not that of the certificate.
     #[error("its key is not that of the certificate in {cert}: name two files that were made together", cert = .cert.display())]
     KeyMismatch {
-        /// Where the certificate is.
+        /// The path of the certificate file.
         cert: PathBuf,
     },
     /// Anything else, in the library's words.
