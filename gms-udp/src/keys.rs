@@ -61,7 +61,7 @@ impl Key {
         Self { prk, fingerprint: Fingerprint(u16::from_be_bytes(name)) }
     }
 
-    /// Its short name.
+    /// A short identifier of the key.
     pub fn fingerprint(&self) -> Fingerprint {
         self.fingerprint
     }
@@ -120,9 +120,9 @@ impl FromStr for Key {
 /// What protects a message, or what a member is asked to accept.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Protection {
-    /// None: anyone can read it, and anyone could have written it.
+    /// No protection: anyone can read or forge the message.
     Insecure,
-    /// This key.
+    /// Encryption with the key that has this fingerprint.
     Key(Fingerprint),
 }
 

@@ -61,8 +61,8 @@ pub struct Limits {
     /// on one host, each with a connection for frames and one for a check. Too large: one host can take all of
     /// [`incoming`](Self::incoming).
     pub incoming_per_source: usize,
-    /// Time for a new connection to say what it is and, for a check, to put its whole question. Default 5 s, the
-    /// default member timeout: a peer slower than that is as good as silent.
+    /// Handshake timeout: the time for a new connection to state its purpose and send any check request. It
+    /// also limits sending a check's answer. Default 5 s, the default member timeout.
     pub first_words: Duration,
     /// Time from the first byte of a frame to its last. Default 10 s: the largest frame at 0.4 MB/s.
     pub half_frame: Duration,
@@ -72,8 +72,8 @@ pub struct Limits {
     /// Time for a connection for frames to be established. Default 3 s: two lost packets are made up for, and
     /// after that a fresh attempt comes sooner than the kernel's next repetition.
     pub connect: Duration,
-    /// Time after which a connection for frames that carries nothing is closed. Default 60 s. Whoever accepted it
-    /// waits half as long again, so that the side that might write closes it and no frame is lost in between.
+    /// Idle timeout of a connection for frames. Default 60 s. The accepting side waits 1.5 times as long, so
+    /// that the side that might write closes first and no frame is lost.
     pub idle: Duration,
     /// Memory for what all connections together have read, but not delivered, because the rest of a frame is missing or the reader is behind.
     /// Default 64 MiB: at least 8 of the largest frames, or what each of 1024 connections reads at a time. Beyond, the connection that has brought

@@ -19,9 +19,9 @@ const READABLE_BY_OTHERS: u32 = 0o004;
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[error("key file {}: {fault}", file.display())]
 pub struct KeyError {
-    /// The file.
+    /// The key file's path.
     pub file: PathBuf,
-    /// What is wrong with it.
+    /// Why the key file can't be used.
     pub fault: KeyFault,
 }
 
