@@ -10,7 +10,7 @@ use crate::client::Takes;
 use crate::network::link::share;
 use crate::network::{Host, Link, Squatter, StreamMode};
 
-/// One thing that happens to the world.
+/// A fault or an operator's action in a simulated scenario.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, strum::IntoStaticStr, strum::VariantNames)]
 #[strum(serialize_all = "kebab-case")]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -18,35 +18,35 @@ use crate::network::{Host, Link, Squatter, StreamMode};
 pub enum Fault {
     /// A process starts on a host on which none runs.
     Start {
-        /// Where.
+        /// The process's host.
         host: Host,
     },
     /// SIGKILL: the process is gone, its host refuses.
     Crash {
-        /// Where.
+        /// The process's host.
         host: Host,
     },
     /// SIGKILL and a start at once, on the same port or on another one.
     Restart {
-        /// Where.
+        /// The process's host.
         host: Host,
-        /// On another port.
+        /// Whether the new process uses another port.
         #[serde(default)]
         elsewhere: bool,
     },
-    /// SIGSTOP.
+    /// SIGSTOP: the process freezes.
     Stop {
-        /// Where.
+        /// The process's host.
         host: Host,
     },
     /// SIGCONT: everything that queued up is read first.
     Continue {
-        /// Where.
+        /// The process's host.
         host: Host,
     },
     /// The process's loop runs only for a share of each period; 1 ends it.
     Starve {
-        /// Where.
+        /// The process's host.
         host: Host,
         /// The share, above 0 up to 1.
         #[serde(deserialize_with = "share")]
@@ -57,9 +57,9 @@ pub enum Fault {
     },
     /// The machine sleeps, and is off the network, for a while.
     Suspend {
-        /// Which.
+        /// The host to suspend.
         host: Host,
-        /// How long.
+        /// How long the host sleeps.
         #[serde(with = "humantime_serde", rename = "for")]
         span: Duration,
         /// Whether its clocks stand still meanwhile, as those of a virtual machine that is paused or moved.
@@ -68,59 +68,59 @@ pub enum Fault {
     },
     /// The process's clock runs faster (or slower, below 0) than the world's.
     Drift {
-        /// Where.
+        /// The process's host.
         host: Host,
-        /// Parts per million.
+        /// The drift, in parts per million.
         ppm: i32,
     },
     /// The wall clock jumps.
     JumpWallClock {
-        /// Where.
+        /// The host whose clock jumps.
         host: Host,
-        /// By how many seconds.
+        /// The jump in seconds; negative for backwards.
         #[serde(deserialize_with = "values::number")]
         seconds: f64,
     },
     /// The member leaves gracefully.
     Leave {
-        /// Where.
+        /// The member's host.
         host: Host,
     },
     /// An operator at one member removes another.
     Expel {
-        /// Whom.
+        /// The host of the member to expel.
         host: Host,
-        /// Where the operator sits.
+        /// The host on which the operator runs the command.
         by: Host,
     },
     /// The application's watchdog says that it does not work, or does again.
     Sick {
-        /// Where.
+        /// The member's host.
         host: Host,
-        /// Whether it does not work.
+        /// Whether the application is unhealthy.
         sick: bool,
     },
     /// Nothing passes in one direction.
     Cut {
-        /// From this host.
+        /// The sending host.
         from: Host,
-        /// To this one.
+        /// The receiving host.
         to: Host,
     },
     /// Nothing passes between groups; hosts in none are in the first.
     Partition {
-        /// The groups.
+        /// The hosts on each side of the partition.
         #[serde(deserialize_with = "values::groups")]
         groups: Vec<Vec<Host>>,
     },
     /// The host is off the network, silent.
     Down {
-        /// Which.
+        /// The host to disconnect.
         host: Host,
     },
     /// The host is on the network again.
     Up {
-        /// Which.
+        /// The host to reconnect.
         host: Host,
     },
     /// Share of packets lost everywhere.
@@ -131,74 +131,74 @@ pub enum Fault {
     },
     /// Share of packets lost on the way to and from one host.
     HostLoss {
-        /// Which.
+        /// The host whose packets are lost.
         host: Host,
-        /// On the way to it, 0 to 1.
+        /// The share of incoming packets lost, 0 to 1.
         #[serde(default, deserialize_with = "share")]
         inward: f64,
-        /// On the way from it, 0 to 1.
+        /// The share of outgoing packets lost, 0 to 1.
         #[serde(default, deserialize_with = "share")]
         outward: f64,
     },
     /// All of a host's packets in one direction are lost, then none, in turn.
     FlipFlop {
-        /// Which.
+        /// The host whose packets are lost.
         host: Host,
         /// Length of each phase; the lossy one comes first.
         #[serde(with = "humantime_serde")]
         period: Duration,
-        /// How long it goes on.
+        /// The total duration of the fault.
         #[serde(with = "humantime_serde", rename = "for")]
         span: Duration,
-        /// Packets to the host, or from it.
+        /// Whether outgoing packets are lost, rather than incoming ones.
         #[serde(default)]
         outward: bool,
     },
-    /// What one direction between two hosts does.
+    /// Sets the link's behaviour in one direction between two hosts.
     Link {
-        /// From this host.
+        /// The sending host.
         from: Host,
-        /// To this one.
+        /// The receiving host.
         to: Host,
-        /// What it does.
+        /// The link's new behaviour.
         link: Link,
     },
-    /// What all links do that have nothing of their own.
+    /// Sets the behaviour of all links that have no setting of their own.
     Links {
-        /// What they do.
+        /// The new default behaviour.
         link: Link,
     },
-    /// What connections to and from a host do.
+    /// Sets the behaviour of connections to and from a host.
     Streams {
-        /// Which.
+        /// The host whose connections are affected.
         host: Host,
-        /// What they do.
+        /// The connections' new behaviour.
         mode: StreamMode,
     },
-    /// A firewall refuses connections in the host's name, or ends to.
+    /// A firewall starts or stops refusing connections on the host's behalf.
     Reject {
-        /// Which.
+        /// The host behind the firewall.
         host: Host,
-        /// Whether it does.
+        /// `true` starts the fault, and `false` ends it.
         on: bool,
     },
     /// A connection tracker on the way forgets: open watch connections to and from the host break.
     Forget {
-        /// Which.
+        /// The host whose connections are affected.
         host: Host,
     },
     /// Another program takes the port of a process that is gone.
     Squat {
-        /// Where.
+        /// The host whose port is taken.
         host: Host,
-        /// What it does with connections.
+        /// How the other program treats connections.
         squatter: Squatter,
     },
     /// The network works, stopped and starved processes run again, sick ones are well.
     Heal,
     /// A user-space proxy starts and publishes the host's port. Watchers connect again, through it.
     Proxy {
-        /// Where.
+        /// The host behind the proxy.
         host: Host,
         /// Whether it keeps the source address and port, so that members can't notice it.
         #[serde(default)]
@@ -206,28 +206,28 @@ pub enum Fault {
     },
     /// The host's proxy dies: its connections close and the port refuses, while the member runs on.
     KillProxy {
-        /// Where.
+        /// The host behind the proxy.
         host: Host,
     },
     /// A firewall silently drops watch connections to the host, like one that lets QUIC pass but no TCP.
     DropWatches {
-        /// Which.
+        /// The host behind the firewall.
         host: Host,
-        /// Whether it does.
+        /// `true` starts the fault, and `false` ends it.
         on: bool,
     },
     /// An operator starts a process on the host with the longer seed list, and runs `gms seeds add`.
     AddSeed {
         /// The new seed.
         host: Host,
-        /// Where the operator sits.
+        /// The host on which the operator runs the command.
         by: Host,
     },
     /// An operator runs `gms seeds remove`.
     RemoveSeed {
         /// The seed to remove.
         host: Host,
-        /// Where the operator sits.
+        /// The host on which the operator runs the command.
         by: Host,
     },
     /// An operator runs `gms recover`.
@@ -242,7 +242,7 @@ pub enum Fault {
     Client {
         /// The member's host.
         host: Host,
-        /// What it asks for.
+        /// What the client claims.
         #[serde(default)]
         takes: Takes,
         /// How long it works in a turn. None: until it has to stop.
@@ -261,7 +261,7 @@ pub enum Fault {
     FreezeClients {
         /// The member's host.
         host: Host,
-        /// How long.
+        /// How long the clients stay frozen.
         #[serde(with = "humantime_serde", rename = "for")]
         span: Duration,
     },
@@ -269,7 +269,7 @@ pub enum Fault {
     CutClients {
         /// The member's host.
         host: Host,
-        /// How long.
+        /// How long the clients can't reach the member.
         #[serde(with = "humantime_serde", rename = "for")]
         span: Duration,
     },
@@ -277,13 +277,13 @@ pub enum Fault {
     DelayClients {
         /// The member's host.
         host: Host,
-        /// The longest time.
+        /// The maximum delay of a message.
         #[serde(with = "humantime_serde")]
         by: Duration,
     },
     /// The host has a state directory, for the processes that start from now on. At time 0, that includes the first.
     StateDir {
-        /// Where.
+        /// The state directory's host.
         host: Host,
         /// How long a write takes until it is synced. A crash may lose it until then.
         #[serde(default, with = "humantime_serde")]
@@ -291,21 +291,21 @@ pub enum Fault {
     },
     /// Writes to the host's state directory fail.
     FullDisk {
-        /// Where.
+        /// The state directory's host.
         host: Host,
-        /// Whether they do.
+        /// `true` starts the fault, and `false` ends it.
         on: bool,
     },
     /// The host's state directory is emptied.
     LoseStateDir {
-        /// Where.
+        /// The state directory's host.
         host: Host,
     },
     /// Processes that start on the host from now on ask for durable schedules, if they have a state directory. At time 0, that includes the first.
     DurableSchedules {
-        /// Where.
+        /// The host to configure.
         host: Host,
-        /// Whether they do.
+        /// Whether new processes ask for durable schedules.
         on: bool,
     },
     /// An operator runs `gms seeds set`.
@@ -313,26 +313,26 @@ pub enum Fault {
         /// The seeds that the cluster is to have.
         #[serde(deserialize_with = "values::hosts")]
         seeds: Vec<Host>,
-        /// Where the operator sits.
+        /// The host on which the operator runs the command.
         by: Host,
     },
     /// The running process gets another address: the next port of its host.
     ChangeAddress {
-        /// Where.
+        /// The process's host.
         host: Host,
     },
     /// The host's process, and those that follow it, speak at most this wire version.
     LimitWire {
-        /// Where.
+        /// The process's host.
         host: Host,
-        /// The version.
+        /// The newest wire version allowed.
         version: u8,
     },
     /// Processes that start on the host from now on have this member timeout. At time 0, that includes the first.
     MemberTimeout {
-        /// Where.
+        /// The host to configure.
         host: Host,
-        /// Their setting. With none, they adopt the cluster's, and found with the default.
+        /// The member timeout. With `None`, a joiner adopts the cluster's and a founder uses the default.
         #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
         timeout: Option<Duration>,
     },
@@ -346,9 +346,9 @@ pub enum Fault {
     },
     /// Frames hang on the connections that the host opens, while those that others opened work.
     HangOutgoing {
-        /// Which.
+        /// The host whose connections are affected.
         host: Host,
-        /// Whether they do.
+        /// `true` starts the fault, and `false` ends it.
         on: bool,
     },
     /// A host's crontab gets this line, in place of any for the same job. A running worker follows within T/4.
@@ -395,7 +395,7 @@ pub enum Fault {
     },
     /// An operator runs a subcommand of `gms roles`, once.
     Roles {
-        /// Where the operator sits.
+        /// The host on which the operator runs the command.
         host: Host,
         /// The job's number.
         #[serde(default)]
