@@ -83,7 +83,7 @@ fn run(runtime: &Runtime, shared: &Shared) {
     });
 }
 
-/// Warns of certificates in use that expire soon, or have expired.
+/// Warns of certificates in use that expire soon, or have expired. After a renewal, it looks at the peers' again.
 async fn warn_of_expiry(shared: Arc<Shared>) {
     loop {
         let mut reminders = Reminders::new(shared.tls().in_use.clone());
@@ -97,6 +97,7 @@ async fn warn_of_expiry(shared: Arc<Shared>) {
                 () = shared.replaced.notified() => break,
             }
         }
+        shared.retry_expired_peers();
     }
 }
 

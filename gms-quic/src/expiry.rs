@@ -19,6 +19,12 @@ const SAID_EVERY: u64 = DAY;
 /// How often to look at the clock: the machine may sleep, and its clock may be set.
 const LOOK_EVERY: u64 = 60 * 60;
 
+/// When the warnings begin for a certificate with these dates.
+pub(crate) const fn ending_from(not_before: u64, not_after: u64) -> u64 {
+    let ahead = not_after.saturating_sub(not_before) / AHEAD_PART;
+    not_after.saturating_sub(if ahead < AHEAD_MAX { ahead } else { AHEAD_MAX })
+}
+
 /// A certificate's file, subject and dates. Dates are seconds since 1970.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct CertificateInfo {
@@ -69,8 +75,7 @@ impl CertificateInfo {
 
     /// When the warnings begin.
     const fn ending_from(&self) -> u64 {
-        let ahead = self.not_after.saturating_sub(self.not_before) / AHEAD_PART;
-        self.not_after.saturating_sub(if ahead < AHEAD_MAX { ahead } else { AHEAD_MAX })
+        ending_from(self.not_before, self.not_after)
     }
 
     const fn stage(&self, now: u64) -> Stage {

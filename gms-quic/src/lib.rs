@@ -21,7 +21,7 @@
 //!                            accept -> check -> tcp
 //! shared -> peers -> link -> outbox
 //! transport -> reload -> shared
-//! shared -> tls -> identity -> expiry, files, trust, verify -> tls_error -> dates
+//! shared -> tls -> identity -> files, trust, verify -> expiry -> tls_error -> dates
 //! ```
 //!
 //! ```

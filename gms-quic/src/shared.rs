@@ -147,6 +147,24 @@ impl Shared {
         }
     }
 
+    /// Closes the connections that [`Self::review`] keeps for peers with expired certificates, if those have new ones.
+    ///
+    /// Otherwise two members that renew too late would never see each other's. Must be called within the runtime.
+    pub(crate) fn retry_expired_peers(&self) {
+        let is_expired =
+            |link: &Link| lock(&link.certificate).as_ref().is_some_and(|it| it.expires_at < clock::wall());
+        let links: Vec<_> = self.peers().links().cloned().collect();
+        for link in links.into_iter().filter(|link| is_expired(link)) {
+            let Ok(handshake) = self.connect(link.peer) else { continue };
+            tokio::spawn(async move {
+                if let Ok(trial) = handshake.await {
+                    trial.close(CloseCode::Replaced.code(), b"");
+                    link.connection.close(CloseCode::Replaced.code(), b"");
+                }
+            });
+        }
+    }
+
     /// Begins a connection to `to`. Must be called within the runtime.
     pub(crate) fn connect(&self, to: SocketAddr) -> Result<Connecting, SendFailure> {
         let endpoint = lock(&self.endpoint).clone().ok_or(SendFailure::NotQueued)?;

@@ -12,6 +12,8 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use crate::expiry::ending_from;
+
 /// This member's certificate, and each of its CAs by itself.
 #[derive(Debug)]
 pub(crate) struct Trust {
@@ -74,8 +76,14 @@ impl Trust {
 
 fn describe(chain: &[CertificateDer<'_>]) -> Option<Certificate> {
     let parsed: Vec<_> = chain.iter().map_while(|it| Some(X509Certificate::from_der(it).ok()?.1)).collect();
-    let end = parsed.iter().map(|it| it.validity().not_after.timestamp()).min()?;
-    let expires_at = UNIX_EPOCH + Duration::from_secs(u64::try_from(end).unwrap_or(0));
+    let seconds = |time: i64| u64::try_from(time).unwrap_or(0);
+    let dates = parsed.iter().map(|it| it.validity());
+    let (end, start) =
+        dates.map(|it| (seconds(it.not_after.timestamp()), seconds(it.not_before.timestamp()))).min()?;
+    let time = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
     let fingerprint = u32::from_be_bytes(*digest(&SHA256, chain.first()?).as_ref().first_chunk()?);
-    Some(Certificate::new(format!("{fingerprint:08x}"), parsed.first()?.subject().to_string(), expires_at))
+    let mut described =
+        Certificate::new(format!("{fingerprint:08x}"), parsed.first()?.subject().to_string(), time(end));
+    described.renew_at = time(ending_from(start, end));
+    Some(described)
 }

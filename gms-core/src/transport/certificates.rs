@@ -14,6 +14,8 @@ pub struct Certificate {
     pub subject: String,
     /// When it expires, or an intermediate certificate that comes with it, if that is sooner.
     pub expires_at: SystemTime,
+    /// From when on the member warns of that. By default, it is `expires_at`.
+    pub renew_at: SystemTime,
     /// The fingerprint of the trusted CA that vouches for it. `None` for a CA.
     pub authority: Option<String>,
 }
@@ -21,7 +23,7 @@ pub struct Certificate {
 impl Certificate {
     /// Describes a certificate, without its CA.
     pub const fn new(fingerprint: String, subject: String, expires_at: SystemTime) -> Self {
-        Self { fingerprint, subject, expires_at, authority: None }
+        Self { fingerprint, subject, expires_at, renew_at: expires_at, authority: None }
     }
 }
 
