@@ -6,6 +6,7 @@
 mod candidates;
 mod certificates;
 mod events;
+mod health;
 mod jobs;
 mod names;
 mod replies;
@@ -15,6 +16,7 @@ pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
 pub use certificates::certificates;
 pub use events::{brief_view, event, event_kind, lagged, stamp, started};
+pub use health::{health, outage};
 pub use jobs::{job_changes, owners, role, roles};
 pub use names::Names;
 pub use replies::{

@@ -35,6 +35,9 @@ mod config;
 pub mod convert;
 mod event;
 mod evidence;
+#[doc(hidden)]
+pub mod groups;
+mod health;
 mod history;
 mod jobs;
 mod keys;
@@ -66,6 +69,9 @@ pub use event::parts::{
     ViewSummary, Vitals,
 };
 pub use evidence::{Accusation, Connection, Evidence, Finding, Reason, Verdict, Verifier};
+#[doc(hidden)]
+pub use health::codes::PROBLEM_CODES;
+pub use health::{Grade, Health, Outage};
 pub use history::{History, HistoryQuery, JobStory, PastCommand, PastView, Story, StoryLine};
 pub use jobs::{
     CRONTAB_PREFIX, Candidate, Forgotten, Job, JobChange, JobChangeKind, JobResult, JobState, Ordered,

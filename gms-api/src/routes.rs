@@ -11,12 +11,12 @@ use utoipa::openapi::{RefOr, Schema};
 use crate::certificates::Certificates;
 use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
 use crate::{
-    Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Healthy, History,
-    HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted,
-    MoveRequest, Ordered, Proof, ProofRequest, PublishRequest, Ready, ReasonRequest, RecoverRequest,
-    ReleaseRequest, Released, Renewal, RenewalRequest, Report, Role, Roles, RolesQuery, Seeds, SeedsRequest,
-    SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline, TurnId, TurnsRequest,
-    View, Woken,
+    Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Health, Healthy,
+    History, HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted,
+    MoveAccepted, MoveRequest, Ordered, Outage, Proof, ProofRequest, PublishRequest, Ready, ReasonRequest,
+    RecoverRequest, ReleaseRequest, Released, Renewal, RenewalRequest, Report, Role, Roles, RolesQuery,
+    Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline,
+    TurnId, TurnsRequest, View, Woken,
 };
 
 /// A route that takes `In` and returns `Out`. `In` is the query of a GET, or the body of a POST.
@@ -107,6 +107,10 @@ routes! {
     DASHBOARD: Get "/", () => 200 HTML String;
     /// The OpenAPI document of this API.
     OPENAPI: Get "/v1/openapi.json", () => 200 JSON serde_json::Value;
+    /// Whether the cluster is healthy, and if not, what to do.
+    STATUS: Get "/v1/status", () => 200 JSON Health;
+    /// What would stop if this member, seed or client's host went down now.
+    OUTAGE: Get "/v1/status/without/{name}", () => 200 JSON Outage;
     /// The view, and how each member looks from here.
     VIEW: Get "/v1/view", () => 200 JSON View;
     /// One member, by name or id.
@@ -151,6 +155,8 @@ routes! {
     MOVE_ROLE: Post "/v1/roles/{name}/move", MoveRequest => 202 JSON MoveAccepted;
     /// Drops a job that nobody asks for any more.
     FORGET_ROLE: Post "/v1/roles/{name}/forget", () => 200 JSON Forgotten;
+    /// Accepts that a job which had standbys has one host.
+    FORGET_STANDBYS: Post "/v1/roles/{name}/forget-standbys", () => 200 JSON Accepted;
     /// Asks for one extra run of a scheduled job. It starts when no other run is going.
     RUN_ROLE: Post "/v1/roles/{name}/run", () => 202 JSON Ordered, or 504;
     /// Pauses a schedule on all hosts. A run that is going finishes.
@@ -173,7 +179,7 @@ routes! {
     SUSPECT: Post "/v1/members/{name}/suspect", ReasonRequest => 202 JSON MemberAccepted;
     /// Checks a member and says what was found.
     CHECK: Post "/v1/members/{name}/check", () => 200 JSON Checked;
-    /// Removes a member.
+    /// Removes a member, or gives up one that has failed.
     REMOVE: Post "/v1/members/{name}/remove", ReasonRequest => 202 JSON MemberAccepted;
     /// Claims a role, a lock or shards for a client. With `?renew=true`, it also renews the first offers.
     OPEN_CLAIM: Post "/v1/claims", ClaimRequest => 200 JSON Claim, or 410 429;

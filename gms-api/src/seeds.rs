@@ -59,6 +59,8 @@ words! {
         Refused = "refused",
         Unresolved = "unresolved",
         OtherKey = "other_key",
+        /// It refuses this member's certificate, or this member refuses its.
+        OtherCertificate = "other_certificate",
         /// A process answers there, but is no working part of this cluster.
         Running = "running",
     }

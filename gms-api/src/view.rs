@@ -65,6 +65,9 @@ pub struct View {
     /// `durable`, `in_memory`, or `restoring` while a new cluster waits for the seeds' memos. Absent without schedules.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedules: Option<String>,
+    /// When the member's certificate expires, in seconds since 1970. Absent if its transport checks none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_expires: Option<u64>,
     /// What could be set up better. Nothing is broken.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Warning>,
@@ -113,7 +116,7 @@ pub struct Quorum {
     pub needed: usize,
     /// Seeds in contact.
     pub reachable: usize,
-    /// Seeds that may still fail.
+    /// Hosts that may still fail. A seed counts only if its disk, clock and certificate would serve the jobs.
     pub may_lose: usize,
 }
 
@@ -121,12 +124,18 @@ pub struct Quorum {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Warning {
-    /// Such as `other_seeds`, `shared_seed_name`, `stuck_handover` or `similar_roles`.
+    /// A code that never changes, such as `seed_missing` or `job_failing`.
     pub kind: String,
     /// What is wrong.
     pub what: String,
     /// What to do.
     pub next: String,
+}
+
+impl Warning {
+    pub(crate) fn new(kind: &str, what: impl Into<String>, next: impl Into<String>) -> Self {
+        Self { kind: kind.into(), what: what.into(), next: next.into() }
+    }
 }
 
 /// One member, as the member that answers sees it.

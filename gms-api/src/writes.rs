@@ -24,6 +24,9 @@ pub struct MemberAccepted {
     pub accepted: bool,
     /// The member's name.
     pub member: String,
+    /// For the removal of a member that has failed before: the members that could not be told.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub untold: Option<Vec<String>>,
 }
 
 /// Why a member is suspected or removed.

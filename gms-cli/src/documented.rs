@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use gms_api::testing::alone;
 use gms_core::Stats;
-use gms_core::metrics::Metrics;
+use gms_core::metrics::Metric;
 use gms_core::transport::DropReason;
 use regex::Regex;
 
@@ -27,6 +27,7 @@ const PAGES: &[&str] = &[
     "docs/guide/security.md",
     "docs/reference/http.md",
     "docs/reference/input.md",
+    "docs/reference/problems.md",
     "docs/reference/simulator.md",
     "docs/testing.md",
 ];
@@ -62,9 +63,14 @@ fn flags_of(command: &clap::Command) -> BTreeSet<String> {
     own.map(|name| format!("--{name}")).chain(command.get_subcommands().flat_map(flags_of)).collect()
 }
 
+fn metrics() -> Vec<Metric> {
+    gms_http::daemon::metrics(&Stats::default(), &alone(), &gms_api::convert::health(&alone(), &[], 0), None)
+        .0
+}
+
 #[test]
 fn every_metric_is_documented_as_its_help_says() {
-    let metrics = Metrics::of(&Stats::default(), &alone()).0;
+    let metrics = metrics();
     let rows: Vec<String> = metrics.iter().map(|it| format!("| `{}` | {} |", it.name, it.help)).collect();
     let page = read(API);
     let documented: Vec<&str> = page.lines().filter(|line| line.starts_with("| `gms_")).collect();
@@ -96,7 +102,7 @@ fn every_cause_of_unwanted_traffic_is_documented() {
 
 #[test]
 fn alerts_and_the_dashboard_use_metrics_that_exist() {
-    let metrics = Metrics::of(&Stats::default(), &alone()).0;
+    let metrics = metrics();
     let known: BTreeSet<&str> = metrics.iter().map(|it| it.name).collect();
     let files = ["deploy/prometheus/alerts.yml", "deploy/grafana/gms.json"];
     let used = files.iter().flat_map(|file| found(r"\b(gms_[a-z_]+)", &read(file)));

@@ -25,6 +25,8 @@ pub(crate) enum Code {
     NoMajority,
     /// `gms status`: no answer.
     NoAnswer,
+    /// `gms status --without`: the cluster knows no such host.
+    UnknownHost,
     /// `gms lock`: no member could give the lock. `EX_UNAVAILABLE` of `sysexits.h`.
     Unavailable,
     /// `gms lock`: the lock was lost while the program ran. `EX_TEMPFAIL`.
@@ -47,7 +49,7 @@ impl Code {
             Self::Fault | Self::Degraded => 1,
             Self::Usage | Self::NoMajority => 2,
             Self::NotJoined | Self::NoAnswer => 3,
-            Self::Excluded => 4,
+            Self::Excluded | Self::UnknownHost => 4,
             // 5 is reserved: scripts for an earlier release read it as "the majority is lost".
             Self::Isolated => 6,
             Self::Unavailable => 69,

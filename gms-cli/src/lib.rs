@@ -11,8 +11,6 @@ mod documented;
 mod environment_file;
 mod exit;
 mod files;
-mod groups;
-mod health;
 mod network;
 mod output;
 mod package;

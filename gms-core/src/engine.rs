@@ -9,6 +9,7 @@
 mod memo_store;
 mod orders;
 mod requests;
+mod warnings;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use fastrand::Rng;
 
 use crate::clients::Clients;
 use crate::config::{Config, ConfigError, MEMBERS_MAX, Timing};
-use crate::event::{Event, State, StopReason, Warning};
+use crate::event::{Event, State, StopReason};
 use crate::io::{Command, CommandResult};
 use crate::member::{Endpoint, Member, MemberId, RecordFault};
 use crate::membership::past::Past;
@@ -162,6 +163,7 @@ pub struct Engine {
     clients: Clients,
     store: SeedStore,
     memo_store: MemoStore,
+    lags: warnings::Lags,
     orders: Orders,
     /// The engine's own outputs. They come before the node's.
     outputs: VecDeque<Output>,
@@ -220,6 +222,7 @@ impl Engine {
             clients: Clients::default(),
             store,
             memo_store: MemoStore::default(),
+            lags: warnings::Lags::default(),
             orders: Orders::default(),
             outputs: VecDeque::new(),
             backoff: RejoinBackoff::new(),
@@ -341,6 +344,7 @@ impl Engine {
     /// Does what follows for clients from the inputs and calls since the last time. One call serves any number of them.
     pub fn advance(&mut self, now: Timestamp) {
         self.clients.advance(now, &mut self.node);
+        self.lags.follow(now, self.node.view().map(Arc::as_ref));
         // Any step may have decided a view, and durable runs wait for this write.
         self.write_memo();
         self.orders.advance(now, &self.node);
@@ -451,23 +455,6 @@ impl Engine {
     /// Whether the member makes its seed list from its address, because none is configured or stored.
     pub fn makes_own_list(&self) -> bool {
         self.setup.config.seeds.is_empty() && self.store.is_empty
-    }
-
-    /// What an operator should know about the state directory, or its lack.
-    pub fn store_warnings(&self) -> Vec<Warning> {
-        let seeds = match &self.store.outcome {
-            Some(Err(why)) => Some(Warning::SeedsNotStored(why.clone())),
-            Some(Ok(_)) if !self.store.unused.is_empty() => {
-                Some(Warning::UnusedSeeds(self.store.unused.clone()))
-            }
-            _ => None,
-        };
-        let own = self.setup.config.timing.member_timeout.unwrap_or_else(|| Timing::default().member_timeout);
-        let voted_in =
-            self.node.view().filter(|view| view.is_holder(&self.record.id) && !self.setup.stores_seeds);
-        let adopted = voted_in.map(|view| view.timing().member_timeout).filter(|adopted| *adopted > own);
-        let memo = self.store.memo_error.clone().map(Warning::MemoNotStored);
-        [seeds, memo, adopted.map(Warning::TimingNotStored)].into_iter().flatten().collect()
     }
 }
 

@@ -477,6 +477,9 @@ pub enum ForgetError {
     /// This member can't make the request in its current state.
     #[error(transparent)]
     Command(#[from] CommandError),
+    /// The job still has a standby, never had one, or has no host at all.
+    #[error("{0:?} is not down to its last host: gms status names the jobs that are")]
+    NoLostStandby(String),
 }
 
 /// An error returned by [`Gms::order`](crate::Gms::order).

@@ -197,6 +197,10 @@ faults! {
     AlarmsWaitForRun,
     /// sc-8: one intact memo lets schedules go on.
     OneMemoIsEnough,
+    /// sc-9: a seed without a state directory never counts as synced, and status does not notice.
+    WitnessBlocksRuns,
+    /// ro-17: status does not count the hosts of a job.
+    StandbysUncounted,
     /// sc-9: a durable run starts before a majority has synced it.
     RunsDontWaitForDisks,
 }

@@ -6,6 +6,7 @@
 
 mod absence;
 mod assignment;
+mod failover;
 mod jobs;
 mod keys;
 mod limits;
@@ -30,6 +31,8 @@ pub use crate::model::options::{ADDRESS_BYTES_MAX, OptionError, RoleOptions, SCH
 pub use crate::model::refusals::{MoveRefusal, ScheduleConflict};
 pub use crate::model::request::{MEMBER_ROLES_MAX, ROLES_MAX, RoleWish, ShardsWish, WISHES_MAX};
 pub use crate::view::table::{Move, Owner, Role, RoleChange};
+#[doc(hidden)]
+pub use failover::{Failover, Majority, Outage};
 pub use keys::key_hash;
 pub use overview::{JobState, JobStatus};
 pub use planner::{Planner, Step};

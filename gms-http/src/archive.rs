@@ -154,6 +154,30 @@ impl Archive {
         history
     }
 
+    /// The views in which members came or went, with the removals that followed each.
+    pub(crate) fn turnover(&self) -> History {
+        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut history = History::default();
+        history.views.extend(memory.views.iter().filter(|view| !view.changes.has_same_members()).cloned());
+        for command in memory.commands.iter().filter(|it| it.command == "remove") {
+            if let Some(view) = history.views.iter_mut().rfind(|view| view.at <= command.at) {
+                view.commands.push(command.clone());
+            }
+        }
+        history
+    }
+
+    /// Notes that an operator at the member `at` has given up a member that had failed.
+    pub(crate) fn remember_removal(&self, member: &str, at: &str) {
+        let mut it = PastCommand::default();
+        // This clock decides whether the removal came after the failure.
+        it.at = gms_api::convert::stamp(gms_core::clock::wall());
+        (it.me, it.by, it.command) = (at.into(), "an operator".into(), "remove".into());
+        (it.member, it.text) =
+            (Some(member.into()), format!("an operator gave the command: remove {member}"));
+        self.remember_command(it);
+    }
+
     /// What happened to a job, oldest first.
     pub(crate) fn job(&self, role: &str) -> Vec<JobChange> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner).jobs.of(role)

@@ -59,6 +59,8 @@ pub(crate) trait Control: Send + Sync + 'static {
     ) -> Result<Vec<(String, String)>, CommandError>;
     /// Has a role handed over to a member.
     async fn move_role(&self, role: String, to: MemberId) -> Result<(), MoveError>;
+    /// Accepts that a job has one host.
+    async fn forget_standbys(&self, role: String) -> Result<(), ForgetError>;
     /// Drops a job that nobody asks for.
     async fn forget_role(&self, role: String) -> Result<(), ForgetError>;
     /// Gives a scheduled job an order, and waits for the view that has it.
@@ -141,6 +143,10 @@ impl Control for Gms {
 
     async fn move_role(&self, role: String, to: MemberId) -> Result<(), MoveError> {
         Self::move_role(self, role, to).await
+    }
+
+    async fn forget_standbys(&self, role: String) -> Result<(), ForgetError> {
+        Self::forget_standbys(self, role).await
     }
 
     async fn forget_role(&self, role: String) -> Result<(), ForgetError> {

@@ -33,6 +33,7 @@ mod files;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
+mod health;
 mod lookups;
 mod member_list;
 mod options;
@@ -62,6 +63,7 @@ pub mod daemon {
     pub use crate::app::{Extras, KeySource, Remarks};
     pub use crate::control::hand_over;
     pub use crate::files::sync;
+    pub use crate::health::metrics;
     pub use crate::recorder::Recorder;
     pub use crate::runs::RunKeeper;
     pub use crate::server::Serving;

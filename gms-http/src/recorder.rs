@@ -51,7 +51,8 @@ impl Recorder {
             gms: gms.clone(),
             backlog,
             archive: options.archive.clone(),
-            runs: RunKeeper::new(Arc::new(gms.clone()), &gms.me(), options.runs.clone()),
+            runs: RunKeeper::new(Arc::new(gms.clone()), &gms.me(), options.runs.clone())
+                .with_archive(options.archive.clone()),
             names,
             view: None,
             members: None,

@@ -3,6 +3,7 @@
 mod folder;
 mod owners;
 mod register;
+mod removals;
 mod store;
 
 use std::cmp::Reverse;
@@ -22,6 +23,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use crate::archive::Archive;
 use crate::control::Control;
 use crate::problem::Problem;
 use owners::{Standing, has_operators};
@@ -44,6 +46,11 @@ const CLAIMS_ASKING_MAX: usize = 8;
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 enum Question {
+    /// An operator at the member `at` has given up a member that had failed.
+    Removed {
+        member: String,
+        at: String,
+    },
     Runs {
         role: String,
     },
@@ -60,6 +67,7 @@ enum Question {
 /// A member's access to the runs of the whole cluster.
 #[derive(Clone)]
 pub struct RunKeeper {
+    archive: Archive,
     pub(crate) control: Arc<dyn Control>,
     pub(crate) name: String,
     pub(crate) store: Store,
@@ -71,7 +79,15 @@ pub struct RunKeeper {
 impl RunKeeper {
     pub(crate) fn new(control: Arc<dyn Control>, me: &Member, store: Store) -> Self {
         let (name, asking) = (me.name.clone(), Arc::new(Semaphore::new(CLAIMS_ASKING_MAX)));
-        Self { control, name, store, has_operators: has_operators(me), register: Arc::default(), asking }
+        Self {
+            archive: Archive::default(),
+            control,
+            name,
+            store,
+            has_operators: has_operators(me),
+            register: Arc::default(),
+            asking,
+        }
     }
 
     /// Keeps a run of the member's own process, and returns it with its id.
@@ -103,6 +119,7 @@ impl RunKeeper {
         let (store, mut questions) = (self.store.clone(), gms.questions());
         let (register, views, is_guarded) =
             (Arc::clone(&self.register), gms.watch_view(), self.has_operators);
+        let archive = self.archive.clone();
         async move {
             while let Some(question) = questions.recv().await {
                 let answer = match serde_json::from_slice(&question.bytes) {
@@ -123,6 +140,9 @@ impl RunKeeper {
                             Standing::of(&register, &store, name)
                         };
                         serde_json::to_vec(&names.iter().map(answer).collect::<Vec<_>>())
+                    }
+                    Ok(Question::Removed { member, at }) => {
+                        serde_json::to_vec(&removals::hear(&archive, &member, &at))
                     }
                     // A later release asks for something else.
                     Err(_) => continue,

@@ -118,6 +118,11 @@ impl Control for Fake {
         if role == "x/1" { Ok(()) } else { Err(MoveRefusal::NoSuchRole { role, known }.into()) }
     }
 
+    async fn forget_standbys(&self, role: String) -> Result<(), ForgetError> {
+        self.note(format!("forget the standbys of {role}"));
+        Ok(())
+    }
+
     async fn forget_role(&self, role: String) -> Result<(), ForgetError> {
         self.note(format!("forget {role}"));
         Ok(())

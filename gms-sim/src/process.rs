@@ -181,6 +181,20 @@ impl Process {
         self.engine.node()
     }
 
+    /// What `gms status` says there at the world's `now`.
+    #[doc(hidden)]
+    pub fn health(&self, now: Timestamp) -> gms_api::Health {
+        let (local, now_ms) = (self.clock.local(now), self.clock.unix_us(now) / 1_000);
+        gms_api::convert::health(&self.node().status(local), &self.engine.warnings(local), now_ms)
+    }
+
+    /// What `gms status --without` says there.
+    #[doc(hidden)]
+    pub fn outage(&self, now: Timestamp, host: &str) -> Option<gms_api::Outage> {
+        let local = self.clock.local(now);
+        gms_api::convert::outage(&self.node().status(local), &self.engine.warnings(local), host)
+    }
+
     /// The seed list that it was started with.
     pub(crate) const fn join(&self) -> &SeedList {
         &self.engine.setup().config.seeds

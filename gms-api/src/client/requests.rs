@@ -4,8 +4,8 @@ use super::{Client, Error, ErrorKind};
 use crate::certificates::Certificates;
 use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
 use crate::{
-    Accepted, Checked, Config, Forgotten, Healthy, History, HistoryQuery, JobStory, Keys, Left,
-    LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ordered, Ready,
+    Accepted, Checked, Config, Forgotten, Health, Healthy, History, HistoryQuery, JobStory, Keys, Left,
+    LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ordered, Outage, Ready,
     ReasonRequest, RecoverRequest, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest,
     Story, TagsAccepted, TagsRequest, Target, Timeline, View, routes,
 };
@@ -38,6 +38,21 @@ impl Client {
     /// Lists the members as targets for Prometheus.
     pub async fn targets(&self) -> Result<Vec<Target>, Error> {
         self.call(routes::TARGETS, "", ()).await
+    }
+
+    /// Returns the verdict on the cluster. Members older than 0.1.4 answer with 404.
+    pub async fn status(&self) -> Result<Health, Error> {
+        self.call(routes::STATUS, "", ()).await
+    }
+
+    /// Tells what would stop if this member, seed or client's host went down now.
+    pub async fn outage(&self, host: &str) -> Result<Outage, Error> {
+        self.call(routes::OUTAGE, host, ()).await
+    }
+
+    /// Accepts that a job which had standbys has one host.
+    pub async fn forget_standbys(&self, name: &str) -> Result<Accepted, Error> {
+        self.call(routes::FORGET_STANDBYS, name, ()).await
     }
 
     /// Returns the cluster as the member sees it.

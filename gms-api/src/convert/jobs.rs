@@ -7,7 +7,7 @@ mod words;
 
 use gms_core::event::Status;
 use gms_core::member::Member;
-use gms_core::roles::{Candidacy, JobState, JobStatus, Owner, ScheduleConflict, label};
+use gms_core::roles::{Candidacy, Failover, JobState, JobStatus, Owner, ScheduleConflict, label};
 use gms_core::view::View;
 
 pub use changes::job_changes;
@@ -31,7 +31,8 @@ pub fn owners(status: &Status, now_ms: u64) -> Roles {
     let roles = status.view.iter().flat_map(|view| {
         let mut names = view.job_names();
         names.extend(view.roles().iter().map(|role| role.name.clone()));
-        names.into_iter().map(move |name| row(status, view, &name, now_ms))
+        let failover = Failover::of(status, &[]);
+        names.into_iter().map(move |name| row(status, view, &failover, &name, now_ms))
     });
     Roles { roles: roles.collect(), stale: Some(is_stale), unknown: Unknown::default() }
 }
@@ -40,7 +41,7 @@ pub fn owners(status: &Status, now_ms: u64) -> Roles {
 pub fn role(status: &Status, name: &str, now_ms: u64) -> Option<Role> {
     let view = status.view.as_deref()?;
     let is_known = view.roles().iter().any(|role| role.name == name) || view.is_job(name);
-    let mut role = is_known.then(|| row(status, view, name, now_ms))?;
+    let mut role = is_known.then(|| row(status, view, &Failover::of(status, &[]), name, now_ms))?;
     add_candidates(view, &mut role);
     Some(role)
 }
@@ -56,7 +57,7 @@ fn add_candidates(view: &View, role: &mut Role) {
     }
 }
 
-fn row(status: &Status, view: &View, name: &str, now_ms: u64) -> Role {
+fn row(status: &Status, view: &View, failover: &Failover<'_>, name: &str, now_ms: u64) -> Role {
     let (is_stale, is_resting) = (status.is_stale(), !status.rest_left.is_zero());
     let role = view.role(name);
     let named = role.and_then(|role| view.member(&role.member()?));
@@ -84,12 +85,12 @@ fn row(status: &Status, view: &View, name: &str, now_ms: u64) -> Role {
         lock: view.is_lock(name).then_some(true),
         shard_of: view.group_of(name).map(String::from),
         job: (!is_stale && view.is_job(name) && !view.is_lock(name))
-            .then(|| job(view, name, is_resting, now_ms)),
+            .then(|| job(view, failover, name, is_resting, now_ms)),
         unknown: Unknown::default(),
     }
 }
 
-fn job(view: &View, name: &str, is_resting: bool, now_ms: u64) -> Job {
+fn job(view: &View, failover: &Failover<'_>, name: &str, is_resting: bool, now_ms: u64) -> Job {
     let mut job = view.job(name);
     // A view may name an owner before that member may act.
     if is_resting && job.state == JobState::Running {
@@ -112,6 +113,7 @@ fn job(view: &View, name: &str, is_resting: bool, now_ms: u64) -> Job {
         known_since: job.progress().map(|progress| words::time(progress.from_ms)),
         results: progress.last_result().map(words::result).into_iter().collect(),
         candidates: Vec::new(),
+        only_host: failover.only_host(name).map(String::from),
         problems: problems::of(view, name, &job, now_ms),
         unknown: Unknown::default(),
     }

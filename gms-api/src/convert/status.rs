@@ -2,6 +2,7 @@
 
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, Misfit, SeedAnswer, SeedRow, Status};
+use gms_core::roles::Failover;
 use gms_core::{Timestamp, view};
 
 use super::{micros, variant_name};
@@ -35,7 +36,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
             seeds: quorum.seeds_total,
             needed: quorum.seeds_needed,
             reachable: quorum.seeds_reachable,
-            may_lose: quorum.seeds_reachable.saturating_sub(quorum.seeds_needed),
+            may_lose: Failover::of(status, warnings).spare_hosts(),
         },
         rest_left_ms: whole_millis(status.rest_left),
         connected_for_ms: match status.lease {
@@ -46,6 +47,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         timing: timing(&status.timing),
         members: status.members.iter().map(|row| member(view, row)).collect(),
         warnings: Some(warnings.iter().map(warning).collect()),
+        certificate_expires: None,
         notes: notes(status),
         schedules: view.and_then(schedules).map(String::from),
         unknown: Unknown::default(),
@@ -54,7 +56,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
 
 /// A warning or a note of the view.
 pub fn warning(kind: &str, what: &str, next: &str) -> Warning {
-    Warning { kind: kind.into(), what: what.into(), next: next.into() }
+    Warning::new(kind, what, next)
 }
 
 fn notes(status: &Status) -> Vec<Warning> {
@@ -133,6 +135,7 @@ pub fn seeds(status: &Status) -> Seeds {
                 SeedAnswer::Refused => AnswerKind::Refused,
                 SeedAnswer::Unresolved => AnswerKind::Unresolved,
                 SeedAnswer::Misfit(Misfit::Key) => AnswerKind::OtherKey,
+                SeedAnswer::Misfit(Misfit::Certificate) => AnswerKind::OtherCertificate,
                 _ => AnswerKind::Running,
             }),
             unknown: Unknown::default(),

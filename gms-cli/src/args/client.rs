@@ -158,7 +158,8 @@ Example:
   gms remove orders-2 --reason 'host is being replaced'
 
 A process that is still running joins again, unless it runs with --no-rejoin.
-To keep it out, stop the process.";
+To keep it out, stop the process. For a member that has failed, this ends the
+alarm in gms status.";
 
 /// Arguments of `gms remove`.
 #[derive(Args, Clone, Debug)]

@@ -46,6 +46,12 @@ Example:
 The cluster keeps reporting a scheduled job, and one whose last host failed,
 until you forget it. Stop the job on all hosts first.";
 
+const STANDBYS_EXAMPLES: &str = "\
+Example:
+  gms roles forget-standbys backup
+
+gms status reports a job that had two hosts and has one, until you run this.";
+
 const RUN_EXAMPLES: &str = "\
 Example:
   gms roles run backup --wait
@@ -120,6 +126,20 @@ pub(crate) enum RolesCommand {
         /// Name or id of the member that gets it
         #[arg(long, value_name = "MEMBER")]
         to: String,
+        #[command(flatten)]
+        at: At,
+        #[command(flatten)]
+        secret: Secret,
+    },
+    /// Accept that a job has only one host left
+    #[command(after_help = STANDBYS_EXAMPLES)]
+    ForgetStandbys {
+        /// The job
+        #[arg(value_name = "JOB", required_unless_present = "all", value_parser = NonEmptyStringValueParser::new())]
+        role: Option<String>,
+        /// All jobs that have lost their last standby
+        #[arg(long, conflicts_with = "role")]
+        all: bool,
         #[command(flatten)]
         at: At,
         #[command(flatten)]

@@ -14,17 +14,28 @@ Examples:
   gms status
   gms status --at 10.0.0.1:7780 --watch
   gms status || gms seeds
+  gms status --without orders-2 && echo go ahead
 
 Exit codes:
   0  Healthy
   1  The cluster is starting, or a job or member needs attention
   2  No majority: the member you ask can't act for the cluster
-  3  No answer";
+  3  No answer
+
+With --without:
+  0  Nothing would stop
+  1  Some jobs would stop
+  2  The cluster would stop, or has no majority now
+  3  No answer
+  4  No such host";
 
 /// Arguments of `gms status`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = STATUS_EXAMPLES)]
 pub(crate) struct StatusArgs {
+    /// Say what would stop if this member, seed or client's host went down now
+    #[arg(long, value_name = "HOST", conflicts_with = "watch", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) without: Option<String>,
     /// Print the status again after each change
     #[arg(long)]
     pub(crate) watch: bool,

@@ -7,7 +7,7 @@ use gms_api::{TagsRequest, Verdict};
 
 use crate::args::{At, CheckArgs, DrainArgs, LeaveArgs, RemoveArgs, SuspectArgs, TagArgs, TagCommand};
 use crate::exit::{Code, Failure};
-use crate::render::tags_text;
+use crate::render::{tags_text, words};
 use crate::{output, remote};
 
 /// `gms undrain`: lets a member have roles again.
@@ -64,8 +64,18 @@ pub(crate) fn check(args: &CheckArgs) -> Result<Code, Failure> {
 
 /// `gms remove`: removes a member without a check.
 pub(crate) fn remove(args: &RemoveArgs) -> Result<Code, Failure> {
-    remote::writer(&args.at, &args.secret)?
+    let answer = remote::writer(&args.at, &args.secret)?
         .ask(async |client| client.remove(&args.member, &args.reason).await)?;
+    if let Some(untold) = answer.untold {
+        output::one_line(&format!("{} had failed, and gms status no longer misses it", args.member))?;
+        if !untold.is_empty() {
+            output::complain(&format!(
+                "{} did not confirm, and may miss it for an hour",
+                words::names(&untold)
+            ));
+        }
+        return Ok(Code::Success);
+    }
     output::line(&format!("removal of {} is under way (see gms events)", args.member))?;
     output::complain(&format!(
         "{} will join again as a new member, unless it runs with --no-rejoin; to stop it for good, end its process or use \

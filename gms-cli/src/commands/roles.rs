@@ -1,6 +1,7 @@
 //! `gms roles`: lists the roles, and gives orders to one.
 
 mod orders;
+mod standbys;
 
 use gms_api::client::{Client, Error, ErrorKind};
 use gms_core::roles::label;
@@ -22,6 +23,9 @@ pub(crate) fn command(args: &RolesArgs) -> Result<Code, Failure> {
             output::one_line(&format!(
                 "{owner} finishes its work on {role}, then {to} gets it (see gms roles)"
             ))?;
+        }
+        Some(RolesCommand::ForgetStandbys { role, at, secret, .. }) => {
+            standbys::forget(role.as_deref(), at, secret)?
         }
         Some(RolesCommand::Forget { role, at, secret }) => {
             remote::writer(at, secret)?

@@ -1,13 +1,13 @@
 //! `gms status`: is the cluster healthy, and if not, what to do.
 
-use gms_api::client::{Blocking, Error};
-use gms_api::{Roles, View};
+use gms_api::client::{Blocking, Error, ErrorKind};
+use gms_api::{Health, Outage, convert};
+use gms_core::clock;
 
 use super::watch::watch;
 use crate::args::StatusArgs;
 use crate::exit::{Code, Failure};
-use crate::health::Health;
-use crate::render::{health_text, show};
+use crate::render::{health_text, outage_text, show};
 use crate::{output, remote};
 
 /// All past views that a member keeps.
@@ -15,9 +15,14 @@ pub(super) const VIEWS: usize = 1024;
 
 pub(crate) fn command(args: &StatusArgs) -> Result<Code, Failure> {
     let member = remote::reader(&args.at)?;
+    if let Some(host) = &args.without {
+        let outage = ask_outage(&member, host)?;
+        output::line(&show(&outage, args.json, outage_text))?;
+        return Ok(code(outage.exit_code));
+    }
     if args.watch {
         return watch(args.json, || {
-            let (.., mut health) = ask(&member)?;
+            let mut health = ask(&member)?;
             let text = show(&health, args.json, health_text);
             // These sentences contain times, which change all the while.
             health.problems.iter_mut().for_each(|problem| problem.what.clear());
@@ -27,23 +32,53 @@ pub(crate) fn command(args: &StatusArgs) -> Result<Code, Failure> {
             Ok((health, text))
         });
     }
-    let (.., health) = ask(&member)?;
+    let health = ask(&member)?;
     output::line(&show(&health, args.json, health_text))?;
-    Ok(health.health.code())
+    Ok(code(health.exit_code))
 }
 
-/// The member's view and roles, and what to think of them.
-pub(super) fn ask(member: &Blocking) -> Result<(View, Roles, Health), Failure> {
-    let answers = member.ask(async |client| {
-        Ok((
-            client.view().await?,
-            client.seeds().await?,
-            client.owners().await?,
-            client.history(VIEWS, 0).await?,
-        ))
+/// The member's verdict.
+pub(super) fn ask(member: &Blocking) -> Result<Health, Failure> {
+    let health = member.ask(async |client| match client.status().await {
+        Err(error) if is_too_old(&error) => {
+            let (view, seeds) = (client.view().await?, client.seeds().await?);
+            let (roles, history) = (client.owners().await?, client.history(VIEWS, 0).await?);
+            let mut health = Health::of(&view, &seeds, &roles, &history, clock::unix_us() / 1000);
+            let what = format!("{} is too old to check standbys, disks and certificates.", view.me);
+            health.notes.push(convert::warning("old_member", &what, "upgrade it, or ask another with --at"));
+            Ok(health)
+        }
+        answer => answer,
     });
-    let (view, seeds, roles, history) =
-        answers.map_err(|error: Error| Failure { code: Code::NoAnswer, ..error.into() })?;
-    let health = Health::of(&view, &seeds, &roles, &history, jiff::Timestamp::now());
-    Ok((view, roles, health))
+    health.map_err(no_answer)
+}
+
+fn ask_outage(member: &Blocking, host: &str) -> Result<Outage, Failure> {
+    member.ask(async |client| client.outage(host).await).map_err(|error| match &error.kind {
+        _ if is_too_old(&error) => Failure {
+            code: Code::NoAnswer,
+            sentence: format!("the member at {} is too old for --without: upgrade it", error.address),
+        },
+        ErrorKind::Refused(problem) if problem.status == 404 => {
+            Failure { code: Code::UnknownHost, ..error.into() }
+        }
+        _ => no_answer(error),
+    })
+}
+
+/// Whether the member lacks the route. A new member's 404 has a code.
+fn is_too_old(error: &Error) -> bool {
+    matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none())
+}
+
+pub(super) fn no_answer(error: Error) -> Failure {
+    Failure { code: Code::NoAnswer, ..error.into() }
+}
+
+const fn code(number: u8) -> Code {
+    match number {
+        0 => Code::Success,
+        2 => Code::NoMajority,
+        _ => Code::Degraded,
+    }
 }

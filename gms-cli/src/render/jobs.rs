@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use gms_api::groups::{self, Row};
 use gms_api::{Candidate, Job, JobState, Progress, Role, RoleState, Roles};
 use gms_core::roles::label;
 use jiff::Timestamp;
 
 use super::{Paint, Tone, aligned, stale_note, words};
-use crate::groups::{self, Row};
 
 const HEADINGS: [&str; 11] = [
     "ROLE",

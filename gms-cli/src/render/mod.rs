@@ -2,6 +2,7 @@
 //! programs read, so that both say the same.
 
 mod event;
+mod health;
 mod jobs;
 pub(crate) mod label;
 mod past;
@@ -15,9 +16,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub(crate) use event::{event_line, event_tone};
+pub(crate) use health::{health_text, outage_text};
 pub(crate) use jobs::{role_rows, roles_table};
 pub(crate) use label::step_sentence;
-pub(crate) use past::{health_text, history_text, job_story_text, story_text};
+pub(crate) use past::{history_text, job_story_text, story_text};
 pub(crate) use table::{
     aligned, certificates_table, keys_table, member_status, members_table, seeds_table, stale_note,
     tags_text, versions_table, view_text,

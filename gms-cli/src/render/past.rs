@@ -1,56 +1,8 @@
-//! Health, stories and past views for people.
+//! Stories and past views for people.
 
 use gms_api::{Changes, JobStory, PastView, Story, StoryLine, Verdict};
 
 use super::Paint;
-use crate::health::{Grade, Health};
-
-/// The health of a cluster on one screen.
-pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
-    let headline = match health.health {
-        Grade::Healthy => paint.good("healthy"),
-        Grade::Starting => paint.warn("starting: ask again in a few seconds"),
-        Grade::Degraded => paint.warn("degraded: the cluster works, but something needs attention"),
-        Grade::NoMajority => paint.bad("no majority: the member asked can't act for the cluster"),
-    };
-    let Health { draining, quorum, builds, .. } = health;
-    let spare = match quorum.may_lose {
-        0 => String::from("none may fail"),
-        n => format!("{n} may fail"),
-    };
-    let mut out = format!("{headline}\n\n");
-    out.push_str(&format!("cluster      {}, view {}\n", health.cluster, health.view));
-    if !health.jobs.is_empty() {
-        let jobs: Vec<_> = health.jobs.iter().map(|(state, count)| format!("{count} {state}")).collect();
-        out.push_str(&format!("jobs         {}\n", jobs.join(", ")));
-    }
-    if let Some(word) = &health.schedules {
-        let kept =
-            if word == "restoring" { "waiting for the seeds' memos".into() } else { word.replace('_', " ") };
-        out.push_str(&format!("schedules    {kept}\n"));
-    }
-    out.push_str(&format!("members      {}\n", health.members));
-    out.push_str(&format!("coordinator  {}\n", health.coordinator.as_deref().unwrap_or("-")));
-    if !draining.is_empty() {
-        out.push_str(&format!("draining     {}\n", draining.join(", ")));
-    }
-    out.push_str(&format!(
-        "seeds        {} of {} in contact, {} needed, {spare}\n",
-        quorum.reachable, quorum.seeds, quorum.needed
-    ));
-    out.push_str(&format!("asked        {} (gms {})", health.asked, health.version));
-    if builds.len() > 1 {
-        let builds: Vec<String> = builds.iter().map(|(build, count)| format!("{build} ({count})")).collect();
-        out.push_str(&format!("\nbuilds       {}: finish the upgrade (gms versions)", builds.join(", ")));
-    }
-    for problem in &health.problems {
-        out.push_str(&format!("\n\n{}\n  {}", problem.what, paint.dim(&format!("→ {}", problem.next))));
-    }
-    for note in &health.notes {
-        out.push_str(&format!("\n\nNote: {}\n  {}", note.what, paint.dim(&format!("→ {}", note.next))));
-    }
-    out
-}
 
 /// What happened to a member.
 pub(crate) fn story_text(story: &Story, paint: Paint) -> String {

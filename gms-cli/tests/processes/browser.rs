@@ -132,7 +132,7 @@ fn the_page_shows_a_death_without_a_reload() {
     members[2].signal(Signal::KILL);
     browser.wait_text("members", "!text.includes('m3')");
     browser.wait_text("views", "text.includes('crashed: m3')");
-    browser.wait_text("verdict", "text.startsWith('Degraded: nobody runs at ')");
+    browser.wait_text("verdict", "text.startsWith('Degraded: Seed ')");
 
     members[1].signal(Signal::STOP);
     browser.wait_text("verdict", "text.includes('no contact with a majority')");
@@ -207,7 +207,7 @@ fn the_page_lists_every_problem_worst_first() {
     browser.open(&format!("http://{at}/"));
     browser.wait_text("verdict", "text.startsWith('Degraded: web has no owner')");
     members[2].signal(Signal::KILL);
-    browser.wait_text("verdict", "text.startsWith('Degraded: nobody runs at ')");
+    browser.wait_text("verdict", "text.startsWith('Degraded: Seed ')");
     browser.wait_text("problems", "text.startsWith('web has no owner')");
 }
 

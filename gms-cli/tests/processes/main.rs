@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 
 mod access;
+mod advice;
 mod bad_input;
 mod browser;
 mod certificates;

@@ -120,6 +120,21 @@ impl Engine {
         Ok(())
     }
 
+    /// Asks the cluster to accept that a job has one host. Returns how long to wait for that view.
+    pub fn forget_standbys(&mut self, role: String) -> Result<Duration, ForgetError> {
+        self.can_command(&self.record.id)?;
+        let view = self.node.view().ok_or(CommandError::NotNow)?;
+        if !view.has_lost_standbys(&role) {
+            return Err(if view.is_job(&role) {
+                ForgetError::NoLostStandby(role)
+            } else {
+                ForgetError::Unknown(role)
+            });
+        }
+        self.node.turns_mut().forget_standbys(&role);
+        Ok(self.node.member_timeout())
+    }
+
     /// Asks the cluster to drop what it remembers of a job. Returns how long to wait for that view.
     pub fn forget_role(&mut self, role: String) -> Result<Duration, ForgetError> {
         self.can_command(&self.record.id)?;

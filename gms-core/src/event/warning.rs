@@ -77,9 +77,36 @@ pub enum Warning {
     SchedulesNotStored(Vec<SeedName>),
     /// The certificate files have changed and can't be used, for this reason.
     ReloadRefused(String),
+    /// These seeds don't sync the durable schedules. Runs go on, but need the other seeds.
+    SeedsLag(Vec<SeedName>),
+    /// A member's certificate expires soon.
+    #[non_exhaustive]
+    CertificateExpiring {
+        /// The member's name.
+        member: String,
+        /// How long it is still valid.
+        left: Duration,
+    },
+    /// A member's certificate has expired.
+    #[non_exhaustive]
+    CertificateExpired {
+        /// The member's name.
+        member: String,
+    },
+    /// The CA of a member's certificate expires soon, or has expired.
+    #[non_exhaustive]
+    AuthorityExpiring {
+        /// Whom its certificate names.
+        subject: String,
+        /// How long it is still valid.
+        left: Option<Duration>,
+    },
 }
 
 impl Warning {
+    /// Most warnings of one kind.
+    pub(crate) const KIND_MAX: usize = 16;
+
     /// Advice to the operator on how to resolve this warning.
     pub const fn advice(&self) -> &'static str {
         match self {
@@ -100,6 +127,13 @@ impl Warning {
             }
             Self::ReloadRefused(_) => {
                 "mend the file before the next restart; the member reads it again by itself"
+            }
+            Self::SeedsLag(_) => "repair their --state-dir, or give them one",
+            Self::CertificateExpiring { .. } | Self::CertificateExpired { .. } => {
+                "renew its files, with `gms certs member` for example; the member reads them by itself"
+            }
+            Self::AuthorityExpiring { .. } => {
+                "add a new CA to --tls-ca everywhere, renew the members' certificates with it, then remove the old CA"
             }
             Self::ClusterFull => "stop members that you don't need, or start a second cluster",
             Self::SeedsNotStored(_) => "repair --state-dir; until then the seeds can't be changed",
@@ -154,6 +188,23 @@ impl fmt::Display for Warning {
             Self::ReloadRefused(why) => {
                 write!(f, "the last reload was refused: {why}; the certificates in use stay")
             }
+            Self::SeedsLag(seeds) => {
+                write!(
+                    f,
+                    "the schedules are not stored at {}, so runs depend on the other seeds",
+                    names(seeds)
+                )
+            }
+            Self::CertificateExpiring { member, left } => {
+                write!(f, "the certificate of {member} expires in {}", rounded(*left))
+            }
+            Self::CertificateExpired { member } => {
+                write!(f, "the certificate of {member} has expired, so it gets no new connections")
+            }
+            Self::AuthorityExpiring { subject, left } => match left {
+                Some(left) => write!(f, "the CA {subject:?} expires in {}", rounded(*left)),
+                None => write!(f, "the CA {subject:?} has expired, so no member can start with it"),
+            },
             Self::SeedsNotStored(why) => write!(f, "the seed list can't be stored ({why})"),
             Self::MemoNotStored(why) => {
                 write!(f, "the cluster's timing, tokens and schedules can't be stored ({why})")

@@ -1,4 +1,4 @@
-//! Durable schedules: an owner sees a progress only once a majority of the seats has it on disk.
+//! Durable schedules: an owner sees a progress only once a majority of the seats has synced it.
 //!
 //! Votes never wait for a disk. Each holder says in its record how far it has synced, so the view shows what is safe.
 
@@ -60,6 +60,12 @@ impl View {
     pub(crate) fn token_to_sync(&self) -> Option<Token> {
         let terms = self.terms().filter(|terms| terms.since != Token::NONE)?;
         self.newest_revision().filter(|_| terms.is_durable).max(Some(terms.since))
+    }
+
+    /// Whether runs can't count on `holder` for the view with this token.
+    pub(crate) fn awaits_sync(&self, holder: &Member, token: Token) -> bool {
+        planted!(WitnessBlocksRuns => if !holder.stores_seeds() { return false });
+        self.terms().is_some_and(|terms| synced(holder, terms) < token)
     }
 
     /// The terms after `change`, whose view has this token.

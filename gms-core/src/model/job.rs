@@ -27,6 +27,9 @@ pub struct RoleMark {
     /// The member that started the newest run.
     #[serde(skip)]
     pub ran_on: Option<String>,
+    /// Whether two hosts have asked for it at once.
+    #[serde(skip)]
+    pub(crate) had_standby: bool,
     /// The fields that only a later build can read.
     #[serde(skip)]
     pub(crate) unknown: Vec<u8>,
@@ -78,6 +81,9 @@ pub(crate) struct JobUpdate {
     /// Whether the wish went because its last client was lost.
     pub(crate) is_orphaned: bool,
     pub(crate) forget: bool,
+    /// An operator accepts that the job has one host.
+    #[serde(skip)]
+    pub(crate) forgets_standbys: bool,
     /// An operator's order, with a number that tells it from the member's last.
     #[serde(skip)]
     pub(crate) order: Option<(u32, Order)>,

@@ -145,6 +145,8 @@ impl Next<'_> {
         if begins {
             self.begin_turn(&mut mark, role);
         }
+        let forgets = news.updates.values().any(|update| update.forgets_standbys);
+        mark.had_standby = mark.had_standby && !forgets || view.has_standby(role);
         let class = match mark.schedule {
             _ if !is_wanted && news.updates.values().any(|update| update.forget) => return None,
             Some(_) => Class::Schedule,

@@ -365,6 +365,11 @@ impl Turns {
         self.update(role).forget = true;
     }
 
+    /// Asks the cluster to accept that a job has one host.
+    pub(crate) fn forget_standbys(&mut self, role: &str) {
+        self.update(role).forgets_standbys = true;
+    }
+
     /// When the application's candidates begin to preempt.
     pub(crate) fn preemptions(&self) -> impl Iterator<Item = Timestamp> {
         self.asked.values().filter_map(|asked_as| asked_as.options.candidate.preempts_at())
@@ -397,6 +402,7 @@ impl Turns {
             update.ended.take_if(|(ended, _)| Some(*ended) != turn);
             update.is_orphaned &= !self.asked.contains_key(role) && me.job_place(role).is_some();
             update.forget = update.forget && view.can_forget(role);
+            update.forgets_standbys = update.forgets_standbys && view.has_lost_standbys(role);
             *update != JobUpdate::default()
         });
     }

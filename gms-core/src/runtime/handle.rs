@@ -18,7 +18,7 @@ use crate::runtime::questions::{self, AskError, Inbox, Question};
 use crate::runtime::request::{Request, Requests};
 use crate::runtime::shared::{Published, Shared};
 use crate::runtime::stats::Stats;
-use crate::runtime::warnings::similar_roles;
+use crate::runtime::warnings::{certificates, similar_roles};
 use crate::runtime::watchdog::Watchdog;
 use crate::seeds::{SeedChange, SeedName};
 use crate::transport::CertificateStatus;
@@ -180,7 +180,9 @@ impl Gms {
         let mut warnings = self.inner.requests.ask(Request::Warnings).await?;
         // Here, so that the loop does not compare thousands of names.
         warnings.extend(self.current_view().iter().flat_map(|view| similar_roles(view)));
-        warnings.extend(self.certificate_status().and_then(|it| it.refusal).map(Warning::ReloadRefused));
+        if let Some(seen) = self.certificate_status() {
+            warnings.extend(certificates(&seen, &self.me(), self.view().as_deref(), crate::clock::wall()));
+        }
         Ok(warnings)
     }
 

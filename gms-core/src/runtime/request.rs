@@ -70,6 +70,10 @@ pub(super) enum Request {
     },
     Update(Update),
     /// The reply says how long to wait for the view.
+    ForgetStandbys {
+        role: String,
+        reply: Reply<Result<Duration, ForgetError>>,
+    },
     ForgetRole {
         role: String,
         reply: Reply<Result<Duration, ForgetError>>,

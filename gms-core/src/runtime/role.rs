@@ -199,6 +199,21 @@ impl Gms {
             views.borrow().clone().filter(|view| !view.can_forget(&role)).ok_or(CommandError::NotNow)?;
         if view.role_mark(&role).is_some() { Err(ForgetError::Wanted(role)) } else { Ok(()) }
     }
+
+    /// Accepts that a job which had standbys has one host, so that `gms status` no longer misses them.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless the job has lost its standbys. Also fails if the cluster has not decided within
+    /// the member timeout, though it may still do so.
+    pub async fn forget_standbys(&self, role: impl Into<String>) -> Result<(), ForgetError> {
+        let (role, (_, requests), mut views) = (role.into(), self.parts(), self.watch_view());
+        let patience = requests.ask(|reply| Request::ForgetStandbys { role: role.clone(), reply }).await??;
+        tokio::select! {
+            Ok(_) = views.wait_for(|view| view.as_ref().is_some_and(|view| !view.has_lost_standbys(&role))) => Ok(()),
+            () = alarm::sleep(patience) => Err(CommandError::NotNow.into()),
+        }
+    }
 }
 
 /// A member's candidacy for a role, created by [`Gms::role`].

@@ -1,22 +1,19 @@
-//! Collects the [`Warning`]s of a member. Nothing here changes what the member does.
+//! Collects the [`Warning`]s that the engine lacks. Nothing here changes what the member does.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use crate::config::MEMBERS_MAX;
 use crate::event::{SharedSeedName, Status, Warning};
 use crate::member::Member;
-use crate::memo::durable::Storage;
 use crate::message::DatagramBody;
 use crate::roles::appearance;
-use crate::seeds::{SeedList, SeedName};
+use crate::seeds::SeedList;
 use crate::time::Timestamp;
 use crate::token::Token;
-use crate::view::{Having, View};
+use crate::transport::{Certificate, CertificateStatus};
+use crate::view::View;
 
-/// Most warnings of one kind.
-pub(super) const KIND_MAX: usize = 16;
 /// How long a process must keep asking. A single look, such as that of `gms doctor`, is no mistake.
 const ASKS_FOR: Duration = Duration::from_secs(1);
 /// A process is forgotten when it has not asked for this long, or for the member timeout if that is longer.
@@ -38,11 +35,10 @@ struct Stranger {
 pub(super) struct Warnings {
     strangers: BTreeMap<SocketAddr, Stranger>,
     shared_names: Vec<Warning>,
+    /// Those that are in the log.
     wrong_clocks: Vec<Warning>,
     /// Since when each turn has been asked to end.
     handovers: BTreeMap<(String, Token), Timestamp>,
-    /// The oldest view for whose sync runs wait, and since when.
-    unsynced: Option<(Token, Timestamp)>,
 }
 
 impl Warnings {
@@ -60,7 +56,7 @@ impl Warnings {
             self.strangers.remove(&from);
             return;
         }
-        if self.strangers.len() == KIND_MAX && !self.strangers.contains_key(&from) {
+        if self.strangers.len() == Warning::KIND_MAX && !self.strangers.contains_key(&from) {
             return;
         }
         let stranger =
@@ -84,20 +80,13 @@ impl Warnings {
 
     /// Notes which owners a new view asks to hand over, and whose clocks it calls wrong.
     pub(super) fn handle_view(&mut self, now: Timestamp, view: &View) {
-        let needed = view.token_to_sync().map(|token| (token, now));
-        self.unsynced =
-            [self.unsynced, needed].into_iter().flatten().find(|(token, _)| *token > view.safe_revision());
         let known = std::mem::take(&mut self.handovers);
         for role in view.handovers() {
             let turn = (role.name.clone(), view.turn_token(role));
             let since = known.get(&turn).copied().unwrap_or(now);
             self.handovers.insert(turn, since);
         }
-        let wrong = view.records_having(Having::ClockError).filter_map(|m| {
-            let ahead_ms = m.clock_error_ms()?;
-            Some(Warning::WrongClock { member: m.name.clone(), ahead_ms })
-        });
-        let wrong: Vec<Warning> = wrong.take(KIND_MAX).collect();
+        let wrong: Vec<Warning> = view.wrong_clocks().collect();
         wrong.iter().filter(|warning| !self.wrong_clocks.contains(warning)).for_each(log);
         self.wrong_clocks = wrong;
     }
@@ -107,20 +96,7 @@ impl Warnings {
         let mut warnings = self.shared_names.clone();
         warnings.extend(strangers.filter_map(|stranger| stranger.warning.clone()));
         if let Some(view) = status.view.as_deref().filter(|_| !status.is_stale()) {
-            warnings.extend((view.len() >= MEMBERS_MAX).then_some(Warning::ClusterFull));
-            warnings.extend_from_slice(&self.wrong_clocks);
-            warnings.extend(self.stuck_handovers(now, view).take(KIND_MAX));
-            if status.rest_left.is_zero() && view.is_restoring_schedules() {
-                let vacant = seeds_where(view, |_| false);
-                warnings.extend((!vacant.is_empty()).then_some(Warning::SchedulesWait(vacant)));
-            }
-            if let Some((token, _)) =
-                self.unsynced.filter(|(_, since)| now.since(*since) >= view.timing().member_timeout)
-            {
-                warnings.push(Warning::SchedulesNotStored(seeds_where(view, |it| {
-                    Storage::of(it).synced < token
-                })));
-            }
+            warnings.extend(self.stuck_handovers(now, view).take(Warning::KIND_MAX));
         }
         warnings
     }
@@ -140,12 +116,6 @@ impl Warnings {
     }
 }
 
-/// The seats that are vacant, or whose holders `lag`.
-fn seeds_where(view: &View, lag: impl Fn(&Member) -> bool) -> Vec<SeedName> {
-    let seats = view.seeds().names().iter().zip(view.holders());
-    seats.filter(|(_, holder)| holder.is_none_or(&lag)).map(|(name, _)| name.clone()).collect()
-}
-
 /// Whether a process with one list can join a cluster with the other. A single seed may go by any of its names.
 fn fits(one: &SeedList, other: &SeedList) -> bool {
     one.is_near(other) || one.len() == 1 && other.len() == 1
@@ -157,7 +127,36 @@ pub(super) fn similar_roles(view: &View) -> impl Iterator<Item = Warning> {
         let twin = seen.insert(appearance(&role.name), &role.name)?;
         Some(Warning::SimilarRoles(twin.clone(), role.name.clone()))
     });
-    similar.take(KIND_MAX)
+    similar.take(Warning::KIND_MAX)
+}
+
+/// The certificates that need renewing: those of `me`, of the members that it is connected to, and of its CAs.
+pub(super) fn certificates(
+    seen: &CertificateStatus,
+    me: &Member,
+    view: Option<&View>,
+    now: SystemTime,
+) -> Vec<Warning> {
+    let left = |it: &Certificate| it.expires_at.duration_since(now).ok();
+    let others = view.into_iter().flat_map(View::records).filter(|member| member.id != me.id);
+    let shown = others.filter_map(|member| Some((member, seen.peers.get(&member.endpoint.addr)?)));
+    let mut due: Vec<_> =
+        std::iter::once((me, &seen.own)).chain(shown).filter(|(_, it)| now >= it.renew_at).collect();
+    // The seeds must fit the list, because their certificates decide whether a host may fail.
+    due.sort_by_key(|(member, _)| member.seat.is_none() && member.id != me.id);
+    let members = due.into_iter().take(Warning::KIND_MAX).map(|(member, it)| match left(it) {
+        Some(left) => Warning::CertificateExpiring { member: member.name.clone(), left },
+        None => Warning::CertificateExpired { member: member.name.clone() },
+    });
+    // A bundle may hold old CAs that nobody needs.
+    let is_used = |ca: &Certificate| {
+        seen.peers.values().chain([&seen.own]).any(|it| it.authority.as_ref() == Some(&ca.fingerprint))
+    };
+    let authorities =
+        seen.authorities.iter().filter(|it| now >= it.renew_at && is_used(it)).take(Warning::KIND_MAX);
+    let authorities =
+        authorities.map(|it| Warning::AuthorityExpiring { subject: it.subject.clone(), left: left(it) });
+    members.chain(authorities).chain(seen.refusal.clone().map(Warning::ReloadRefused)).collect()
 }
 
 pub(super) fn log(warning: &Warning) {

@@ -27,9 +27,11 @@ const RUNNING: u8 = 10;
 const LAST: u8 = 11;
 const RAN_ON: u8 = 12;
 const PASSED: u8 = 13;
+const HAD_STANDBY: u8 = 20;
 
 const UPDATE_NOTICED: u8 = 1;
 const UPDATE_ORDER: u8 = 2;
+const UPDATE_FORGETS_STANDBYS: u8 = 10;
 
 /// A value that a record carries as a numbered extension of at most 64 bytes.
 pub(crate) trait Extension: Serialize + DeserializeOwned {
@@ -128,6 +130,7 @@ pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
     }
     write_field(bytes, RAN_ON, mark.ran_on.as_ref());
     write_field(bytes, PASSED, mark.progress.and_then(|it| it.passed_ms));
+    write_field(bytes, HAD_STANDBY, mark.had_standby.then_some(true));
     bytes.extend(&mark.unknown);
 }
 
@@ -135,6 +138,7 @@ pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
     mark.progress.iter_mut().for_each(|progress| progress.has_orders = true);
     for (tag, field) in fields(bytes) {
         match (tag, &mut mark.progress) {
+            (HAD_STANDBY, _) => mark.had_standby = value_of(field) == Some(true),
             (RAN_ON, _) => mark.ran_on = value_of(field),
             (REVISION..=LAST | PASSED, Some(progress)) => drop(read_progress_field(progress, tag, field)),
             _ => mark.unknown.extend(field),
@@ -175,12 +179,14 @@ pub(super) fn write_update_fields(bytes: &mut Vec<u8>, update: &JobUpdate) {
         update.entry.map(|entry| entry.noticed).filter(|noticed| *noticed > 0),
     );
     write_field(bytes, UPDATE_ORDER, update.order);
+    write_field(bytes, UPDATE_FORGETS_STANDBYS, update.forgets_standbys.then_some(true));
 }
 
 pub(super) fn read_update_fields(update: &mut JobUpdate, bytes: &[u8]) {
     for (tag, field) in fields(bytes) {
         match (tag, &mut update.entry) {
             (UPDATE_NOTICED, Some(entry)) => entry.noticed = value_of(field).unwrap_or(0),
+            (UPDATE_FORGETS_STANDBYS, _) => update.forgets_standbys = value_of(field) == Some(true),
             (UPDATE_ORDER, _) => update.order = value_of(field),
             _ => {}
         }

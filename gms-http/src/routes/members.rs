@@ -13,13 +13,7 @@ use crate::problem::Problem;
 const REASON_BYTES_MAX: usize = 512;
 
 pub(super) async fn view(Call { app, .. }: Call) -> Result<View, Problem> {
-    let warnings = app.warnings().await?;
-    let mut view = convert::view(&app.cluster, &app.status().await?, &warnings);
-    if let Some(remarks) = app.extras.remarks.as_ref().map(|it| it.borrow().clone()) {
-        view.warnings.get_or_insert_default().extend(remarks.warnings);
-        view.notes.extend(remarks.notes);
-    }
-    Ok(view)
+    Ok(app.view().await?.1)
 }
 
 pub(super) async fn one(call: Call) -> Result<Member, Problem> {
@@ -45,6 +39,15 @@ pub(super) async fn remove(call: Call<ReasonRequest>) -> Result<MemberAccepted, 
     let reason = reason(&call)?;
     if reason.trim().is_empty() {
         return Err(wrong_reason());
+    }
+    let status = call.app.status().await?;
+    let has_failed =
+        || call.app.archive.turnover().views.iter().any(|it| it.changes.crashed.contains(&call.name));
+    if find(&status, &call.name).is_err() && has_failed() {
+        // The history records this command, and status reads it there.
+        let mut answer = convert::member_accepted(call.name.clone());
+        answer.untold = Some(call.app.runs.tell_removal(&status, &call.name).await);
+        return Ok(answer);
     }
     let (id, name) = other_member(&call.app, &call.name, "remove").await?;
     call.app.control.remove(id, reason).await?;

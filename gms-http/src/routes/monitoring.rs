@@ -5,9 +5,8 @@ use std::net::SocketAddr;
 use axum::http::uri::Authority;
 use axum::http::{HeaderName, StatusCode, header};
 use gms_api::convert::{self, variant_name};
-use gms_api::{Healthy, Ready, Target, routes};
+use gms_api::{Health, Healthy, Outage, Ready, Target, routes};
 use gms_core::event::State;
-use gms_core::metrics::Metrics;
 
 use super::call::Call;
 use crate::problem::Problem;
@@ -32,11 +31,27 @@ pub(super) async fn ready(call: Call) -> Result<Ready, Problem> {
     Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, format!("not ready ({}): {why}", variant_name(state))))
 }
 
+pub(super) async fn status(Call { app, .. }: Call) -> Result<Health, Problem> {
+    let (status, view) = app.view().await?;
+    Ok(app.health(&status, &view))
+}
+
+pub(super) async fn outage(Call { app, name, .. }: Call) -> Result<Outage, Problem> {
+    let (warnings, status) = (app.warnings().await?, app.status().await?);
+    convert::outage(&status, &warnings, &name).ok_or_else(|| {
+        let detail =
+            format!("no member, seed or client is called {name:?}: gms members lists those that run");
+        Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_host")
+    })
+}
+
 pub(super) async fn metrics(
     Call { app, .. }: Call,
 ) -> Result<([(HeaderName, &'static str); 1], String), Problem> {
-    let status = app.status().await?;
-    let text = Metrics::of(&app.control.stats(), &status).to_string();
+    let (status, view) = app.view().await?;
+    let health = app.health(&status, &view);
+    let text =
+        crate::health::metrics(&app.control.stats(), &status, &health, view.certificate_expires).to_string();
     Ok(([(header::CONTENT_TYPE, TEXT_FORMAT)], text))
 }
 

@@ -19,6 +19,8 @@ const OPEN: &[Spec] = &[
     r::TARGETS.spec,
     r::DASHBOARD.spec,
     r::OPENAPI.spec,
+    r::STATUS.spec,
+    r::OUTAGE.spec,
     r::VIEW.spec,
     r::MEMBER.spec,
     r::EXPLAIN.spec,

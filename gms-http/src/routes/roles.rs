@@ -1,7 +1,9 @@
 //! The requests about roles.
 
 use axum::http::StatusCode;
-use gms_api::{Forgotten, MoveAccepted, MoveRequest, Ordered, Role, Roles, RolesQuery, TurnId, convert};
+use gms_api::{
+    Accepted, Forgotten, MoveAccepted, MoveRequest, Ordered, Role, Roles, RolesQuery, TurnId, convert,
+};
 use gms_core::roles::Order;
 
 use super::call::Call;
@@ -50,6 +52,11 @@ pub(super) async fn move_role(call: Call<MoveRequest>) -> Result<MoveAccepted, P
     call.app.control.move_role(call.name.clone(), to.id).await?;
     let owner = status.view.as_deref().and_then(|view| view.member(&view.role(&call.name)?.member()?));
     Ok(convert::move_accepted(call.name, owner.map(|owner| owner.name.clone()), to.name.clone()))
+}
+
+pub(super) async fn forget_standbys(Call { app, name, .. }: Call) -> Result<Accepted, Problem> {
+    app.control.forget_standbys(name).await?;
+    Ok(convert::accepted())
 }
 
 pub(super) async fn forget(Call { app, name, .. }: Call) -> Result<Forgotten, Problem> {

@@ -9,6 +9,7 @@ use crate::{CRONTAB_PREFIX, Warning};
 
 /// Member timeouts after which a run is overdue: longer than a takeover.
 const OVERDUE_TIMEOUTS: u32 = 3;
+const MEND_PROGRAM: &str = "read the program's log there, and repair it";
 const REPAIR: &str = "run the --health-cmd there, and repair what it checks";
 
 pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
@@ -71,11 +72,7 @@ impl Problems {
             ),
             JobState::Failing if job.progress().is_none() || job.owner.is_none() => {
                 let hosts = hosts(job, |it| it.report.failing || it.report.unfit == Some(Unfit::Pausing));
-                warning(
-                    "job_failing",
-                    &format!("{name} is failing on {hosts}"),
-                    "read the program's log there",
-                )
+                warning("job_failing", &format!("{name} is failing on {hosts}"), MEND_PROGRAM)
             }
             _ => return,
         });
@@ -83,7 +80,12 @@ impl Problems {
 
     /// Hosts that could not take over.
     fn candidates(&mut self, view: &View, role: &str, job: &JobStatus<'_>) {
-        let Self { name, list, .. } = self;
+        let Self { name, argument, list, .. } = self;
+        if view.has_lost_standbys(role) {
+            let next =
+                format!("start it on another host, or accept that with gms roles forget-standbys {argument}");
+            list.push(warning("standby_lost", &format!("{name} has lost its last standby"), &next));
+        }
         let unhealthy = hosts(job, is_unhealthy);
         if !unhealthy.is_empty() && job.state != JobState::Unhealthy {
             let what = format!("The health check of {name} fails on {unhealthy}");
@@ -92,7 +94,7 @@ impl Problems {
         let failing = hosts(job, |it| it.report.failing);
         if !failing.is_empty() && job.state != JobState::Failing {
             let what = format!("{name} has just failed repeatedly on {failing}");
-            list.push(warning("candidate_failing", &what, "read the program's log there"));
+            list.push(warning("candidate_failing", &what, MEND_PROGRAM));
         }
         let mut conflicts = job
             .candidacies
@@ -127,6 +129,7 @@ impl Problems {
 
     fn schedule(&mut self, job: &JobStatus<'_>, progress: Progress, now_ms: u64, patience: u64) {
         let Self { name, argument, why, list } = self;
+        let accept = format!("{why}; then wait for the next run, or accept it with gms roles ack {argument}");
         let newest = progress.running.or_else(|| Some(progress.last?.0));
         let reached_ms = newest.map_or(0, |run| run.slot_ms).max(progress.from_ms);
         let is_overdue = |due: &u64| due.saturating_add(patience) < now_ms && progress.paused_ms.is_none();
@@ -144,15 +147,20 @@ impl Problems {
         } else if let Some(due) = progress.next_ms.filter(is_overdue) {
             let busy = if job.state == JobState::Running { ": the one before is still running" } else { "" };
             let what = format!("{name} has not started its run of {}{busy}", words::time(due));
-            list.push(warning("run_overdue", &what, why));
+            let next = if busy.is_empty() {
+                "then repair what keeps it waiting"
+            } else {
+                "then let that run end, or stop it"
+            };
+            list.push(warning("run_overdue", &what, &format!("{why}; {next}")));
         // An older proposer passes the field on unread, so a later run may not have cleared it.
         } else if let Some(slot_ms) =
             progress.passed_ms.filter(|ms| newest.is_none_or(|run| run.slot_ms < *ms))
         {
             let busy = if job.state == JobState::Running { ": an earlier one is still running" } else { "" };
-            list.push(warning("runs_missed", &format!("{}{busy}", words::passed(name, slot_ms)), why));
+            list.push(warning("runs_missed", &format!("{}{busy}", words::passed(name, slot_ms)), &accept));
         } else if let Some(run) = newest.filter(|run| run.missed > 0 && !progress.is_acknowledged) {
-            list.push(warning("runs_missed", &words::missed(name, run), why));
+            list.push(warning("runs_missed", &words::missed(name, run), &accept));
         }
     }
 }

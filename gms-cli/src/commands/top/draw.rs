@@ -1,13 +1,12 @@
 //! Draws the screen of `gms top`: text first, so that it says the same without colours.
 
-use gms_api::{Event, Member, MemberStatus, Roles, View};
+use gms_api::{Event, Grade, Member, MemberStatus, Roles, View, Warning};
 use ratatui::Frame;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::Line;
 use unicode_width::UnicodeWidthStr as _;
 
 use super::screen::{LISTS, Screen};
-use crate::health::{Grade, Problem};
 use crate::render::{Tone, aligned, event_tone, member_status, role_rows};
 
 /// Lines of each list that are shown before the chosen one gets the rest: its title, two rows and a gap.
@@ -107,8 +106,8 @@ fn head(screen: &Screen, width: usize, height: usize) -> Vec<Row> {
     let (word, tone) = match health.health {
         Grade::Healthy => ("healthy", Tone::Good),
         Grade::Starting => ("starting", Tone::Warn),
-        Grade::Degraded => ("degraded", Tone::Warn),
         Grade::NoMajority => ("no majority", Tone::Bad),
+        _ => ("degraded", Tone::Warn),
     };
     let (coordinator, quorum) = (health.coordinator.as_deref().unwrap_or("-"), &health.quorum);
     let cluster = format!(
@@ -131,7 +130,7 @@ fn head(screen: &Screen, width: usize, height: usize) -> Vec<Row> {
 }
 
 /// The first problems, with what to do about them. Others are counted if there are more than `most` lines.
-fn problems(problems: &[Problem], width: usize, most: usize) -> Vec<Row> {
+fn problems(problems: &[Warning], width: usize, most: usize) -> Vec<Row> {
     let mut rows = Vec::new();
     for (n, problem) in problems.iter().enumerate() {
         let mut more = wrapped(&problem.what, width, "", Tone::Warn);

@@ -5,14 +5,13 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use gms_api::client::Blocking;
-use gms_api::{Roles, View};
+use gms_api::{Health, Roles, View};
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 
 use super::super::events::{self, follow};
 use super::super::status;
 use crate::args::At;
 use crate::exit::Failure;
-use crate::health::Health;
 use crate::remote;
 
 /// How often the member is asked when nothing happens: silences and loss change without an event.
@@ -48,7 +47,9 @@ pub(super) struct State {
 
 /// Asks the member for everything.
 pub(super) fn ask(client: &Blocking) -> Result<State, Failure> {
-    let (view, roles, health) = status::ask(client)?;
+    let health = status::ask(client)?;
+    let answers = client.ask(async |client| Ok((client.view().await?, client.owners().await?)));
+    let (view, roles) = answers.map_err(status::no_answer)?;
     Ok(State { view, health, roles })
 }
 

@@ -1,5 +1,6 @@
 //! The screen, to the character.
 
+use gms_api::Health;
 use gms_api::testing::sample;
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
@@ -9,7 +10,6 @@ use serde_json::{Value, json};
 
 use super::feed::State;
 use super::*;
-use crate::health::Health;
 
 fn member(name: &str, watched_by: &str, status: &str) -> Value {
     json!({
@@ -24,13 +24,7 @@ fn state(members: &[Value]) -> State {
         "quorum": { "seeds": 3, "needed": 2, "reachable": 3, "may_lose": 1 }, "timing": { "member_timeout_ms": 5000 },
     }));
     State {
-        health: Health::of(
-            &view,
-            &sample(json!({})),
-            &sample(json!({})),
-            &sample(json!({})),
-            jiff::Timestamp::UNIX_EPOCH,
-        ),
+        health: Health::of(&view, &sample(json!({})), &sample(json!({})), &sample(json!({})), 0),
         view,
         roles: sample(json!({ "roles": [
             { "role": "backup", "owner": "b", "state": "owned", "moves_to": "a" },

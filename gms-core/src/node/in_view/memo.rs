@@ -34,7 +34,18 @@ impl InView {
             // Below version 3 no terms say that the memo is outdated, and the version may rise.
             self.own_requests.amend(&self.facts, |me| me.set_extension::<Summary>(None));
         }
+        self.sync_in_memory();
         self.yield_to_larger_token();
+    }
+
+    /// A holder without a state directory has synced what it has installed, because no memo of it outlives the process.
+    //= docs/protocol.md#sc-9
+    fn sync_in_memory(&mut self) {
+        planted!(WitnessBlocksRuns => return);
+        let (me, view) = (&self.facts.me, &self.facts.view);
+        if !me.stores_seeds() && view.has_durable_schedules() && view.is_holder(&me.id) {
+            self.handle_memo_stored(view.token());
+        }
     }
 
     /// An epoch can't change, so the holders found again if a member knows a larger token. Nobody has acted yet.

@@ -29,10 +29,7 @@ impl Driver {
             Request::Status(reply) => reply.send(self.engine.node().status(now)),
             Request::Warnings(reply) => {
                 let mut warnings = self.warnings.list(now, &self.engine.node().status(now));
-                warnings.extend(self.engine.store_warnings());
-                warnings
-                    .extend(self.engine.node().future_schedules(now).into_iter().take(warnings::KIND_MAX));
-                warnings.extend(self.engine.node().channel_warnings());
+                warnings.extend(self.engine.warnings(now));
                 reply.send(warnings);
             }
             Request::Command { member, command, reply } => {
@@ -52,6 +49,7 @@ impl Driver {
             Request::Recover { lost, reply } => reply.send(self.engine.recover(now, lost)),
             Request::MoveRole { role, to, reply } => reply.send(self.engine.move_role(now, role, to)),
             Request::Update(update) => self.update(now, update),
+            Request::ForgetStandbys { role, reply } => reply.send(self.engine.forget_standbys(role)),
             Request::ForgetRole { role, reply } => reply.send(self.engine.forget_role(role)),
             Request::Order { role, order, reply } => match self.engine.order(now, &role, order) {
                 Ok(id) => drop(self.orders.insert(id, reply)),

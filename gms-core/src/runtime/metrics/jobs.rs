@@ -51,6 +51,12 @@ impl List {
             "Scheduled runs that were skipped since the schedule began.",
             &|job| Some(number(job.progress()?.missed)),
         );
+        self.each(
+            jobs,
+            ("gms_job_notices_total", Kind::Counter),
+            "Failures, misses and gaps since the schedule began. A later good run hides none.",
+            &|job| Some(job.progress()?.notices_made.into()),
+        );
         let mut gauge = |name, help, value: fn(&Progress) -> Option<f64>| {
             self.each(jobs, (name, Kind::Gauge), help, &|job| value(&job.progress()?));
         };

@@ -13,6 +13,8 @@ const ARROWS_MAX = 40;
 const NAMES_MAX = 128;
 // Smallest mark of a member that needs attention, however many there are.
 const DOUBT_SIZE = 7;
+// Jobs with one host that the verdict names.
+const LONELY_SHOWN = 10;
 
 let view = null;
 let roles = { roles: [], stale: true };
@@ -37,12 +39,12 @@ async function refresh() {
   asking = true;
   clearTimeout(timer);
   try {
-    const answers = await Promise.all(["/v1/view", "/v1/roles", "/v1/timeline"].map(get));
+    const answers = await Promise.all(["/v1/view", "/v1/roles", "/v1/timeline", "/v1/status"].map(get));
     [view, roles] = answers;
     takeTimeline(answers[2]);
     if (view.stale) distrust(view.members.filter((member) => member.name !== view.me));
     draw();
-    judge(...health());
+    showHealth(answers[3]);
   } catch (error) {
     const outdated = (role) => ({ ...role, stale: true, job: null, owner: null, last_owner: role.owner ?? role.last_owner });
     roles = { roles: roles.roles.map(outdated), stale: true };
@@ -76,32 +78,18 @@ function judge(tone, verdict, advice, others = []) {
   $("advice").textContent = advice;
 }
 
-function health() {
-  const { quorum, members, state } = view;
-  const doubted = members.filter((member) => member.status !== "alive").map((member) => member.name);
-  const missing = view.seeds.filter((seed) => !seed.member).map((seed) => seed.name);
-  const spare = quorum.may_lose > 0 ? `It may lose ${count(quorum.may_lose, "more seed")}.` : "It may lose no seed.";
-  if (state === "joining") return ["doubt", "This member is not in a cluster yet.", "Start the missing seeds. The events below say what each one answers."];
-  if (state === "isolated") return ["gone", "This member has no contact with a majority of the seeds.", "Start the missing seeds, or repair the network."];
-  if (state === "excluded") return ["gone", "The cluster has removed this member.", "It joins again by itself, unless it runs with --no-rejoin."];
-  if (state === "resting") return ["calm", "Starting: the cluster is new, and nobody may act for it yet.", `This ends in ${ms(view.rest_left_ms)}.`];
-  if (state === "leaving") return ["doubt", "This member is leaving.", "Open this page at another member."];
-  const ofJobs = roles.roles.flatMap((role) => role.job?.problems ?? []);
-  const isOwnerless = (one) => one.kind === "job_ownerless";
-  // The worst first: a missing seed threatens all jobs, and a job without an owner does nothing.
-  const problems = [
-    ...(missing.length ? [{ what: `nobody runs at ${missing.join(", ")}.`, next: `start it, or repair its network. ${spare.slice(0, -1)}` }] : []),
-    ...ofJobs.filter(isOwnerless),
-    ...(doubted.length ? [{ what: `${doubted.join(", ")} may have failed.`, next: `gms why ${doubted[0]}`, isDoubt: true }] : []),
-    ...ofJobs.filter((one) => !isOwnerless(one) && one.kind !== "job_starting"),
-    ...view.warnings,
-  ];
-  const [worst, ...others] = new Map(problems.map((one) => [one.what, one])).values();
-  if (worst?.isDoubt) return ["doubt", `Being checked: ${doubted.join(", ")}.`, spare, others];
-  if (worst) return ["doubt", `Degraded: ${worst.what}`, `Next: ${worst.next}.`, others];
-  if (ofJobs.length) return ["calm", `Starting: ${ofJobs[0].what}`, spare];
-  const notes = (view.notes ?? []).map(({ what, next }) => ` ${what} To change that, ${next}.`);
-  return ["alive", `Healthy. ${count(members.length, "member")}.`, spare + notes.join("")];
+function showHealth({ health, problems: [worst, ...others], notes, members, quorum, one_host }) {
+  if (worst) {
+    const [tone, word] = { starting: ["calm", "Starting"], no_majority: ["gone", "No majority"] }[health] ?? ["doubt", "Degraded"];
+    return judge(tone, `${word}: ${worst.what}`, `Next: ${worst.next}.`, others);
+  }
+  const lonely = quorum.may_lose > 0 ? Object.keys(one_host) : [];
+  const named = lonely.slice(0, LONELY_SHOWN).join(", ") + (lonely.length > LONELY_SHOWN ? " and more" : "");
+  judge("alive", `Healthy. ${count(members, "member")}.`, [
+    quorum.may_lose > 0 ? `${count(quorum.may_lose, "host")} may fail.` : "No seed may fail.",
+    ...(lonely.length ? [`With only one host: ${named}.`] : []),
+    ...notes.map(({ what, next }) => `${what} To change that, ${next}.`),
+  ].join(" "));
 }
 
 function draw() {

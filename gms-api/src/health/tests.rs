@@ -1,9 +1,10 @@
-use gms_api::testing::sample;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::testing::sample;
 
-const NOW: &str = "2026-01-02T04:00:00Z";
+/// 2026-01-02T04:00:00Z.
+const NOW_MS: u64 = 1_767_326_400_000;
 
 fn view(state: &str) -> Value {
     let member = |name: &str| json!({ "name": name, "status": "alive", "loss_in": 0.0, "loss_out": 0.1 });
@@ -19,21 +20,21 @@ fn seeds() -> Value {
     json!({ "seeds": [seed("a"), seed("b"), seed("c")], "outdated": [] })
 }
 
-fn judged(view: &Value, seeds: &Value, history: &Value) -> (Code, Vec<String>) {
+fn judged(view: &Value, seeds: &Value, history: &Value) -> (u8, Vec<String>) {
     let health = Health::of(
         &sample(view.clone()),
         &sample(seeds.clone()),
         &sample(json!({})),
         &sample(history.clone()),
-        NOW.parse().unwrap(),
+        NOW_MS,
     );
     let problems = health.problems.into_iter().map(|it| format!("{} -> {}", it.what, it.next));
-    (health.health.code(), problems.collect())
+    (health.exit_code, problems.collect())
 }
 
 #[test]
 fn a_cluster_without_problems_is_healthy() {
-    assert_eq!(judged(&view("member"), &seeds(), &json!({})), (Code::Success, vec![]));
+    assert_eq!(judged(&view("member"), &seeds(), &json!({})), (0, vec![]));
 }
 
 #[test]
@@ -47,13 +48,13 @@ fn missing_seeds_and_bad_links_degrade_it() {
         json!({ "name": "c:1", "member": null, "reachable": false, "answer": "refused the connection" });
     seeds["outdated"] = json!(["b"]);
     let expected = [
-        "Seed c:1 refused the connection. No further seed may fail. -> start the member at c:1, or repair its network",
-        "Packets get lost: 25 % from b, 10 % to b. -> look at the network between a and b",
-        "c may have failed: it is being checked, after 6000 ms of silence. -> gms why c",
+        "Seed c:1 refused the connection. No further seed may fail. -> start the member at c:1, or repair its network; if it is gone for good, use gms seeds set",
+        "Packets get lost: 25 % from b, 10 % to b. -> repair the network between a and b",
+        "c may have failed: it is being checked, after 6000 ms of silence. -> wait for the result, which gms why c explains",
         "b was started with another --join list than the cluster has. -> gms seeds shows the right list: restart the member with it",
     ];
     let (code, problems) = judged(&view, &seeds, &json!({}));
-    assert_eq!((code, problems), (Code::Degraded, expected.map(String::from).to_vec()));
+    assert_eq!((code, problems), (1, expected.map(String::from).to_vec()));
 }
 
 #[test]
@@ -61,7 +62,7 @@ fn a_majority_that_has_just_died_is_missed_before_the_lease_ends() {
     let mut view = view("member");
     view["quorum"]["reachable"] = json!(1);
     let (code, problems) = judged(&view, &seeds(), &json!({}));
-    assert_eq!((code, problems.len()), (Code::NoMajority, 1));
+    assert_eq!((code, problems.len()), (2, 1));
     assert!(problems[0].starts_with("a has just lost the majority of the seeds"), "{problems:?}");
 }
 
@@ -70,10 +71,10 @@ fn a_member_that_only_answers_is_not_healthy() {
     let mut view = view("member");
     view["timing"] = json!({ "member_timeout_ms": 1000 });
     view["members"][2]["silent_for_ms"] = json!(1900);
-    assert_eq!(judged(&view, &seeds(), &json!({})).0, Code::Success);
+    assert_eq!(judged(&view, &seeds(), &json!({})).0, 0);
     view["members"][2]["silent_for_ms"] = json!(15_130);
     let (code, problems) = judged(&view, &seeds(), &json!({}));
-    assert_eq!(code, Code::Degraded);
+    assert_eq!(code, 1);
     assert!(
         problems[0].starts_with("c answers when it is asked, but has sent nothing for 15 s."),
         "{problems:?}"
@@ -88,7 +89,7 @@ fn a_silent_seed_may_have_another_key() {
     let mut seeds = seeds();
     seeds["seeds"][2] = json!({ "name": "c:1", "reachable": false, "answer": "does not answer" });
     let (_, problems) = judged(&view("member"), &seeds, &json!({}));
-    assert!(problems[0].ends_with("-> start the member at c:1, repair its network, or correct its --key"));
+    assert!(problems[0].contains("-> start the member at c:1, repair its network, or correct its --key"));
 }
 
 #[test]
@@ -104,20 +105,20 @@ fn a_failed_member_is_missed_for_an_hour() {
         { "at": "2026-01-02T03:51:00Z", "left": ["e"] },
     ]});
     let (code, problems) = judged(&view("member"), &seeds(), &history);
-    assert_eq!(problems, ["d failed 15 min ago and has not come back. -> gms why d"]);
-    assert_eq!(code, Code::Degraded);
+    assert_eq!(
+        problems,
+        [
+            "d failed 15 min ago and has not come back. -> gms why d; then start it, or give it up with gms remove d --reason retired"
+        ]
+    );
+    assert_eq!(code, 1);
 }
 
 #[test]
 fn who_can_not_act_has_no_majority() {
-    for (state, code) in [
-        ("isolated", Code::NoMajority),
-        ("joining", Code::NoMajority),
-        ("excluded", Code::NoMajority),
-        ("hibernating", Code::NoMajority),
-        ("resting", Code::Degraded),
-        ("leaving", Code::Degraded),
-    ] {
+    for (state, code) in
+        [("isolated", 2), ("joining", 2), ("excluded", 2), ("hibernating", 2), ("resting", 1), ("leaving", 1)]
+    {
         let (judged, problems) = judged(&view(state), &seeds(), &json!({}));
         assert_eq!((judged, problems.len()), (code, 1), "{state}: {problems:?}");
     }
@@ -128,12 +129,12 @@ fn members_that_drain_are_named_and_healthy() {
     let mut view = view("member");
     view["members"][1]["drains"] = json!(true);
     let health = with_roles(view, seeds(), json!([]));
-    assert_eq!((health.health.code(), &json!(health)["draining"]), (Code::Success, &json!(["b"])));
+    assert_eq!((health.exit_code, &json!(health)["draining"]), (0, &json!(["b"])));
 }
 
 fn with_roles(view: Value, seeds: Value, roles: Value) -> Health {
     let roles = sample(json!({ "roles": roles }));
-    Health::of(&sample(view), &sample(seeds), &roles, &sample(json!({})), NOW.parse().unwrap())
+    Health::of(&sample(view), &sample(seeds), &roles, &sample(json!({})), NOW_MS)
 }
 
 #[test]
@@ -154,7 +155,7 @@ fn old_members_show_jobs_without_an_owner() {
     let role = |name, state| json!({ "role": name, "state": state });
     let roles = json!([role("a", "owned"), role("b", "free"), { "state": "free", "lock": true }]);
     let problems = with_roles(view("member"), seeds(), roles).problems;
-    assert_eq!(problems, [Problem { what: "b has no owner.".into(), next: "gms roles".into() }]);
+    assert_eq!(problems, [Warning::new("job_ownerless", "b has no owner.", "gms roles")]);
 }
 
 #[test]
@@ -167,14 +168,14 @@ fn the_role_of_a_crontab_is_no_job() {
 fn nobody_is_told_to_start_a_seed_that_runs() {
     let (_, problems) = judged(&view("isolated"), &seeds(), &json!({}));
     assert!(
-        problems[0].ends_with("-> check that UDP and TCP pass both ways between the seeds and a"),
+        problems[0].contains("-> check that UDP and TCP pass both ways between the seeds and a"),
         "{problems:?}"
     );
     let mut seeds = seeds();
     seeds["seeds"][2] = json!({ "name": "c:1", "reachable": false, "answer": "is in a cluster" });
     let (_, problems) = judged(&view("joining"), &seeds, &json!({}));
     assert!(
-        problems[1].ends_with("-> check that UDP and TCP pass both ways between c:1 and a"),
+        problems[1].contains("-> check that UDP and TCP pass both ways between c:1 and a"),
         "{problems:?}"
     );
 }

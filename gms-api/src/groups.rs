@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use gms_api::Role;
+use crate::Role;
 
 /// One role, or all shards of a group.
-pub(crate) struct Row<'a> {
+#[derive(Debug)]
+pub struct Row<'a> {
     /// The role, or the shard that most needs attention.
-    pub(crate) worst: &'a Role,
+    pub worst: &'a Role,
     /// The name of the group, and its shards.
-    pub(crate) group: Option<(&'a str, Vec<&'a Role>)>,
+    pub group: Option<(&'a str, Vec<&'a Role>)>,
 }
 
 /// Keeps the order, with each group in the place of its first shard.
-pub(crate) fn fold(roles: &[Role]) -> Vec<Row<'_>> {
+pub fn fold(roles: &[Role]) -> Vec<Row<'_>> {
     let mut rows: Vec<Row<'_>> = Vec::new();
     let mut places = BTreeMap::new();
     for role in roles {

@@ -1,0 +1,191 @@
+//! The verdict on a cluster. The API, `gms`, the dashboard, the metrics and the simulator all show this one.
+//!
+//! It reads the API's own types, so that `gms` can also judge a member that is too old to do so itself.
+
+mod cluster;
+pub(crate) mod codes;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gms_core::roles::label;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::values::{Unknown, words};
+use crate::{CRONTAB_PREFIX, History, Quorum, RoleState, Roles, Seeds, State, View, Warning, groups};
+
+/// Jobs that one problem names.
+const NAMED_MAX: usize = 5;
+
+words! {
+    /// How a cluster is, in a word.
+    Grade {
+        Healthy = "healthy",
+        /// The cluster or a job is new.
+        Starting = "starting",
+        /// The cluster works, but something needs attention.
+        Degraded = "degraded",
+        /// The member that answers can't act for the cluster.
+        NoMajority = "no_majority",
+    }
+}
+
+/// The verdict on a cluster, as `gms status --json` prints it.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Health {
+    /// The same in a word.
+    pub health: Grade,
+    /// The exit code of `gms status`.
+    pub exit_code: u8,
+    /// What needs an operator, the worst first.
+    pub problems: Vec<Warning>,
+    /// Advice that changes no grade.
+    pub notes: Vec<Warning>,
+    /// The cluster's name.
+    pub cluster: String,
+    /// The view's number.
+    pub view: u64,
+    /// How many jobs are in each state. A group of shards counts once.
+    pub jobs: BTreeMap<String, usize>,
+    /// The jobs that would stop with one host, each with that host.
+    pub one_host: BTreeMap<String, String>,
+    /// Where the cluster keeps its schedules.
+    pub schedules: Option<String>,
+    /// The number of members.
+    pub members: usize,
+    /// The coordinator's name.
+    pub coordinator: Option<String>,
+    /// The members that take no roles.
+    pub draining: Vec<String>,
+    /// How many seeds are in contact, and how many hosts may fail.
+    pub quorum: Quorum,
+    /// The member that answers.
+    pub asked: String,
+    /// Where it stands.
+    pub state: State,
+    /// Its release.
+    pub version: String,
+    /// How many members run each release.
+    pub builds: BTreeMap<String, usize>,
+    #[serde(flatten)]
+    #[schema(ignore)]
+    pub(crate) unknown: Unknown,
+}
+
+/// What would happen if a host went down now.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Outage {
+    /// The host.
+    pub host: String,
+    /// 0 if nothing would stop, 1 if jobs would, and 2 if the cluster would or the answer is stale.
+    pub exit_code: u8,
+    /// Whether that is the name or the seat of a running member.
+    pub has_member: bool,
+    /// What too few of the other seeds have: `contact`, `certificates`, `disks` or `clocks`.
+    pub lost_majority: Option<String>,
+    /// The jobs that would stop.
+    pub stops: Vec<String>,
+    /// The jobs that another host would take over.
+    pub moves: Vec<String>,
+    /// Whether the member that answers is out of contact, and so can't tell.
+    pub stale: bool,
+}
+
+impl Health {
+    /// Judges by the answers to `/v1/view`, `/v1/seeds`, `/v1/roles` and `/v1/history`, at this Unix time.
+    #[doc(hidden)]
+    pub fn of(view: &View, seeds: &Seeds, roles: &Roles, history: &History, now_ms: u64) -> Self {
+        let mut problems = Vec::new();
+        let is_stuck = cluster::standing(view, &mut problems);
+        let is_new = view.state == State::Resting;
+        // A missing seed threatens all jobs, so it comes first.
+        cluster::missing_seeds(view, seeds, is_stuck, &mut problems);
+        if !is_new {
+            problems.extend(job_problems(roles));
+        }
+        cluster::missing_members(view, history, now_ms, &mut problems);
+        cluster::members(view, seeds, &mut problems);
+        problems.extend(view.warnings.iter().flatten().cloned());
+        let passes = |problem: &Warning| match problem.kind.as_str() {
+            "cluster_starting" | "job_starting" => true,
+            // A majority founds the cluster, so its other seeds may still be on their way.
+            "seed_missing" => is_new,
+            _ => false,
+        };
+        let (health, exit_code) = match &problems[..] {
+            _ if is_stuck => (Grade::NoMajority, 2),
+            [] => (Grade::Healthy, 0),
+            // Scripts wait for success before they use the cluster.
+            all if all.iter().all(passes) => (Grade::Starting, 1),
+            _ => (Grade::Degraded, 1),
+        };
+        let is_job = |role: &&crate::Role| role.lock != Some(true) && !role.role.starts_with(CRONTAB_PREFIX);
+        let one_host = roles.roles.iter().filter(is_job).filter_map(|role| {
+            let host = role.job.as_ref()?.only_host.clone()?;
+            Some((role.shard_of.as_ref().unwrap_or(&role.role).clone(), host))
+        });
+        Self {
+            health,
+            exit_code,
+            problems,
+            notes: view.notes.clone(),
+            cluster: view.cluster.clone(),
+            view: view.view,
+            jobs: tally(
+                groups::fold(&roles.roles).iter().map(|it| it.worst).filter(is_job).map(|it| it.condition()),
+            ),
+            one_host: one_host.collect(),
+            schedules: view.schedules.clone(),
+            members: view.members.len(),
+            coordinator: view.coordinator.clone(),
+            draining: view.members.iter().filter(|it| it.drains).map(|it| it.name.clone()).collect(),
+            quorum: view.quorum.clone(),
+            asked: view.me.clone(),
+            state: view.state.clone(),
+            version: view.version.clone(),
+            builds: tally(view.members.iter().map(|it| it.build.as_str())),
+            unknown: Unknown::default(),
+        }
+    }
+}
+
+fn job_problems(roles: &Roles) -> Vec<Warning> {
+    let (mut problems, mut said, mut lonely) = (Vec::new(), BTreeSet::new(), Vec::new());
+    for role in roles.roles.iter().filter(|role| role.lock != Some(true)) {
+        // Members of release 0.1.1, which send no `stale`, don't judge their jobs.
+        if role.stale.is_none() && matches!(role.state, RoleState::Free | RoleState::Blocked) {
+            let what = format!("{} has no owner.", label(&role.role));
+            problems.push(Warning::new("job_ownerless", what, "gms roles"));
+        }
+        // The shards of a group repeat each other.
+        for found in role.job.iter().flat_map(|job| &job.problems).filter(|it| said.insert(&it.what)) {
+            lonely.extend((found.kind == "standby_lost").then(|| label(&role.role)));
+            problems.push(found.clone());
+        }
+    }
+    // One dead `gms cron` can leave a thousand jobs without a standby.
+    if lonely.len() > 1 {
+        problems.retain(|it| it.kind != "standby_lost");
+        let more = if lonely.len() > NAMED_MAX { " and others" } else { "" };
+        let named = lonely[..lonely.len().min(NAMED_MAX)].join(", ");
+        let what = format!("{} jobs have lost their last standby: {named}{more}.", lonely.len());
+        let next = "start them on another host, or accept that with gms roles forget-standbys --all";
+        problems.push(Warning::new("standby_lost", what, next));
+    }
+    problems.sort_by_key(|it| (it.kind != "job_ownerless", it.kind == "job_starting"));
+    problems
+}
+
+/// How often each word occurs.
+fn tally<'a>(words: impl Iterator<Item = &'a str>) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
+    for word in words {
+        *counts.entry(word.into()).or_default() += 1;
+    }
+    counts
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,183 @@
+//! What is wrong with the members and the seeds.
+
+use jiff::Timestamp;
+
+use crate::{AnswerKind, History, MemberStatus, Seeds, State, View, Warning};
+
+/// Loss at which a link is a problem: the same as for the event `link_degraded`.
+const BAD_LOSS: f64 = 0.2;
+/// How long a failed member that has not come back is a problem, in seconds. Later, it counts as given up.
+const MISSED_FOR: u64 = 3600;
+
+/// Where the member asked stands. Returns whether it can't act for the cluster.
+pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
+    let me = &view.me;
+    let mut problem = |kind, what: String, next: &str| problems.push(Warning::new(kind, what, next));
+    match &view.state {
+        // Their datagrams arrive, so they run.
+        State::Isolated if view.quorum.reachable >= view.quorum.needed => problem(
+            "no_majority",
+            format!(
+                "{me} hears a majority of the seeds, but they don't renew its lease, so it must not act for the cluster."
+            ),
+            &check_ports("the seeds", me),
+        ),
+        State::Isolated => problem(
+            "no_majority",
+            format!("{me} has no contact with a majority of the seeds, so it must not act for the cluster."),
+            "start the seeds below, or repair the network between them and this member",
+        ),
+        State::Joining => problem(
+            "not_joined",
+            format!("{me} is in no cluster yet: it waits for a majority of the seeds."),
+            "start the seeds below; if they run, this member's log says what keeps it out",
+        ),
+        State::Excluded => problem(
+            "excluded",
+            format!(
+                "{me} was removed from the cluster. It joins again by itself, unless it runs with --no-rejoin."
+            ),
+            &format!("gms why {me}; then wait, or restart it"),
+        ),
+        State::Resting => {
+            let left = view.rest_left_ms.div_ceil(1000);
+            problem(
+                "cluster_starting",
+                format!("The cluster is new. Its members may act in {left} s."),
+                "gms wait",
+            );
+            return false;
+        }
+        State::Leaving => {
+            problem("leaving", format!("{me} is leaving."), "ask another member with --at");
+            return false;
+        }
+        State::Member if view.quorum.reachable < view.quorum.needed => problem(
+            "no_majority",
+            format!("{me} has just lost the majority of the seeds, and may act only for a moment more."),
+            "start the seeds below, or repair the network between them and this member",
+        ),
+        State::Member => return false,
+        other => problem(
+            "no_majority",
+            format!("{me} is in the state {:?}, which this gms does not know.", other.as_str()),
+            "use the same release of gms as the member",
+        ),
+    }
+    true
+}
+
+pub(super) fn missing_seeds(view: &View, seeds: &Seeds, is_stuck: bool, problems: &mut Vec<Warning>) {
+    let may_lose = view.quorum.may_lose;
+    for seed in seeds.seeds.iter().filter(|seed| !seed.reachable && seed.waits != Some(true)) {
+        let name = &seed.name;
+        let holder = seed.member.as_deref().map_or_else(String::new, |member| format!(" ({member})"));
+        let answer = seed.answer.as_deref().unwrap_or("is not in contact");
+        let left = match may_lose {
+            _ if is_stuck => "",
+            0 => " No further seed may fail.",
+            1 => " One more seed may fail.",
+            _ => " More seeds may fail.",
+        };
+        let next = if seed.kind() == Some(AnswerKind::OtherKey) {
+            String::from(
+                "compare `gms key status` at both; give both the same key file, and send them SIGHUP",
+            )
+        } else if seed.kind() == Some(AnswerKind::OtherCertificate) {
+            String::from(
+                "compare `gms certs status` at both; renew what has expired, and give both the same CA",
+            )
+        } else if seed.misfit {
+            format!("give {name} and this member the same --join, --cluster and --transport")
+        } else if seed.answer.is_some() && seed.kind() == Some(AnswerKind::Running) {
+            check_ports(name, &view.me)
+        } else if seed.kind() == Some(AnswerKind::Silent) {
+            // A member with another key drops the question.
+            let secret = if view.certificate_expires.is_some() { "certificate" } else { "--key" };
+            format!("start the member at {name}, repair its network, or correct its {secret}")
+        } else {
+            format!("start the member at {name}, or repair its network")
+        };
+        let what = format!("Seed {name}{holder} {answer}.{left}");
+        problems.push(if seed.misfit {
+            Warning::new("seed_misfit", what, next)
+        } else {
+            let way = if is_stuck { "gms recover" } else { "gms seeds set" };
+            Warning::new("seed_missing", what, format!("{next}; if it is gone for good, use {way}"))
+        });
+    }
+}
+
+fn check_ports(others: &str, me: &str) -> String {
+    format!("check that UDP and TCP pass both ways between {others} and {me}")
+}
+
+/// Members that were removed as failed a short time ago, and are not back.
+pub(super) fn missing_members(view: &View, history: &History, now_ms: u64, problems: &mut Vec<Warning>) {
+    let mut missing: Vec<(&str, u64)> = Vec::new();
+    for past in &history.views {
+        let Ok(at) = past.at.parse::<Timestamp>() else { continue };
+        let (changes, ago) = (&past.changes, now_ms.saturating_add_signed(-at.as_millisecond()) / 1000);
+        // A member that crashed twice is missed from the second time on.
+        missing.retain(|(name, _)| !changes.joined.iter().chain(changes.departed()).any(|it| it == name));
+        missing.extend(changes.crashed.iter().map(|name| (name.as_str(), ago)));
+        for removal in past.commands.iter().filter(|it| it.command == "remove") {
+            missing.retain(|(name, _)| removal.member.as_deref() != Some(name));
+        }
+    }
+    let is_member = |name: &str| view.members.iter().any(|member| member.name == name);
+    for (name, ago) in missing.into_iter().filter(|(name, ago)| *ago < MISSED_FOR && !is_member(name)) {
+        let ago = if ago < 60 { format!("{ago} s") } else { format!("{} min", ago / 60) };
+        let next =
+            format!("gms why {name}; then start it, or give it up with gms remove {name} --reason retired");
+        problems.push(Warning::new(
+            "member_missing",
+            format!("{name} failed {ago} ago and has not come back."),
+            next,
+        ));
+    }
+}
+
+pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
+    let is_misfit =
+        |name: &str| seeds.seeds.iter().any(|seed| seed.misfit && seed.member.as_deref() == Some(name));
+    let timeout = view.timing.member_timeout_ms.to_duration().as_millis();
+    for member in &view.members {
+        let name = &member.name;
+        let silent = member.silent_for_ms;
+        // Without a majority, nobody removes a silent member, so its status proves no answer.
+        let would_be_removed = view.quorum.reachable >= view.quorum.needed && view.state != State::Isolated;
+        if would_be_removed && member.status == MemberStatus::Alive && u128::from(silent / 2) > timeout {
+            problems.push(Warning::new(
+                "member_silent",
+                format!("{name} answers when it is asked, but has sent nothing for {} s.", silent / 1000),
+                format!("see the log of {name}: its packets get lost, or its key is outdated"),
+            ));
+        }
+        if member.status != MemberStatus::Alive {
+            problems.push(Warning::new(
+                "member_suspected",
+                format!("{name} may have failed: it is being checked, after {silent} ms of silence."),
+                format!("wait for the result, which gms why {name} explains"),
+            ));
+        }
+        let (from, to) = (member.loss_in, member.loss_out);
+        // What another key makes unreadable counts as lost.
+        if from.max(to) >= BAD_LOSS && !is_misfit(name) {
+            let (from, to) = (from * 100.0, to * 100.0);
+            problems.push(Warning::new(
+                "packet_loss",
+                format!("Packets get lost: {from:.0} % from {name}, {to:.0} % to {name}."),
+                format!("repair the network between {} and {name}", view.me),
+            ));
+        }
+    }
+    for name in &seeds.outdated {
+        let what = format!("{name} was started with another --join list than the cluster has.");
+        problems.push(Warning::new(
+            "outdated_seeds",
+            what,
+            "gms seeds shows the right list: restart the member with it",
+        ));
+    }
+}

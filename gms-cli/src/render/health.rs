@@ -1,0 +1,99 @@
+//! What `gms status` prints.
+
+use std::collections::BTreeMap;
+
+use gms_api::{Grade, Health, Outage};
+use gms_core::roles::label;
+
+use super::{Paint, words};
+
+/// The health of a cluster on one screen.
+pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
+    let headline = match health.health {
+        Grade::Healthy => paint.good("healthy"),
+        Grade::Starting => paint.warn("starting: ask again in a few seconds"),
+        Grade::NoMajority => paint.bad("no majority: the member asked can't act for the cluster"),
+        _ => paint.warn("degraded: the cluster works, but something needs attention"),
+    };
+    let Health { draining, quorum, builds, .. } = health;
+    let spare = match quorum.may_lose {
+        0 => String::from("none may fail"),
+        n => format!("{n} may fail"),
+    };
+    let mut out = format!("{headline}\n\n");
+    out.push_str(&format!("cluster      {}, view {}\n", health.cluster, health.view));
+    if !health.jobs.is_empty() {
+        let jobs: Vec<_> = health.jobs.iter().map(|(state, count)| format!("{count} {state}")).collect();
+        out.push_str(&format!("jobs         {}\n", jobs.join(", ")));
+    }
+    if let Some(word) = &health.schedules {
+        let kept = if word == "restoring" {
+            "restoring schedules from the seeds".into()
+        } else {
+            word.replace('_', " ")
+        };
+        out.push_str(&format!("schedules    {kept}\n"));
+    }
+    out.push_str(&format!("members      {}\n", health.members));
+    out.push_str(&format!("coordinator  {}\n", health.coordinator.as_deref().unwrap_or("-")));
+    if !draining.is_empty() {
+        out.push_str(&format!("draining     {}\n", draining.join(", ")));
+    }
+    out.push_str(&format!(
+        "seeds        {} of {} in contact, {} needed, {spare}\n",
+        quorum.reachable, quorum.seeds, quorum.needed
+    ));
+    let mut lonely = BTreeMap::<_, Vec<_>>::new();
+    for (job, host) in health.one_host.iter().filter(|_| health.members > 1) {
+        lonely.entry(host).or_default().push(label(job).into_owned());
+    }
+    for (host, jobs) in lonely {
+        out.push_str(&format!("one host     only {host} can run {}\n", words::list(&jobs)));
+    }
+    out.push_str(&format!("asked        {} (gms {})", health.asked, health.version));
+    if builds.len() > 1 {
+        let builds: Vec<String> = builds.iter().map(|(build, count)| format!("{build} ({count})")).collect();
+        out.push_str(&format!("\nbuilds       {}: finish the upgrade (gms versions)", builds.join(", ")));
+    }
+    out.extend(health.problems.iter().map(|it| advice(&it.what, &it.next, paint)));
+    out.extend(health.notes.iter().map(|it| advice(&format!("Note: {}", it.what), &it.next, paint)));
+    out
+}
+
+/// What would happen without a host.
+pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
+    let host = &outage.host;
+    let mut out = match outage.exit_code {
+        _ if outage.stale => return paint.bad("no majority: the member asked can't tell; see gms status"),
+        0 => paint.good(&format!("without {host}, nothing would stop")),
+        1 => paint.warn(&format!("without {host}, jobs would stop")),
+        _ => paint.bad(&format!("without {host}, the cluster would stop")),
+    };
+    for (heading, jobs) in [("would stop", &outage.stops), ("would move", &outage.moves)] {
+        if !jobs.is_empty() {
+            let jobs: Vec<_> = jobs.iter().map(|job| label(job)).collect();
+            out.push_str(&format!("\n{heading}   {}", jobs.join(", ")));
+        }
+    }
+    if let Some(majority) = &outage.lost_majority {
+        let lack = match majority.as_str() {
+            "certificates" => "have valid certificates",
+            "disks" => "store the schedules",
+            "clocks" => "have right clocks",
+            _ => "are in contact",
+        };
+        let next = "repair what gms status names, or add seeds on other hosts";
+        out.push_str(&advice(&format!("Too few of the other seeds {lack}."), next, paint));
+    } else if !outage.stops.is_empty() {
+        out.push_str(&advice("No other host can run them now.", "start, undrain or repair a standby", paint));
+    }
+    if !outage.has_member {
+        let next = "if a member runs on that host under another name, ask for that name too";
+        out.push_str(&advice(&format!("Note: No running member is called {host}."), next, paint));
+    }
+    out
+}
+
+fn advice(what: &str, next: &str, paint: Paint) -> String {
+    format!("\n\n{what}\n  {}", paint.dim(&format!("→ {next}")))
+}

@@ -1,0 +1,104 @@
+//! The [`Warning`]s that follow from the protocol's state. Nothing here changes what the member does.
+
+use std::collections::BTreeMap;
+
+use crate::config::Timing;
+use crate::event::{State, Warning};
+use crate::member::{Member, MemberId};
+use crate::quorum;
+use crate::seeds::SeedName;
+use crate::time::Timestamp;
+use crate::token::Token;
+use crate::view::{Having, View};
+
+use super::Engine;
+
+/// Member timeouts for which a seed may lag while no run waits for it.
+const LAG_TIMEOUTS: u32 = 3;
+
+/// The holders that have not synced the durable schedules.
+#[derive(Debug, Default)]
+pub(super) struct Lags {
+    seen: Token,
+    /// The oldest view that each one lacks, and since when.
+    behind: BTreeMap<MemberId, (Token, Timestamp)>,
+}
+
+impl Lags {
+    pub(super) fn follow(&mut self, now: Timestamp, view: Option<&View>) {
+        let Some(view) = view.filter(|view| view.token() != self.seen) else { return };
+        self.seen = view.token();
+        let known = std::mem::take(&mut self.behind);
+        let Some(needed) = view.token_to_sync() else { return };
+        for holder in view.holders().flatten() {
+            // The job whose change it lacked may be forgotten by now.
+            let older = known.get(&holder.id).map(|(token, since)| (needed.min(*token), *since));
+            let lag =
+                older.into_iter().chain([(needed, now)]).find(|(token, _)| view.awaits_sync(holder, *token));
+            self.behind.extend(lag.map(|lag| (holder.id, lag)));
+        }
+    }
+
+    fn warning(&self, now: Timestamp, view: &View) -> Option<Warning> {
+        let lags = |holder: &Member, timeouts: u32| {
+            let patience = view.timing().member_timeout * timeouts;
+            self.behind.get(&holder.id).is_some_and(|(_, since)| now.since(*since) >= patience)
+        };
+        let missing = seeds_where(view, |holder| holder.is_none_or(|it| lags(it, 1)));
+        if !self.behind.is_empty() && !quorum::is_majority(view.seats() - missing.len(), view.seats()) {
+            return Some(Warning::SchedulesNotStored(missing));
+        }
+        let slow = seeds_where(view, |holder| holder.is_some_and(|it| lags(it, LAG_TIMEOUTS)));
+        (!slow.is_empty()).then_some(Warning::SeedsLag(slow))
+    }
+}
+
+impl Engine {
+    /// What needs an operator. The runtime adds what it knows of names, strangers, handovers and certificates.
+    pub fn warnings(&self, now: Timestamp) -> Vec<Warning> {
+        let (mut warnings, state) = (Vec::new(), self.state());
+        if let Some(view) = self.node.view().filter(|_| matches!(state, State::Member | State::Resting)) {
+            warnings.extend((view.len() >= self.setup.members_max).then_some(Warning::ClusterFull));
+            warnings.extend(view.wrong_clocks());
+            if state == State::Member && view.is_restoring_schedules() {
+                let vacant = seeds_where(view, |holder| holder.is_none());
+                warnings.extend((!vacant.is_empty()).then_some(Warning::SchedulesWait(vacant)));
+            }
+            warnings.extend(self.lags.warning(now, view));
+        }
+        warnings.extend(self.store_warnings());
+        warnings.extend(self.node.future_schedules(now).into_iter().take(Warning::KIND_MAX));
+        warnings.extend(self.node.channel_warnings());
+        warnings
+    }
+
+    /// What an operator should know about the state directory, or its lack.
+    pub fn store_warnings(&self) -> Vec<Warning> {
+        let seeds = match &self.store.outcome {
+            Some(Err(why)) => Some(Warning::SeedsNotStored(why.clone())),
+            Some(Ok(_)) if !self.store.unused.is_empty() => {
+                Some(Warning::UnusedSeeds(self.store.unused.clone()))
+            }
+            _ => None,
+        };
+        let own = self.setup.config.timing.member_timeout.unwrap_or_else(|| Timing::default().member_timeout);
+        let voted_in =
+            self.node.view().filter(|view| view.is_holder(&self.record.id) && !self.setup.stores_seeds);
+        let adopted = voted_in.map(|view| view.timing().member_timeout).filter(|adopted| *adopted > own);
+        let memo = self.store.memo_error.clone().map(Warning::MemoNotStored);
+        [seeds, memo, adopted.map(Warning::TimingNotStored)].into_iter().flatten().collect()
+    }
+}
+
+impl View {
+    pub(crate) fn wrong_clocks(&self) -> impl Iterator<Item = Warning> {
+        let warning =
+            |m: &Member| Some(Warning::WrongClock { member: m.name.clone(), ahead_ms: m.clock_error_ms()? });
+        self.records_having(Having::ClockError).filter_map(warning).take(Warning::KIND_MAX)
+    }
+}
+
+fn seeds_where(view: &View, is: impl Fn(Option<&Member>) -> bool) -> Vec<SeedName> {
+    let seats = view.seeds().names().iter().zip(view.holders());
+    seats.filter(|(_, holder)| is(*holder)).map(|(name, _)| name.clone()).collect()
+}

@@ -1,0 +1,240 @@
+//! What the loss of a host would stop.
+//!
+//! Members that share an IP address are one host, and a client's label names its own. On loopback, where people try a
+//! cluster out, each member stands for a host.
+
+use std::collections::BTreeSet;
+
+use crate::event::{MemberStatus, Status, Warning};
+use crate::member::{Member, MemberId};
+use crate::model::candidacy::Candidacy;
+use crate::seeds::SeedName;
+use crate::view::{Having, View};
+use crate::wire::Feature;
+
+/// What jobs need of a majority of the seeds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+#[non_exhaustive]
+pub enum Majority {
+    /// They are in contact.
+    Contact,
+    /// They can make new connections.
+    Certificates,
+    /// They sync durable schedules.
+    Disks,
+    /// Their wall clocks are right.
+    Clocks,
+}
+
+/// What would happen if a host went down.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Outage {
+    /// Whether a member runs there, as far as its name shows.
+    pub has_member: bool,
+    /// The first majority that the other hosts lack.
+    pub lost: Option<Majority>,
+    /// The jobs that would stop.
+    pub stops: Vec<String>,
+    /// The jobs that another host would take over.
+    pub moves: Vec<String>,
+}
+
+/// One member's knowledge of what depends on which host.
+#[derive(Debug)]
+pub struct Failover<'a> {
+    status: &'a Status,
+    warnings: &'a [Warning],
+    doubted: BTreeSet<MemberId>,
+}
+
+/// A candidate needs its member. As a client, it also needs the host that its label names.
+#[derive(Clone, Copy)]
+struct Place<'a> {
+    member: &'a Member,
+    host: &'a str,
+}
+
+/// A host's name, and a member that runs there.
+#[derive(Clone, Copy)]
+struct Host<'a> {
+    name: &'a str,
+    member: Option<&'a Member>,
+}
+
+impl<'a> Failover<'a> {
+    /// Only the majorities depend on `warnings`.
+    pub fn of(status: &'a Status, warnings: &'a [Warning]) -> Self {
+        let doubted = status.members.iter().filter(|row| row.status != MemberStatus::Alive);
+        Self { status, warnings, doubted: doubted.map(|row| row.member.id).collect() }
+    }
+
+    /// How many hosts may fail before any majority is lost.
+    pub fn spare_hosts(&self) -> usize {
+        let spare = |(_, mut seeds): (_, Vec<&Member>)| {
+            let lose_worst_host = || {
+                let seats = |one: &&Member| seeds.iter().filter(|other| share_host(one, other)).count();
+                let worst = seeds.iter().copied().max_by_key(seats)?;
+                seeds.retain(|seed| !share_host(seed, worst));
+                (seeds.len() >= self.status.quorum.seeds_needed).then_some(())
+            };
+            std::iter::from_fn(lose_worst_host).count()
+        };
+        self.view().and_then(|view| self.majorities(view).map(spare).min()).unwrap_or(0)
+    }
+
+    /// The host without which nobody could run this job.
+    pub fn only_host(&self, role: &str) -> Option<&'a str> {
+        planted!(StandbysUncounted => return None);
+        let view = self.view()?;
+        let first = self.fit(view, role).next().or_else(|| owner(view, role))?;
+        let is_needed = |name: &&str| {
+            let host = Host::named(view, name);
+            self.fit(view, role).all(|place| host.carries(place))
+        };
+        [first.member.name.as_str(), first.host].into_iter().find(is_needed)
+    }
+
+    /// What would stop without this member, seed or client's host. `None` if the cluster knows no such host.
+    pub fn without(&self, name: &str) -> Option<Outage> {
+        let Some(view) = self.view() else {
+            return Some(Outage { lost: Some(Majority::Contact), ..Outage::default() });
+        };
+        let seat = SeedName::parse(name).ok().and_then(|seed| view.seeds().seat(&seed));
+        let holder = seat.and_then(|seat| view.holders().nth(seat)?);
+        let host = Host::named(view, holder.map_or(name, |it| &it.name));
+        let jobs = view.job_names();
+        let has_clients = || jobs.iter().any(|job| places(view, job).any(|(place, _)| host.carries(place)));
+        if seat.is_none() && host.member.is_none() && !has_clients() {
+            return None;
+        }
+        let is_lost = |seeds: &[&Member]| {
+            seeds.iter().filter(|seed| !host.runs(seed)).count() < self.status.quorum.seeds_needed
+        };
+        let lost = self.majorities(view).find(|(_, seeds)| is_lost(seeds)).map(|(majority, _)| majority);
+        let mut outage = Outage { lost, has_member: host.member.is_some(), ..Outage::default() };
+        for job in jobs {
+            let lacks_majority = lost.is_some_and(|majority| {
+                matches!(majority, Majority::Contact | Majority::Certificates)
+                    || view.job_state(&job).is_some_and(|mark| mark.schedule.is_some())
+            });
+            // A host that is drained already still counts, because the job waits for it.
+            let lacks_host = self.fit(view, &job).all(|place| host.carries(place))
+                && places(view, &job).any(|(place, _)| host.carries(place));
+            if lacks_majority || lacks_host {
+                outage.stops.push(job);
+            } else if owner(view, &job).is_some_and(|place| host.carries(place)) {
+                outage.moves.push(job);
+            }
+        }
+        Some(outage)
+    }
+
+    fn view(&self) -> Option<&'a View> {
+        self.status.view.as_deref().filter(|_| !self.status.is_stale())
+    }
+
+    /// The seeds that count towards each majority.
+    fn majorities(&self, view: &'a View) -> impl Iterator<Item = (Majority, Vec<&'a Member>)> {
+        let for_schedules = (view.schedule_count() > 0).then_some([Majority::Disks, Majority::Clocks]);
+        let all = [Majority::Contact, Majority::Certificates]
+            .into_iter()
+            .chain(for_schedules.into_iter().flatten());
+        all.map(move |majority| {
+            let seats = self.status.seeds.iter().zip(view.holders()).filter(|(seed, _)| seed.is_reachable);
+            let good =
+                seats.filter_map(|(seed, holder)| holder.filter(|it| !self.fails(majority, &seed.name, it)));
+            (majority, good.collect())
+        })
+    }
+
+    fn fails(&self, majority: Majority, seed: &SeedName, holder: &Member) -> bool {
+        let is_named = |warning: &Warning| match (majority, warning) {
+            (Majority::Disks, Warning::SeedsLag(seeds) | Warning::SchedulesNotStored(seeds)) => {
+                seeds.contains(seed)
+            }
+            (Majority::Certificates, Warning::CertificateExpired { member }) => *member == holder.name,
+            _ => false,
+        };
+        majority == Majority::Clocks && holder.clock_error_ms().is_some()
+            || self.warnings.iter().any(is_named)
+    }
+
+    /// The candidates that could run a job now.
+    fn fit(&self, view: &'a View, role: &str) -> impl Iterator<Item = Place<'a>> {
+        let count = view.group_of(role).and_then(|group| view.shard_count(group));
+        // Shards have no schedule, and ranking thousands of them would read every record each time.
+        let schedule = if count.is_some() { None } else { view.schedule_in_force(role) };
+        let is_fit = move |(place, said): &(Place<'_>, &Candidacy)| {
+            place.member.suits(role, count)
+                && !self.doubted.contains(&place.member.id)
+                && said.is_eligible(schedule.as_deref())
+                && !said.report.failing
+        };
+        places(view, role).filter(is_fit).map(|(place, _)| place)
+    }
+}
+
+impl<'a> Host<'a> {
+    fn named(view: &'a View, name: &'a str) -> Self {
+        Self { name, member: view.records().find(|member| member.name == name) }
+    }
+
+    fn runs(self, member: &Member) -> bool {
+        self.member.is_some_and(|own| share_host(own, member))
+    }
+
+    fn carries(self, place: Place<'_>) -> bool {
+        place.host == self.name || self.runs(place.member)
+    }
+}
+
+impl View {
+    /// Whether two hosts ask for a job, in a wire version that can remember that.
+    //= docs/protocol.md#ro-17
+    pub(crate) fn has_standby(&self, role: &str) -> bool {
+        let mut all = places(self, role).map(|(place, _)| place);
+        self.has(Feature::Memos) && all.next().is_some_and(|first| all.any(|other| !first.is_beside(other)))
+    }
+
+    /// Whether a job that had two hosts is left with one candidate.
+    #[doc(hidden)]
+    pub fn has_lost_standbys(&self, role: &str) -> bool {
+        planted!(StandbysUncounted => return false);
+        self.job_state(role).is_some_and(|mark| mark.had_standby) && places(self, role).take(2).count() == 1
+    }
+}
+
+impl Place<'_> {
+    /// Whether both candidates run on one host. A client that changes its member asks at both for a while.
+    fn is_beside(self, other: Place<'_>) -> bool {
+        let is_local = |place: Place<'_>| place.host == place.member.name;
+        self.host == other.host || is_local(self) && is_local(other) && share_host(self.member, other.member)
+    }
+}
+
+/// All who ask for a job.
+fn places<'a>(view: &'a View, role: &str) -> impl Iterator<Item = (Place<'a>, &'a Candidacy)> {
+    let wishes =
+        view.records_having(Having::Roles).filter_map(move |member| Some((member, member.cover(role)?.0)));
+    wishes.filter(|(member, wish)| !member.kind_at(*wish).is_lock).flat_map(move |(member, wish)| {
+        view.requests().of(&member.id).candidates(wish).iter().map(move |said| {
+            let label = said.label.as_deref().filter(|_| !is_on_loopback(member));
+            (Place { member, host: label.unwrap_or(&member.name) }, said)
+        })
+    })
+}
+
+fn owner<'a>(view: &'a View, role: &str) -> Option<Place<'a>> {
+    let id = view.owner_record(role)?.id;
+    places(view, role).map(|(place, _)| place).find(|place| place.member.id == id)
+}
+
+fn share_host(one: &Member, other: &Member) -> bool {
+    one.id == other.id || !is_on_loopback(one) && one.endpoint.addr.ip() == other.endpoint.addr.ip()
+}
+
+const fn is_on_loopback(member: &Member) -> bool {
+    member.endpoint.addr.ip().to_canonical().is_loopback()
+}

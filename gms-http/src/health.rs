@@ -1,0 +1,81 @@
+//! Collects what the verdict needs, and turns it into metrics.
+
+use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
+
+use gms_api::{Grade, Health, PROBLEM_CODES, View, convert};
+use gms_core::event::Status;
+use gms_core::metrics::{Kind, Metric, Metrics, Value};
+use gms_core::{Stats, clock};
+
+use crate::app::App;
+use crate::problem::Problem;
+
+impl App {
+    /// The member's status, and the same with all warnings as the API shows it.
+    pub(crate) async fn view(&self) -> Result<(Status, View), Problem> {
+        let (warnings, status) = (self.warnings().await?, self.status().await?);
+        let mut view = convert::view(&self.cluster, &status, &warnings);
+        if let Some(remarks) = self.extras.remarks.as_ref().map(|it| it.borrow().clone()) {
+            view.warnings.get_or_insert_default().extend(remarks.warnings);
+            view.notes.extend(remarks.notes);
+        }
+        let end = self
+            .control
+            .certificate_status()
+            .and_then(|it| it.own.expires_at.duration_since(UNIX_EPOCH).ok());
+        view.certificate_expires = end.map(|end| end.as_secs());
+        Ok((status, view))
+    }
+
+    pub(crate) fn health(&self, status: &Status, view: &View) -> Health {
+        let now_ms = clock::unix_us() / 1000;
+        Health::of(
+            view,
+            &convert::seeds(status),
+            &convert::owners(status, now_ms),
+            &self.archive.turnover(),
+            now_ms,
+        )
+    }
+}
+
+/// All that `/metrics` shows.
+pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expires: Option<u64>) -> Metrics {
+    let mut all = Metrics::of(stats, status);
+    let mut gauge = |name, label, help, samples: &[(&str, u64)]| {
+        let samples =
+            samples.iter().map(|(key, value)| ((*key).to_owned(), Value::Number(*value as f64))).collect();
+        all.0.push(Metric { name, help, kind: Kind::Gauge, label, samples });
+    };
+    let mut problems: BTreeMap<&str, u64> = PROBLEM_CODES.iter().map(|code| (*code, 0)).collect();
+    for problem in &health.problems {
+        *problems.entry(&problem.kind).or_default() += 1;
+    }
+    gauge(
+        "gms_healthy",
+        "",
+        "1 if the status is healthy.",
+        &[("", (health.health == Grade::Healthy).into())],
+    );
+    gauge("gms_problems", "code", "Problems in the status, by their code.", &Vec::from_iter(problems));
+    gauge(
+        "gms_hosts_spare",
+        "",
+        "Hosts that may fail, counting the seeds' disks, clocks and certificates.",
+        &[("", health.quorum.may_lose as u64)],
+    );
+    gauge(
+        "gms_jobs_on_one_host",
+        "",
+        "Jobs that would stop with one host.",
+        &[("", health.one_host.len() as u64)],
+    );
+    gauge(
+        "gms_certificate_expiry_timestamp_seconds",
+        "",
+        "When the member's QUIC certificate expires.",
+        certificate_expires.map(|end| ("", end)).as_slice(),
+    );
+    all
+}

@@ -1,0 +1,38 @@
+//! Tells the other members that a failed one is given up. Each misses it by its own history.
+
+use gms_core::event::Status;
+use gms_core::member::is_name;
+use tokio::task::JoinSet;
+
+use super::{ANSWER_MAX, Question, RunKeeper};
+use crate::archive::Archive;
+
+impl RunKeeper {
+    /// Has the removals that it hears of go to this history.
+    pub(crate) fn with_archive(self, archive: Archive) -> Self {
+        Self { archive, ..self }
+    }
+
+    /// Returns the members that did not confirm.
+    pub(crate) async fn tell_removal(&self, status: &Status, member: &str) -> Vec<String> {
+        let mut asking = JoinSet::new();
+        for other in status.members.iter().map(|row| &row.member).filter(|it| it.id != status.me.id) {
+            let (keeper, id, name) = (self.clone(), other.id, other.name.clone());
+            let news = Question::Removed { member: member.into(), at: self.name.clone() };
+            asking
+                .spawn(async move { (keeper.ask(id, &news, ANSWER_MAX).await != Ok(true)).then_some(name) });
+        }
+        let mut untold: Vec<_> = asking.join_all().await.into_iter().flatten().collect();
+        untold.sort_unstable();
+        untold
+    }
+}
+
+/// Returns whether it has taken the news.
+pub(super) fn hear(archive: &Archive, member: &str, at: &str) -> bool {
+    let is_valid = is_name(member) && is_name(at);
+    if is_valid {
+        archive.remember_removal(member, at);
+    }
+    is_valid
+}
