@@ -54,6 +54,9 @@ pub struct Progress {
     /// When an operator asked for a run that has not started yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requested_ms: Option<u64>,
+    /// The slot whose run an operator has stopped, until that run has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stop_ms: Option<u64>,
     /// Times that may or may not have run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gap: Option<Gap>,
@@ -86,7 +89,7 @@ pub struct Run {
     pub token: u64,
     /// How many slots were missed just before this one.
     pub missed: u32,
-    /// `exited`, `timed_out`, `interrupted`, or `missed` if it was too late to start.
+    /// `exited`, `timed_out`, `killed`, `cancelled`, `interrupted`, or `missed` if it was too late to start.
     pub outcome: Option<String>,
     /// The exit code, if it has exited.
     pub exit_code: Option<i32>,
@@ -139,7 +142,7 @@ pub struct Notice {
     pub slot_ms: u64,
     /// The last attempt, or 0 for missed times.
     pub attempt: u32,
-    /// `exited`, `timed_out`, `interrupted` or `missed`.
+    /// `exited`, `timed_out`, `killed`, `cancelled`, `interrupted` or `missed`.
     pub outcome: String,
     /// The exit code, if it has exited.
     pub exit_code: Option<i32>,
@@ -165,9 +168,9 @@ pub struct Entry {
     pub missed: u32,
     /// The next slot.
     pub next_ms: Option<u64>,
-    /// Ends the run as `exited`, `timed_out` or `interrupted`. `stopped` ends only the attempt, at no cost.
+    /// Ends the run as `exited`, `timed_out`, `killed`, `cancelled` or `interrupted`. `stopped` ends only the attempt, at no cost.
     pub outcome: Option<String>,
-    /// The exit code, with `exited`.
+    /// The exit code, with `exited` or `killed`.
     pub exit_code: Option<i32>,
     /// True, with only `start_ms`: starts the run that an operator has asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -181,4 +184,7 @@ pub struct Entry {
     /// The notices up to this number are delivered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub noticed: Option<u32>,
+    /// With `outcome`: how long the attempt took. Members up to 0.1.3 refuse it, and also `killed` and `cancelled`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub took_ms: Option<u32>,
 }

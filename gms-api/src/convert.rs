@@ -17,7 +17,7 @@ pub use candidates::{read_entry, read_report};
 pub use certificates::certificates;
 pub use events::{brief_view, event, event_kind, lagged, stamp, started};
 pub use health::{health, outage};
-pub use jobs::{job_changes, owners, role, roles};
+pub use jobs::{job_changes, open_run, owners, role, roles};
 pub use names::Names;
 pub use replies::{
     accepted, checked, claim, ended_claim, healthy, left, limit_accepted, member_accepted, move_accepted,

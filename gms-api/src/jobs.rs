@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::values::{Unknown, words};
-use crate::{Progress, Warning};
+use crate::{PastRun, Progress, Warning};
 
 /// How the role begins for which each `gms cron` asks. Its candidates report the version of their crontab.
 #[doc(hidden)]
@@ -58,7 +58,7 @@ pub struct JobResult {
     pub attempt: u32,
     /// Whether an operator asked for it, beside the schedule.
     pub manual: bool,
-    /// `exited`, `timed_out`, `interrupted` or `missed`.
+    /// `exited`, `timed_out`, `killed`, `cancelled`, `interrupted` or `missed`.
     pub outcome: String,
     /// The exit code, if it has exited.
     pub exit_code: Option<i32>,
@@ -66,6 +66,13 @@ pub struct JobResult {
     pub started_ms: Option<u64>,
     /// How long it took.
     pub duration_ms: Option<u64>,
+}
+
+impl JobResult {
+    /// Whether the program exited with 0, and none of its work was killed.
+    pub fn has_succeeded(&self) -> bool {
+        self.exit_code == Some(0) && self.outcome != "killed"
+    }
 }
 
 /// An order for a scheduled job that the cluster has taken.
@@ -77,6 +84,9 @@ pub struct Ordered {
     /// For `run`: the first run with a higher `slot_ms` is the one that was asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_ms: Option<u64>,
+    /// For `stop`: the run that ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slot_ms: Option<u64>,
 }
 
 words! {
@@ -149,6 +159,9 @@ pub struct JobChange {
     /// For the end of a run: how it ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result: Option<JobResult>,
+    /// For `owner`: the run that the turn of `from` has left without a result.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost_run: Option<Box<PastRun>>,
     /// The same in a sentence.
     pub text: String,
 }

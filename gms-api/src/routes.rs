@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
 use crate::certificates::Certificates;
-use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
+use crate::runs::{OutputRequest, PastRun, RunOutput, Runs, StopRequest};
 use crate::{
     Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Health, Healthy,
     History, HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted,
@@ -133,7 +133,7 @@ routes! {
     RUNS: Get "/v1/roles/{name}/runs", () => 200 JSON Runs;
     /// Fetches a run's output from its host. It changes nothing, but needs the rights of a command.
     RUN_OUTPUT: Post "/v1/roles/{name}/output", OutputRequest => 200 JSON RunOutput, or 504;
-    /// A client has the member keep a run that has ended.
+    /// A client has the member keep a run that has ended, or the new output of one that is `running`.
     KEEP_RUN: Post "/v1/roles/{name}/runs", RunOutput => 200 JSON PastRun;
     /// Who owned the jobs when.
     TIMELINE: Get "/v1/timeline", () => 200 JSON Timeline;
@@ -159,6 +159,8 @@ routes! {
     FORGET_STANDBYS: Post "/v1/roles/{name}/forget-standbys", () => 200 JSON Accepted;
     /// Asks for one extra run of a scheduled job. It starts when no other run is going.
     RUN_ROLE: Post "/v1/roles/{name}/run", () => 202 JSON Ordered, or 504;
+    /// Stops the open run of a scheduled job, which gets no further attempt.
+    STOP_RUN: Post "/v1/roles/{name}/stop", StopRequest => 202 JSON Ordered, or 504;
     /// Pauses a schedule on all hosts. A run that is going finishes.
     PAUSE_ROLE: Post "/v1/roles/{name}/pause", () => 200 JSON Ordered, or 504;
     /// Ends a pause. The times that fell into it don't run.

@@ -503,6 +503,9 @@ pub enum OrderError {
     /// This member can't make the request in its current state.
     #[error(transparent)]
     Command(#[from] CommandError),
+    /// The cluster can't stop a run, because of the member with this name.
+    #[error("this needs wire version 4, but {0} speaks only an older one: upgrade it, or lift its limit")]
+    NoStops(String),
 }
 
 /// An error returned by [`Gms::move_role`](crate::Gms::move_role).

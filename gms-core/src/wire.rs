@@ -29,7 +29,7 @@ impl WireVersion {
         self >= match feature {
             ProofOfDeath | FramesInDatagrams | Clients | Requests | Jobs | LargeRecords => Self::V2,
             Notes | Memos => Self::V3,
-            Deltas | Segments | HoldersWord => Self::V4,
+            Deltas | Stops | Segments | HoldersWord => Self::V4,
         }
     }
 }
@@ -55,6 +55,8 @@ pub(crate) enum Feature {
     Memos,
     /// A frame can carry a large record as its difference from the one in the view.
     Deltas,
+    /// An operator can stop a run.
+    Stops,
     /// A message of any length can go in datagrams.
     Segments,
     /// Any member takes a client's word that its turn has stopped.

@@ -16,6 +16,7 @@ mod rights;
 mod roles;
 mod runs;
 mod seeds;
+mod stop;
 mod table;
 
 use std::sync::Arc;
@@ -66,6 +67,7 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::FORGET_STANDBYS, roles::forget_standbys)
         .json(routes::FORGET_ROLE, roles::forget)
         .json(routes::RUN_ROLE, |call| roles::order(call, Order::Run))
+        .json(routes::STOP_RUN, stop::stop)
         .json(routes::PAUSE_ROLE, |call| roles::order(call, Order::Pause))
         .json(routes::RESUME_ROLE, |call| roles::order(call, Order::Resume))
         .json(routes::ACKNOWLEDGE_ROLE, |call| roles::order(call, Order::Acknowledge))

@@ -5,8 +5,8 @@ mod owners;
 mod register;
 mod removals;
 mod store;
+mod unfinished;
 
-use std::cmp::Reverse;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +30,7 @@ use owners::{Standing, has_operators};
 use register::Register;
 pub(crate) use register::{Party, Registration};
 pub(crate) use store::Store;
+pub(crate) use unfinished::add_lost;
 
 /// How long a host of the job may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -47,21 +48,21 @@ const CLAIMS_ASKING_MAX: usize = 8;
 #[serde(tag = "ask", rename_all = "snake_case")]
 enum Question {
     /// An operator at the member `at` has given up a member that had failed.
-    Removed {
-        member: String,
-        at: String,
-    },
+    Removed { member: String, at: String },
     Runs {
         role: String,
+        /// An older member would take them for runs that have ended.
+        #[serde(default)]
+        with_running: bool,
     },
     Output {
         role: String,
         id: String,
+        #[serde(default)]
+        from: u64,
     },
     /// Whose jobs these are. Each name may come with its owner at the member that asks.
-    Owners {
-        names: Vec<(String, Option<String>)>,
-    },
+    Owners { names: Vec<(String, Option<String>)> },
 }
 
 /// A member's access to the runs of the whole cluster.
@@ -96,13 +97,14 @@ impl RunKeeper {
     }
 
     pub(crate) fn keep_for(&self, party: &Party, role: &str, told: RunOutput) -> PastRun {
-        let RunOutput { mut run, output, truncated, .. } = told;
+        let RunOutput { mut run, output, truncated, offset, .. } = told;
         run.claimant = self.has_operators.then(|| party.code());
         (run.id, run.member) = (format!("{}-{}-{}", run.slot_ms, run.token, run.attempt), self.name.clone());
         // A client may have sent anything.
         let written = std::mem::take(&mut run.output_bytes);
         let mut kept = RunOutput::new(run, output.as_bytes());
         (kept.run.output_bytes, kept.truncated) = (written, kept.truncated || truncated);
+        kept.offset = offset;
         let run = kept.run.clone();
         self.store.keep(role, kept);
         run
@@ -123,13 +125,17 @@ impl RunKeeper {
         async move {
             while let Some(question) = questions.recv().await {
                 let answer = match serde_json::from_slice(&question.bytes) {
-                    Ok(Question::Runs { role }) => serde_json::to_vec(&store.list(&role)),
-                    Ok(Question::Output { role, id }) => {
+                    Ok(Question::Runs { role, with_running }) => {
+                        let mut runs = store.list(&role);
+                        runs.retain(|run| with_running || !run.is_running());
+                        serde_json::to_vec(&runs)
+                    }
+                    Ok(Question::Output { role, id, from }) => {
                         let view = views.borrow().clone();
                         let may_read = !is_guarded
                             || view
                                 .is_some_and(|view| view.member(&question.from).is_some_and(has_operators));
-                        let kept = store.output(&role, &id);
+                        let kept = store.output(&role, &id, from);
                         serde_json::to_vec(&kept.map(|kept| if may_read { kept } else { withheld(kept) }))
                     }
                     Ok(Question::Owners { names }) => {
@@ -154,8 +160,8 @@ impl RunKeeper {
 
     pub(crate) async fn list(&self, role: &str) -> Result<Runs, Problem> {
         let (mut all, mut asking) = (Runs::default(), JoinSet::new());
-        (all.role, all.runs) = (role.into(), self.store.list(role));
         let view = self.view().await?;
+        (all.role, all.runs) = (role.into(), self.store.list(role));
         if let Some(view) = &view {
             let ran_on = view.role_mark(role).and_then(|mark| mark.ran_on);
             let candidates: Vec<_> =
@@ -170,7 +176,8 @@ impl RunKeeper {
             }
             others.sort_unstable();
             for (_, id, name, is_host) in others.into_iter().take(ASKED_MAX) {
-                let (keeper, question) = (self.clone(), Question::Runs { role: role.into() });
+                let (keeper, question) =
+                    (self.clone(), Question::Runs { role: role.into(), with_running: true });
                 let time = if is_host { ANSWER_MAX } else { OTHERS_MAX };
                 asking.spawn(async move {
                     (name, is_host, keeper.ask::<Vec<PastRun>>(id, &question, time).await)
@@ -185,30 +192,30 @@ impl RunKeeper {
             }
         }
         if all.runs.is_empty()
-            && view.is_some_and(|view| view.role(role).is_none() && view.role_mark(role).is_none())
+            && view.as_ref().is_some_and(|view| view.role(role).is_none() && view.role_mark(role).is_none())
         {
             let detail = format!("there is no job {}: gms roles lists the jobs", label(role));
             return Err(Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_role"));
         }
-        // The hosts' clocks may differ, but tokens grow.
-        all.runs.sort_by_key(|run| Reverse((run.token, run.slot_ms, run.attempt)));
+        unfinished::complete(view.as_deref(), &mut all);
         all.silent.sort_unstable();
         Ok(all)
     }
 
     pub(crate) async fn output(&self, role: &str, request: &OutputRequest) -> Result<RunOutput, Problem> {
         let OutputRequest { member: name, id, .. } = request;
-        let kept = if let Some(own) = self.store.output(role, id) {
+        let (view, from) = (self.control.view(), request.from.unwrap_or(0));
+        let mut kept = if let Some(own) = self.store.output(role, id, from) {
             Some(own)
         } else if *name == self.name {
             None
         } else {
-            let view = self.view().await?;
             let member = view.iter().flat_map(|view| view.members()).find(|it| it.member.name == *name);
             let member = member.ok_or_else(|| unreachable(name, AskError::NoSuchMember))?.member.id;
-            let question = Question::Output { role: role.into(), id: id.clone() };
+            let question = Question::Output { role: role.into(), id: id.clone(), from };
             self.ask(member, &question, ANSWER_MAX).await.map_err(|error| unreachable(name, error))?
         };
+        kept.iter_mut().for_each(|kept| unfinished::settle(view.as_deref(), role, &mut kept.run));
         kept.ok_or_else(|| {
             let detail = format!("{name} does not keep that run: gms roles logs lists those there are");
             Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_run")
@@ -235,7 +242,7 @@ impl RunKeeper {
 fn withheld(mut kept: RunOutput) -> RunOutput {
     let name = &kept.run.member;
     kept.output = format!("[{name} gives output only to members that have --operators: ask on {name}]\n");
-    kept.truncated = false;
+    (kept.truncated, kept.offset) = (false, 0);
     kept
 }
 

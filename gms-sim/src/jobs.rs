@@ -145,6 +145,7 @@ impl Task {
                 has_notices: line.on_failure,
                 finish_timeout: line.finish_timeout,
                 trusts_exit_code: line.trust_exit_code,
+                success_codes: Vec::new(),
             })
         });
         JobSpec { has_health_check: line.health, is_in_crontab, ..JobSpec::new(&self.role, kind) }

@@ -7,12 +7,13 @@ use super::{Client, Error, ErrorKind};
 use crate::routes::{self, Method, Spec};
 
 /// Writes that mean the same on every member. A `leave` at the next address would end the wrong one.
-const CLUSTER_WRITES: [Spec; 13] = [
+const CLUSTER_WRITES: [Spec; 14] = [
     routes::RUN_OUTPUT.spec,
     routes::MOVE_ROLE.spec,
     routes::FORGET_ROLE.spec,
     routes::FORGET_STANDBYS.spec,
     routes::RUN_ROLE.spec,
+    routes::STOP_RUN.spec,
     routes::PAUSE_ROLE.spec,
     routes::RESUME_ROLE.spec,
     routes::ACKNOWLEDGE_ROLE.spec,

@@ -2,7 +2,7 @@
 
 use super::{Client, Error, ErrorKind};
 use crate::certificates::Certificates;
-use crate::runs::{OutputRequest, PastRun, RunOutput, Runs};
+use crate::runs::{OutputRequest, PastRun, RunOutput, Runs, StopRequest};
 use crate::{
     Accepted, Checked, Config, Forgotten, Health, Healthy, History, HistoryQuery, JobStory, Keys, Left,
     LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ordered, Outage, Ready,
@@ -110,7 +110,7 @@ impl Client {
         self.call(routes::RUN_OUTPUT, name, run).await
     }
 
-    /// Has the member keep a run that has ended.
+    /// Has the member keep a run that has ended, or the new output of one that is going.
     pub async fn keep_run(&self, name: &str, run: RunOutput) -> Result<PastRun, Error> {
         self.call(routes::KEEP_RUN, name, run).await
     }
@@ -128,6 +128,11 @@ impl Client {
     /// Asks for one extra run of a scheduled job.
     pub async fn run_role(&self, name: &str) -> Result<Ordered, Error> {
         self.call(routes::RUN_ROLE, name, ()).await
+    }
+
+    /// Stops the run of this slot, or else whichever is open. It gets no further attempt.
+    pub async fn stop_run(&self, name: &str, slot_ms: Option<u64>) -> Result<Ordered, Error> {
+        self.call(routes::STOP_RUN, name, StopRequest { slot_ms }).await
     }
 
     /// Pauses a schedule on all hosts.

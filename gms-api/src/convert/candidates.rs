@@ -36,12 +36,14 @@ pub fn read_entry(entry: &Entry) -> Option<roles::Entry> {
     };
     let mut read = roles::Entry::new(Token(entry.token), Token(entry.after), action);
     read.noticed = entry.noticed.unwrap_or(0);
+    read.took_ms = entry.took_ms.filter(|_| entry.outcome.is_some());
     (Entry::from(read) == Entry { noticed: entry.noticed.and_then(given), ..entry.clone() }).then_some(read)
 }
 
 fn read_outcome(word: &str, exit_code: Option<i32>) -> Option<Outcome> {
-    let known = [Outcome::TimedOut, Outcome::Interrupted, Outcome::Missed];
-    known.into_iter().chain(exit_code.map(Outcome::Exited)).find(|outcome| outcome.code() == word)
+    let known = [Outcome::TimedOut, Outcome::Interrupted, Outcome::Missed, Outcome::Cancelled];
+    let exits = exit_code.into_iter().flat_map(|code| [Outcome::Exited(code), Outcome::Killed(code)]);
+    known.into_iter().chain(exits).find(|outcome| outcome.code() == word)
 }
 
 /// A slot is closed even if a later release has a new word for how.
@@ -64,7 +66,7 @@ impl From<roles::Report> for Report {
 impl From<roles::Entry> for Entry {
     fn from(entry: roles::Entry) -> Self {
         let (token, after, noticed) = (entry.turn.0, entry.after.0, given(entry.noticed));
-        let bare = Self { token, after, noticed, ..Self::default() };
+        let bare = Self { token, after, noticed, took_ms: entry.took_ms, ..Self::default() };
         let ended = |end: Outcome| Self {
             outcome: Some(end.code().into()),
             exit_code: end.exit_code(),
@@ -110,6 +112,7 @@ impl From<roles::Progress> for Progress {
             revision: progress.has_orders.then_some(progress.revision.0),
             paused_ms: progress.paused_ms,
             requested_ms: progress.requested_ms,
+            stop_ms: progress.stop_ms,
             gap: progress.gap.map(|gap| Gap { from_ms: gap.from_ms, until_ms: gap.until_ms }),
             acknowledged: given(progress.is_acknowledged),
             earlier: progress.earlier.map(ended),
@@ -136,6 +139,7 @@ impl From<Progress> for roles::Progress {
             (Token(told.revision.unwrap_or(told.version)), told.revision.is_some());
         (read.paused_ms, read.requested_ms, read.succeeded_ms) =
             (told.paused_ms, told.requested_ms, told.succeeded_ms);
+        read.stop_ms = told.stop_ms;
         read.is_acknowledged = told.acknowledged == Some(true);
         read.running = told.running.as_ref().map(read_run);
         (read.last, read.earlier) = (told.last.map(ended), told.earlier.map(ended));
@@ -191,6 +195,8 @@ mod tests {
             Action::Announce(Some(5)),
             Action::End(Outcome::Exited(3)),
             Action::End(Outcome::TimedOut),
+            Action::End(Outcome::Killed(0)),
+            Action::End(Outcome::Cancelled),
             Action::Manual { slot_ms: 5 },
             Action::Skip { slot_ms: 5, missed: 1, next_ms: None },
             Action::Retry(roles::Retry::new(7, Outcome::Exited(3))),

@@ -7,14 +7,14 @@ mod words;
 
 use gms_core::event::Status;
 use gms_core::member::Member;
-use gms_core::roles::{Candidacy, Failover, JobState, JobStatus, Owner, ScheduleConflict, label};
+use gms_core::roles::{Candidacy, Failover, JobState, JobStatus, Owner, RoleMark, ScheduleConflict, label};
 use gms_core::view::View;
 
 pub use changes::job_changes;
 
 use super::variant_name;
 use crate::values::Unknown;
-use crate::{Candidate, Job, Role, RoleState, Roles};
+use crate::{Candidate, Job, PastRun, Role, RoleState, Roles};
 
 /// All jobs and locks, as they stand at this Unix time.
 pub fn roles(status: &Status, now_ms: u64) -> Roles {
@@ -44,6 +44,22 @@ pub fn role(status: &Status, name: &str, now_ms: u64) -> Option<Role> {
     let mut role = is_known.then(|| row(status, view, &Failover::of(status, &[]), name, now_ms))?;
     add_candidates(view, &mut role);
     Some(role)
+}
+
+/// The attempt that has no result yet, as far as a view knows it. Its turn may have ended.
+pub fn open_run(mark: &RoleMark) -> Option<PastRun> {
+    let run = mark.progress?.running.filter(|run| run.turn != gms_core::Token::NONE)?;
+    Some(PastRun {
+        member: mark.ran_on.clone()?,
+        slot_ms: run.slot_ms,
+        attempt: run.attempt,
+        token: run.turn.0,
+        manual: run.is_manual,
+        started_ms: run.started_ms,
+        ended_ms: run.started_ms.max(mark.since_ms),
+        outcome: PastRun::RUNNING.into(),
+        ..PastRun::default()
+    })
 }
 
 fn add_candidates(view: &View, role: &mut Role) {

@@ -8,7 +8,7 @@ use clap::{Args, Command, FromArgMatches as _, value_parser};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use super::job::{AttemptArgs, notice_command};
+use super::job::{AttemptArgs, ExitCodes, notice_command};
 use super::run::{MEMBER_END, RunArgs};
 use super::{settings, values};
 use crate::schedule;
@@ -114,6 +114,12 @@ pub(crate) struct JobOptions {
     /// Count a run as done if it exits with 0 after SIGTERM
     #[arg(long, env = "GMS_TRUST_EXIT_CODE", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
     pub(crate) trust_exit_code: Option<bool>,
+    /// Exit codes that count as 0, such as 1,24
+    #[arg(long, env = "GMS_SUCCESS_CODES", value_name = "CODES", value_parser = ExitCodes::parse, hide_short_help = true)]
+    pub(crate) success_codes: Option<ExitCodes>,
+    /// Wait for the processes that the program leaves in the background, instead of killing them
+    #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    pub(crate) wait_for_background: Option<bool>,
     /// A free job goes to the host with the highest priority [default: 0]
     #[arg(
         long,

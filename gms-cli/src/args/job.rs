@@ -47,6 +47,23 @@ pub(crate) struct ScheduleArgs {
     /// By default it is repeated, because a program that gives up may also exit with 0.
     #[arg(long, env = "GMS_TRUST_EXIT_CODE", value_parser = BoolishValueParser::new(), hide_short_help = true)]
     pub(crate) trust_exit_code: bool,
+    /// Exit codes that count as 0, such as 1,24
+    #[arg(long, env = "GMS_SUCCESS_CODES", value_name = "CODES", value_parser = ExitCodes::parse, hide_short_help = true)]
+    pub(crate) success_codes: Option<ExitCodes>,
+    /// Wait for the processes that the program leaves in the background, instead of killing them
+    #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) wait_for_background: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct ExitCodes(pub(crate) Vec<i32>);
+
+impl ExitCodes {
+    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+        let codes: Result<_, _> =
+            gms_text::list(text).map(|code| code.parse::<u8>().map(i32::from)).collect();
+        codes.map(Self).map_err(|_| "write numbers from 0 to 255, such as 1,24")
+    }
 }
 
 // When a scheduled time gets an attempt. `gms cron` has these flags too.

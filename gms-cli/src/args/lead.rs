@@ -108,7 +108,7 @@ pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Res
         |flag: &str| flag == "alone" || run.get_arguments().any(|arg| arg.get_long() == Some(flag));
     let mistake = |flag: &str| match flag {
         "time-zone" | "no-retry" | "retries" | "retry-delay" | "start-within" | "on-failure"
-        | "finish-timeout" | "trust-exit-code"
+        | "finish-timeout" | "trust-exit-code" | "success-codes"
             if name == "lead" && !matches.contains_id("schedule") =>
         {
             Some(format!("--{flag} needs --schedule"))

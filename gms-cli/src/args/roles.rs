@@ -63,6 +63,14 @@ With --wait, exits with the program's code, or with:
   75   The run was interrupted, or its result is unknown
   124  The run reached its --run-timeout";
 
+const STOP_EXAMPLES: &str = "\
+Example:
+  gms roles stop backup --wait
+
+The program gets SIGTERM, and SIGKILL after its --stop-timeout. The run counts
+as cancelled, and is not repeated. The next scheduled time runs, unless you
+pause the job first.";
+
 const PAUSE_EXAMPLES: &str = "\
 Example:
   gms roles pause backup
@@ -103,6 +111,15 @@ pub(crate) enum RolesCommand {
         #[command(flatten)]
         job: OrderArgs,
         /// Wait for the end of the run, and exit with its code
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Stop the run that is going, or that waits for a retry
+    #[command(after_help = STOP_EXAMPLES)]
+    Stop {
+        #[command(flatten)]
+        job: OrderArgs,
+        /// Wait until the run has ended
         #[arg(long)]
         wait: bool,
     },
@@ -161,6 +178,7 @@ pub(crate) enum RolesCommand {
 const LOGS_EXAMPLES: &str = "\
 Examples:
   gms roles logs backup
+  gms roles logs backup --follow
   gms roles logs backup --failed --last 1
   gms roles logs backup --list --last 50
 
@@ -178,6 +196,11 @@ pub(crate) struct LogsArgs {
     /// Number of runs to show
     #[arg(short = 'n', long, value_name = "N", default_value = "5", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
     pub(crate) last: usize,
+    /// Go on with the run that is going, and with later ones, until Ctrl-C
+    ///
+    /// With --json, each piece of output is a line.
+    #[arg(short, long)]
+    pub(crate) follow: bool,
     /// Show only runs that did not succeed
     #[arg(long)]
     pub(crate) failed: bool,

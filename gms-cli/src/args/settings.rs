@@ -18,7 +18,7 @@ use crate::exit::Failure;
 use crate::package;
 
 /// Flags that take a whole list as their one value.
-const LISTS_IN_ONE_VALUE: [&str; 2] = ["at", "log"];
+const LISTS_IN_ONE_VALUE: [&str; 3] = ["at", "log", "success-codes"];
 
 /// What a file sets, with the names of the flags.
 #[derive(Clone, PartialEq, Debug, Default)]

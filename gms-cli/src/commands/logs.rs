@@ -1,5 +1,7 @@
 //! `gms roles logs`: the last runs of a job, and their output.
 
+mod follow;
+
 use std::time::Duration;
 
 use gms_api::client::{Error, ErrorKind};
@@ -16,6 +18,9 @@ use crate::{output, remote};
 pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
     let (member, role) = (remote::writer(&args.at, &args.secret)?, args.role.as_str());
     let mut all = member.ask(async |client| client.runs(role).await).map_err(failure)?;
+    if args.follow {
+        return follow::follow(&member, args, all);
+    }
     all.runs.retain(|run| !(args.failed && run.has_succeeded()));
     all.runs.truncate(args.last);
     let mut is_complete = warn_of_missing(&all);
@@ -29,6 +34,11 @@ pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
             output::one_line(&if args.json { json(run) } else { heading(run) })?;
             continue;
         }
+        if run.id.is_empty() {
+            let lost = RunOutput::new(run.clone(), &[]);
+            output::stdout(if args.json { json(&lost) + "\n" } else { text(&lost) }.as_bytes())?;
+            continue;
+        }
         match member.ask(async |client| client.run_output(role, run.into()).await) {
             Ok(kept) if args.json => output::one_line(&json(&kept))?,
             Ok(kept) => output::stdout(text(&kept).as_bytes())?,
@@ -39,6 +49,9 @@ pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
             }
             Err(error) => return Err(error.into()),
         }
+    }
+    if let Some(run) = all.running.filter(|_| !args.json) {
+        output::complain(&format!("a run is going on {}: --follow shows it", run.member));
     }
     Ok(if is_complete { Code::Success } else { Code::Fault })
 }
@@ -58,7 +71,9 @@ fn warn_of_missing(all: &Runs) -> bool {
 
 fn text(kept: &RunOutput) -> String {
     let mut text = format!("==> {}\n", escape(&heading(&kept.run)));
-    if kept.truncated {
+    if kept.run.id.is_empty() {
+        text.push_str(&format!("[no output: {} is down, or has not kept it]\n", escape(&kept.run.member)));
+    } else if kept.truncated {
         text.push_str(&format!("[only the end of {} bytes is kept]\n", kept.run.output_bytes));
     }
     // The member has escaped it, but the terminal is ours to protect.
@@ -71,7 +86,11 @@ fn text(kept: &RunOutput) -> String {
 
 fn heading(run: &PastRun) -> String {
     let result = match (run.exit_code, run.outcome.as_str()) {
-        (Some(0), _) => "succeeded".into(),
+        (Some(code), "killed") => format!("exited with {code}, but its work in the background was killed"),
+        (Some(0), _) => {
+            run.success_code.map_or_else(|| "succeeded".into(), |code| format!("succeeded with code {code}"))
+        }
+        (None, PastRun::RUNNING) => "still running".into(),
         (Some(code), _) => format!("failed with code {code}"),
         (None, "timed_out") => "timed out".into(),
         (None, other) => format!("was {other}"),

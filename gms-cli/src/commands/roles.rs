@@ -14,6 +14,7 @@ use crate::{output, remote};
 pub(crate) fn command(args: &RolesArgs) -> Result<Code, Failure> {
     match &args.command {
         Some(RolesCommand::Run { job, wait }) => return orders::run(job, *wait),
+        Some(RolesCommand::Stop { job, wait }) => orders::stop(job, *wait)?,
         Some(RolesCommand::Pause(job)) => orders::pause(job)?,
         Some(RolesCommand::Resume(job)) => orders::resume(job)?,
         Some(RolesCommand::Ack(job)) => orders::acknowledge(job)?,

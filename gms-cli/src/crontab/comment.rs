@@ -64,5 +64,12 @@ fn words(text: &str) -> Result<Vec<String>, String> {
         }
     }
     words.retain(|word| !word.is_empty());
+    // Numbers continue a list, as in `success-codes=1,2`.
+    words.dedup_by(|word, list| {
+        let continues = list.split_once('=').is_some_and(|(key, _)| key.ends_with("codes"))
+            && word.parse::<u32>().is_ok();
+        list.extend(continues.then(|| format!(",{word}")));
+        continues
+    });
     quote.map_or(Ok(words), |open| Err(format!("the quote {open} is not closed: close it")))
 }

@@ -38,6 +38,7 @@ mod watches;
 
 pub(crate) use backstop::{is_global_root, try_out as try_backstop};
 pub(crate) use caller::{Caller, SIGNALS, Stops};
+pub(crate) use capture::Tail;
 pub(crate) use guardian::{NOT_RUN, code_of, command, own_args};
 pub(crate) use launch::{Identity, Launch, in_memory};
 pub(crate) use orphans::{Awaited, Sweeper, reap_detached, reap_own_group};

@@ -15,9 +15,11 @@ mod local;
 mod mail;
 mod member;
 mod notices;
+mod older;
 mod runner;
 mod task;
 mod thread;
+mod transcript;
 
 pub(crate) use job::Job;
 pub(crate) use lead::Lead;

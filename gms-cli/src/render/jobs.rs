@@ -98,7 +98,7 @@ fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {
 }
 
 fn last_result(job: &Job) -> Option<String> {
-    let is_bad = job.results.last().is_some_and(|result| result.exit_code != Some(0));
+    let is_bad = job.results.last().is_some_and(|result| !result.has_succeeded());
     match (&job.progress, &job.last_result) {
         (Some(Progress { gap: Some(_), .. }), _) => Some("unknown".into()),
         (Some(Progress { acknowledged: Some(true), .. }), Some(result)) if is_bad => {

@@ -165,7 +165,7 @@ fn only_operators_command_jobs_and_read_their_output() {
         says succeeded admin gms roles run roots --wait
         soon private admin gms roles logs roots
         for user in other job; do
-            for command in 'roles run roots' 'roles pause roots' 'roles logs roots' drain leave 'tag set a=b'; do
+            for command in 'roles run roots' 'roles pause roots' 'roles stop roots' 'roles logs roots -f' 'roles logs roots' drain leave 'tag set a=b'; do
                 refuses 'join the group gms-admin' $user gms $command
             done
             refuses 'is the job of an operator' $user gms lead roots --at 127.0.0.1:7780 --priority 9 -- true

@@ -189,6 +189,19 @@ fn a_job_is_operated_from_a_phone() {
         .wait_text("output", "text.includes('<b id=bold>disk full</b>') && !document.getElementById('bold')");
     browser.wait_text("job", "innerWidth === 360 && document.documentElement.scrollWidth <= innerWidth");
 
+    site.script("echo begun; until test ! -s job; do sleep 0.1; done; echo later; exec sleep 1000");
+    browser.click("#run");
+    let button = "document.querySelector('#runs button')";
+    // The table is redrawn while the run goes on.
+    browser.wait_text("runs", &format!("{button}.textContent === 'Follow' && !{button}.click()"));
+    browser.wait_text("output", "text.includes('begun')");
+    site.script("");
+    browser.wait_text("output", "text.includes('later')");
+    browser.click("#stop");
+    browser.wait_text("runs", "text.includes('cancelled')");
+    browser.wait_text("output-title", "!text.includes('still running')");
+    browser.wait_text("verdict", "text.includes('an operator stopped it')");
+
     browser.click("#ack");
     browser.wait_text("verdict", "text.startsWith('Healthy.')");
     browser.click("#pause");

@@ -12,6 +12,7 @@ mod inherited;
 mod lock;
 mod names;
 mod notices;
+mod open_runs;
 mod realtime;
 mod renewals;
 mod runs;

@@ -159,6 +159,9 @@ impl Engine {
         view.job_state(role)
             .and_then(|mark| mark.progress)
             .ok_or_else(|| OrderError::NoSchedule(role.to_owned()))?;
+        if let (Order::Stop { .. }, Some(old)) = (order, view.member_without(Feature::Stops)) {
+            return Err(OrderError::NoStops(old.name.clone()));
+        }
         if !self.node.turns_mut().order(role, order) {
             return Err(OrderError::Busy);
         }

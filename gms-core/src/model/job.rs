@@ -4,6 +4,7 @@
 //! version 2, and `wire/v3.rs` those that it skips.
 
 mod steps;
+mod stop;
 
 use serde::{Deserialize, Serialize};
 
@@ -102,6 +103,11 @@ pub enum Order {
     Resume,
     /// The last failure and the gap need no attention any more.
     Acknowledge,
+    /// Ends the open run without a further attempt. Its owner sees that in [`Progress::is_stopping`].
+    Stop {
+        /// The run's slot. The order does nothing to any other run.
+        slot_ms: u64,
+    },
 }
 
 /// The limit that a remembered job counts towards.
@@ -158,6 +164,9 @@ pub struct Progress {
     /// When an operator asked for a run that has not started yet.
     #[serde(skip)]
     pub requested_ms: Option<u64>,
+    /// The slot whose run an operator has stopped, until that run has ended.
+    #[serde(skip)]
+    pub stop_ms: Option<u64>,
     /// Times that may or may not have run. It stays until a run succeeds or an operator acknowledges it.
     #[serde(skip)]
     pub gap: Option<Gap>,
@@ -261,6 +270,9 @@ pub struct Run {
     /// When the cluster learned of its end, or 0.
     #[serde(skip)]
     pub ended_ms: u64,
+    /// How long the attempt took, if its owner has told that.
+    #[serde(skip)]
+    pub took_ms: Option<u32>,
 }
 
 impl PartialEq for Run {
@@ -276,6 +288,7 @@ impl PartialEq for Run {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::IntoStaticStr)]
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
+#[serde(into = "WireOutcome")]
 pub enum Outcome {
     /// The program ended with this exit code.
     Exited(i32),
@@ -285,6 +298,33 @@ pub enum Outcome {
     Interrupted,
     /// It never started, because it was too late.
     Missed,
+    /// The program succeeded with this exit code, but its owner killed work that it had left in the background.
+    #[serde(skip)]
+    Killed(i32),
+    /// An operator stopped it.
+    #[serde(skip)]
+    Cancelled,
+}
+
+/// The outcomes that older builds can read. The others travel in fields, and look interrupted to those builds.
+#[derive(Serialize)]
+#[serde(rename = "Outcome")]
+enum WireOutcome {
+    Exited(i32),
+    TimedOut,
+    Interrupted,
+    Missed,
+}
+
+impl From<Outcome> for WireOutcome {
+    fn from(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::Exited(code) => Self::Exited(code),
+            Outcome::TimedOut => Self::TimedOut,
+            Outcome::Interrupted | Outcome::Killed(_) | Outcome::Cancelled => Self::Interrupted,
+            Outcome::Missed => Self::Missed,
+        }
+    }
 }
 
 impl Outcome {
@@ -295,7 +335,12 @@ impl Outcome {
 
     /// Returns the exit code, if the program ended by itself.
     pub const fn exit_code(self) -> Option<i32> {
-        if let Self::Exited(code) = self { Some(code) } else { None }
+        if let Self::Exited(code) | Self::Killed(code) = self { Some(code) } else { None }
+    }
+
+    /// Whether it is a failure that another attempt or another host may avoid.
+    pub(crate) const fn is_worth_retrying(self) -> bool {
+        !matches!(self, Self::Exited(0) | Self::Interrupted | Self::Killed(_) | Self::Cancelled)
     }
 }
 
@@ -312,12 +357,15 @@ pub struct Entry {
     /// The notices up to this number are delivered.
     #[serde(skip)]
     pub noticed: u32,
+    /// With a result: how long the attempt took.
+    #[serde(skip)]
+    pub took_ms: Option<u32>,
 }
 
 impl Entry {
     /// Returns an entry with these fields.
     pub const fn new(turn: Token, after: Token, action: Action) -> Self {
-        Self { turn, after, action, noticed: 0 }
+        Self { turn, after, action, noticed: 0, took_ms: None }
     }
 
     /// Whether `other` was made later, and has overtaken this one.

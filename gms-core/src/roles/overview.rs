@@ -76,9 +76,10 @@ impl Progress {
 }
 
 impl Run {
-    /// Returns how long its last attempt took, if that has ended and the cluster knows both times.
+    /// Returns how long its last attempt took, by its owner's clock, or else from its grant to its result.
     pub fn duration_ms(&self) -> Option<u64> {
-        self.ended_ms.checked_sub(self.started_ms).filter(|_| self.started_ms > 0)
+        let seen = self.ended_ms.checked_sub(self.started_ms).filter(|_| self.started_ms > 0);
+        self.took_ms.map(u64::from).or(seen)
     }
 }
 

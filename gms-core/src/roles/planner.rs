@@ -31,6 +31,8 @@ pub struct Planner {
     noticed: Option<u32>,
     /// The skip that was proposed during a run, and the time after which it counts.
     skip: Option<(u64, Action)>,
+    /// How long the last attempt took, if the owner measures that.
+    pub(crate) took_ms: Option<u32>,
 }
 
 /// What to do next, returned by [`Planner::step`].
@@ -61,6 +63,7 @@ impl Planner {
             start_within_ms: u64::MAX,
             noticed: None,
             skip: None,
+            took_ms: None,
         }
     }
 
@@ -190,7 +193,7 @@ impl Planner {
         let (mut run, (retries, first_delay)) =
             (self.progress.running.filter(|_| self.has_started)?, self.retries);
         planted!(RetriesNeverEnd => run.failures = 0);
-        let has_failed = ![Outcome::Exited(0), Outcome::Interrupted].contains(&outcome);
+        let has_failed = outcome.is_worth_retrying();
         self.proposed = Some(if has_failed && run.failures < retries && self.progress.has_orders {
             let delay =
                 first_delay.saturating_mul(1 << run.failures.min(32)).min(DELAY_MAX_MS.max(first_delay));
@@ -220,12 +223,16 @@ impl Planner {
     fn entry_for(&self, action: Action) -> Entry {
         let newest = self.progress.notices.iter().flatten().next_back().map_or(0, |notice| notice.number);
         let noticed = self.noticed.unwrap_or(newest);
-        Entry { noticed, ..Entry::new(self.turn, self.progress.version, action) }
+        let took_ms = self.took_ms.filter(|_| action.is_result() && self.progress.has_orders);
+        Entry { noticed, took_ms, ..Entry::new(self.turn, self.progress.version, action) }
     }
 
     //= docs/protocol.md#sc-4
     fn plan(&self, now_ms: u64, slot_after: impl Fn(u64) -> Option<u64>) -> Option<Action> {
         let progress = &self.progress;
+        if progress.is_stopping() {
+            return Some(Action::End(Outcome::Interrupted));
+        }
         let is_late = |slot_ms| progress.has_orders && now_ms.saturating_sub(slot_ms) > self.start_within_ms;
         // After a change of the schedule, the last run is older than its beginning.
         let next_ms = slot_after(progress.through_ms().max(progress.from_ms));

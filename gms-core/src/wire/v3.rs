@@ -3,6 +3,8 @@
 //! A value keeps the bytes of version 2, whose readers ignore what follows. Then come *fields*: a tag, a length and
 //! a value each. A build passes those of a job that it doesn't know on untouched, so a new one needs no new version.
 
+mod ends;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -131,6 +133,7 @@ pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
     write_field(bytes, RAN_ON, mark.ran_on.as_ref());
     write_field(bytes, PASSED, mark.progress.and_then(|it| it.passed_ms));
     write_field(bytes, HAD_STANDBY, mark.had_standby.then_some(true));
+    mark.progress.into_iter().for_each(|progress| ends::write_progress(bytes, progress));
     bytes.extend(&mark.unknown);
 }
 
@@ -141,6 +144,7 @@ pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
             (HAD_STANDBY, _) => mark.had_standby = value_of(field) == Some(true),
             (RAN_ON, _) => mark.ran_on = value_of(field),
             (REVISION..=LAST | PASSED, Some(progress)) => drop(read_progress_field(progress, tag, field)),
+            (ends::STOP..=ends::TOOK, Some(progress)) => drop(ends::read_progress(progress, tag, field)),
             _ => mark.unknown.extend(field),
         }
     }
@@ -180,6 +184,7 @@ pub(super) fn write_update_fields(bytes: &mut Vec<u8>, update: &JobUpdate) {
     );
     write_field(bytes, UPDATE_ORDER, update.order);
     write_field(bytes, UPDATE_FORGETS_STANDBYS, update.forgets_standbys.then_some(true));
+    update.entry.into_iter().for_each(|entry| ends::write_entry(bytes, entry));
 }
 
 pub(super) fn read_update_fields(update: &mut JobUpdate, bytes: &[u8]) {
@@ -188,6 +193,7 @@ pub(super) fn read_update_fields(update: &mut JobUpdate, bytes: &[u8]) {
             (UPDATE_NOTICED, Some(entry)) => entry.noticed = value_of(field).unwrap_or(0),
             (UPDATE_FORGETS_STANDBYS, _) => update.forgets_standbys = value_of(field) == Some(true),
             (UPDATE_ORDER, _) => update.order = value_of(field),
+            (_, Some(entry)) => ends::read_entry(entry, tag, field),
             _ => {}
         }
     }

@@ -42,7 +42,7 @@ pub enum JobInput {
     Detail(Result<String, String>),
     /// Whether a signal has suspended a process of the program.
     Suspended(bool),
-    /// The program has left its work to a background process. It comes just before its end.
+    /// The program has left work in the background, and the driver has cut that short. It comes just before its end.
     Daemonized,
     /// The program and all its descendants have ended. Each start gets exactly one.
     Ended(Ended),

@@ -86,7 +86,11 @@ impl Job {
                 assert!(self.program.is_running(), "each start has one end");
                 self.program = Program::Ended(ended, cx.now);
                 self.fitness.is_suspended = false;
-                self.fitness.has_daemonized = std::mem::take(&mut self.is_daemonizing);
+                let has_killed_work = std::mem::take(&mut self.is_daemonizing);
+                match &mut self.scheduler {
+                    Some(scheduler) => scheduler.has_killed_work = has_killed_work,
+                    None => self.fitness.has_daemonized = has_killed_work && ended == Ended::ByItself(0),
+                }
             }
             JobInput::Recorded => {
                 assert_eq!(self.program, Program::Recording, "each run is recorded once");

@@ -17,6 +17,8 @@ use crate::token::Token;
 const SIGNAL_LAG: Duration = Duration::from_millis(200);
 /// The exit codes of a program that died of SIGINT or SIGTERM.
 const SIGNAL_CODES: [i32; 2] = [130, 143];
+/// The exit code after an operator's stop: that of SIGTERM, even if the program has given up with 0.
+const CANCELLED: i32 = 143;
 /// The driver prepares a run so long before its time.
 const STANDBY_MS: u64 = 3_000;
 /// The rules of a time zone may change during a long wait.
@@ -29,6 +31,9 @@ pub(super) struct Scheduler {
     began: Timestamp,
     /// The newest run that this turn has started.
     run: Run,
+    started_at: Timestamp,
+    /// Whether the driver has cut short what that run left in the background.
+    pub(super) has_killed_work: bool,
     next: Next,
     /// Whether a run was cut short, and needs another turn.
     is_cut_short: bool,
@@ -57,6 +62,8 @@ impl Scheduler {
             notices: Notices::default(),
             began: now,
             run: Run::default(),
+            started_at: now,
+            has_killed_work: false,
             next: Next::Wait,
             is_cut_short: false,
             is_finishing: false,
@@ -79,7 +86,11 @@ impl Scheduler {
         let is_done = *job.program == Program::Idle && self.plan(cx, &mut job);
         if job.program.is_running() {
             // A planned handover waits for the run.
-            if job.lease.is_over || job.is_unfit || self.has_had_time(cx, job.spec) {
+            if job.lease.is_over
+                || job.is_unfit
+                || self.is_cancelled(job.claim)
+                || self.has_had_time(cx, job.spec)
+            {
                 job.program.stop(cx);
             }
             // A run may take days or hang, and no notice must wait for its end.
@@ -110,6 +121,11 @@ impl Scheduler {
             }
             Step::Run(_) | Step::Done => unreachable!("the run goes on"),
         }
+    }
+
+    //= docs/protocol.md#sc-23
+    fn is_cancelled(&self, claim: &Claim) -> bool {
+        claim.progress().is_some_and(|progress| progress.stop_ms == Some(self.run.slot_ms))
     }
 
     /// Whether the worker stops, and the run has had its time to finish.
@@ -148,7 +164,7 @@ impl Scheduler {
         }
         match step {
             Step::Run(run) => {
-                self.run = run;
+                (self.run, self.started_at) = (run, cx.now);
                 job.program.start(cx, job.claim, Some(run));
             }
             // A result that was sent counts without this host. Only a notice needs it to wait for the cluster.
@@ -183,7 +199,12 @@ impl Scheduler {
 
     /// Tells the cluster how the run ended, even if the turn has ended too.
     fn conclude(&mut self, cx: &mut Context, job: &mut Parts<'_>, ended: Ended, at: Timestamp) {
-        let Some((end, code)) = judge(cx, job.spec, ended, at) else { return };
+        let Some((mut end, mut code)) = judge(cx, job.spec, ended, self.has_killed_work, at) else { return };
+        if !matches!(end, RunEnd::Finished(_)) && self.is_cancelled(job.claim) {
+            (end, code) = (RunEnd::Finished(Outcome::Cancelled), Some(CANCELLED));
+        }
+        self.run.took_ms = at.since(self.started_at).as_millis().try_into().ok();
+        self.planner.took_ms = self.run.took_ms;
         let (outcome, entry) = match end {
             RunEnd::Finished(outcome) => (Some(outcome), self.planner.finish(outcome)),
             RunEnd::Stopped => (None, self.planner.stop()),
@@ -210,7 +231,7 @@ impl Scheduler {
         self.next = match (ended, code) {
             (Ended::Unstartable(code), _) => Next::BackOff(code),
             (_, Some(code)) if job.exits && !is_open => Next::Finish(Finish::Exited(code)),
-            _ if failure.is_some() => Next::StepAside,
+            _ if failure.is_some_and(Outcome::is_worth_retrying) => Next::StepAside,
             _ => Next::Wait,
         };
         self.is_cut_short = outcome.is_none();
@@ -218,15 +239,17 @@ impl Scheduler {
 }
 
 /// What the program's end means, and the code for a job that exits. `None` while a signal may still explain it.
+//= docs/protocol.md#sc-24
 fn judge(
     cx: &mut Context,
     spec: &ScheduleSpec,
     ended: Ended,
+    has_killed_work: bool,
     at: Timestamp,
 ) -> Option<(RunEnd, Option<i32>)> {
     let cut_short = if cx.is_stopped() { RunEnd::Stopped } else { RunEnd::Interrupted };
     Some(match ended {
-        Ended::ByItself(0) | Ended::Told(0) if spec.trusts_exit_code => {
+        Ended::ByItself(0) | Ended::Told(0) if spec.trusts_exit_code && !has_killed_work => {
             (RunEnd::Finished(Outcome::Exited(0)), Some(0))
         }
         Ended::ByItself(code) => {
@@ -238,7 +261,10 @@ fn judge(
             } else if may_have_signal && code != 0 && !cx.is_due(at + SIGNAL_LAG) {
                 return None;
             } else {
-                (RunEnd::Finished(Outcome::Exited(code)), Some(code))
+                let counted = if spec.success_codes.contains(&code) { 0 } else { code };
+                let is_killed = has_killed_work && counted == 0;
+                let outcome = if is_killed { Outcome::Killed(code) } else { Outcome::Exited(counted) };
+                (RunEnd::Finished(outcome), Some(counted))
             }
         }
         Ended::TimedOut => (RunEnd::Finished(Outcome::TimedOut), Some(TIMED_OUT)),

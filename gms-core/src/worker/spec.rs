@@ -98,6 +98,8 @@ pub struct ScheduleSpec {
     pub finish_timeout: Duration,
     /// Whether exit code 0 means that the work is done, even after SIGTERM.
     pub trusts_exit_code: bool,
+    /// The exit codes that count as 0.
+    pub success_codes: Vec<i32>,
 }
 
 impl ScheduleSpec {
@@ -112,6 +114,7 @@ impl ScheduleSpec {
             has_notices: false,
             finish_timeout: Duration::ZERO,
             trusts_exit_code: false,
+            success_codes: Vec::new(),
         }
     }
 

@@ -202,6 +202,28 @@ fn a_failure_just_before_a_signal_is_a_stop() {
     }
 }
 
+//= docs/protocol.md#sc-24
+#[test]
+fn killed_work_is_no_success() {
+    for (ended, has_killed_work, end) in [
+        (Ended::ByItself(0), true, RunEnd::Finished(Outcome::Killed(0))),
+        (Ended::ByItself(1), true, RunEnd::Finished(Outcome::Killed(1))),
+        (Ended::ByItself(1), false, RunEnd::Finished(Outcome::Exited(0))),
+        (Ended::ByItself(2), true, RunEnd::Finished(Outcome::Exited(2))),
+        (Ended::Told(0), true, RunEnd::Interrupted),
+        (Ended::Told(1), false, RunEnd::Interrupted),
+    ] {
+        let spec = ScheduleSpec { trusts_exit_code: true, success_codes: vec![1], ..hourly() };
+        let mut bench = Bench::running(JobKind::Scheduled(spec), Some(granted()));
+        if has_killed_work {
+            bench.tell(JobInput::Daemonized);
+        }
+        bench.tell(JobInput::Ended(ended));
+        bench.pass(T / 10);
+        assert_eq!(bench.take(), [JobOutput::Record(granted().running.unwrap(), end)], "{ended:?}");
+    }
+}
+
 //= docs/protocol.md#sc-11
 #[test]
 fn a_notice_is_repeated_until_its_hook_succeeds() {

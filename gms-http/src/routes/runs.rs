@@ -6,12 +6,15 @@ use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
 use super::call::Call;
 use crate::problem::Problem;
 
-const OUTCOMES: [&str; 4] = ["exited", "timed_out", "interrupted", "stopped"];
+const OUTCOMES: [&str; 5] = [PastRun::RUNNING, "timed_out", "cancelled", "interrupted", "stopped"];
+const OUTCOMES_WITH_CODE: [&str; 2] = ["exited", "killed"];
 const RUN_SHAPE: &str = "send output, and a run with slot_ms, attempt, token, started_ms, ended_ms and an \
-                         outcome: timed_out, interrupted, stopped, or exited with an exit_code";
+                         outcome: running, timed_out, cancelled, interrupted, stopped, or exited or killed with an exit_code";
 
 pub(super) async fn list(call: Call) -> Result<Runs, Problem> {
-    call.app.runs.list(&call.name).await
+    let mut all = call.app.runs.list(&call.name).await?;
+    crate::runs::add_lost(&mut all.runs, &call.app.archive.job(&call.name));
+    Ok(all)
 }
 
 pub(super) async fn output(call: Call<OutputRequest>) -> Result<RunOutput, Problem> {
@@ -34,8 +37,8 @@ pub(super) async fn output(call: Call<OutputRequest>) -> Result<RunOutput, Probl
 
 pub(super) async fn keep(call: Call<RunOutput>) -> Result<PastRun, Problem> {
     let told = call.body(RUN_SHAPE)?;
-    let outcome = told.run.outcome.as_str();
-    if !OUTCOMES.contains(&outcome) || (outcome == "exited") != told.run.exit_code.is_some() {
+    let known: &[_] = if told.run.exit_code.is_some() { &OUTCOMES_WITH_CODE } else { &OUTCOMES };
+    if !known.contains(&told.run.outcome.as_str()) {
         return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, RUN_SHAPE));
     }
     if !gms_core::member::is_name(&call.name) {

@@ -23,6 +23,9 @@ pub(super) struct Kept {
     pub(super) role: String,
     #[serde(flatten)]
     pub(super) what: RunOutput,
+    /// What its file holds instead, while the run is going.
+    #[serde(skip)]
+    pub(super) saved: Option<Arc<Self>>,
 }
 
 enum Task {

@@ -9,11 +9,13 @@ use gms_api::{PastRun, RunOutput};
 
 use super::folder::{Folder, Kept};
 
-const RUNS_PER_JOB: usize = 20;
+pub(super) const RUNS_PER_JOB: usize = 20;
 /// For all jobs together.
 const BYTES_MAX: usize = 16 << 20;
 /// What a run counts for without its output.
 const RUN_BYTES: usize = 1 << 10;
+/// New output of a run that is going reaches the disk at most this often.
+const SAVE_EVERY_MS: u64 = 10_000;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Store(Arc<Mutex<Jobs>>);
@@ -37,14 +39,30 @@ impl Store {
         Self(Arc::new(Mutex::new(jobs)))
     }
 
-    /// Keeps a run. A repeated one changes nothing.
-    pub(super) fn keep(&self, role: &str, what: RunOutput) {
+    /// Keeps a run, or adds output to one that is going. Nothing changes a run that has ended.
+    pub(super) fn keep(&self, role: &str, mut what: RunOutput) {
         let mut jobs = self.lock();
-        if jobs.of(role).any(|kept| kept.run.id == what.run.id) {
+        let known = jobs.find(role, &what.run.id).cloned();
+        if let Some(RunOutput { run, .. }) = known.as_ref().map(|known| &known.what)
+            // The name may have passed to another party, which must not inherit the output.
+            && (!run.is_running() || run.claimant != what.run.claimant)
+        {
             return;
         }
-        let kept = Arc::new(Kept { number: jobs.last_number.wrapping_add(1), role: role.into(), what });
-        jobs.folder.iter_mut().for_each(|folder| folder.write(&kept));
+        if what.run.is_running() {
+            let mut all = known.as_ref().map(|known| known.what.clone()).unwrap_or_default();
+            all.write_at(what.offset, &what.output);
+            all.run = what.run;
+            what = all;
+        }
+        let saved = known
+            .map(|known| known.saved.clone().unwrap_or(known))
+            .filter(|it| !is_outdated(&it.what, &what));
+        let number = saved.as_ref().map_or_else(|| jobs.last_number.wrapping_add(1), |saved| saved.number);
+        let kept = Arc::new(Kept { number, role: role.into(), what, saved });
+        if kept.saved.is_none() {
+            jobs.folder.iter_mut().for_each(|folder| folder.write(&kept));
+        }
         jobs.add(kept);
     }
 
@@ -52,8 +70,8 @@ impl Store {
         self.lock().of(role).map(|kept| kept.run.clone()).collect()
     }
 
-    pub(super) fn output(&self, role: &str, id: &str) -> Option<RunOutput> {
-        self.lock().of(role).find(|kept| kept.run.id == id).cloned()
+    pub(super) fn output(&self, role: &str, id: &str, from: u64) -> Option<RunOutput> {
+        self.lock().find(role, id).map(|kept| kept.what.since(from))
     }
 
     /// Waits until the files are written.
@@ -72,10 +90,22 @@ impl Jobs {
         self.runs.get(role).into_iter().flatten().map(|kept| &kept.what)
     }
 
+    fn find(&self, role: &str, id: &str) -> Option<&Arc<Kept>> {
+        self.runs.get(role)?.iter().find(|kept| kept.what.run.id == id)
+    }
+
+    /// Adds a run in the place of its earlier version.
     fn add(&mut self, kept: Arc<Kept>) {
-        (self.last_number, self.bytes) = (kept.number, self.bytes + weight(&kept));
+        (self.last_number, self.bytes) = (kept.number.max(self.last_number), self.bytes + weight(&kept));
         let role = kept.role.clone();
         let runs = self.runs.entry(role.clone()).or_default();
+        for old in runs.extract_if(.., |old| old.what.run.id == kept.what.run.id) {
+            self.bytes -= weight(&old);
+            self.folder
+                .iter_mut()
+                .filter(|_| old.number != kept.number)
+                .for_each(|folder| folder.delete(old.number));
+        }
         runs.push(kept);
         if runs.len() > RUNS_PER_JOB {
             self.drop_one(&role);
@@ -96,7 +126,19 @@ impl Jobs {
     /// Drops the oldest run. The newest failure outlasts the successes, because somebody will ask for it.
     fn drop_one(&mut self, role: &str) {
         let Some(runs) = self.runs.get_mut(role) else { return };
-        let is_spared = runs.len() > 2 && runs.iter().rposition(|it| !it.what.run.has_succeeded()) == Some(0);
+        if let [only] = &mut runs[..]
+            && only.what.run.is_running()
+            && weight(only) > RUN_BYTES
+        {
+            // Only a run that is listed can be stopped, so its output goes first.
+            let mut what = only.what.since(u64::MAX);
+            what.truncated = true;
+            self.bytes -= weight(only) - RUN_BYTES;
+            *only = Arc::new(Kept { number: only.number, role: role.into(), what, saved: None });
+            return;
+        }
+        let has_failed = |it: &Arc<Kept>| !it.what.run.has_succeeded() && !it.what.run.is_running();
+        let is_spared = runs.len() > 2 && runs.iter().rposition(has_failed) == Some(0);
         let dropped = runs.remove(is_spared.into());
         if runs.is_empty() {
             self.runs.remove(role);
@@ -107,7 +149,14 @@ impl Jobs {
 }
 
 fn weight(kept: &Arc<Kept>) -> usize {
-    RUN_BYTES + kept.what.output.len()
+    RUN_BYTES + kept.what.output.len() + kept.saved.as_ref().map_or(0, |saved| saved.what.output.len())
+}
+
+fn is_outdated(saved: &RunOutput, newest: &RunOutput) -> bool {
+    let has_news = saved.next_offset() != newest.next_offset();
+    // Without new output, the file only says how long the run has lasted.
+    let period_ms = if has_news { SAVE_EVERY_MS } else { 6 * SAVE_EVERY_MS };
+    !newest.run.is_running() || newest.run.ended_ms.abs_diff(saved.run.ended_ms) >= period_ms
 }
 
 #[cfg(test)]
@@ -129,8 +178,44 @@ mod tests {
         store.keep("nightly", run(0, 0, "done"));
         (0..400).for_each(|n| store.keep(&format!("chatty{}", n % 20), run(n, 0, &flood)));
         assert!((BYTES_MAX - 2 * flood.len()..=BYTES_MAX).contains(&store.lock().bytes));
-        assert_eq!(store.output("nightly", "0").unwrap().output, "done");
-        assert!(store.output("chatty19", "399").is_some() && store.output("chatty19", "19").is_none());
+        assert_eq!(store.output("nightly", "0", 0).unwrap().output, "done");
+        assert!(store.output("chatty19", "399", 0).is_some() && store.output("chatty19", "19", 0).is_none());
+    }
+
+    fn piece(offset: u64, ended_ms: u64, output: &str) -> RunOutput {
+        let mut piece = run(0, 0, output);
+        (piece.run.outcome, piece.run.ended_ms, piece.offset) = (PastRun::RUNNING.into(), ended_ms, offset);
+        piece
+    }
+
+    #[test]
+    fn a_run_grows_until_its_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, mut foreign) = (Store::open(dir.path()), piece(3, 0, "x"));
+        foreign.run.claimant = Some("anyone".into());
+        for (told, in_memory, on_disk) in [
+            (piece(0, 0, "a"), "a", "a"),
+            (piece(1, 1, "b"), "ab", "a"),
+            (piece(2, SAVE_EVERY_MS, "c"), "abc", "abc"),
+            (foreign, "abc", "abc"),
+            (run(0, 0, "abcd"), "abcd", "abcd"),
+            (piece(3, 0, "late"), "abcd", "abcd"),
+        ] {
+            store.keep("job", told);
+            store.flush(Duration::from_secs(30));
+            assert_eq!(fs::read_dir(&dir).unwrap().count(), 1);
+            let kept = [&store, &Store::open(dir.path())].map(|it| it.output("job", "0", 0).unwrap().output);
+            assert_eq!(kept, [in_memory, on_disk]);
+        }
+        assert_eq!(store.lock().bytes, RUN_BYTES + 4);
+    }
+
+    #[test]
+    fn a_full_store_still_lists_what_runs() {
+        let (store, flood) = (Store::default(), "x".repeat(RunOutput::BYTES_MAX));
+        (0..300).for_each(|n| store.keep(&n.to_string(), piece(0, 0, &flood)));
+        assert!(store.lock().bytes <= BYTES_MAX);
+        assert_eq!(store.lock().runs.len(), 300);
     }
 
     #[test]

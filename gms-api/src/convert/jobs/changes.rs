@@ -8,7 +8,7 @@ use gms_core::roles::{Cause, JobStatus, Outcome, Progress, Report, Run, Unfit, l
 use gms_core::view::View;
 
 use super::words;
-use crate::{JobChange, JobChangeKind as Kind};
+use crate::{JobChange, JobChangeKind as Kind, PastRun};
 
 /// Compares a view with the one that this member had `before`, if it had one.
 pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<JobChange> {
@@ -83,6 +83,7 @@ fn entry(at: &str, role: &str, change: Kind, text: String) -> JobChange {
         token: None,
         cause: None,
         result: None,
+        lost_run: None,
         text,
     }
 }
@@ -133,7 +134,11 @@ impl Teller<'_> {
             text.push_str(&format!(", because {}", words::reason(cause, from)));
         }
         let cause = cause.map(|cause| cause.code().into());
-        self.list.push(JobChange { from, cause, ..self.entry(Kind::Owner, text) });
+        let open = self.job.mark.as_ref().and_then(super::open_run);
+        let lost_run = open.filter(|run| old.token.is_some_and(|turn| turn.0 == run.token));
+        let lost_run =
+            lost_run.map(|run| Box::new(PastRun { outcome: Outcome::Interrupted.code().into(), ..run }));
+        self.list.push(JobChange { from, cause, lost_run, ..self.entry(Kind::Owner, text) });
     }
 
     fn schedule(&mut self, old: &JobStatus<'_>, is_restored: bool) {

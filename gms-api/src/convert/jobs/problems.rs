@@ -119,6 +119,17 @@ impl Problems {
                 let what = format!("{name} missed {}: it could not start in time", words::run(run));
                 list.push(warning("job_failing", &what, &format!("{why}; then {mend}")));
             }
+            Some((run, Outcome::Killed(code))) => {
+                let run = words::run(run);
+                let what =
+                    format!("{name} left work in the background in {run} (exit {code}), and gms killed it");
+                let cure = "keep the work in the foreground, or give the job the option wait-for-background";
+                list.push(warning("job_failing", &what, &format!("{cure}; then {mend}")));
+            }
+            Some((run, Outcome::Cancelled)) => {
+                let what = format!("{name} did not finish {}: an operator stopped it", words::run(run));
+                list.push(warning("job_failing", &what, &mend));
+            }
             Some((run, outcome)) => {
                 let what = format!("{name} failed {} ({})", words::run(run), words::outcome(outcome));
                 list.push(warning("job_failing", &what, &format!("gms roles logs {argument}; then {mend}")));

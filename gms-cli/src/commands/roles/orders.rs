@@ -1,4 +1,4 @@
-//! `gms roles run`, `pause`, `resume` and `ack`.
+//! `gms roles run`, `stop`, `pause`, `resume` and `ack`.
 
 use std::time::Duration;
 
@@ -52,6 +52,7 @@ pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
     })?;
     let took = result.duration_ms.map(|ms| format!(" after {}", words::time(Duration::from_millis(ms))));
     let (code, how) = match (result.exit_code, result.outcome.as_str()) {
+        (_, "killed") => (NO_RESULT, "left work in the background, which gms killed".into()),
         (Some(0), _) => {
             output::one_line(&format!("{name} succeeded{}", took.unwrap_or_default()))?;
             return Ok(Code::Success);
@@ -68,6 +69,26 @@ pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
     })
 }
 
+pub(super) fn stop(args: &OrderArgs, waits: bool) -> Result<(), Failure> {
+    let (member, name) = (remote::reader(&args.at)?, label(&args.role));
+    // A request that arrives late must not hit a later run. Without a run, the member says why it refuses.
+    let seen = match member.ask(async |client| client.role(&args.role).await) {
+        Err(Error { kind: ErrorKind::Refused(problem), .. }) if problem.status == 404 => None,
+        role => role?.job.and_then(|job| job.progress?.running),
+    };
+    let slot_ms = seen.map_or(0, |run| run.slot_ms);
+    order(args, async |client, role| client.stop_run(role, Some(slot_ms)).await)?;
+    let run = format!("its run of {:.0}", crate::schedule::timestamp(slot_ms));
+    if !waits {
+        return output::one_line(&format!("{name} stops {run}, and won't repeat it"));
+    }
+    wait(&member, &args.role, slot_ms.saturating_sub(1), &[]).map_err(|why| Failure {
+        code: NO_RESULT,
+        sentence: format!("{name} may not have ended {run}: {why}"),
+    })?;
+    output::one_line(&format!("{name} has ended {run}, and won't repeat it"))
+}
+
 fn order(
     args: &OrderArgs,
     send: impl AsyncFn(&Client, &str) -> Result<Ordered, Error>,
@@ -75,9 +96,9 @@ fn order(
     let answer = remote::writer(&args.at, &args.secret)?.ask(async |client| send(client, &args.role).await);
     answer.map_err(|error| match &error.kind {
         // A member that has the route gives its 404 a code.
-        ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => {
-            Failure::fault(format!("the member at {} is too old to operate jobs: upgrade it", error.address))
-        }
+        ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => Failure::fault(
+            format!("the member at {} is too old to operate jobs this way: upgrade it", error.address),
+        ),
         _ => error.into(),
     })
 }

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::io::{self, PipeReader, PipeWriter};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use gms_api::RunOutput;
@@ -57,6 +57,23 @@ pub(crate) struct Capture {
     shared: Arc<Shared>,
     /// Closes when all is passed on.
     is_done: oneshot::Receiver<()>,
+}
+
+/// Reads the output of a run while it goes on.
+#[derive(Default)]
+pub(crate) struct Tail(OnceLock<Arc<Shared>>);
+
+impl Tail {
+    pub(super) fn attach(&self, capture: &Capture) {
+        let _ = self.0.set(Arc::clone(&capture.shared));
+    }
+
+    /// Like [`Capture::end`], without the first `known` bytes of the run. `None` until the program starts.
+    pub(crate) fn after(&self, known: u64) -> Option<(Vec<u8>, u64)> {
+        let read = self.0.get()?.lock();
+        let new = usize::try_from(read.bytes - known).unwrap_or(usize::MAX);
+        Some((read.end.range(read.end.len().saturating_sub(new)..).copied().collect(), read.bytes))
+    }
 }
 
 struct Shared {

@@ -191,6 +191,10 @@ impl Guardian {
                     return member.notify(Notice::Leftovers);
                 }
             }
+            if self.code.is_some() && (now >= permission.kill_at || owes_term && now >= permission.term_at) {
+                // The program's exit code says nothing about work that is cut short after its end.
+                member.notify(Notice::Leftovers);
+            }
             if now >= permission.kill_at {
                 return member.notify(Notice::Stop);
             }

@@ -72,7 +72,7 @@ pub(super) enum Notice {
     OutOfReach,
     /// The program's end is not its own doing.
     Stop,
-    /// The program has ended, and the guardian kills what it left behind.
+    /// The program has ended, and the guardian stops or kills what it left behind.
     Leftovers,
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use gms_core::worker::JobInput;
 
 use super::caller::Caller;
+use super::capture::Tail;
 use super::launch::Launch;
 use super::watches::Watches;
 
@@ -44,6 +45,7 @@ pub(crate) struct Terms {
     pub(crate) remaining: Remaining,
     pub(crate) variables: Vec<(&'static str, String)>,
     pub(crate) launch: Option<Launch>,
+    pub(crate) output: Tail,
     /// Tells the worker what the guard has seen.
     pub(crate) tell: Box<dyn Fn(JobInput) + Send + Sync>,
 }

@@ -58,7 +58,7 @@ pub(crate) async fn once(
             break (run, permission);
         }
     };
-    let (guardians, mut gate) = standby.take()?;
+    let (guardians, mut gate) = standby.take(&turn.output)?;
     if job.caller.group.is_some() {
         // In the caller's group, the kernel knows only the processes that a guardian has seen.
         job.watches.mean(Meaning::NoProof);
@@ -76,9 +76,12 @@ pub(crate) async fn once(
     let ended = run.follow(guardians, permission, told).await;
     job.caller.set_program(None);
     job.watches.end_run();
-    if run.had_leftovers && matches!(ended, Ok(Ended::ByItself(0))) {
+    if run.had_leftovers {
         (turn.tell)(JobInput::Daemonized);
+    }
+    if run.had_leftovers && matches!(ended, Ok(Ended::ByItself(_))) {
         tracing::warn!(
+            role = job.role,
             "the program left processes in the background, which gms killed: keep it in the foreground"
         );
     }

@@ -11,7 +11,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use super::capture::{Capture, Pipes};
+use super::capture::{Capture, Pipes, Tail};
 use super::descriptors::Shelf;
 use super::exit_notice::ExitNotice;
 use super::gate::{Gate, Waiting};
@@ -209,9 +209,10 @@ impl Standby {
     }
 
     /// Hands what [`Self::prepare`] has started to one run.
-    pub(super) fn take(&mut self) -> io::Result<(&mut Guardians, Gate)> {
+    pub(super) fn take(&mut self, output: &Tail) -> io::Result<(&mut Guardians, Gate)> {
         let (guardians, gate) = self.guardians.as_mut().zip(self.gate.take()).expect("they are prepared");
         self.capture = guardians.pipes.take().map(Capture::start).transpose()?;
+        self.capture.iter().for_each(|capture| output.attach(capture));
         Ok((guardians, gate))
     }
 

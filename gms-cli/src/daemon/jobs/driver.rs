@@ -186,7 +186,7 @@ impl Driver {
             }
             JobOutput::Extend(until) => handle.deadline.iter().for_each(|deadline| _ = deadline.send(until)),
             JobOutput::Stop => drop(handle.keep_running.take()),
-            JobOutput::Record(_, end) => drop(handle.commands.send(Command::Record(end))),
+            JobOutput::Record(run, end) => drop(handle.commands.send(Command::Record(end, run.took_ms))),
             JobOutput::Notify(notice, place) => {
                 let (job, failed) = (Arc::clone(&handle.job), handle.failed.borrow().clone());
                 let (member, inputs) = (self.source.member(place), self.inputs.clone());

@@ -185,7 +185,9 @@ impl Remote {
                 client.wake(&session).await.map(drop)
             }
             Call::Report(id, report) => client.report(&self.names(id)?.id, report.into()).await.map(drop),
-            Call::Propose(id, entry) => client.propose(&self.names(id)?.id, entry.into()).await.map(drop),
+            Call::Propose(id, entry) => {
+                super::older::propose(&client, &self.names(id)?.id, entry.into()).await
+            }
             Call::ReleaseBySecret(role, token, secret) => {
                 client.release_by_secret(vec![StoppedTurn::new(role, token.0, secret)]).await.map(drop)
             }

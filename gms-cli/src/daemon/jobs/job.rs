@@ -24,6 +24,8 @@ use crate::schedule::Schedule;
 
 /// The default of `--stop-timeout`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long work in the background may go on with `--wait-for-background`. The guardians read milliseconds.
+const FOR_EVER: Duration = Duration::from_millis(u64::MAX);
 /// The variables that describe one job. A `gms lead` that its program starts must not take them for its own.
 const JOB_VARIABLES: &[&str] = &[
     "GMS_SCHEDULE",
@@ -36,6 +38,8 @@ const JOB_VARIABLES: &[&str] = &[
     "GMS_ON_FAILURE",
     "GMS_FINISH_TIMEOUT",
     "GMS_TRUST_EXIT_CODE",
+    "GMS_SUCCESS_CODES",
+    "GMS_WAIT_FOR_BACKGROUND",
     "GMS_HEALTH_CMD",
     "GMS_HEALTH_INTERVAL",
     "GMS_HEALTH_TIMEOUT",
@@ -174,9 +178,13 @@ impl Job {
             let spec = ScheduleSpec {
                 finish_timeout: when.finish_timeout,
                 trusts_exit_code: when.trust_exit_code,
+                success_codes: when.success_codes.clone().unwrap_or_default().0,
                 ..scheduled.spec(when.attempts, when.no_retry)
             };
             job.set_schedule(spec, scheduled);
+        }
+        if when.wait_for_background {
+            job.program.linger = FOR_EVER;
         }
         Ok(job)
     }
@@ -216,9 +224,13 @@ impl Job {
         let spec = ScheduleSpec {
             finish_timeout: options.finish_timeout.unwrap_or_default(),
             trusts_exit_code: options.trust_exit_code == Some(true),
+            success_codes: options.success_codes.clone().unwrap_or_default().0,
             ..scheduled.spec(options.attempts, options.no_retry == Some(true))
         };
         job.set_schedule(spec, scheduled);
+        if options.wait_for_background == Some(true) {
+            job.program.linger = FOR_EVER;
+        }
         job
     }
 

@@ -163,7 +163,7 @@ impl Journal {
             Outcome::Missed => {
                 warn!(target: TARGET, role, run = "skipped", %scheduled_at, "a time was missed, because --start-within had passed");
             }
-            Outcome::Interrupted => {
+            Outcome::Interrupted | Outcome::Cancelled => {
                 warn!(target: TARGET, role, run = "interrupted", %scheduled_at, attempt, token, manual, "a run was interrupted, and won't be repeated");
             }
             Outcome::Exited(0) => {

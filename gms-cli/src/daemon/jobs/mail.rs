@@ -61,13 +61,15 @@ impl Mail {
             )
         };
         let to = setting("MAILTO").or_else(|| task.sendmail.exists().then(|| user.clone()))?;
-        if to.is_empty() || output.is_empty() || entry.mails_only_failures && run.exit_code == Some(0) {
+        if to.is_empty() || output.is_empty() || entry.mails_only_failures && run.has_succeeded() {
             return None;
         }
         let from = setting("MAILFROM").filter(|from| !from.is_empty());
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-        let result =
-            run.exit_code.map_or_else(|| run.outcome.replace('_', " "), |code| format!("exit {code}"));
+        let result = run
+            .exit_code
+            .filter(|_| run.outcome == "exited")
+            .map_or_else(|| run.outcome.replace('_', " "), |code| format!("exit {code}"));
         let command = escape(&entry.command);
         let headers = [
             format!("From: {} (Cron Daemon)", from.as_ref().unwrap_or(user)),

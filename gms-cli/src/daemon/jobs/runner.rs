@@ -3,16 +3,16 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use gms_api::{PastRun, RunOutput};
-use gms_core::clock;
+use gms_api::RunOutput;
 use gms_core::roles::{Outcome, Run};
 use gms_core::worker::{Ended, Input, JobId, JobInput, RunEnd, Start};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::job::{Job, Kind};
 use super::member::Member;
+use super::transcript::Transcript;
 use super::{Inputs, holder, journal};
-use crate::daemon::guard::{self, Remaining, Standby, Terms};
+use crate::daemon::guard::{self, Remaining, Standby, Tail, Terms};
 use crate::schedule::timestamp;
 
 /// The exit code of `gms lock` if the system can't start the program.
@@ -21,7 +21,8 @@ const NOT_RUNNABLE: i32 = 126;
 pub(super) enum Command {
     Standby(bool),
     Start(Box<Order>),
-    Record(RunEnd),
+    /// With the milliseconds that the cluster is told the run took.
+    Record(RunEnd, Option<u32>),
 }
 
 pub(super) struct Order {
@@ -45,8 +46,8 @@ pub(super) struct Runner {
 struct Finished {
     start: Start,
     member: Member,
-    started_ms: u64,
-    ended_ms: u64,
+    transcript: Transcript,
+    ended: Ended,
 }
 
 impl Runner {
@@ -63,8 +64,13 @@ impl Runner {
             match command {
                 Some(Command::Standby(near)) => is_near = near,
                 Some(Command::Start(order)) => last = Some(Box::pin(self.run(*order)).await),
-                Some(Command::Record(end)) => {
-                    Box::pin(self.record(last.take().expect("a run is recorded after its end"), end)).await;
+                Some(Command::Record(end, took_ms)) => {
+                    Box::pin(self.record(
+                        last.take().expect("a run is recorded after its end"),
+                        end,
+                        took_ms,
+                    ))
+                    .await;
                     let _ = self.inputs.send(Input::Job(self.id, JobInput::Recorded));
                 }
                 None => return self.standby.dismiss().await,
@@ -84,7 +90,7 @@ impl Runner {
         }
     }
 
-    async fn run(&mut self, Order { start, member, remaining, stop }: Order) -> Finished {
+    async fn run(&mut self, Order { start, member, remaining, stop }: Order) -> Box<Finished> {
         let (id, job, inputs) = (self.id, &*self.job, self.inputs.clone());
         let terms = Terms {
             token: start.token.0,
@@ -92,35 +98,42 @@ impl Runner {
             remaining,
             variables: start.run.map(variables).unwrap_or_default(),
             launch: job.task().map(|task| task.launch()),
+            output: Tail::default(),
             tell: Box::new(move |input| drop(inputs.send(Input::Job(id, input)))),
         };
-        let (is_lock, started_ms) = (matches!(job.kind, Kind::Lock(_)), now_ms());
+        let is_lock = matches!(job.kind, Kind::Lock(_));
+        let mut transcript = Transcript::begin(start.run.unwrap_or_default());
         let ended = tokio::select! {
             biased;
             ended = guard::run_once(&job.program, &mut self.standby, &terms, async { _ = stop.await }) => ended,
+            never = transcript.share(&job.spec.name, &terms.output, &member), if start.run.is_some() => match never {},
             never = holder::introduce(&member, start, &job.program.words[0]), if is_lock => match never {},
         };
-        (terms.tell)(JobInput::Ended(ended.unwrap_or_else(|error| {
+        let ended = ended.unwrap_or_else(|error| {
             tracing::error!(%error, "the program can't be started");
             Ended::Unstartable(if is_lock { NOT_RUNNABLE } else { guard::NOT_RUN })
-        })));
-        Finished { start, member, started_ms, ended_ms: now_ms() }
+        });
+        (terms.tell)(JobInput::Ended(ended));
+        Box::new(Finished { start, member, transcript, ended })
     }
 
-    async fn record(&mut self, Finished { start, member, started_ms, ended_ms }: Finished, end: RunEnd) {
+    async fn record(&mut self, finished: Box<Finished>, end: RunEnd, took_ms: Option<u32>) {
+        let Finished { start, member, transcript, ended } = *finished;
         let (role, scheduled) =
             (&self.job.spec.name, self.job.scheduled().expect("only its runs are recorded"));
-        let Some((run, capture)) = start.run.zip(self.standby.capture.take()) else { return };
-        let (mut past, (output, bytes)) = (PastRun::default(), capture.end());
-        (past.slot_ms, past.attempt, past.token, past.manual) =
-            (run.slot_ms, run.attempt, run.turn.0, run.is_manual);
-        (past.started_ms, past.ended_ms, past.output_bytes) = (started_ms, ended_ms, bytes);
+        let Some(capture) = self.standby.capture.take() else { return };
+        let (output, bytes) = capture.end();
+        let mut kept = transcript.end(&output, bytes);
+        let past = &mut kept.run;
+        past.ended_ms = took_ms.map_or(past.ended_ms, |ms| past.started_ms + u64::from(ms));
         (past.outcome, past.exit_code) = match end {
             RunEnd::Finished(outcome) => (outcome.code().into(), outcome.exit_code()),
             RunEnd::Stopped => ("stopped".into(), None),
             RunEnd::Interrupted => ("interrupted".into(), None),
         };
-        let mut kept = RunOutput::new(past, &output);
+        if let Ended::ByItself(code @ 1..) = ended {
+            past.success_code = past.has_succeeded().then_some(code);
+        }
         member.keep(role, &mut kept, start.member_timeout / 2).await;
         capture.flush().await;
         journal::ended_here(role, &kept.run);
@@ -139,8 +152,4 @@ fn variables(run: Run) -> Vec<(&'static str, String)> {
         ("GMS_ATTEMPT", run.attempt.to_string()),
         ("GMS_MANUAL", run.is_manual.to_string()),
     ]
-}
-
-fn now_ms() -> u64 {
-    clock::unix_us() / 1000
 }

@@ -91,6 +91,7 @@ fn run(first: u32) -> Run {
         stops: first + 5,
         started_ms: number(6),
         ended_ms: number(7),
+        took_ms: None,
     }
 }
 
@@ -108,6 +109,7 @@ fn rows() -> Vec<Example> {
         has_orders: true,
         paused_ms: Some(7),
         requested_ms: Some(8),
+        stop_ms: None,
         gap: Some(Gap { from_ms: 9, until_ms: 10 }),
         is_acknowledged: true,
         earlier: Some((run(40), Outcome::Exited(-11))),

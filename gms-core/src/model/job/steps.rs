@@ -37,7 +37,7 @@ impl Progress {
     //= docs/protocol.md#sc-1
     //= docs/protocol.md#sc-2
     pub(crate) fn with(mut self, entry: Entry, version: Token, now_ms: u64) -> Option<Self> {
-        let Entry { turn, after, action, noticed } = entry;
+        let Entry { turn, after, action, noticed, took_ms } = entry;
         if after != self.version {
             return None;
         }
@@ -50,7 +50,8 @@ impl Progress {
                 // With a new version, the owner would start its run again.
                 return Some(Self { next_ms, revision: version, ..self });
             }
-            self.end_attempt(action, now_ms)?;
+            self.end_attempt(action, now_ms, took_ms)?;
+            self.close_stopped_run();
         } else {
             self.go_on(action, Run { turn, started_ms: now_ms, ..Run::default() })?;
         }
@@ -80,9 +81,9 @@ impl Progress {
     }
 
     //= docs/protocol.md#sc-4
-    fn end_attempt(&mut self, action: Action, now_ms: u64) -> Option<()> {
+    fn end_attempt(&mut self, action: Action, now_ms: u64, took_ms: Option<u32>) -> Option<()> {
         let run = self.running.as_mut()?;
-        run.ended_ms = now_ms;
+        (run.ended_ms, run.took_ms) = (now_ms, took_ms);
         match action {
             Action::End(Outcome::Missed) => return None,
             Action::End(outcome) => self.close(outcome),
@@ -119,6 +120,8 @@ impl Progress {
                 self.miss(slot_ms, missed);
                 self.next_ms = next_ms;
             }
+            // An older owner knows nothing of the stop.
+            Action::Start { .. } if self.is_stopping() => self.give_up_run(),
             Action::Start { slot_ms, next_ms, .. } => {
                 // A changed schedule has not told it yet.
                 self.next_ms = self.next_ms.or(next_ms);
@@ -127,7 +130,7 @@ impl Progress {
                     .as_mut()
                     .filter(|run| run.slot_ms == slot_ms && (run.is_manual || !is_paused))?;
                 (run.attempt, run.turn) = (run.attempt.checked_add(1)?, new.turn);
-                (run.started_ms, run.ended_ms, self.retry) = (new.started_ms, 0, None);
+                (run.started_ms, run.ended_ms, run.took_ms, self.retry) = (new.started_ms, 0, None, None);
                 planted!(RetryKeepsAttempt => run.attempt -= 1);
             }
             //= docs/protocol.md#sc-10
@@ -163,9 +166,13 @@ impl Progress {
     }
 
     fn close(&mut self, outcome: Outcome) {
+        let is_cancelled = self.is_stopping() && outcome == Outcome::Interrupted;
+        let outcome = if is_cancelled { Outcome::Cancelled } else { outcome };
+        self.stop_ms = None;
         let Some(run) = self.running.take() else { return };
         self.set_result(run, outcome);
-        let count = if outcome == Outcome::Interrupted { &mut self.interrupted } else { &mut self.finished };
+        let is_cut_short = matches!(outcome, Outcome::Interrupted | Outcome::Cancelled);
+        let count = if is_cut_short { &mut self.interrupted } else { &mut self.finished };
         *count = count.saturating_add((!run.is_manual).into());
         if outcome == Outcome::Exited(0) {
             (self.succeeded_ms, self.gap) = (Some(run.ended_ms), None);
@@ -238,6 +245,7 @@ impl Progress {
         let before = *self;
         match order {
             Order::Run => self.requested_ms = self.requested_ms.or(Some(now_ms)),
+            Order::Stop { slot_ms } => self.stop(slot_ms, revision, turn),
             Order::Pause => self.paused_ms = self.paused_ms.or(Some(now_ms)),
             Order::Acknowledge => (self.is_acknowledged, self.gap, self.passed_ms) = (true, None, None),
             Order::Resume => self.resume((revision, now_ms), turn),

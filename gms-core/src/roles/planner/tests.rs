@@ -1,3 +1,5 @@
+mod stops;
+
 use super::*;
 use crate::model::job::Order;
 

@@ -2,8 +2,9 @@
 
 // Asking for runs reaches every host of the job, so without news it happens only this often.
 const RUNS_EVERY_MS = 5000;
+const FOLLOW_EVERY_MS = 1000;
 const SECRET_HINT = "Actions and output need the secret of the member's --http-secret. This page does not store it.";
-const DONE = { run: "It runs as soon as it can.", pause: "Paused on all hosts.", resume: "Resumed.", ack: "Acknowledged." };
+const DONE = { run: "It runs as soon as it can.", stop: "The run ends, and is not repeated.", pause: "Paused on all hosts.", resume: "Resumed.", ack: "Acknowledged." };
 
 // All that is known of the job that is open.
 let page = null;
@@ -38,13 +39,17 @@ function drawPage({ roles, stale }) {
   fill("job-title", [role?.label ?? page.name, state], ([label]) => [label, " ", pill(state, job)]);
   fill("facts", facts(role).filter(([, value]) => value), (all) => all.flatMap(([key, value]) => [node("dt", {}, key), node("dd", {}, value)]));
   document.querySelectorAll(".scheduled").forEach((section) => (section.hidden = !job?.schedule && !page.runs.length));
+  page.open = job?.progress?.running;
+  $("stop").disabled = !page.open;
   $("pause").hidden = !!job?.progress?.paused_ms;
   $("resume").hidden = !job?.progress?.paused_ms;
   $("ack").disabled = !job?.problems.some(({ kind }) => ["job_failing", "schedule_gap", "runs_missed"].includes(kind));
   drawRuns(job);
   fill("story", page.story, (lines) => [...lines].reverse().map(({ at, text }) => node("li", {}, node("time", { datetime: at }, moment(at)), text)));
   const news = JSON.stringify([role?.token, job?.progress]);
-  if (!page.isAsking && (news !== page.news || Date.now() - page.askedAt > RUNS_EVERY_MS)) askRuns(page, news, job);
+  // The host tells of a run a moment after the cluster does.
+  const period = page.runs.some((run) => run.outcome === "running" && !(run.id && page.open)) ? FOLLOW_EVERY_MS : RUNS_EVERY_MS;
+  if (!page.isAsking && (news !== page.news || Date.now() - page.askedAt > period)) askRuns(page, news, job);
 }
 
 function facts(role) {
@@ -75,7 +80,7 @@ async function askRuns(asking, news, job) {
   if (story) asking.story = story.story;
   if (role) {
     // A run whose host is gone, or keeps no output, has at least its result.
-    const runs = kept?.runs ?? [];
+    const runs = [kept?.running ?? [], kept?.runs ?? []].flat();
     const others = (role.job?.results ?? []).filter((result) => !runs.some((run) => run.slot_ms === result.slot_ms));
     asking.runs = runs.map((run) => ({ ...run, duration_ms: Math.max(0, run.ended_ms - run.started_ms) }))
       .concat(others.map((result) => ({ ...result, started_ms: result.started_ms ?? result.slot_ms })))
@@ -87,13 +92,15 @@ async function askRuns(asking, news, job) {
   drawPage(roles);
 }
 
+const hasSucceeded = (run) => run.outcome === "exited" && run.exit_code === 0;
+
 function resultOf(run) {
-  const result = run.exit_code === 0 ? "ok" : run.outcome === "exited" ? `exit ${run.exit_code}` : run.outcome.replaceAll("_", " ");
-  const notes = [run.manual && "manual", run.attempt > 1 && `attempt ${run.attempt}`].filter(Boolean);
+  const result = hasSucceeded(run) ? "ok" : run.outcome === "exited" ? `exit ${run.exit_code}` : run.outcome.replaceAll("_", " ");
+  const notes = [run.success_code && `exit ${run.success_code}`, run.outcome === "killed" && "work in the background", run.manual && "manual", run.attempt > 1 && `attempt ${run.attempt}`].filter(Boolean);
   return result + (notes.length ? ` (${notes.join(", ")})` : "");
 }
 
-const runTone = (run) => (run.exit_code === 0 ? "alive" : run.outcome === "stopped" ? "soft" : "gone");
+const runTone = (run) => (hasSucceeded(run) ? "alive" : ["stopped", "running"].includes(run.outcome) ? "soft" : "gone");
 
 function drawRuns(job) {
   const { runs } = page;
@@ -103,7 +110,7 @@ function drawRuns(job) {
       node("td", { title: fullTime(run.started_ms) }, moment(run.started_ms)),
       node("td", { class: `wrap ${runTone(run)}` }, resultOf(run)),
       node("td", {}, run.duration_ms === null ? "–" : took(run.duration_ms)),
-      node("td", {}, run.id ? node("button", { onclick: () => showOutput(run) }, "Show") : "–"),
+      node("td", {}, run.id ? node("button", { onclick: () => showOutput(run) }, run.outcome === "running" ? "Follow" : "Show") : "–"),
       node("td", {}, run.member ?? "–"))));
   $("chart").hidden = !runs.length;
   if (runs.length) drawChart(runs, job);
@@ -148,20 +155,33 @@ async function post(path, body) {
 async function act(action) {
   const asking = page;
   $("done").textContent = "Asking the cluster…";
-  const said = await post(`${jobPath(page.name)}/${action}`, {}).then(() => DONE[action], (error) => error.message);
+  // The page may lag, and a stop must not hit a run that it has not shown.
+  const body = action === "stop" ? { slot_ms: page.open.slot_ms } : {};
+  const said = await post(`${jobPath(page.name)}/${action}`, body).then(() => DONE[action], (error) => error.message);
   if (page === asking) $("done").textContent = said;
 }
 
+// Shows a run's output, and follows it until the run ends or the reader chooses another.
 async function showOutput(run) {
-  const asking = Object.assign(page, { chosen: run });
-  const text = ({ output, truncated }) => (truncated ? "[The beginning is left out.]\n" : "") + (output || "[It printed nothing.]");
-  const shown = await post(`${jobPath(page.name)}/output`, { member: run.member, id: run.id }).then(text, (error) => `[${error.message}]`);
-  if (page !== asking || page.chosen !== run) return;
-  $("output-title").textContent = `Output of ${fullTime(run.started_ms)} on ${run.member}`;
-  $("output").textContent = shown;
-  $("printed").hidden = false;
-  $("output").scrollTop = $("output").scrollHeight;
-  $("printed").scrollIntoView({ block: "nearest" });
+  const [asking, choice, box] = [page, {}, $("output")];
+  const isChosen = () => page === asking && page.choice === choice;
+  page.choice = choice;
+  for (let isFirst = true, text = ""; isChosen(); isFirst = false) {
+    const kept = await post(`${jobPath(page.name)}/output`, { member: run.member, id: run.id }).catch((error) => ({ error }));
+    if (!isChosen()) return;
+    const isGoing = kept.run?.outcome === "running";
+    const nothing = isGoing ? "[It has printed nothing yet.]" : "[It printed nothing.]";
+    text = kept.error ? `${text}[${kept.error.message}]` : (kept.truncated ? "[The beginning is left out.]\n" : "") + (kept.output || nothing);
+    // A reader who has scrolled up stays there.
+    const isAtEnd = isFirst || box.scrollHeight - box.scrollTop - box.clientHeight < 4;
+    $("output-title").textContent = `Output of ${fullTime(run.started_ms)} on ${run.member}${isGoing ? ", still running" : ""}`;
+    if (box.textContent !== text) box.textContent = text;
+    $("printed").hidden = false;
+    if (isAtEnd) box.scrollTop = box.scrollHeight;
+    if (isFirst) $("printed").scrollIntoView({ block: "nearest" });
+    if (!isGoing) return;
+    await new Promise((resolve) => setTimeout(resolve, FOLLOW_EVERY_MS));
+  }
 }
 
 for (const action of Object.keys(DONE)) $(action).addEventListener("click", () => act(action));

@@ -1,0 +1,189 @@
+//! `--follow`: prints the runs of a job as they go on, from whichever host has them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use gms_api::client::{Blocking, Error, ErrorKind};
+use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
+use gms_core::clock;
+use gms_core::roles::label;
+use gms_text::{escape, escape_lines};
+
+use super::{heading, text, warn_of_missing};
+use crate::args::LogsArgs;
+use crate::exit::{Code, Failure};
+use crate::output;
+use crate::render::json;
+
+const PERIOD: Duration = Duration::from_millis(500);
+/// How long it bears with a member that is restarting.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// After so many rounds, a run that shows no output is worth a warning.
+const HIDDEN_ROUNDS: u32 = 10;
+/// It remembers more runs than all hosts keep.
+const DONE_MAX: usize = 4096;
+
+type Key = (u64, u64, u32);
+
+struct Follower<'a> {
+    member: &'a Blocking,
+    args: &'a LogsArgs,
+    /// The runs before this one are too old to print.
+    first: Option<Key>,
+    done: BTreeSet<Key>,
+    /// How far it has printed the runs that have not ended.
+    offsets: BTreeMap<Key, u64>,
+    is_within_line: bool,
+    hidden_rounds: u32,
+}
+
+/// Returns only with a failure.
+pub(super) fn follow(member: &Blocking, args: &LogsArgs, mut all: Runs) -> Result<Code, Failure> {
+    check(member, args, &all)?;
+    warn_of_missing(&all);
+    if all.running.is_none() {
+        output::complain(&format!("no run of {} is going: waiting for the next", label(&args.role)));
+    }
+    let first = wanted(args, &all).nth(args.last - 1).map(PastRun::key);
+    let (done, offsets) = Default::default();
+    let mut follower =
+        Follower { member, args, first, done, offsets, is_within_line: false, hidden_rounds: 0 };
+    loop {
+        follower.round(&all)?;
+        let next = next_list(member, &args.role)?;
+        if (&next.down, &next.silent) != (&all.down, &all.silent) {
+            warn_of_missing(&next);
+        }
+        all = next;
+    }
+}
+
+/// Refuses now what would otherwise wait for ever, or fail at the next run.
+fn check(member: &Blocking, args: &LogsArgs, all: &Runs) -> Result<(), Failure> {
+    let role = member.ask(async |client| client.role(&args.role).await)?;
+    if all.runs.is_empty() && role.owner.is_some() && role.job.is_none_or(|job| job.schedule.is_none()) {
+        let name = label(&args.role);
+        return Err(Failure::fault(format!(
+            "{name} has no schedule, so gms keeps no output: read its host's log"
+        )));
+    }
+    if args.list {
+        return Ok(());
+    }
+    let Err(error) = fetch(member, args, &PastRun::default(), 0) else { return Ok(()) };
+    match &error.kind {
+        ErrorKind::Refused(problem) if problem.status == 404 => Ok(()),
+        ErrorKind::Refused(problem) if problem.status == 422 => Err(Failure::fault(format!(
+            "the member at {} is too old to follow a run: upgrade it",
+            error.address
+        ))),
+        _ => Err(error.into()),
+    }
+}
+
+fn fetch(member: &Blocking, args: &LogsArgs, run: &PastRun, from: u64) -> Result<RunOutput, Error> {
+    let mut request = OutputRequest::from(run);
+    request.from = Some(from);
+    // An older host sends all that it has.
+    Ok(member.ask(async |client| client.run_output(&args.role, request).await)?.since(from))
+}
+
+fn next_list(member: &Blocking, role: &str) -> Result<Runs, Failure> {
+    let (began, mut has_warned) = (clock::now(), false);
+    loop {
+        std::thread::sleep(PERIOD);
+        match member.ask(async |client| client.runs(role).await).map_err(Failure::from) {
+            Err(failure) if clock::now().since(began) < SILENCE_MAX => {
+                if !std::mem::replace(&mut has_warned, true) {
+                    output::warn(&format!("still trying: {}", failure.sentence));
+                }
+            }
+            answer => return answer,
+        }
+    }
+}
+
+/// The runs that the flags ask for, newest first.
+fn wanted<'a>(args: &LogsArgs, all: &'a Runs) -> impl DoubleEndedIterator<Item = &'a PastRun> {
+    all.running
+        .iter()
+        .chain(&all.runs)
+        .filter(|run| !(args.failed && (run.has_succeeded() || run.is_running())))
+}
+
+impl Follower<'_> {
+    fn round(&mut self, all: &Runs) -> Result<(), Failure> {
+        let hidden = all.running.as_ref().filter(|run| run.id.is_empty() && all.silent.is_empty());
+        self.hidden_rounds = hidden.map_or(0, |_| self.hidden_rounds.saturating_add(1));
+        if let Some(PastRun { member, .. }) = hidden.filter(|_| self.hidden_rounds == HIDDEN_ROUNDS) {
+            output::warn(&format!(
+                "a run is going on {member}, but shows no output before its end: upgrade gms there"
+            ));
+        }
+        for run in wanted(self.args, all).rev() {
+            let is_hidden = run.is_running() && run.id.is_empty();
+            if Some(run.key()) < self.first || self.done.contains(&run.key()) || is_hidden {
+                continue;
+            }
+            if self.args.list || run.id.is_empty() {
+                self.print(&RunOutput::new(run.clone(), &[]))?;
+                continue;
+            }
+            match fetch(self.member, self.args, run, self.offsets.get(&run.key()).copied().unwrap_or(0)) {
+                Ok(piece) => self.print(&piece)?,
+                Err(error) if matches!(&error.kind, ErrorKind::Refused(it) if matches!(it.status, 401 | 403)) =>
+                {
+                    return Err(error.into());
+                }
+                // The next list says what has become of the host.
+                Err(_) => break,
+            }
+        }
+        Ok(())
+    }
+
+    fn print(&mut self, piece: &RunOutput) -> Result<(), Failure> {
+        let run = &piece.run;
+        let known = if run.is_running() {
+            self.offsets.insert(run.key(), piece.next_offset())
+        } else {
+            self.done.insert(run.key());
+            self.offsets.remove(&run.key())
+        };
+        if self.done.len() > DONE_MAX {
+            self.done.pop_first();
+        }
+        if known.is_some() && run.is_running() && piece.output.is_empty() && !piece.truncated {
+            return Ok(());
+        }
+        match (self.args.list, self.args.json) {
+            (true, true) => output::one_line(&json(run)),
+            (true, false) => output::one_line(&heading(run)),
+            (false, true) => output::one_line(&json(piece)),
+            (false, false) if known.is_none() && !run.is_running() => self.write_lines(&text(piece)),
+            (false, false) => self.write_piece(piece, known),
+        }
+    }
+
+    /// A heading stands before a run's first piece, and after its last.
+    fn write_piece(&mut self, piece: &RunOutput, known: Option<u64>) -> Result<(), Failure> {
+        let heading = format!("==> {}\n", escape(&heading(&piece.run)));
+        if known.is_none() {
+            self.write_lines(&heading)?;
+        }
+        if piece.truncated {
+            let count = piece.offset.saturating_sub(known.unwrap_or(0));
+            self.write_lines(&format!("[{count} bytes are left out]\n"))?;
+        }
+        if !piece.output.is_empty() {
+            self.is_within_line = !piece.output.ends_with('\n');
+            output::stdout(escape_lines(&piece.output).as_bytes())?;
+        }
+        if piece.run.is_running() { Ok(()) } else { self.write_lines(&heading) }
+    }
+
+    fn write_lines(&mut self, lines: &str) -> Result<(), Failure> {
+        let start = if std::mem::take(&mut self.is_within_line) { "\n" } else { "" };
+        output::stdout([start, lines].concat().as_bytes())
+    }
+}

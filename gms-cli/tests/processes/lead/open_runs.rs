@@ -1,0 +1,167 @@
+//! Following and stopping a run, and what counts as its success.
+
+use std::fs;
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::host::{Host, both_ways, signal};
+use super::runs::progress;
+use super::scene::Files as _;
+use super::{is_running, wait_until};
+use crate::support::Guard;
+
+const HOOK: &str = "--on-failure 'echo $GMS_OUTCOME $GMS_EXIT_CODE $(cat) >> notices'";
+
+#[test]
+fn a_run_is_followed_and_stopped() {
+    both_ways(|host, lead| {
+        let script = r#"printf one; until test -e more; do sleep 0.1; done; echo two; trap "echo bye; exit" TERM; eval "$WORK""#;
+        let _job = start(host, &format!("{} --retries 3 {HOOK}", lead("b")), script);
+        host.expect("gms roles stop x", 1, "no run of x is going");
+        let _follower = host.spawn("sh -c 'exec gms roles logs x --follow > followed'");
+        host.expect("gms roles run x", 0, "");
+        host.wait_for("followed", "\none");
+        host.expect("touch more", 0, "");
+        let (program, _) = host.program(0);
+        host.wait_for("followed", "\nonetwo\n");
+        let (status, refusal) = host.member.http("POST /v1/roles/x/stop", r#"{"slot_ms": 5}"#);
+        assert_eq!((status, &refusal["code"], is_running(program)), (409, &json!("no_run"), true));
+
+        host.expect("gms roles stop x --wait", 0, "x has ended its run of ");
+        assert!(!is_running(program));
+        expect_cancelled(host);
+        host.wait_for("followed", ": was cancelled after ");
+        let followed = host.read("followed");
+        assert!(followed.matches("one").count() == 1 && followed.contains("\nbye\n==> "), "{followed}");
+        host.wait_for("notices", "cancelled onetwo");
+        host.expect("gms status", 1, "an operator stopped it");
+        assert_eq!(host.expect("gms history", 0, "").matches("gave the command: stop x slot_ms=").count(), 1);
+        host.expect("rm go; gms roles run x --wait", 0, "succeeded");
+    });
+}
+
+#[test]
+fn a_stop_outlasts_the_runs_host() {
+    let host = Host::start();
+    let script = r#"trap "echo yes > told" TERM; eval "$WORK""#;
+    let first = start(&host, &format!("{} --stop-timeout 1h", host.lead_as_member("b")), script);
+    run(&host);
+    host.expect("gms roles stop x", 0, "won't repeat it");
+    host.wait_for("told", "yes");
+    signal(&first, Signal::KILL);
+    let _second = host.spawn("gms lead x --at $GMS_AT --schedule @yearly -- sh job");
+    expect_cancelled(&host);
+}
+
+#[test]
+fn a_stop_ends_the_retries() {
+    let host = Host::start();
+    let _job = start(&host, "gms lead x --at $GMS_AT --retries 1 --retry-delay 1h", "exit 3");
+    host.expect("gms roles run x", 0, "");
+    wait_until("the run waits", || progress(&host)["retry"].is_object());
+    host.expect("gms roles stop x", 0, "");
+    expect_cancelled(&host);
+}
+
+#[test]
+fn a_stop_that_cant_act_is_refused() {
+    let host = Host::start();
+    let _service = host.spawn(r#"gms lead web --at $GMS_AT -- sh -c "$WORK""#);
+    host.program(0);
+    host.expect("gms roles stop web", 1, "web has no schedule");
+    host.expect("gms roles logs web --follow", 1, "web has no schedule");
+    host.expect("gms roles stop nothing", 1, "is no scheduled job");
+    host.expect("gms versions limit 3", 0, "");
+    let _job = start(&host, "gms lead x --at $GMS_AT", r#"eval "$WORK""#);
+    run(&host);
+    host.expect("gms roles stop x", 1, "needs wire version 4");
+}
+
+#[test]
+fn a_run_that_died_is_listed() {
+    let host = Host::start();
+    let lead = format!("{} --state-dir state", host.lead_as_member("b"));
+    let first = start(&host, &lead, r#"test $GMS_ATTEMPT != 1 || { echo begun; eval "$WORK"; }"#);
+    run(&host);
+    wait_until("the output is on disk", || host.expect("cat state/runs/*; true", 0, "").contains("begun"));
+    signal(&first, Signal::KILL);
+    let _second = host.spawn("gms lead x --at $GMS_AT --schedule @yearly -- sh job");
+    host.member.wait_answer("GET /v1/roles/x/runs", |all| all["runs"][0]["exit_code"] == 0);
+    let logs = host.expect("gms roles logs x", 0, " on b, manual: was interrupted after ");
+    assert!(logs.contains("[no output: b is down"), "{logs}");
+    let _back = host.join("b", &["--state-dir", "state"]);
+    host.member.wait_answer("GET /v1/roles/x/runs", |all| all["runs"][1]["output_bytes"] == 6);
+    assert_eq!(host.expect("gms roles logs x", 0, "\nbegun\n").matches("was interrupted").count(), 1);
+}
+
+#[test]
+fn killed_work_is_reported() {
+    both_ways(|host, lead| {
+        let _job =
+            start(host, &format!("{} --stop-timeout 10ms --retries 3 {HOOK}", lead("b")), "sleep 1000 &");
+        host.expect("gms roles run x --wait", 75, "left work in the background");
+        host.wait_for("notices", "killed 0\n");
+        host.expect("gms status", 1, "wait-for-background");
+        host.expect(
+            "gms roles logs x --failed",
+            0,
+            "manual: exited with 0, but its work in the background was killed",
+        );
+    });
+}
+
+#[test]
+fn a_trusted_exit_code_covers_no_background_work() {
+    let host = Host::start();
+    let script = r#"(while kill -0 $$; do sleep 0.05; done; eval "$WORK") &"#;
+    let job = start(&host, "gms lead x --at $GMS_AT --trust-exit-code --wait-for-background", script);
+    run(&host);
+    signal(&job, Signal::TERM);
+    assert_eq!(ended(&host)["outcome"], "stopped");
+}
+
+#[test]
+fn a_line_waits_and_names_its_success_codes() {
+    let host = Host::start();
+    let options = "# gms: name=x success-codes=1,24, wait-for-background stop-timeout=10ms";
+    fs::write(
+        host.dir().join("jobs"),
+        format!("MAILTO=\"\"\n{options}\n@yearly (sleep 1; echo late) & exit 24\n"),
+    )
+    .unwrap();
+    host.expect("sed s/1,24/1,256/ jobs > bad; ! gms cron --check bad", 0, "from 0 to 255");
+    let _cron = host.spawn("gms cron jobs --at $GMS_AT");
+    wait_until("the job has an owner", || progress(&host)["next_ms"].is_u64());
+    host.expect("gms roles run x --wait", 0, "succeeded");
+    let run = ended(&host);
+    assert!(host.expect("gms roles logs x", 0, "succeeded with code 24").contains("\nlate\n"));
+    let took_ms = run["ended_ms"].as_u64().unwrap() - run["started_ms"].as_u64().unwrap();
+    assert_eq!(host.member.http("GET /v1/roles/x", "").1["job"]["results"][0]["duration_ms"], took_ms);
+}
+
+/// Starts a host of the job `x`, which runs only when it is asked to.
+fn start(host: &Host, lead: &str, script: &str) -> Guard {
+    fs::write(host.dir().join("job"), script).unwrap();
+    let job = host.spawn(&format!("{lead} --schedule @yearly -- sh job"));
+    wait_until("the job has an owner", || progress(host)["next_ms"].is_u64());
+    job
+}
+
+/// Asks for a run, and waits until its host shows it.
+fn run(host: &Host) {
+    host.expect("gms roles run x", 0, "");
+    host.program(0);
+    host.member.wait_answer("GET /v1/roles/x/runs", |all| all["running"]["id"].as_str() > Some(""));
+}
+
+fn ended(host: &Host) -> Value {
+    host.member.wait_answer("GET /v1/roles/x/runs", |all| all["runs"][0].is_object());
+    host.member.http("GET /v1/roles/x/runs", "").1["runs"][0].take()
+}
+
+fn expect_cancelled(host: &Host) {
+    wait_until("the run is closed", || progress(host)["running"].is_null());
+    let last = progress(host)["last"].take();
+    assert_eq!((&last["outcome"], &last["attempt"]), (&json!("cancelled"), &json!(1)));
+}

@@ -1,0 +1,130 @@
+//! The fields about the ends of runs: an operator's stop, the newer outcomes, and durations.
+//!
+//! An older proposer passes them on while the runs change, so each value names its run. They follow the fields that
+//! hold those runs.
+
+use serde::{Deserialize, Serialize};
+
+use super::{value_of, write_field};
+use crate::model::job::{Action, Entry, Outcome, Progress, Run};
+
+pub(super) const STOP: u8 = 40;
+const OUTCOMES: u8 = 41;
+pub(super) const TOOK: u8 = 42;
+
+const UPDATE_OUTCOME: u8 = 40;
+const UPDATE_TOOK: u8 = 41;
+
+/// A slot and an attempt.
+type Key = (u64, u32);
+
+/// An outcome that is written as `Interrupted` in its usual place.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum Newer {
+    Killed(i32),
+    Cancelled,
+}
+
+impl Newer {
+    const fn of(outcome: Outcome) -> Option<Self> {
+        match outcome {
+            Outcome::Killed(code) => Some(Self::Killed(code)),
+            Outcome::Cancelled => Some(Self::Cancelled),
+            _ => None,
+        }
+    }
+}
+
+const fn restore(outcome: &mut Outcome, newer: Option<Newer>) {
+    match (*outcome, newer) {
+        (Outcome::Interrupted, Some(Newer::Killed(code))) => *outcome = Outcome::Killed(code),
+        (Outcome::Interrupted, Some(Newer::Cancelled)) => *outcome = Outcome::Cancelled,
+        _ => {}
+    }
+}
+
+//= docs/protocol.md#sc-24
+pub(super) fn write_progress(bytes: &mut Vec<u8>, mut it: Progress) {
+    let newer: Vec<_> = outcomes(&mut it).filter_map(|(key, it)| Some((key, Newer::of(*it)?))).collect();
+    let took: Vec<_> = runs(&mut it).filter_map(|run| Some((key(run), run.took_ms?))).collect();
+    write_field(bytes, STOP, it.stop_ms);
+    write_field(bytes, OUTCOMES, (!newer.is_empty()).then_some(newer));
+    write_field(bytes, TOOK, (!took.is_empty()).then_some(took));
+}
+
+pub(super) fn read_progress(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
+    match tag {
+        STOP => it.stop_ms = value_of(field),
+        OUTCOMES => {
+            let all: Vec<_> = value_of(field)?;
+            outcomes(it).for_each(|(key, outcome)| restore(outcome, find(&all, key)));
+        }
+        _ => {
+            let all: Vec<_> = value_of(field)?;
+            runs(it).for_each(|run| run.took_ms = find(&all, key(run)));
+        }
+    }
+    Some(())
+}
+
+pub(super) fn write_entry(bytes: &mut Vec<u8>, entry: Entry) {
+    if let Action::End(outcome) = entry.action {
+        write_field(bytes, UPDATE_OUTCOME, Newer::of(outcome));
+    }
+    write_field(bytes, UPDATE_TOOK, entry.took_ms);
+}
+
+pub(super) fn read_entry(entry: &mut Entry, tag: u8, field: &[u8]) {
+    match (tag, &mut entry.action) {
+        (UPDATE_OUTCOME, Action::End(outcome)) => restore(outcome, value_of(field)),
+        (UPDATE_TOOK, _) => entry.took_ms = value_of(field),
+        _ => {}
+    }
+}
+
+const fn key(run: &Run) -> Key {
+    (run.slot_ms, run.attempt)
+}
+
+fn find<T: Copy>(all: &[(Key, T)], key: Key) -> Option<T> {
+    all.iter().find(|(its, _)| *its == key).map(|(_, value)| *value)
+}
+
+fn runs(it: &mut Progress) -> impl Iterator<Item = &mut Run> {
+    it.last.iter_mut().chain(&mut it.earlier).map(|(run, _)| run).chain(&mut it.running)
+}
+
+fn outcomes(it: &mut Progress) -> impl Iterator<Item = (Key, &mut Outcome)> {
+    let notices = it.notices.iter_mut().flatten().map(|it| ((it.slot_ms, it.attempt), &mut it.outcome));
+    it.last.iter_mut().chain(&mut it.earlier).map(|(run, outcome)| (key(run), outcome)).chain(notices)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::decode::value_bytes;
+
+    #[test]
+    fn older_builds_see_an_interruption() {
+        let ended = |slot_ms, outcome, took_ms| Progress {
+            last: Some((Run { slot_ms, attempt: 1, took_ms, ..Run::default() }, outcome)),
+            ..Progress::default()
+        };
+        for (outcome, recorded) in [
+            (Outcome::Killed(0), &[41, 5, 1, 9, 1, 0, 0, 42, 4, 1, 9, 1, 7][..]),
+            (Outcome::Cancelled, &[41, 4, 1, 9, 1, 1, 42, 4, 1, 9, 1, 7]),
+        ] {
+            assert_eq!(value_bytes(&outcome), value_bytes(&Outcome::Interrupted));
+            let mut bytes = Vec::new();
+            write_progress(&mut bytes, ended(9, outcome, Some(7)));
+            assert_eq!(bytes, recorded);
+            // An older proposer has closed slot 10, and kept the fields.
+            for (slot_ms, expected) in [(9, (Some(7), outcome)), (10, (None, Outcome::Interrupted))] {
+                let mut read = ended(slot_ms, Outcome::Interrupted, None);
+                super::super::fields(&bytes)
+                    .for_each(|(tag, field)| read_progress(&mut read, tag, field).unwrap());
+                assert_eq!(read.last.map(|(run, outcome)| (run.took_ms, outcome)), Some(expected));
+            }
+        }
+    }
+}

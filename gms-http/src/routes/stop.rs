@@ -1,0 +1,80 @@
+//! Stops a run, or says why not.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use gms_api::{Ordered, StopRequest};
+use gms_core::roles::{Order, Outcome, label};
+use gms_core::{CommandError, OrderError};
+use tokio::time::{Instant, sleep};
+
+use super::call::Call;
+use crate::app::App;
+use crate::problem::Problem;
+
+/// How long a run that has just started may take to show at its member.
+const SHOWS_WITHIN: Duration = Duration::from_secs(2);
+const LOOK_AGAIN: Duration = Duration::from_millis(200);
+
+pub(super) async fn stop(call: Call<StopRequest>) -> Result<Ordered, Problem> {
+    let advice = r#"send {"slot_ms": N}, as the list of runs has it, or {}"#;
+    let meant = if call.body.is_empty() { None } else { call.body(advice)?.slot_ms };
+    let Call { app, name, .. } = call;
+    let slot_ms = open_slot(&app, &name, meant).await?;
+    check_owner(&app, &name, slot_ms).await?;
+    let progress = app.control.order(name.clone(), Order::Stop { slot_ms }).await?;
+    let result = progress.last_result().map(|(run, outcome)| (run.slot_ms, outcome));
+    if progress.stop_ms != Some(slot_ms) && result != Some((slot_ms, Outcome::Cancelled)) {
+        return Err(no_run(format!("the run of {} has just ended by itself", label(&name))));
+    }
+    let mut answer = Ordered::default();
+    (answer.role, answer.slot_ms) = (name, Some(slot_ms));
+    Ok(answer)
+}
+
+async fn open_slot(app: &App, name: &str, meant: Option<u64>) -> Result<u64, Problem> {
+    let (status, shown) = (app.status().await?, label(name));
+    let view = status.view.as_ref().filter(|_| !status.is_stale()).ok_or(CommandError::NotNow)?;
+    let Some(progress) = view.role_mark(name).and_then(|mark| mark.progress) else {
+        view.role(name).ok_or_else(|| OrderError::NoSchedule(name.into()))?;
+        let detail =
+            format!("{shown} has no schedule, and so no run to stop: stop its program where it was started");
+        return Err(Problem::new(StatusCode::CONFLICT, detail).with_code("no_schedule"));
+    };
+    match progress.running {
+        Some(run) if meant.is_none_or(|slot_ms| slot_ms == run.slot_ms) => Ok(run.slot_ms),
+        Some(_) => Err(no_run(format!("another run of {shown} is going by now"))),
+        None => Err(no_run(format!("no run of {shown} is going"))),
+    }
+}
+
+/// An owner that shows its run to its member also obeys a stop. Any other would go on.
+async fn check_owner(app: &App, name: &str, slot_ms: u64) -> Result<(), Problem> {
+    let deadline = Instant::now() + SHOWS_WITHIN;
+    loop {
+        let all = app.runs.list(name).await?;
+        let Some(run) = all.running.filter(|run| run.slot_ms == slot_ms && run.id.is_empty()) else {
+            return Ok(());
+        };
+        if Instant::now() < deadline {
+            sleep(LOOK_AGAIN).await;
+            continue;
+        }
+        let (name, host) = (label(name), &run.member);
+        let (code, why) = if all.silent.contains(host) {
+            ("host_unreachable", "that member does not answer: see gms status, and try again")
+        } else {
+            (
+                "old_owner",
+                "its owner takes no stops, or has not begun yet: upgrade gms there, or end the program by hand",
+            )
+        };
+        return Err(
+            Problem::new(StatusCode::CONFLICT, format!("{name} runs on {host}, but {why}")).with_code(code)
+        );
+    }
+}
+
+fn no_run(what: String) -> Problem {
+    Problem::new(StatusCode::CONFLICT, format!("{what}, so nothing was stopped")).with_code("no_run")
+}

@@ -1,0 +1,68 @@
+//! Runs whose host has told no end. The view says whether they are still going.
+
+use std::cmp::Reverse;
+
+use gms_api::{JobChange, PastRun, Runs, convert};
+use gms_core::clock;
+use gms_core::roles::Outcome;
+use gms_core::view::View;
+
+use super::store::RUNS_PER_JOB;
+
+/// Gives an outcome to a run that only seems to be going. Read `view` before the run, which may end in between.
+pub(super) fn settle(view: Option<&View>, role: &str, run: &mut PastRun) {
+    if !run.is_running() || view.is_some_and(|view| is_going(view, role, run)) {
+        return;
+    }
+    let last = view.and_then(|view| view.role_mark(role)?.progress?.last_result());
+    let own = last.filter(|(last, _)| (last.slot_ms, last.attempt) == (run.slot_ms, run.attempt));
+    let outcome = own.map_or(Outcome::Interrupted, |(_, outcome)| outcome);
+    (run.outcome, run.exit_code) = (outcome.code().into(), outcome.exit_code());
+}
+
+fn is_going(view: &View, role: &str, run: &PastRun) -> bool {
+    let job = view.job(role);
+    if job.token.is_none_or(|turn| turn.0 != run.token) {
+        // This member may lag.
+        return run.token > view.token().0;
+    }
+    let newest = job.progress().and_then(|it| it.running.or_else(|| Some(it.last_result()?.0)));
+    newest.is_none_or(|newest| {
+        // The result may overtake the last output.
+        let age_ms = (clock::unix_us() / 1000).saturating_sub(newest.ended_ms);
+        let is_fresh = newest.ended_ms == 0 || u128::from(age_ms) < view.timing().member_timeout.as_millis();
+        let (known, told) = ((newest.slot_ms, newest.attempt), (run.slot_ms, run.attempt));
+        known < told || known == told && is_fresh
+    })
+}
+
+/// Adds the view's open run to those of the hosts, sorts them, and sets the one that is going apart.
+pub(super) fn complete(view: Option<&View>, all: &mut Runs) {
+    add(&mut all.runs, view.and_then(|view| convert::open_run(&view.role_mark(&all.role)?)));
+    all.runs.iter_mut().for_each(|run| settle(view, &all.role, run));
+    all.running = all.runs.iter().find(|run| run.is_running()).cloned();
+    all.runs.retain(|run| !run.is_running());
+}
+
+/// Adds the runs that died with their hosts, from a job's history.
+pub(crate) fn add_lost(runs: &mut Vec<PastRun>, past: &[JobChange]) {
+    // A host that is well may have dropped its record of an older one.
+    let oldest = runs.get(RUNS_PER_JOB - 3).map(PastRun::key);
+    let lost =
+        past.iter().filter_map(|change| change.lost_run.as_deref()).filter(|run| Some(run.key()) > oldest);
+    let with_result = |mut run: PastRun| {
+        let mut results = past.iter().filter_map(|change| change.result.as_ref());
+        if let Some(late) = results.find(|it| (it.slot_ms, it.attempt) == (run.slot_ms, run.attempt)) {
+            (run.outcome, run.exit_code) = (late.outcome.clone(), late.exit_code);
+        }
+        run
+    };
+    add(runs, lost.cloned().map(with_result));
+}
+
+/// The sort is stable, so a host's own record wins.
+fn add(runs: &mut Vec<PastRun>, more: impl IntoIterator<Item = PastRun>) {
+    runs.extend(more);
+    runs.sort_by_key(|run| Reverse(run.key()));
+    runs.dedup_by(|run, earlier| run.id.is_empty() && run.key() == earlier.key());
+}
