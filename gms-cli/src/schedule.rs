@@ -6,8 +6,8 @@ mod zone_rules;
 
 use std::time::Duration;
 
-use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule};
+use croner::{Cron, JobType, YEAR_UPPER_LIMIT};
 use gms_core::roles::{SCHEDULE_BYTES_MAX, key_hash};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
@@ -96,10 +96,9 @@ impl Expression {
         let parser =
             CronParser::builder().dom_and_dow(has_star([day, weekday])).fixed_time_rule(on_clock_change);
         let cron = parser.build().parse(&fields.join(" ")).map_err(|error| error.to_string())?;
-        if cron
-            .find_next_occurrence(&ZonedDateTime::new(Timestamp::UNIX_EPOCH, TimeZone::UTC), false)
-            .is_err()
-        {
+        // croner searches up to its last year, but the calendar repeats itself after 28.
+        let start = jiff::civil::date((YEAR_UPPER_LIMIT - 30) as i16, 1, 1).at(0, 0, 0, 0);
+        if cron.find_next_occurrence(&start, false).is_err() {
             return Err(format!("{NEVER}: change the day of month ({day}) or the month ({month})"));
         }
         Ok(Self::Cron(Box::new(cron), None))
@@ -160,8 +159,9 @@ impl Schedule {
         let second = match &self.expression {
             Expression::Every(period) => (ms / 1000 + 1).checked_next_multiple_of(period.as_secs())?,
             Expression::Cron(cron, _) => {
-                let next = cron.find_next_occurrence(&self.local(ms - ms % 1000), false).ok()?;
-                next.timestamp().as_second().try_into().ok()?
+                let now = self.local(ms - ms % 1000);
+                let next = cron.find_next_occurrence(&now, false).ok()?.timestamp();
+                skipping_change(cron, &now, next).unwrap_or(next).as_second().try_into().ok()?
             }
         };
         second.checked_mul(1000)
@@ -192,6 +192,20 @@ impl Schedule {
         let end = format!("... ({:08x})", key_hash(&text));
         format!("{}{end}", &text[..text.floor_char_boundary(SCHEDULE_BYTES_MAX - end.len())])
     }
+}
+
+/// The first clock change before `next` that skips a fixed time. croner misses one that leads into another day.
+fn skipping_change(cron: &Cron, now: &ZonedDateTime, next: Timestamp) -> Option<Timestamp> {
+    if cron.determine_job_type() != JobType::FixedTime {
+        return None;
+    }
+    let mut offset = now.offset();
+    let mut changes = now.time_zone().following(now.timestamp()).take_while(|it| it.timestamp() < next);
+    changes.find_map(|change| {
+        let (at, before) = (change.timestamp(), std::mem::replace(&mut offset, change.offset()));
+        let due = cron.find_next_occurrence(&before.to_datetime(at), true).ok()?;
+        (due < offset.to_datetime(at)).then_some(at)
+    })
 }
 
 /// It is displayed in RFC 3339.

@@ -131,3 +131,18 @@ fn only_a_lone_capital_m_means_months() {
         assert_eq!(months(text).is_some(), is_months, "{text}");
     }
 }
+
+#[test]
+fn a_skipped_time_runs_on_the_next_day() {
+    // In America/Nuuk, Saturday ends at 23:00.
+    let zone = TimeZone::posix("<-02>2<-01>,M3.5.0/-1,M10.5.0/0").unwrap();
+    for (text, expected) in [
+        ("30 23 * * sat", "03-28 00:00, 04-03 23:30, 04-10 23:30"),
+        ("0,30 23 27 * *", "03-28 00:00, 04-27 23:00, 04-27 23:30"),
+        ("30 23 * * sun", "03-28 23:30, 04-04 23:30, 04-11 23:30"),
+        ("*/30 23 * * sat", "04-03 23:00, 04-03 23:30, 04-10 23:00"),
+    ] {
+        let schedule = Schedule { zone: zone.clone(), ..utc(text) };
+        assert_eq!(next_three(&schedule, "2027-03-27T12:00Z", "%m-%d %R"), expected, "{text}");
+    }
+}
