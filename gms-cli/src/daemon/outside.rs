@@ -33,6 +33,11 @@ const LAUNCHERS: &[Launcher] = &[
     },
     Launcher { programs: &["systemd-run"], verbs: &[], warning: SERVICE },
     Launcher {
+        programs: &["at", "batch"],
+        verbs: &[],
+        warning: "gms can't kill what atd runs later, so it may run on two hosts: run the command itself",
+    },
+    Launcher {
         programs: &["ssh"],
         verbs: &[],
         warning: "gms can't kill what runs on another host, so it may run twice: run gms on that host",
@@ -70,18 +75,38 @@ fn of_command(words: &[&str]) -> Option<&'static str> {
         let (program, rest) = (words[place], &words[place + 1..]);
         let launcher = LAUNCHERS.iter().find(|it| it.programs.contains(&program))?;
         let starts = launcher.verbs.is_empty() || rest.iter().any(|word| launcher.verbs.contains(word));
-        (starts && !stays_here(program, rest)).then_some(launcher.warning)
+        // Behind a wrapper, these are more often plain words.
+        let is_word = ["at", "batch"].contains(&program)
+            && words[..place].iter().any(|word| !WRAPPERS.contains(word) && !word.starts_with('-'));
+        (starts && !is_word && !stays_here(program, rest)).then_some(launcher.warning)
     })
 }
 
 /// A tunnel runs nothing on the other host, and a scope remains a child.
 fn stays_here(program: &str, arguments: &[&str]) -> bool {
-    let is_tunnel = |word: &&str| word.starts_with('-') && word.contains('N');
     match program {
-        "ssh" => arguments.is_empty() || arguments.iter().any(is_tunnel),
+        "ssh" => arguments.is_empty() || is_tunnel(arguments),
         "systemd-run" => arguments.contains(&"--scope"),
         _ => false,
     }
+}
+
+/// Whether ssh itself has `-N`. Its options end at the first word after the host.
+fn is_tunnel(arguments: &[&str]) -> bool {
+    let (mut has_host, mut wants_value) = (false, false);
+    for word in arguments {
+        if let Some(flags) = word.strip_prefix('-') {
+            let with_value = flags.split_once(|c| "BbcDEeFIiJLlmOoPpQRSWw".contains(c));
+            if with_value.map_or(flags, |(plain, _)| plain).contains('N') {
+                return true;
+            }
+            // The value of -o has a `=`, and is not among the words.
+            wants_value = with_value.is_some_and(|(_, value)| value.is_empty()) && !flags.ends_with('o');
+        } else if !std::mem::take(&mut wants_value) && std::mem::replace(&mut has_host, true) {
+            break;
+        }
+    }
+    false
 }
 
 #[cfg(test)]
@@ -101,6 +126,8 @@ mod tests {
             ("cd /srv; flock -n x.lock bash -c 'docker compose up'", "inside the container"),
             ("echo $(podman run image)", "inside the container"),
             ("if kubectl exec pod -- true; then :; fi", "inside the container"),
+            ("ssh -o A=b -p 22 db mysql -N", "on that host"),
+            ("echo ./work | at now + 1 hour", "atd"),
             ("ssh db ./backup", "on that host"),
         ] {
             assert!(warning(script).is_some_and(|it| it.contains(advice)), "{script}");
@@ -116,6 +143,8 @@ mod tests {
             "echo docker run",
             "rsync -e ssh a host:b",
             "ssh -NL 80:localhost:80 host",
+            "ssh -i key host -L 80:localhost:80 -N",
+            "sh -c echo done at noon",
             "systemd-run --scope ./work",
             "./my-service start",
             "/etc/init.d/nginx reload",
