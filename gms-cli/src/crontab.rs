@@ -5,10 +5,11 @@
 mod command;
 mod comment;
 mod names;
+pub(crate) mod shell;
 mod times;
 mod variables;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use gms_core::roles::key_hash;
@@ -16,7 +17,7 @@ use gms_text::{excerpt, limits};
 use jiff::tz::TimeZone;
 
 use crate::args::JobOptions;
-use crate::schedule::{self, Schedule};
+use crate::schedule::{self, Expression, Schedule};
 use comment::Comment;
 
 /// A cluster remembers 1024 schedules.
@@ -35,6 +36,8 @@ pub(crate) struct Format {
     /// The time zone without `CRON_TZ`, or why there is none.
     pub(crate) zone: Result<TimeZone, String>,
     pub(crate) options: JobOptions,
+    /// The file's name, if a folder has it. Derived names then begin with it.
+    pub(crate) name_in_folder: Option<String>,
 }
 
 /// One job.
@@ -57,6 +60,23 @@ pub(crate) struct Entry {
     pub(crate) mails_only_failures: bool,
 }
 
+impl Entry {
+    /// A number that differs if the job does.
+    pub(crate) fn version(&self) -> u32 {
+        let Self { name, user, command, input, variables, mails_only_failures, .. } = self;
+        let (when, mails) = (self.schedule.text(), mails_only_failures.to_string());
+        let parts = [name, &when, command, input, &mails].into_iter().chain(user);
+        let parts = parts.chain(variables.iter().chain(&self.written_options).flat_map(<[_; 2]>::from));
+        key_hash(parts.map(String::as_str).collect::<Vec<_>>().join("\0"))
+    }
+
+    /// Whether its times depend on [`Format::zone`].
+    pub(crate) fn has_default_zone(&self) -> bool {
+        matches!(self.schedule.expression, Expression::Cron(..))
+            && self.variables.get("CRON_TZ").is_none_or(String::is_empty)
+    }
+}
+
 /// A mistake in a line, or a doubt about it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Remark {
@@ -70,7 +90,7 @@ impl Remark {
     }
 }
 
-/// The jobs of a file. Use them only if there are no mistakes.
+/// The jobs of a file, without those whose line, options or variables have a mistake.
 #[derive(Debug, Default)]
 pub(crate) struct Crontab {
     pub(crate) entries: Vec<Entry>,
@@ -84,13 +104,21 @@ impl Crontab {
             format,
             zone: format.zone.clone(),
             variables: Arc::default(),
+            variable_bytes: 0,
+            wrong_variables: BTreeSet::new(),
+            job_lines: 0,
             comment: None,
             dropped: None,
             found: Self::default(),
         };
         for (line, text) in (1..).zip(text.lines()) {
-            if let Err(mistake) = reader.read(line, text.trim_start_matches(BLANKS)) {
-                reader.found.mistakes.push(Remark::new(line, &mistake));
+            let text = text.trim_start_matches(BLANKS);
+            if let Err(mistake) = reader.read(line, text) {
+                let effect = reader.contain(text);
+                reader.found.mistakes.push(Remark::new(line, &(mistake + effect)));
+            }
+            if reader.job_lines.max(reader.found.mistakes.len()) > JOBS_MAX {
+                break;
             }
         }
         reader.finish()
@@ -98,14 +126,7 @@ impl Crontab {
 
     /// A number that differs if the jobs do. Comments, spacing and order don't count.
     pub(crate) fn version(&self) -> u32 {
-        let of_entry = |entry: &Entry| {
-            let Entry { name, user, command, input, variables, mails_only_failures, .. } = entry;
-            let (when, mails) = (entry.schedule.text(), mails_only_failures.to_string());
-            let parts = [name, &when, command, input, &mails].into_iter().chain(user);
-            let parts = parts.chain(variables.iter().chain(&entry.written_options).flat_map(<[_; 2]>::from));
-            parts.map(String::as_str).collect::<Vec<_>>().join("\0")
-        };
-        self.entries.iter().map(|entry| key_hash(of_entry(entry))).fold(0, u32::wrapping_add)
+        self.entries.iter().map(Entry::version).fold(0, u32::wrapping_add)
     }
 }
 
@@ -113,6 +134,11 @@ struct Reader<'a> {
     format: &'a Format,
     zone: Result<TimeZone, String>,
     variables: Arc<BTreeMap<String, String>>,
+    variable_bytes: usize,
+    /// Those whose last assignment was wrong. No job runs without them: think of `rm -r $CACHE/*`.
+    wrong_variables: BTreeSet<String>,
+    /// Also counts those that give no job, because they take as long to read.
+    job_lines: usize,
     /// The options for the next job.
     comment: Option<Comment>,
     /// The line of options that went with a job that is switched off, until an empty line or another job.
@@ -142,6 +168,23 @@ impl Reader<'_> {
         }
     }
 
+    /// Keeps a wrong line from changing what other lines mean. Returns which jobs it stops besides its own.
+    fn contain(&mut self, text: &str) -> &'static str {
+        if let Some(comment) = self.comment.as_mut().filter(|_| text.starts_with('#')) {
+            comment.is_wrong = true;
+            return " (its job can't run until then)";
+        }
+        match variables::meant_name(text) {
+            Some("MAILTO" | "MAILFROM" | "CONTENT_TYPE" | "CONTENT_TRANSFER_ENCODING") => {}
+            Some(name) => {
+                self.wrong_variables.insert(name.into());
+                return " (the jobs that would get this variable can't run until then)";
+            }
+            None => self.comment = None,
+        }
+        ""
+    }
+
     fn read_comment(&mut self, line: usize, text: &str) -> Result<(), String> {
         if let Some(options) = comment::options_in(text) {
             return self.comment.get_or_insert_with(|| Comment::new(line, &self.format.options)).add(options);
@@ -168,20 +211,28 @@ impl Reader<'_> {
             };
         }
         self.found.doubts.extend(variables::doubt(name, value).map(|doubt| Remark::new(line, &doubt)));
-        Arc::make_mut(&mut self.variables).insert(name.into(), value.into());
-        if self.variables.iter().map(|(name, value)| name.len() + value.len() + 32).sum::<usize>()
-            > VARIABLES_BYTES_MAX
-        {
-            Arc::make_mut(&mut self.variables).remove(name);
+        let bytes_of = |value: &str| name.len() + value.len() + 32;
+        let bytes =
+            self.variable_bytes + bytes_of(value) - self.variables.get(name).map_or(0, |old| bytes_of(old));
+        if bytes > VARIABLES_BYTES_MAX {
             return Err(format!(
                 "the variables are larger than {}: let the jobs read a file",
                 size(VARIABLES_BYTES_MAX)
             ));
         }
+        self.variable_bytes = bytes;
+        self.wrong_variables.remove(name);
+        Arc::make_mut(&mut self.variables).insert(name.into(), value.into());
         Ok(())
     }
 
     fn read_job(&mut self, line: usize, text: &str) -> Result<(), String> {
+        self.job_lines += 1;
+        if self.job_lines > JOBS_MAX {
+            return Err(format!(
+                "a crontab has at most {JOBS_MAX} jobs: remove some, or join them in scripts"
+            ));
+        }
         if let Some(options) = self.dropped.take().filter(|_| self.comment.is_none()) {
             let doubt = format!(
                 "the options in line {options} belong to the job that is commented out, not to this one: \
@@ -200,14 +251,16 @@ impl Reader<'_> {
             return Ok(());
         };
         let (parts, zone) = (parts?, self.zone.clone()?);
-        let doubts = [schedule::step_doubt(&when), variables::zone_doubt(&self.variables, &zone)];
+        let doubts = [
+            schedule::step_doubt(&when),
+            times::doubt(&when).map(String::from),
+            variables::zone_doubt(&self.variables, &zone),
+        ];
         for doubt in doubts.into_iter().flatten().chain(command::doubts(rest).map(String::from)) {
             self.found.doubts.push(Remark::new(line, &doubt));
         }
-        if self.found.entries.len() == JOBS_MAX {
-            return Err(format!(
-                "a crontab has at most {JOBS_MAX} jobs: remove some, or join them in scripts"
-            ));
+        if comment.is_wrong || !self.wrong_variables.is_empty() {
+            return Ok(());
         }
         self.found.entries.push(Entry {
             line,
@@ -228,10 +281,11 @@ impl Reader<'_> {
     fn finish(mut self) -> Crontab {
         self.expect_no_comment();
         let mut found = self.found;
-        found.mistakes.extend(names::complete(&mut found.entries, &mut found.doubts));
+        names::complete(&mut found.entries, self.format.name_in_folder.as_deref(), &mut found.doubts);
+        found.mistakes.extend(names::remove_repeated(&mut found.entries));
         found.mistakes.sort_by_key(|mistake| mistake.line);
         // One variable may cause the same doubt about every job.
-        found.doubts.dedup_by(|one, other| one.text == other.text);
+        found.doubts.dedup_by(|one, other| one.text == other.text && one.text.starts_with("TZ "));
         found
     }
 }

@@ -30,6 +30,9 @@ use crate::tools::{demo, diagram, simulate};
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
+    if let Some(failure) = guard::become_hook() {
+        return output::failure(&failure);
+    }
     if let Some(args) = guard::own_args() {
         return guard::command(&args).map_or_else(|failure| output::failure(&failure), ExitCode::from);
     }

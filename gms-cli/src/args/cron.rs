@@ -1,6 +1,6 @@
 //! Flags of `gms cron`. Some of them are also the options that a comment in a crontab gives to one job.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::builder::{BoolishValueParser, Resettable};
@@ -12,6 +12,13 @@ use super::job::{AttemptArgs, ExitCodes, notice_command};
 use super::run::{MEMBER_END, RunArgs};
 use super::{settings, values};
 use crate::schedule;
+
+const SHORT_EXAMPLES: &str = "\
+Examples:
+  gms cron --check --system /etc/gms/cron.d
+  gms cron crontab --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3";
+/// With more flags, `-h` would not fit a screen.
+const SHORT_HELP: [&str; 6] = ["check", "system", "keep-going", "at", "join", "key"];
 
 const CRON_EXAMPLES: &str = "\
 Examples:
@@ -28,18 +35,27 @@ A comment above a line gives the job its name and options:
     # gms: name=backup run-timeout=2h retries=2
     0 3 * * * /usr/local/bin/backup
 
-gms reads the file again when it changes, and at SIGHUP. The package's
-/etc/gms/crontab names a user in each line, so it needs --system.";
+gms reads a file again when it changes, and at SIGHUP. The package's
+/etc/gms/crontab and /etc/gms/cron.d name a user in each line, so they need
+--system.";
 
 /// Arguments of `gms cron`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = CRON_EXAMPLES, after_long_help = format!("{CRON_EXAMPLES}\n\n{MEMBER_END}"))]
-#[command(mut_arg("cluster", |arg| arg.hide_short_help(true)), mut_arg("log", |arg| arg.hide_short_help(true)))]
+#[command(after_help = SHORT_EXAMPLES, after_long_help = format!("{CRON_EXAMPLES}\n\n{MEMBER_END}"))]
+#[command(mut_args(|arg| {
+    let is_rare = arg.get_long().is_some_and(|flag| !SHORT_HELP.contains(&flag));
+    arg.hide_short_help(is_rare)
+}))]
 pub(crate) struct CronArgs {
-    /// The crontab, the same on all hosts
+    /// A crontab or a folder of them, the same on all hosts
+    ///
+    /// As in /etc/cron.d, the files of a folder count only if their names have just letters, digits, - and _.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// Print each job's name and next times, and run nothing
+    /// More crontabs or folders
+    #[arg(value_name = "FILE")]
+    more: Vec<PathBuf>,
+    /// Only print each job's name and next times
     ///
     /// With --json, it also prints each job's input and variables.
     #[arg(long)]
@@ -50,10 +66,16 @@ pub(crate) struct CronArgs {
     /// How many times to print for each job [default: 2]
     #[arg(long, value_name = "N", requires = "check", value_parser = value_parser!(u16).range(1..=1000), hide_short_help = true)]
     pub(crate) times: Option<u16>,
-    /// Each line names a user before its command, as in /etc/crontab
-    #[arg(long, env = "GMS_SYSTEM", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    /// Each line names its user
+    #[arg(long, env = "GMS_SYSTEM", value_parser = BoolishValueParser::new())]
     pub(crate) system: bool,
-    /// Take the jobs through this running member, instead of becoming one
+    /// Skip wrong lines
+    ///
+    /// The other jobs run, and gms status names the line. A folder and several files always work this way.
+    /// With this flag, a file or a folder may also be missing. --check still fails for a wrong line.
+    #[arg(long, env = "GMS_KEEP_GOING", value_parser = BoolishValueParser::new())]
+    pub(crate) keep_going: bool,
+    /// Use this running member, instead of becoming one
     ///
     /// Write unix:PATH or HOST:PORT; commas separate fallbacks. Neither GMS_AT nor gms.toml sets this flag.
     #[arg(long, value_name = "ADDRESS", value_parser = values::at)]
@@ -69,7 +91,7 @@ pub(crate) struct CronArgs {
         long,
         env = "GMS_SENDMAIL",
         value_name = "FILE",
-        default_value = "/usr/sbin/sendmail",
+        default_value = Self::SENDMAIL,
         hide_short_help = true
     )]
     pub(crate) sendmail: PathBuf,
@@ -86,6 +108,14 @@ pub(crate) struct CronArgs {
     pub(crate) jobs: JobOptions,
     #[command(flatten, next_help_heading = None)]
     pub(crate) run: RunArgs,
+}
+
+impl CronArgs {
+    pub(crate) const SENDMAIL: &str = "/usr/sbin/sendmail";
+
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
+        std::iter::once(&self.file).chain(&self.more).map(PathBuf::as_path)
+    }
 }
 
 /// What flags say for all jobs, and a comment for one.
@@ -106,7 +136,7 @@ pub(crate) struct JobOptions {
     #[arg(long, env = "GMS_STOP_TIMEOUT", value_name = "TIME", value_parser = values::plain_duration, hide_short_help = true)]
     pub(crate) stop_timeout: Option<Duration>,
     /// Don't repeat a run whose host failed
-    #[arg(long, env = "GMS_NO_RETRY", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    #[arg(long, visible_alias = "no-rerun", env = "GMS_NO_RETRY", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
     pub(crate) no_retry: Option<bool>,
     /// When gms is stopped, give a run this long to finish before it gets SIGTERM [default: 0s]
     #[arg(long, env = "GMS_FINISH_TIMEOUT", value_name = "TIME", value_parser = values::plain_duration, hide_short_help = true)]
@@ -136,7 +166,8 @@ impl JobOptions {
     pub(crate) fn set(&mut self, key: &str, value: Option<&str>) -> Result<(), String> {
         let command = Self::augment_args(Command::new("gms").no_binary_name(true).disable_help_flag(true))
             .mut_args(|arg| arg.env(Resettable::Reset));
-        let known: Vec<_> = command.get_arguments().filter_map(clap::Arg::get_long).collect();
+        let known: Vec<_> =
+            command.get_arguments().filter_map(clap::Arg::get_long_and_visible_aliases).flatten().collect();
         if !known.contains(&key) {
             return Err(format!("there is no option {key:?}: write name, {}", known.join(", ")));
         }

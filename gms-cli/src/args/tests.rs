@@ -87,6 +87,13 @@ fn short_help_shows_ten_flags_at_most() {
 }
 
 #[test]
+fn the_short_help_of_cron_fits_a_screen() {
+    let (_, cron) = commands().into_iter().find(|(name, _)| name == "gms cron").unwrap();
+    let short = cron.term_width(EXAMPLE_COLUMNS_MAX).render_help().to_string();
+    assert!(short.lines().count() < 24, "{short}");
+}
+
+#[test]
 fn help_fits_a_terminal() {
     for (name, command) in commands() {
         for line in helps(&command).iter().flat_map(|help| help.lines()) {

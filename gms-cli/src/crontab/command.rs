@@ -1,6 +1,6 @@
 //! What follows the times of a line: the user, the command and its input.
 
-use super::{BLANKS, first_word};
+use super::{BLANKS, first_word, shell};
 
 pub(super) struct Parts {
     pub(super) user: Option<String>,
@@ -75,17 +75,18 @@ fn at_percent(text: &str) -> (String, String) {
 /// What cron reads in another way than its author is likely to think.
 pub(super) fn doubts(text: &str) -> impl Iterator<Item = &'static str> {
     let (command, input) = at_percent(text);
-    let follow = |quote, c| match quote {
-        None if c == '"' || c == '\'' => Some(c),
-        _ => quote.filter(|open| *open != c),
-    };
-    let has_open_quote = command.chars().fold(None, follow).is_some();
+    let (is_unfinished, last) = (shell::is_unfinished(&command), command.rsplit(BLANKS).next().unwrap_or(""));
+    // A format, a URL, a number or a redirection goes on behind the sign.
+    let is_cut = is_unfinished
+        || last.starts_with('+')
+        || last.ends_with(['+', '='])
+        || last.contains("://")
+        || input.trim_start().starts_with(|c: char| c.is_ascii_digit())
+        || [">/", "> /", "2>&1"].iter().any(|sign| input.contains(sign));
     let rules = [
+        (input.is_empty() && is_unfinished, "a quote or a bracket of the command is not closed: close it"),
         (
-            !input.is_empty()
-                && (command.ends_with('+')
-                    || has_open_quote
-                    || input.starts_with(|c: char| c.is_ascii_digit())),
+            !input.is_empty() && is_cut,
             "the command ends at its first %, and the rest is its input: write \\% for a plain one",
         ),
         (

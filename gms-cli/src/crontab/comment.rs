@@ -13,6 +13,7 @@ pub(super) struct Comment {
     pub(super) options: JobOptions,
     /// The options as they were written.
     pub(super) written: BTreeMap<String, String>,
+    pub(super) is_wrong: bool,
 }
 
 /// The options in the text of a comment, if it is meant to have some.
@@ -25,7 +26,7 @@ pub(super) fn options_in(text: &str) -> Option<&str> {
 
 impl Comment {
     pub(super) fn new(line: usize, defaults: &JobOptions) -> Self {
-        Self { line, name: None, options: defaults.clone(), written: BTreeMap::new() }
+        Self { line, name: None, options: defaults.clone(), written: BTreeMap::new(), is_wrong: false }
     }
 
     pub(super) fn add(&mut self, text: &str) -> Result<(), String> {

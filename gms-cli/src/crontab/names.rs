@@ -1,4 +1,5 @@
 //! Names for jobs that have none, such as `backup-3f9a1c`: the program, and a checksum of the whole command.
+//! In a folder, the name of the file comes first: `db.backup-07c4e2`.
 //!
 //! Hosts with different releases must find the same name, or the job would run twice. So these rules can't change.
 
@@ -6,6 +7,7 @@ use std::collections::BTreeMap;
 
 use gms_core::roles::key_hash;
 
+use super::shell::{self, is_among};
 use super::{Entry, Remark};
 
 /// Commands that only prepare the next one.
@@ -14,16 +16,30 @@ const PREPARATIONS: &str = "cd test [ [[ sleep . source export command which uma
 const STARTERS: &str = "sh bash dash env exec nice ionice nohup timeout time flock chronic cronic sudo then \
                         python php perl ruby node bundle";
 const STEM_BYTES_MAX: usize = 32;
+/// With a stem, a checksum and a count, a name then has at most 64 bytes.
+const FILE_BYTES_MAX: usize = 19;
 
-/// Names the entries that no comment has named. Returns the names that two entries have.
-pub(super) fn complete(entries: &mut [Entry], doubts: &mut Vec<Remark>) -> Vec<Remark> {
+/// Names the entries that no comment has named.
+pub(super) fn complete(entries: &mut [Entry], file: Option<&str>, doubts: &mut Vec<Remark>) {
     let mut unnamed: Vec<_> = entries.iter_mut().filter(|entry| !entry.is_named).collect();
     // The same command may have several lines. Their order in the file must not count.
     unnamed.sort_by_cached_key(|entry| (entry.schedule.text(), entry.variables.clone()));
     let mut counts = BTreeMap::new();
     for entry in unnamed {
         let whole = [entry.user.as_deref().unwrap_or(""), &entry.command, &entry.input].join("\n");
-        let name = format!("{}-{:06x}", stem(&entry.command), key_hash(whole) >> 8);
+        let program = program(&entry.command);
+        let name = if let Some(file) = file {
+            let start = &file[..file.floor_char_boundary(FILE_BYTES_MAX)];
+            format!("{start}.{program}-{:06x}", key_hash(format!("{file}\n{whole}")) >> 8)
+        } else {
+            let stem = stem(&entry.command);
+            if stem != program && shell::is_in_value(&entry.command, &stem) {
+                let doubt = "the job's name shows a part of a value in its command, also in status and metrics: \
+                             name it with # gms: name=NAME";
+                doubts.push(Remark::new(entry.line, doubt));
+            }
+            format!("{stem}-{:06x}", key_hash(whole) >> 8)
+        };
         let count = *counts.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1);
         if count == 2 {
             let doubt = "another unnamed line has this command, so an edit can swap their results and pauses: \
@@ -32,26 +48,55 @@ pub(super) fn complete(entries: &mut [Entry], doubts: &mut Vec<Remark>) -> Vec<R
         }
         entry.name = if count == 1 { name } else { format!("{name}-{count}") };
     }
-    let mut lines = BTreeMap::new();
-    let repeated = entries.iter().filter_map(|entry| {
-        let first = lines.insert(&entry.name, entry.line)?;
-        Some(Remark::new(entry.line, &format!("line {first} has the name {} too: change one", entry.name)))
+}
+
+/// Leaves each name to its first entry.
+pub(super) fn remove_repeated(entries: &mut Vec<Entry>) -> Vec<Remark> {
+    let (mut lines, mut mistakes) = (BTreeMap::new(), Vec::new());
+    entries.retain(|Entry { name, line, .. }| {
+        let first = *lines.entry(name.clone()).or_insert(*line);
+        if first != *line {
+            mistakes.push(Remark::new(*line, &format!("line {first} has the name {name} too: change one")));
+        }
+        first == *line
     });
-    repeated.collect()
+    mistakes
+}
+
+/// Unlike [`stem`], it takes nothing from a value, from quotes, or from behind the program.
+fn program(command: &str) -> String {
+    let masked = shell::masked(command);
+    let program = shell::commands(&masked).find_map(|words| {
+        let (mut before, is_sudo) = ("", words.contains(&"sudo"));
+        let is_option =
+            |word: &str| word.starts_with(|c: char| c == '-' || c.is_ascii_digit()) || word.contains('=');
+        let programs = words.into_iter().filter(|word| match std::mem::replace(&mut before, word) {
+            "" => true,
+            before => !(is_sudo && before == "-u") && !is_option(word) && !word.ends_with(".lock"),
+        });
+        let file = programs.filter_map(|word| word.rsplit('/').next()).find(|file| !is_starter(file));
+        file.filter(|file| !is_among(PREPARATIONS, file))
+    });
+    shorten(program, command)
 }
 
 fn stem(command: &str) -> String {
-    let is_among = |list: &str, word: &str| list.split_whitespace().any(|listed| listed == word);
     let program = command.split([';', '&', '|']).find_map(|part| {
         let words = part.split_whitespace().map(|word| word.trim_matches(['(', ')', '{', '}', '"', '\'']));
         let mut files = words
             .filter(|word| !word.contains('=') && !word.ends_with(".lock"))
             .filter_map(|word| word.rsplit('/').next())
             .filter(|file| file.starts_with(|c: char| c.is_ascii_alphabetic() || "[._".contains(c)));
-        let is_starter =
-            |file: &str| is_among(STARTERS, file.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'));
         files.find(|file| !is_starter(file)).filter(|file| !is_among(PREPARATIONS, file))
     });
+    shorten(program, command)
+}
+
+fn is_starter(file: &str) -> bool {
+    is_among(STARTERS, file.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
+}
+
+fn shorten(program: Option<&str>, command: &str) -> String {
     // The first parts of a Python module are the same for all jobs of a project.
     let is_module = |file: &&str| command.contains(&format!(" -m {file}"));
     let program = program.filter(is_module).and_then(|module| module.rsplit('.').next()).or(program);

@@ -3,7 +3,10 @@ use std::time::Duration;
 use super::*;
 
 fn read(text: &str, has_users: bool) -> Crontab {
-    Crontab::parse(text, &Format { has_users, zone: Ok(TimeZone::UTC), options: JobOptions::default() })
+    Crontab::parse(
+        text,
+        &Format { has_users, zone: Ok(TimeZone::UTC), options: JobOptions::default(), name_in_folder: None },
+    )
 }
 
 #[track_caller]
@@ -139,6 +142,7 @@ fn a_mistake_has_its_line_and_a_remedy() {
         ("# gms: name=a\n# gms: name=b\n@daily x", 2, "name twice"),
         ("# gms: name=a\n@daily x\n# gms: name=a\n@daily y", 4, "line 2 has the name"),
         (&"@daily x\n".repeat(JOBS_MAX + 1), JOBS_MAX + 1, "at most 1000"),
+        (&"0 0 31 2 * x\n".repeat(5 * JOBS_MAX), JOBS_MAX + 1, "at most 1000"),
     ] {
         let mistakes = read(text, false).mistakes;
         assert!(
@@ -181,4 +185,43 @@ fn a_job_that_may_have_lost_its_name_is_doubted() {
     ] {
         assert!(doubted(text).is_empty(), "{text}");
     }
+}
+
+#[test]
+fn a_mistake_stops_only_its_own_jobs() {
+    for (text, left) in [
+        ("@daily a\n0 25 * * * x\nnonsense\n@daily b", "ab"),
+        ("# gms: retries=many\n@daily x\n@daily b", "b"),
+        ("# gms: name=x\n@daily caf\u{fffd}\n@daily b", "b"),
+        ("# gms: name=a\n@daily a\n# gms: name=a\n@daily x", "a"),
+        ("@daily a\nCRON_TZ=Berlim\n@daily x\nCRON_TZ=UTC\n@daily b", "ab"),
+        ("export DIR=/tmp\n@daily x", ""),
+        ("DIR=caf\u{fffd}\n@daily x", ""),
+        ("MAILTO='ops\nCRON_TZ=UTC 0 3 * * * x\n0 25 * * * A=1 x\n@daily b", "b"),
+    ] {
+        let Crontab { entries, mistakes, .. } = read(text, false);
+        assert_eq!(entries.iter().map(|entry| &entry.name[..1]).collect::<String>(), left, "{text}");
+        assert!(!mistakes.is_empty(), "{text}");
+    }
+}
+
+/// These must stay as they are, too.
+#[test]
+fn names_in_a_folder_show_no_value() {
+    let name = |file: &str, command: &str| {
+        let (options, name_in_folder) = (JobOptions::default(), Some(file.into()));
+        let format = Format { has_users: false, zone: Ok(TimeZone::UTC), options, name_in_folder };
+        Crontab::parse(&format!("@daily {command}"), &format).entries.remove(0).name
+    };
+    assert_eq!(name("db", "PGPASSWORD='x9&MadeUpOne' pg_dump"), "db.pg_dump-759588");
+    for (command, start) in [
+        (r#"export A="é\";secret"; B=$(cat /run/secret) C=a\ secret ./sync.sh"#, "db.sync-"),
+        ("cd /srv 2>&1 && sudo -u app nice -n 19 python3 -m jobs.pulse", "db.pulse-"),
+        ("$TOOL secret", "db.job-"),
+        ("sh -c 'A=\"a secret\" x'", "db.job-"),
+    ] {
+        assert!(name("db", command).starts_with(start), "{command}: {}", name("db", command));
+    }
+    let [one, other] = [70, 71].map(|length| name(&"f".repeat(length), &"x".repeat(70)));
+    assert!(one != other && gms_core::member::is_name(&format!("{one}-{JOBS_MAX}")), "{one}");
 }

@@ -71,6 +71,18 @@ pub(super) fn parse(times: &str, salt: &str) -> Result<Option<Expression>, Strin
     }
 }
 
+/// Says so if the line runs far more often than such lines are meant to.
+pub(super) fn doubt(times: &str) -> Option<&'static str> {
+    let [minute, hour, day, _, weekday] = times.split(' ').collect::<Vec<_>>()[..] else { return None };
+    if minute == "*" && hour.trim_start_matches("*/").parse::<u8>().is_ok() {
+        return Some("it runs in every minute of that hour: write 0 as the minute, or 0-59 if you mean that");
+    }
+    (day.contains('-') && !weekday.starts_with(['*', '?'])).then_some(
+        "it runs on all these days of the month, and also on every such weekday: \
+         write * as the weekday, and test it in the command",
+    )
+}
+
 /// Replaces `6~15` by one of these numbers. Anything else stays, for the parser to judge.
 fn choose(item: &str, (least, most): (u32, u32), chance: u32) -> String {
     let chosen = item.split_once('~').and_then(|(from, to)| {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::tz::TimeZone;
 
-use super::BLANKS;
+use super::{BLANKS, first_word, times};
 use crate::schedule;
 
 /// It sets the zone of the command, and not that of its times.
@@ -30,6 +30,15 @@ pub(super) fn assignment(line: &str) -> Result<Option<(&str, &str)>, String> {
     Ok(Some((plain, unquoted(value).unwrap_or(value))))
 }
 
+/// The variable that a wrong line was meant to set.
+pub(super) fn meant_name(line: &str) -> Option<&str> {
+    let (name, value) = line.strip_prefix("export ").unwrap_or(line).split_once('=')?;
+    // Other schedulers take `CRON_TZ=UTC 0 3 * * * COMMAND` for a job.
+    let is_job =
+        name.trim().contains(char::is_whitespace) || name == "CRON_TZ" && times::begins(first_word(value).1);
+    (!is_job && !name.is_empty()).then(|| name.trim())
+}
+
 fn unquoted(text: &str) -> Option<&str> {
     ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote))
 }
@@ -49,12 +58,29 @@ pub(super) fn doubt(name: &str, value: &str) -> Option<String> {
         _ if value.contains(['“', '”', '‘', '’', '\u{a0}']) => {
             "includes curly quotes or a non-ASCII space: type them again"
         }
+        COMMAND_ZONE if !is_zone(value) => {
+            "is no time zone that this host knows, so commands see UTC: correct it"
+        }
+        _ if ["CRONTZ", "CRONTIMEZONE", "MAILTO"].contains(&&*name.replace('_', "").to_ascii_uppercase())
+            && name != "CRON_TZ" =>
+        {
+            "only reaches the commands: cron's own variables are CRON_TZ and MAILTO"
+        }
         _ if name.starts_with("GMS_") => {
             "only reaches the commands: a job's options go into a comment, \"# gms: …\""
         }
         _ => return None,
     };
     Some(format!("{name} {why}"))
+}
+
+/// Whether the C library can take it for a file, a rule or a name.
+fn is_zone(value: &str) -> bool {
+    let value = value.trim_start_matches(':');
+    value.is_empty()
+        || value.starts_with('/')
+        || TimeZone::posix(value).is_ok()
+        || schedule::time_zone(value).is_ok()
 }
 
 pub(super) fn zone_doubt(variables: &BTreeMap<String, String>, zone: &TimeZone) -> Option<String> {

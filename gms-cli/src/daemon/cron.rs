@@ -1,9 +1,12 @@
-//! `gms cron`: turns a crontab into the tasks of one worker, and again whenever the file changes.
+//! `gms cron`: turns crontabs into the tasks of one worker, and again whenever a file changes.
 
 mod accounts;
 mod check;
+mod doubts;
 mod load;
+mod paths;
 mod reload;
+mod zone;
 
 use gms_api::CRONTAB_PREFIX;
 use gms_core::member::NAME_BYTES_MAX;
@@ -36,7 +39,7 @@ pub(crate) fn command(args: CronArgs) -> Result<Code, Failure> {
 
 /// The role through which the hosts of one crontab tell the cluster which version they have.
 fn role(args: &CronArgs) -> String {
-    let of_file = args.file.file_name().unwrap_or_default().to_string_lossy();
+    let of_file = paths::name(&args.file);
     let role = format!("{CRONTAB_PREFIX}{}", escape(args.crontab_name.as_deref().unwrap_or(&of_file)));
     role[..role.floor_char_boundary(NAME_BYTES_MAX)].into()
 }

@@ -34,6 +34,16 @@ pub(super) struct Failed {
     pub(super) stderr: Option<String>,
 }
 
+impl Failed {
+    /// Logs what the hook has said, which may be too private for status. Returns why it failed.
+    pub(super) fn logged(self, hook: &str, role: &str) -> String {
+        if let Some(said) = &self.stderr {
+            tracing::warn!(role, "{hook} said: {}", gms_text::escape(said));
+        }
+        self.why
+    }
+}
+
 impl Hook<'_> {
     pub(super) async fn run(self, command: &mut Command) -> Result<(), Failed> {
         let mut stderr = Vec::new();

@@ -23,7 +23,7 @@ mod transcript;
 
 pub(crate) use job::Job;
 pub(crate) use lead::Lead;
-pub(crate) use task::{Account, Roster, Task};
+pub(crate) use task::{Account, CronFile, FileState, Roster, Source, Task};
 pub(crate) use thread::no_thread;
 
 /// The way into the driver's loop. Each input is the end of something that the worker has asked for, or news of one

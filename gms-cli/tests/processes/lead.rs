@@ -4,6 +4,7 @@ mod at;
 mod claims;
 mod container;
 mod cron;
+mod cron_folders;
 mod deadline;
 mod faults;
 mod health;

@@ -1,114 +1,236 @@
-//! Reads the file, and checks it against this host.
+//! Reads the files and folders, and checks them against this host. A mistake costs only the jobs that it is part of.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use gms_text::limits;
-use jiff::tz::TimeZone;
+use gms_text::{escape, limits};
 use rustix::process::geteuid;
 
-use super::accounts;
+use super::{accounts, doubts, paths, zone};
 use crate::args::CronArgs;
-use crate::crontab::{Crontab, Entry, Format, Remark};
-use crate::daemon::jobs::{Account, Task};
-use crate::daemon::{executable, outside};
+use crate::crontab::{Crontab, Entry, Format, JOBS_MAX, Remark};
+use crate::daemon::executable;
+use crate::daemon::jobs::{Account, CronFile, FileState, Roster, Source, Task};
 use crate::exit::Failure;
-use crate::schedule;
-
-/// The variables that name something which this host must have.
-const MAILTO: &str = "MAILTO";
-const SHELL: &str = "SHELL";
 
 /// A wrong file may be no crontab at all.
 const MISTAKES_SHOWN: usize = 10;
+/// Of all files together.
+const BYTES_MAX: u64 = 4 * limits::CRONTAB;
 
 pub(super) struct Loaded {
-    pub(super) tasks: Vec<Arc<Task>>,
-    pub(super) version: u32,
-    pub(super) warnings: Vec<String>,
+    /// Its warnings lack the mistakes.
+    pub(super) roster: Roster,
+    pub(super) mistakes: Vec<String>,
 }
 
-/// Why a file can't be used.
-pub(super) struct Refusal {
-    /// For the whole cluster to see, so it quotes nothing.
-    pub(super) summary: String,
-    pub(super) sentences: Vec<String>,
-}
-
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Self {
-        Self::usage(refusal.sentences.join("\n  "))
+impl Loaded {
+    pub(super) fn failure(&self) -> Failure {
+        Failure::usage(self.mistakes.join("\n  "))
     }
 }
 
-pub(super) fn load(args: &CronArgs) -> Result<Loaded, Refusal> {
-    let name = args.file.display();
-    let text = read(args).map_err(|error| Refusal {
-        summary: "the file can't be used".into(),
-        sentences: vec![format!("{name} can't be used as a crontab: {error}")],
-    })?;
-    let zone = args.time_zone.clone().map_or_else(host_zone, Ok);
-    let crontab = Crontab::parse(&text, &Format { has_users: args.system, zone, options: args.jobs.clone() });
-    let (version, Crontab { entries, mut mistakes, mut doubts }) = (crontab.version(), crontab);
-    let mails = entries.iter().find(|entry| entry.variables.get(MAILTO).is_some_and(|to| !to.is_empty()));
-    let lacks_sendmail = executable::check(&args.sendmail).err();
-    doubts.extend(mails.zip(lacks_sendmail).map(|(entry, why)| {
-        Remark::new(
-            entry.line,
-            &format!("MAILTO has no effect until sendmail is installed, or --sendmail is set ({why})"),
-        )
-    }));
-    let outside_work = |entry: &Entry| Some(Remark::new(entry.line, outside::warning(&entry.command)?));
-    doubts.extend(entries.iter().filter_map(outside_work));
-    let (mut tasks, mut known) = (Vec::new(), BTreeMap::new());
-    for entry in entries {
-        let account = known.entry(entry.user.clone()).or_insert_with(|| account(entry.user.as_deref(), args));
-        match account.clone().and_then(|account| check_shell(&entry).map(|()| account)) {
-            Ok(account) => {
-                let (sendmail, keeps_environment) = (args.sendmail.clone(), args.keep_env);
-                tasks.push(Arc::new(Task { entry, account, sendmail, keeps_environment }));
-            }
-            Err(mistake) => mistakes.push(Remark::new(entry.line, &mistake)),
-        }
-    }
-    mistakes.sort_by_key(|mistake| mistake.line);
-    let sentence = |remark: &Remark| format!("{name}, line {}: {}", remark.line, remark.text);
-    let Some(first) = mistakes.first() else {
-        let mut warnings: Vec<_> = doubts.iter().map(sentence).collect();
-        // A draft or a pipe may be checked, so this is no mistake here.
-        let is_checked_file = args.check && args.file.is_file();
-        let distrust = is_checked_file.then(|| open_trusted(args).err()).flatten();
-        warnings.extend(distrust.map(|why| format!("without --check, {name} is refused: {why}")));
-        return Ok(Loaded { tasks, version, warnings });
+pub(super) fn load(args: &CronArgs) -> Loaded {
+    let mut loader = Loader {
+        args,
+        loaded: Loaded { roster: Roster::default(), mistakes: Vec::new() },
+        summaries: Vec::new(),
+        accounts: BTreeMap::new(),
+        bytes: 0,
+        jobs: 0,
     };
-    let mut sentences: Vec<_> = mistakes.iter().take(MISTAKES_SHOWN).map(sentence).collect();
-    sentences.extend(
-        mistakes.get(MISTAKES_SHOWN).map(|_| format!("and {} more", mistakes.len() - MISTAKES_SHOWN)),
-    );
-    Err(Refusal { summary: format!("line {} is wrong", first.line), sentences })
+    for (place, path) in args.paths().enumerate() {
+        let mut name = args.crontab_name.clone().filter(|_| place == 0).unwrap_or_else(|| paths::name(path));
+        if loader.loaded.roster.sources.iter().any(|source| source.name == name) {
+            name = path.display().to_string();
+        }
+        let source = loader.source(path, escape(&name).into());
+        loader.loaded.roster.sources.push(source);
+    }
+    loader.finish()
 }
 
-fn read(args: &CronArgs) -> io::Result<String> {
-    let file = if args.check { gms_text::open(&args.file)? } else { open_trusted(args)? };
-    // Comments may be in any encoding, so the parser judges each line.
-    Ok(gms_text::decode(&gms_text::bytes_from(file, limits::CRONTAB)?))
+struct Loader<'a> {
+    args: &'a CronArgs,
+    loaded: Loaded,
+    /// Each wrong file, and what is wrong. The whole cluster sees this, so it quotes nothing.
+    summaries: Vec<(String, String)>,
+    accounts: BTreeMap<Option<String>, Result<Arc<Account>, String>>,
+    bytes: u64,
+    /// Also counts those that this host can't run, because looking up a user takes long.
+    jobs: usize,
 }
 
-/// Whoever may write the file can run commands as its users.
-fn open_trusted(args: &CronArgs) -> io::Result<File> {
-    let file = gms_text::open_plain(&args.file)?;
-    let (about, is_for_all_users) = (file.metadata()?, args.system && geteuid().is_root());
-    if is_for_all_users && (about.uid() != 0 || about.mode() & 0o020 != 0) {
-        return Err(io::Error::other("others than root may write it, so run chown root and chmod 644 on it"));
+impl Loader<'_> {
+    fn source(&mut self, path: &Path, name: String) -> Source {
+        let Some(about) = path.metadata().ok().filter(|about| about.is_dir()) else {
+            let file = self.file(path, name.clone(), None);
+            return Source { name, is_folder: false, state: file.state.clone(), files: vec![file] };
+        };
+        let (state, listing) = match paths::list(path) {
+            Ok(listing) => (if listing.is_empty { FileState::Empty } else { FileState::Read }, listing),
+            Err(error) => (self.refuse(path, &name, &error), paths::Listing::default()),
+        };
+        if let Some(why) = paths::other_writers(&about) {
+            self.warn(path, &format!("is not safe: {why}"));
+        }
+        for path in &listing.ignored {
+            self.warn(path, "is ignored, as cron would: a crontab is a file with only letters, digits, - and _ in its name");
+        }
+        let files = listing.crontabs.iter().map(|path| {
+            let own = paths::name(path);
+            self.file(path, format!("{name}/{own}"), Some(own))
+        });
+        Source { files: files.collect(), name, is_folder: true, state }
     }
-    if about.mode() & 0o002 != 0 {
-        return Err(io::Error::other("everyone may write it, so run chmod o-w on it"));
+
+    fn file(&mut self, path: &Path, name: String, name_in_folder: Option<String>) -> CronFile {
+        let (args, is_in_folder) = (self.args, name_in_folder.is_some());
+        let (state, text) = match self.read(path, is_in_folder) {
+            Ok(text) => (if text.is_empty() { FileState::Empty } else { FileState::Read }, text),
+            Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => {
+                // The package names a file and a folder, and a site may use either.
+                if args.keep_going && args.paths().any(Path::exists) {
+                    self.warn(path, "does not exist: gms cron reads it if it appears");
+                } else {
+                    self.refuse(path, &name, &error);
+                }
+                (FileState::Missing, String::new())
+            }
+            Err(error) => (self.refuse(path, &name, &error), String::new()),
+        };
+        if state == FileState::Empty {
+            self.warn(path, "is empty: to remove all its jobs, leave a comment in it");
+        } else if is_in_folder && !text.is_empty() && !text.ends_with('\n') {
+            self.warn(
+                path,
+                "lacks its last newline, so cron may have ignored it: check that it is whole, and add one",
+            );
+        }
+        let zone = args.time_zone.clone().map_or_else(zone::of_host, Ok);
+        let format = Format { has_users: args.system, zone, options: args.jobs.clone(), name_in_folder };
+        let crontab = Crontab::parse(&text, &format);
+        let (version, Crontab { entries, mistakes, doubts }) = (crontab.version(), crontab);
+        let mut file = CronFile { name, path: path.into(), state, version, tasks: Vec::new(), mistakes };
+        for entry in entries {
+            let line = entry.line;
+            match self.task(path, entry) {
+                Ok(task) => file.tasks.push(task),
+                Err(mistake) => file.mistakes.push(Remark::new(line, &mistake)),
+            }
+        }
+        file.mistakes.sort_by_key(|mistake| mistake.line);
+        self.report(&file, doubts);
+        file
     }
-    Ok(file)
+
+    fn read(&mut self, path: &Path, is_in_folder: bool) -> io::Result<String> {
+        let args = self.args;
+        let file =
+            if args.check && !is_in_folder { gms_text::open(path)? } else { gms_text::open_plain(path)? };
+        let (about, link) = (file.metadata()?, path.symlink_metadata()?);
+        let of_file = paths::other_writers(&about);
+        if let Some(why) = of_file.or_else(|| paths::other_writers(&link)).filter(|_| about.is_file()) {
+            // Releases have run the other files, so those only get a warning.
+            let is_refused = is_in_folder
+                || about.mode() & 0o002 != 0
+                || of_file.is_some() && args.system && geteuid().is_root();
+            match (is_refused, args.check) {
+                (true, false) => return Err(io::Error::other(why)),
+                // A draft may be checked.
+                (true, true) => self.warn(path, &format!("is refused without --check: {why}")),
+                (false, _) => self.warn(path, &format!("is not safe: {why}")),
+            }
+        }
+        if self.bytes + about.len().min(limits::CRONTAB) > BYTES_MAX {
+            return Err(io::Error::other(format!(
+                "all files together are larger than {}",
+                limits::display(BYTES_MAX)
+            )));
+        }
+        let bytes = gms_text::bytes_from(file, limits::CRONTAB)?;
+        self.bytes += bytes.len() as u64;
+        // Comments may be in any encoding, so the parser judges each line.
+        Ok(gms_text::decode(&bytes))
+    }
+
+    fn task(&mut self, path: &Path, entry: Entry) -> Result<Arc<Task>, String> {
+        let (args, tasks) = (self.args, Arc::make_mut(&mut self.loaded.roster.tasks));
+        if let Some(first) = tasks.get(&entry.name) {
+            let (file, line) = (first.file.display(), first.entry.line);
+            return Err(format!(
+                "{file}, line {line} has the name {} too: give one another with # gms: name=NAME",
+                entry.name
+            ));
+        }
+        self.jobs += 1;
+        if self.jobs > JOBS_MAX {
+            return Err(format!("all files together have at most {JOBS_MAX} jobs: remove some"));
+        }
+        let known = self.accounts.entry(entry.user.clone());
+        let account = known.or_insert_with(|| account(entry.user.as_deref(), args)).clone()?;
+        let shell = entry.variables.get("SHELL").map(Path::new);
+        shell.map_or(Ok(()), executable::check).map_err(|why| format!("its SHELL {why}"))?;
+        let (sendmail, keeps_environment) = (args.sendmail.clone(), args.keep_env);
+        let task = Arc::new(Task { file: path.into(), entry, account, sendmail, keeps_environment });
+        tasks.insert(task.entry.name.clone(), Arc::clone(&task));
+        Ok(task)
+    }
+
+    fn report(&mut self, file: &CronFile, mut doubts: Vec<Remark>) {
+        for task in &file.tasks {
+            let of_files = self.args.check.then(|| doubts::of_files(task)).flatten();
+            let all = doubts::of_command(task).map(String::from).chain(of_files);
+            doubts.extend(all.map(|doubt| Remark::new(task.entry.line, &doubt)));
+        }
+        if let Some(task) = file.tasks.iter().find(|task| task.asks_for_mail())
+            && let Err(why) = executable::check(&task.sendmail)
+        {
+            let doubt =
+                format!("MAILTO has no effect until sendmail is installed, or --sendmail is set ({why})");
+            doubts.push(Remark::new(task.entry.line, &doubt));
+        }
+        doubts.sort_by_key(|doubt| doubt.line);
+        let path = file.path.to_string_lossy();
+        let sentence = |remark: &Remark| format!("{}, line {}: {}", escape(&path), remark.line, remark.text);
+        let Loaded { roster, mistakes } = &mut self.loaded;
+        roster.version = roster.version.wrapping_add(file.version);
+        roster.warnings.extend(doubts.iter().take(JOBS_MAX).map(sentence));
+        mistakes.extend(file.mistakes.iter().take(MISTAKES_SHOWN).map(sentence));
+        if file.mistakes.len() > MISTAKES_SHOWN {
+            mistakes.push(format!("and {} more", file.mistakes.len() - MISTAKES_SHOWN));
+        }
+        let summary = |first: &Remark| (file.name.clone(), format!("line {} is wrong", first.line));
+        self.summaries.extend(file.mistakes.first().map(summary));
+    }
+
+    fn refuse(&mut self, path: &Path, name: &str, error: &io::Error) -> FileState {
+        let path = path.to_string_lossy();
+        self.loaded.mistakes.push(format!("{} can't be used as a crontab: {error}", escape(&path)));
+        self.summaries.push((name.into(), "the file can't be used".into()));
+        FileState::Refused(error.to_string())
+    }
+
+    fn warn(&mut self, path: &Path, text: &str) {
+        self.loaded.roster.warnings.push(format!("{} {text}", escape(&path.to_string_lossy())));
+    }
+
+    fn finish(mut self) -> Loaded {
+        let roster = &mut self.loaded.roster;
+        if self.args.time_zone.is_none() && roster.tasks.values().any(|task| task.entry.has_default_zone()) {
+            roster.warnings.extend(zone::doubt());
+        }
+        roster.mistake = match &self.summaries[..] {
+            [] => None,
+            [(_, what)] if roster.is_one_file() => Some(what.clone()),
+            [(file, what)] => Some(format!("{file}: {what}")),
+            [(file, what), ..] => Some(format!("{} files, such as {file}: {what}", self.summaries.len())),
+        };
+        self.loaded
+    }
 }
 
 fn account(user: Option<&str>, args: &CronArgs) -> Result<Arc<Account>, String> {
@@ -117,24 +239,4 @@ fn account(user: Option<&str>, args: &CronArgs) -> Result<Arc<Account>, String> 
         return Err(format!("only root can run a job as {}: start gms cron as root", account.name));
     }
     Ok(Arc::new(account))
-}
-
-fn check_shell(entry: &Entry) -> Result<(), String> {
-    let shell = entry.variables.get(SHELL).map(Path::new);
-    shell.map_or(Ok(()), executable::check).map_err(|why| format!("its SHELL {why}"))
-}
-
-/// The zone in which cron would read the times. Hosts compare its name.
-fn host_zone() -> Result<TimeZone, String> {
-    let Ok(zone) = TimeZone::try_system() else { return Ok(TimeZone::UTC) };
-    if let Some(name) = zone.iana_name() {
-        return schedule::time_zone(name);
-    }
-    let is_utc = [0, 15_768_000].into_iter().all(|seconds_later| {
-        let ms = gms_core::clock::unix_us() / 1000 + seconds_later * 1000;
-        zone.to_offset(schedule::timestamp(ms)).is_zero()
-    });
-    is_utc
-        .then_some(TimeZone::UTC)
-        .ok_or_else(|| "this host's time zone has no name: set CRON_TZ above this line".into())
 }

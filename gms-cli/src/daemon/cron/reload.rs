@@ -1,4 +1,4 @@
-//! Follows the file, on a thread of its own: a file system or a directory of users may hang.
+//! Follows the files, on a thread of its own: a file system or a directory of users may hang.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -6,33 +6,49 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use gms_core::clock;
 use signal_hook::consts::SIGHUP;
 use tokio::sync::watch;
 
-use super::load::{Loaded, Refusal, load};
+use super::load::{Loaded, load};
+use super::paths::{self, Listing};
 use crate::args::CronArgs;
-use crate::daemon::jobs::{Roster, Task, no_thread};
+use crate::daemon::jobs::{FileState, Roster, Task, no_thread};
 use crate::exit::Failure;
 
 /// A change counts once two looks agree, so that a file which is being written is not taken for a shorter one.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// A mistake may pass without an edit, as when the directory of users starts late.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// The pause before a retry is at least this many times as long as the last reading took.
+const RETRY_FACTOR: u32 = 10;
 
-/// Reads the file. The receiver gets each later version.
+/// Reads the files. The receiver gets each later version.
 pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure> {
     let is_asked = Arc::new(AtomicBool::new(false));
     signal_hook::flag::register(SIGHUP, Arc::clone(&is_asked)).map_err(no_thread)?;
-    let mut read = stamp(&args.file);
-    let (sender, rosters) = watch::channel(roster(load(args)?));
-    let (args, mut seen) = (args.clone(), read);
+    let (mut seen, loaded) = (stamps(args), load(args));
+    let is_strict = !args.keep_going && loaded.roster.is_one_file();
+    let is_misnamed =
+        !args.keep_going && loaded.roster.sources.iter().any(|it| it.state == FileState::Missing);
+    if is_misnamed || is_strict && !loaded.mistakes.is_empty() {
+        return Err(loaded.failure());
+    }
+    let mut mistakes = loaded.mistakes.clone();
+    let (sender, rosters) = watch::channel(if is_strict { loaded.roster } else { good_part(loaded) });
+    let (args, mut is_due, mut retry_at) = (args.clone(), false, clock::now() + RETRY_AFTER);
     let follow = move || {
         while !sender.is_closed() {
             std::thread::sleep(LOOK_EVERY);
-            let before = std::mem::replace(&mut seen, stamp(&args.file));
-            if seen == before && (is_asked.swap(false, Ordering::Relaxed) || seen != read) {
-                let next = next_roster(&args, &sender.borrow().clone());
-                if stamp(&args.file) == seen {
-                    read = seen;
-                    sender.send_replace(next);
+            let (before, began) = (std::mem::replace(&mut seen, stamps(&args)), clock::now());
+            is_due |= is_asked.swap(false, Ordering::Relaxed) || seen != before;
+            if seen == before && (is_due || !mistakes.is_empty() && began >= retry_at) {
+                let (loaded, old) = (load(&args), sender.borrow().clone());
+                retry_at = clock::now() + RETRY_AFTER.max(clock::now().since(began) * RETRY_FACTOR);
+                if stamps(&args) == seen && (is_due || loaded.mistakes != mistakes) {
+                    (is_due, mistakes) = (false, loaded.mistakes.clone());
+                    let new = if is_strict { all_or_nothing(loaded, &old) } else { good_part(loaded) };
+                    sender.send_replace(warn_of_renaming(&old, new));
                 }
             }
         }
@@ -42,30 +58,37 @@ pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure>
 }
 
 /// It differs after each write, and when a link leads to another file.
-fn stamp(file: &Path) -> Option<(u64, u64, i64, i64)> {
-    file.metadata().ok().map(|it| (it.ino(), it.size(), it.ctime(), it.ctime_nsec()))
+type Stamp = Option<(u64, u64, i64, i64)>;
+
+fn stamps(args: &CronArgs) -> Vec<(Vec<Stamp>, Option<Listing>)> {
+    let stamp =
+        |file: &Path| file.metadata().ok().map(|it| (it.ino(), it.size(), it.ctime(), it.ctime_nsec()));
+    let of_source = |path| match paths::list(path) {
+        Ok(listing) => (listing.crontabs.iter().map(|file| stamp(file)).collect(), Some(listing)),
+        Err(_) => (vec![stamp(path)], None),
+    };
+    args.paths().map(of_source).collect()
 }
 
-fn roster(Loaded { tasks, version, warnings }: Loaded) -> Roster {
-    let tasks = tasks.into_iter().map(|task| (task.entry.name.clone(), task)).collect();
-    Roster { tasks: Arc::new(tasks), version, mistake: None, warnings }
+/// It remembers no earlier version, so a reload and a restart give the same jobs.
+fn good_part(Loaded { mut roster, mistakes }: Loaded) -> Roster {
+    if roster.sources.iter().all(|source| source.state != FileState::Read) {
+        roster.mistake.get_or_insert_with(|| "it is empty".into());
+    }
+    roster.warnings.extend(mistakes);
+    roster
 }
 
-fn next_roster(args: &CronArgs, old: &Roster) -> Roster {
-    let is_empty = !old.tasks.is_empty() && args.file.metadata().is_ok_and(|file| file.size() == 0);
-    let loaded = if is_empty {
-        // A full disk or a failed template leaves such a file, and the cluster would forget every job.
-        let sentence = format!("{} is empty: to remove all jobs, leave a comment in it", args.file.display());
-        Err(Refusal { summary: "the file is empty".into(), sentences: vec![sentence] })
-    } else {
-        load(args)
+fn all_or_nothing(Loaded { roster, mistakes }: Loaded, old: &Roster) -> Roster {
+    let (mistake, warnings) = match roster.mistake {
+        Some(mistake) => (mistake, mistakes),
+        None if roster.files().all(|file| file.is_valid()) || old.tasks.is_empty() => return roster,
+        None => ("the file is empty".into(), roster.warnings),
     };
-    let mut new = match loaded {
-        Ok(loaded) => roster(loaded),
-        Err(refusal) => {
-            return Roster { mistake: Some(refusal.summary), warnings: refusal.sentences, ..old.clone() };
-        }
-    };
+    Roster { mistake: Some(mistake), warnings, is_stale: true, ..old.clone() }
+}
+
+fn warn_of_renaming(old: &Roster, mut new: Roster) -> Roster {
     let only_in = |one: &Roster, other: &Roster| -> Vec<_> {
         one.tasks
             .iter()

@@ -6,16 +6,11 @@ use std::io::{self, Seek as _, Write as _};
 use std::process::Command;
 
 use rustix::fs::{MemfdFlags, memfd_create};
-use rustix::process::{Gid, Uid};
-use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Identity {
-    pub(crate) uid: u32,
-    pub(crate) gid: u32,
-    pub(crate) groups: Vec<u32>,
-}
+use super::user::{self, Identity};
+
+const DAY_US: u64 = 24 * 3600 * 1_000_000;
 
 /// What the process at the gate needs to become a task's shell. It comes with each run, so an edit needs no new turn.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -29,17 +24,22 @@ pub(crate) struct Launch {
 impl Launch {
     /// Takes the user and the folder, and returns what to `exec`. Call it only in a process with one thread.
     pub(super) fn enter(self) -> io::Result<Command> {
-        if let Some(Identity { uid, gid, groups }) = self.identity {
-            if File::open("/dev/tty").is_ok() {
-                // Another user must not type on root's terminal.
-                rustix::process::setsid()?;
-            }
-            let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
-            set_thread_groups(&groups.into_iter().map(Gid::from_raw).collect::<Vec<_>>())?;
-            set_thread_res_gid(gid, gid, gid)?;
-            set_thread_res_uid(uid, uid, uid)?;
-        }
         let variable = |name| self.variables.get(name).map_or("", String::as_str);
+        // As under cron, `kill -- -$$` then reaches the job, and no job can type on the terminal of `gms`.
+        rustix::process::setsid()?;
+        if let Some(identity) = &self.identity {
+            let (shadow, name) = (std::fs::read("/etc/shadow").unwrap_or_default(), variable("LOGNAME"));
+            if user::has_expired(&String::from_utf8_lossy(&shadow), name, gms_core::clock::unix_us() / DAY_US)
+            {
+                // This way the run's output has the reason.
+                let mut refusal = Command::new("/bin/sh");
+                let script =
+                    r#"echo "gms: the account $0 has expired: renew it with chage -E" >&2; exit 126"#;
+                refusal.args(["-c", script, name]).env_clear();
+                return Ok(refusal);
+            }
+            identity.assume()?;
+        }
         // System users often have a home that does not exist.
         std::env::set_current_dir(variable("HOME")).or_else(|_| std::env::set_current_dir("/"))?;
         let mut shell = Command::new(variable("SHELL"));

@@ -52,11 +52,14 @@ pub(super) async fn run_with_lines(mut driver: Driver) -> Finish {
 }
 
 impl Crontab {
-    fn follow(&mut self, driver: &mut Driver, Roster { tasks, version, mistake, warnings }: &Roster) {
+    fn follow(&mut self, driver: &mut Driver, roster: &Roster) {
+        let Roster { tasks, version, mistake, warnings, .. } = roster;
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         match mistake {
-            Some(_) => tracing::error!("the crontab is refused, and version {version:08x} stays in force"),
-            None => tracing::info!(jobs = tasks.len(), "version {version:08x} of the crontab is in force"),
+            Some(_) if roster.is_stale => {
+                tracing::error!("the crontab is refused, and version {version:08x} stays in force")
+            }
+            _ => tracing::info!(jobs = tasks.len(), "version {version:08x} of the crontab is in force"),
         }
         driver.tell(
             MAIN,

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use gms_api::RunOutput;
+use gms_api::PastRun;
 use gms_text::escape;
-use tokio::process::Command;
 use tokio::sync::mpsc;
 
 use super::task::Task;
@@ -26,7 +25,8 @@ pub(super) struct Mailer(mpsc::Sender<Mail>);
 struct Mail {
     task: Arc<Task>,
     from: Option<String>,
-    text: String,
+    /// The output keeps its bytes, because `CONTENT_TYPE` may name any encoding.
+    text: Vec<u8>,
 }
 
 impl Mailer {
@@ -37,8 +37,8 @@ impl Mailer {
         (Self(sender), mails.for_each_concurrent(SENDERS_MAX, Mail::deliver))
     }
 
-    pub(super) fn post(&self, task: Arc<Task>, run: &RunOutput) {
-        if let Some(Err(refused)) = Mail::about(task, run).map(|mail| self.0.try_send(mail)) {
+    pub(super) fn post(&self, task: Arc<Task>, run: &PastRun, output: &[u8]) {
+        if let Some(Err(refused)) = Mail::about(task, run, output).map(|mail| self.0.try_send(mail)) {
             let task = refused.into_inner().task;
             tracing::error!(
                 role = task.entry.name,
@@ -49,7 +49,7 @@ impl Mailer {
 }
 
 impl Mail {
-    fn about(task: Arc<Task>, RunOutput { run, output, truncated, .. }: &RunOutput) -> Option<Self> {
+    fn about(task: Arc<Task>, run: &PastRun, output: &[u8]) -> Option<Self> {
         let (entry, user) = (&task.entry, &task.account.name);
         let setting = |name: &str| {
             // cronie expands variables in addresses.
@@ -60,7 +60,8 @@ impl Mail {
                     .into_owned(),
             )
         };
-        let to = setting("MAILTO").or_else(|| task.sendmail.exists().then(|| user.clone()))?;
+        let to = setting("MAILTO")
+            .or_else(|| (task.asks_for_mail() || task.sendmail.exists()).then(|| user.clone()))?;
         if to.is_empty() || output.is_empty() || entry.mails_only_failures && run.has_succeeded() {
             return None;
         }
@@ -93,9 +94,10 @@ impl Mail {
                 run.attempt
             ),
         ];
-        let cut = truncated.then(|| format!("[This is the end of {} bytes of output.]\n", run.output_bytes));
-        let text = format!("{}\n\n{}{output}", headers.join("\n"), cut.unwrap_or_default());
-        Some(Self { task, from, text })
+        let cut = (run.output_bytes > output.len() as u64)
+            .then(|| format!("[This is the end of {} bytes of output.]\n", run.output_bytes));
+        let head = format!("{}\n\n{}", headers.join("\n"), cut.unwrap_or_default());
+        Some(Self { task, from, text: [head.as_bytes(), output].concat() })
     }
 
     async fn deliver(self) {
@@ -109,13 +111,14 @@ impl Mail {
         let path = &self.task.sendmail;
         // It starts in another folder.
         let is_bare = path.components().count() == 1;
-        let mut sendmail = Command::new(if is_bare { path.clone() } else { std::path::absolute(path)? });
+        let mut sendmail = self.task.hook(&if is_bare { path.clone() } else { std::path::absolute(path)? });
         // The recipients are in the head, and a line with a dot does not end the text.
         sendmail.args(["-i", "-t"]).args(self.from.iter().flat_map(|from| ["-f", from]));
-        self.task.surround(&mut sendmail);
         sendmail.env("GMS_EVENT", "mail");
-        sendmail.stdin(in_memory(self.text.as_bytes())?).stdout(Stdio::null());
+        sendmail.stdin(in_memory(&self.text)?).stdout(Stdio::null());
         let hook = Hook { timeout: SEND_TIMEOUT, input: None, kills_leftovers: false };
-        hook.run(&mut sendmail).await.map_err(|failed| io::Error::other(failed.why))
+        hook.run(&mut sendmail)
+            .await
+            .map_err(|failed| io::Error::other(failed.logged("sendmail", &self.task.entry.name)))
     }
 }

@@ -43,11 +43,12 @@ pub(super) async fn deliver(
     ];
     let text = if task.is_some() { format!("cd 2>/dev/null; {text}") } else { text };
     let mut command = Command::new("/bin/sh");
-    command.args(["-c", &text]).envs(crate::daemon::inherited::lost_variables());
-    if let Some(task) = task {
-        task.surround(&mut command);
+    match task {
+        Some(task) => command = task.hook("/bin/sh".as_ref()),
+        None => _ = command.envs(crate::daemon::inherited::lost_variables()),
     }
+    command.args(["-c", &text]);
     command.envs(variables).env_remove("GMS_ROLE").process_group(0).stdin(Stdio::piped());
     let hook = Hook { timeout: COMMAND_MAX, input: Some(&output), kills_leftovers: false };
-    hook.run(&mut command).await.map_err(|failed| failed.why)
+    hook.run(&mut command).await.map_err(|failed| failed.logged("on-failure", &job.spec.name))
 }

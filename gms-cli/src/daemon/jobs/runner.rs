@@ -139,7 +139,7 @@ impl Runner {
         journal::ended_here(role, &kept.run);
         let RunEnd::Finished(outcome) = end else { return };
         if let Some(line) = &scheduled.line {
-            line.mailer.post(Arc::clone(&line.task.borrow()), &kept);
+            line.mailer.post(Arc::clone(&line.task.borrow()), &kept.run, &output);
         }
         let needs_notice = outcome != Outcome::Exited(0) && scheduled.on_failure.is_some();
         self.failed.send_replace(needs_notice.then_some(kept));

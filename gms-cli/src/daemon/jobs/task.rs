@@ -1,15 +1,17 @@
 //! A line of a crontab on this host, and how its command starts: as cron would start it.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-use crate::crontab::Entry;
+use crate::args::CronArgs;
+use crate::crontab::{Entry, Remark};
 use crate::daemon::guard::{Identity, Launch};
 
 #[derive(Debug)]
 pub(crate) struct Task {
+    pub(crate) file: PathBuf,
     pub(crate) entry: Entry,
     pub(crate) account: Arc<Account>,
     pub(crate) sendmail: PathBuf,
@@ -24,19 +26,69 @@ pub(crate) struct Account {
     pub(crate) identity: Option<Identity>,
 }
 
-/// The jobs of a crontab's last good version.
-#[derive(Clone, Debug)]
+/// The jobs that this host's files have.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Roster {
     pub(crate) tasks: Arc<BTreeMap<String, Arc<Task>>>,
     pub(crate) version: u32,
-    /// Why the file as it is now was refused.
+    /// What is wrong with the files, for status.
     pub(crate) mistake: Option<String>,
     pub(crate) warnings: Vec<String>,
+    /// Whether this is the last good version of a file that has been refused since.
+    pub(crate) is_stale: bool,
+    pub(crate) sources: Vec<Source>,
+}
+
+impl Roster {
+    pub(crate) fn is_one_file(&self) -> bool {
+        matches!(&self.sources[..], [only] if !only.is_folder)
+    }
+
+    pub(crate) fn files(&self) -> impl Iterator<Item = &CronFile> {
+        self.sources.iter().flat_map(|source| &source.files)
+    }
+}
+
+/// A file or a folder that the command line names.
+#[derive(Clone, Debug)]
+pub(crate) struct Source {
+    pub(crate) name: String,
+    pub(crate) is_folder: bool,
+    pub(crate) state: FileState,
+    /// A file has only itself, and so has a missing path.
+    pub(crate) files: Vec<CronFile>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct CronFile {
+    /// The same on all hosts, such as `crontab` or `cron.d/app`.
+    pub(crate) name: String,
+    pub(crate) path: PathBuf,
+    pub(crate) state: FileState,
+    pub(crate) version: u32,
+    pub(crate) tasks: Vec<Arc<Task>>,
+    pub(crate) mistakes: Vec<Remark>,
+}
+
+impl CronFile {
+    /// Whether it has all the jobs that its author meant.
+    pub(crate) fn is_valid(&self) -> bool {
+        self.state == FileState::Read && self.mistakes.is_empty()
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum FileState {
+    Read,
+    /// It has no byte, or no entry. A full disk leaves such a file, and a failed mount such a folder.
+    Empty,
+    Missing,
+    Refused(String),
 }
 
 impl Task {
     /// What the command finds in its environment, besides the variables of its run.
-    fn variables(&self) -> BTreeMap<String, String> {
+    pub(crate) fn variables(&self) -> BTreeMap<String, String> {
         let Account { name, home, .. } = &*self.account;
         let pair = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         let mut all = BTreeMap::from([("PATH", "/usr/bin:/bin")].map(pair));
@@ -51,17 +103,29 @@ impl Task {
         all
     }
 
-    /// Gives a hook the job's user and variables.
-    pub(super) fn surround(&self, hook: &mut tokio::process::Command) {
-        let variables = self.variables();
-        // Without `GMS_ROLE`, the supervisor does not take it for a part of a run.
-        hook.env_clear().envs(&variables).env_remove("GMS_ROLE");
+    /// Whether somebody has set up mail for it. If not, a host without `sendmail` is no fault.
+    pub(crate) fn asks_for_mail(&self) -> bool {
+        let to = self.entry.variables.get("MAILTO");
+        to.map_or_else(|| self.sendmail != Path::new(CronArgs::SENDMAIL), |to| !to.is_empty())
+    }
+
+    /// A hook with the job's user, groups and variables.
+    pub(super) fn hook(&self, program: &Path) -> tokio::process::Command {
+        let mut variables = self.variables();
+        // Without it, the guard does not take the hook for a part of a run.
+        variables.remove("GMS_ROLE");
+        let mut hook;
+        if let Some(identity) = &self.account.identity {
+            hook = identity.command(program.as_os_str(), &variables);
+            // Those of this process may be root's terminal.
+            hook.stdout(Stdio::null()).stderr(Stdio::piped());
+        } else {
+            hook = Command::new(program);
+            hook.env_clear().envs(&variables);
+        }
         // The home may hang, or be closed to the user. This thread renews all turns, so it does not look.
         hook.current_dir("/");
-        if let Some(identity) = &self.account.identity {
-            // They may be root's terminal.
-            hook.uid(identity.uid).gid(identity.gid).stdout(Stdio::null()).stderr(Stdio::null());
-        }
+        hook.into()
     }
 
     pub(super) fn launch(&self) -> Launch {

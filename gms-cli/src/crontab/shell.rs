@@ -1,0 +1,67 @@
+//! Enough of the shell's syntax to tell a command's structure from the text in it.
+//!
+//! Derived names depend on [`masked`] and [`commands`], so their results can't change.
+
+/// Stands for each byte of such text. No line of a crontab has it.
+const MASK: char = '\0';
+
+/// The command without its comment, and with [`MASK`] for what is quoted, escaped or substituted. Offsets stay.
+pub(crate) fn masked(command: &str) -> String {
+    let (mut masked, mut closers, mut before) = (String::new(), Vec::new(), ' ');
+    for c in command.chars() {
+        let (closer, is_escaped) = (closers.last().copied(), before == '\\' && closers.last() != Some(&'\''));
+        match c {
+            _ if is_escaped => {}
+            _ if closer == Some(c) => _ = closers.pop(),
+            _ if closer == Some('\'') => {}
+            '#' if closer.is_none() && before.is_ascii_whitespace() => break,
+            '(' if before == '$' || closer == Some(')') => closers.push(')'),
+            '{' if before == '$' => closers.push('}'),
+            '\'' if closer == Some('"') => {}
+            '\'' | '"' | '`' => closers.push(c),
+            _ => {}
+        }
+        if is_escaped || closer.is_some() || !closers.is_empty() {
+            masked.extend(std::iter::repeat_n(MASK, c.len_utf8()));
+        } else {
+            masked.push(c);
+        }
+        before = if is_escaped { MASK } else { c };
+    }
+    masked
+}
+
+/// Whether it ends inside quotes or a substitution.
+pub(super) fn is_unfinished(command: &str) -> bool {
+    masked(&format!("{command} .")).ends_with(MASK)
+}
+
+/// The words of each simple command in a [`masked`] one, from its program on.
+pub(crate) fn commands(masked: &str) -> impl Iterator<Item = Vec<&str>> {
+    let all = masked.split([';', '&', '|', '(', ')']).map(|part| {
+        let is_prefix =
+            |word: &&str| word.contains('=') || ["{", "}", "!", "then", "else", "do"].contains(word);
+        part.split_ascii_whitespace().skip_while(is_prefix).collect::<Vec<_>>()
+    });
+    // A number is what `2>&1` leaves.
+    all.filter(|words| words.first().is_some_and(|word| word.parse::<u8>().is_err()))
+}
+
+/// Whether `text` is part of the value in a `NAME=VALUE`, also in the script of `sh -c`.
+pub(super) fn is_in_value(command: &str, text: &str) -> bool {
+    let mut start = 0;
+    masked(command).split([' ', '\t', ';', '&', '|']).any(|masked| {
+        let word = &command[start..start + masked.len()];
+        start += masked.len() + 1;
+        // A script can't hold its own quote, which bounds the depth.
+        let script = ['"', '\''].into_iter().find_map(|quote| word.strip_prefix(quote)?.split(quote).next());
+        match masked.find('=') {
+            Some(sign) => word[sign..].contains(text),
+            None => script.is_some_and(|script| is_in_value(script, text)),
+        }
+    })
+}
+
+pub(crate) fn is_among(words: &str, word: &str) -> bool {
+    words.split_whitespace().any(|listed| listed == word)
+}

@@ -1,0 +1,64 @@
+//! The zone in which cron would read the times. Hosts compare its name, so it must have one.
+
+use std::path::Path;
+
+use jiff::tz::TimeZone;
+
+use crate::schedule;
+
+const LOCALTIME: &str = "/etc/localtime";
+const SEASON_MS: u64 = 91 * 24 * 3_600_000;
+
+pub(super) fn of_host() -> Result<TimeZone, String> {
+    let Ok(zone) = TimeZone::try_system() else { return Ok(TimeZone::UTC) };
+    match zone.iana_name() {
+        Some(name) => schedule::time_zone(name),
+        None if agree(&zone, &TimeZone::UTC) => Ok(TimeZone::UTC),
+        None => Err("this host's time zone has no name: set CRON_TZ above this line".into()),
+    }
+}
+
+/// Says so if [`of_host`] is not what somebody has set.
+pub(super) fn doubt() -> Option<String> {
+    let zone = of_host().ok()?;
+    let why = match std::env::var_os("TZ") {
+        Some(name) if name.to_str().is_some_and(|name| schedule::time_zone(name).is_ok()) => return None,
+        Some(name) if !name.to_string_lossy().ends_with(LOCALTIME) => TimeZone::try_system()
+            .is_err()
+            .then(|| format!("this host knows no zone TZ={}", name.display()))?,
+        _ => format!("{LOCALTIME} {}", file_doubt(Path::new(LOCALTIME), &zone)?),
+    };
+    Some(format!(
+        "{why}, so the times are in {}: set CRON_TZ or --time-zone",
+        zone.iana_name().unwrap_or("UTC")
+    ))
+}
+
+fn file_doubt(file: &Path, zone: &TimeZone) -> Option<&'static str> {
+    file.symlink_metadata().ok()?;
+    match std::fs::read(file).ok().and_then(|rules| TimeZone::tzif("local", &rules).ok()) {
+        // A mount follows the link, so a container has its host's rules under the name UTC.
+        Some(rules) => (!agree(&rules, zone)).then_some("has the rules of another zone than it names"),
+        None if file.read_link().is_ok_and(|target| target.ends_with("UTC")) => None,
+        None => Some("can't be read as a time zone"),
+    }
+}
+
+fn agree(one: &TimeZone, other: &TimeZone) -> bool {
+    let now_ms = gms_core::clock::unix_us() / 1000;
+    let mut seasons = (0..4).map(|n| schedule::timestamp(now_ms + n * SEASON_MS));
+    seasons.all(|time| one.to_offset(time) == other.to_offset(time))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mounted_or_broken_localtime_is_doubted() {
+        let doubt = |file| file_doubt(&Path::new("/usr/share/zoneinfo").join(file), &TimeZone::UTC);
+        assert!(doubt("Europe/London").unwrap().contains("another zone"));
+        assert!(doubt("Europe").unwrap().contains("can't be read"));
+        assert_eq!([doubt("Etc/GMT"), doubt("missing")], [None; 2]);
+    }
+}

@@ -1,0 +1,141 @@
+//! `gms cron` with folders, several files and wrong lines.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+
+use super::host::Host;
+use super::scene::{Files as _, works};
+use super::wait_until;
+
+/// Its own lines begin with the third.
+fn write(host: &Host, file: &str, lines: &str) {
+    let path = host.dir().join(file);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    super::cron::write(host, file, lines);
+    fs::set_permissions(path, Permissions::from_mode(0o644)).unwrap();
+}
+
+fn status(host: &Host) -> String {
+    host.expect("gms status; true", 0, "")
+}
+
+#[test]
+fn each_file_of_a_folder_stands_alone() {
+    let host = Host::start();
+    let line = "@every 1s echo \"[$APP]\" $GMS_ROLE >> runs";
+    write(&host, "d/one", &format!("APP=1\n{line}"));
+    write(&host, "d/two", &format!("0 25 * * * true\n{line}"));
+    ["d/x.cron", "d/x.dpkg-old", "d/sub/x", "d/writable"]
+        .iter()
+        .for_each(|it| write(&host, it, "@every 1s echo ran > wrong"));
+    host.expect("chmod 666 d/writable; mkfifo d/y; gms cron d --check", 2, "d/two, line 3");
+    let _cron = host.spawn("gms cron d --at $GMS_AT");
+    host.wait_for("runs", "[1] one.echo-");
+    host.wait_for("runs", "[] two.echo-");
+    host.wait_for("log", "d/x.cron is ignored");
+    wait_until("status names the line", || status(&host).contains("3 files, such as d/two: line 3"));
+
+    host.expect("rm d/writable d/y", 0, "");
+    write(&host, "d/two", line);
+    write(&host, "d/new", line);
+    host.wait_for("runs", "[] new.echo-");
+    wait_until("all is well", || status(&host).contains("healthy"));
+    assert!(host.read("wrong").is_empty() && !host.read("log").contains("dpkg-old"));
+}
+
+#[test]
+fn a_passing_mistake_is_tried_again() {
+    let host = Host::start();
+    let shell = host.dir().join("late");
+    write(
+        &host,
+        "b",
+        &format!("@every 1s echo one >> runs\nSHELL={}\n@every 1s echo two >> runs", shell.display()),
+    );
+    host.expect("gms cron b --at $GMS_AT", 2, "b, line 5");
+    host.expect("gms cron b --check --keep-going", 2, "b, line 5");
+    host.expect("gms cron b d --at $GMS_AT", 2, "d can't be used");
+    let _cron = host.spawn("gms cron b d --keep-going --at $GMS_AT");
+    host.wait_for("runs", "one");
+    wait_until("status names the line", || status(&host).contains("b: line 5 is wrong"));
+    host.expect("ln -s /bin/sh late", 0, "");
+    host.wait_for("runs", "two");
+    wait_until("all is well", || status(&host).contains("healthy"));
+    write(&host, "d/new", "@every 1s echo three >> runs");
+    host.wait_for("runs", "three");
+}
+
+#[test]
+fn files_share_their_names_and_their_limit() {
+    let host = Host::start();
+    ["b", "c"].iter().for_each(|file| write(&host, file, "@daily true"));
+    host.expect("gms cron b c --check", 2, "c, line 3: b, line 3 has the name");
+    ["d/a", "d/b"].iter().for_each(|file| write(&host, file, &"@every 1h true\n".repeat(501)));
+    host.expect("gms cron d --check", 2, "d/b, line 502: all files together");
+}
+
+#[test]
+fn check_warns_of_what_was_not_meant() {
+    let host = Host::start();
+    let check = |lines: &str, text| {
+        write(&host, "b", lines);
+        host.expect("TZ=UTC gms cron b --check", 0, text);
+    };
+    host.expect("cp /bin/sh dash", 0, "");
+    for (lines, warning) in [
+        ("@daily sleep $((RANDOM % 30))", "first %"),
+        ("@daily git log --format=%h", "first %"),
+        ("@daily echo 'a", "not closed"),
+        ("SHELL=./dash\n@daily sleep $((RANDOM \\% 30))", "needs bash"),
+        ("SHELL=./dash\n@daily ./work &> /dev/null", "takes &> for &"),
+        ("@daily ./work >log 2>&1 &", "wait-for-background"),
+        ("@daily some-user ./work", "add --system"),
+        ("@daily /no/such/program", "can't be run"),
+        ("@daily cd / && run-parts /etc/cron.daily", "every host needs"),
+        ("* 3 * * * true", "every minute"),
+        ("0 3 1-7 * mon true", "also on every"),
+        ("HOME=/no/such/folder\n@daily true", "starts in /"),
+        ("TZ=Europe/Berlim", "no time zone"),
+        ("MAIL_TO=ops", "own variables"),
+        ("@daily PGPASSWORD='x9&MadeUpOne' true", "part of a value"),
+        ("@daily sh -c \"A='x MadeUp' true\"", "part of a value"),
+    ] {
+        check(lines, warning);
+    }
+    check(
+        "@daily echo 'a&b' \\& >&2 && ./a 2>&1 # R&D's\n@daily ./a & ./b & wait\n@daily sh -c 'A=b rake'",
+        "is correct",
+    );
+    host.expect("TZ=Europe/Berlim gms cron b --check", 0, "knows no zone TZ=Europe/Berlim");
+}
+
+#[test]
+fn root_distrusts_the_files_of_other_users() {
+    if !works(&["setpriv", "--reuid=65534", "true"], "files of another user") {
+        return;
+    }
+    let host = Host::start();
+    ["b", "d/c"].iter().for_each(|file| write(&host, file, "@daily true"));
+    host.expect("chown 65534 b d/c", 0, "");
+    let _cron = host.spawn("gms cron b d --at $GMS_AT");
+    host.wait_for("log", "b is not safe: another user owns it");
+    host.wait_for("log", "d/c can't be used as a crontab: another user owns it");
+}
+
+#[test]
+fn the_log_has_the_complaints_of_hooks() {
+    if !works(&["setpriv", "--reuid=65534", "true"], "hooks of another user") {
+        return;
+    }
+    let host = Host::start();
+    let hook = "echo $GMS_EVENT $A $(id -un) >&2; false";
+    host.expect(&format!("printf '#!/bin/sh\\n{hook}' > sendmail; chmod 755 . sendmail"), 0, "");
+    write(
+        &host,
+        "b",
+        &format!("MAILTO=ops\nA=as\n# gms: on-failure='{hook}'\n@every 1s nobody echo a; false"),
+    );
+    let _cron = host.spawn("gms cron b --system --sendmail ./sendmail --at $GMS_AT");
+    host.wait_for("log", "sendmail said: mail as nobody");
+    host.wait_for("log", "on-failure said: run_failed as nobody");
+}
