@@ -40,3 +40,11 @@ install_promtool() {
             rm -r "$0/prometheus"' "$unpacked"
     fi
 }
+
+# unpack_cron: sets $cron to a folder with Debian's package. Installing it would start a service.
+unpack_cron() {
+    cron=$cache/cron-$(. /etc/os-release && echo "$ID-${VERSION_ID:-}")
+    [ -x "$cron/usr/sbin/cron" ] || step 5m "install cron, unpacked" sh -ec 'mkdir -p "$0" && cd "$0"
+        apt-get download cron || { apt-get update && apt-get download cron; }
+        dpkg -x ./*.deb . && rm ./*.deb' "$cron"
+}
