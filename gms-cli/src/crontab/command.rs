@@ -93,6 +93,10 @@ pub(super) fn doubts(text: &str) -> impl Iterator<Item = &'static str> {
             text.contains(r"\\"),
             r"\\ becomes \ as in Debian's cron, while cronie keeps both: put the command into a script",
         ),
+        (
+            !input.is_empty() && text.ends_with(BLANKS),
+            "the spaces at the end of the line are part of the input: remove them, or end the line with %",
+        ),
         (text.ends_with('\\'), "a backslash does not continue a line: join the lines"),
         (
             command.contains(['“', '”', '‘', '’', '\u{a0}', '\u{200b}']),

@@ -36,7 +36,7 @@ fn times_have_the_forms_of_real_crontabs() {
         assert_eq!((entry.schedule.text().as_str(), entry.command.as_str()), (expected, "x"), "{line}");
     }
     let minute = |n| jobs(&format!("10~12 * * * * job {n}"))[0].schedule.text()[..2].to_owned();
-    assert!((0..40).map(minute).collect::<std::collections::BTreeSet<_>>().iter().eq(["10", "11", "12"]));
+    assert!((0..40).map(minute).collect::<BTreeSet<_>>().iter().eq(["10", "11", "12"]));
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn the_version_changes_with_the_jobs() {
     let named =
         ["@daily a", "@hourly a", "@daily b", "A=1\n@daily a", "@daily a%b", "# gms: no-retry\n@daily a"];
     let versions = named.map(|text| read(&format!("# gms: name=x\n{text}"), false).version());
-    assert_eq!(std::collections::BTreeSet::from(versions).len(), named.len());
+    assert_eq!(BTreeSet::from(versions).len(), named.len());
 }
 
 #[test]
@@ -132,6 +132,7 @@ fn a_mistake_has_its_line_and_a_remedy() {
         ("A=\"b\" # c", 1, "end with its quote"),
         ("CRON_TZ=Europe/Berlim", 1, "unknown time zone"),
         ("CRON_TZ=UTC 0 3 * * * x", 1, "a line of its own"),
+        ("\x1b[32m# note", 1, "colour code"),
         ("run this", 1, "no job and no variable"),
         ("# caf\u{fffd}\n@daily caf\u{fffd}", 2, "UTF-8"),
         ("# gms: nmae=a\n@daily x", 1, "no option \"nmae\""),
@@ -161,6 +162,8 @@ fn what_cron_reads_in_a_surprising_way_gets_a_warning() {
         ("PATH=$PATH:/opt", "expands neither"),
         ("A=b # c", "follows the #"),
         ("TZ=Japan\n@daily x\n@daily y", "set CRON_TZ"),
+        ("@daily cat%a ", "part of the input"),
+        ("\x1b[32mA=b", "colour code"),
         ("RANDOM_DELAY=5", "0~30"),
         ("@daily x # gms: name=a", "line above"),
     ] {

@@ -23,6 +23,7 @@ pub(super) fn split(line: &str) -> Result<(String, &str), String> {
             "@every" => 2,
             _ if first.starts_with('@') => 1,
             _ if first.starts_with(|c: char| c.is_ascii_digit() || "*~".contains(c)) => 5,
+            _ if first.contains(char::is_control) => return Err(CONTROL.into()),
             _ if !first.is_ascii() => return Err(NOT_ASCII.into()),
             _ => return Err(
                 "it is no job and no variable: write \"0 3 * * * COMMAND\", \"NAME=VALUE\" or \"# comment\""
@@ -41,6 +42,7 @@ pub(super) fn split(line: &str) -> Result<(String, &str), String> {
     if times.is_ascii() { Ok((times, rest)) } else { Err(NOT_ASCII.into()) }
 }
 
+const CONTROL: &str = "it has a control character, such as a colour code: remove it";
 const NOT_ASCII: &str = "the times have a non-ASCII space or sign: type them again";
 
 /// Whether this text begins as a job does.

@@ -47,6 +47,7 @@ pub(super) fn doubt(name: &str, value: &str) -> Option<String> {
     let is_expanded = |rest: &str| rest.starts_with(|c: char| c == '{' || c == '(' || c.is_ascii_uppercase());
     let why = match name {
         "RANDOM_DELAY" => "has no effect here: to spread jobs, write a minute such as 0~30",
+        _ if name.contains(char::is_control) => "has a control character, such as a colour code: remove it",
         "LOGNAME" => "can't be changed: remove the line",
         "MAILTO" | "MAILFROM" if !value.contains(" #") => return None,
         _ if value.contains(" #") || value.contains("\t#") => {

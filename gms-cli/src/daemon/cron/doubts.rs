@@ -41,7 +41,7 @@ pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
             "the command needs bash, and its shell is dash: set SHELL=/bin/bash above it",
         ),
         (
-            leaves_work,
+            leaves_work && task.entry.options.wait_for_background != Some(true),
             "gms kills what a command leaves in the background, after stop-timeout: \
              run it in the foreground, or write # gms: wait-for-background above the line",
         ),

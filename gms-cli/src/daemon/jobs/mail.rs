@@ -103,7 +103,7 @@ impl Mail {
     async fn deliver(self) {
         if let Err(error) = self.send().await {
             let (role, sendmail) = (&self.task.entry.name, self.task.sendmail.display());
-            tracing::error!(role, %error, "{sendmail} did not take the run's output: gms roles logs has it");
+            tracing::error!(role, %error, "{sendmail} did not take the run's output: gms jobs logs has it");
         }
     }
 

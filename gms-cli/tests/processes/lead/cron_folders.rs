@@ -106,6 +106,7 @@ fn check_warns_of_what_was_not_meant() {
         "@daily echo 'a&b' \\& >&2 && ./a 2>&1 # R&D's\n@daily ./a & ./b & wait\n@daily sh -c 'A=b rake'",
         "is correct",
     );
+    check("# gms: wait-for-background\n@daily ./work &", "is correct");
     host.expect("TZ=Europe/Berlim gms cron b --check", 0, "knows no zone TZ=Europe/Berlim");
 }
 
