@@ -13,6 +13,13 @@ use crate::view::View;
 /// For how many T a reading counts: long enough for a seed to reboot.
 const KEPT_FOR: u32 = 120;
 
+/// The time by which an owner plans. Its program reads the host's clock, and must not find the day before its slot.
+/// A clock that is further behind than `tolerance` is named as wrong, and holds up no run.
+//= docs/protocol.md#sc-16
+pub(crate) fn owners_time(cluster: Duration, own: Duration, tolerance: Duration) -> Duration {
+    if cluster.saturating_sub(own) <= tolerance { cluster.min(own) } else { cluster }
+}
+
 /// What an answer has shown of a holder's clock. It goes on with the monotonic clock, so no step of this host's wall clock moves it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reading {
@@ -124,6 +131,13 @@ impl Clocks {
     pub(crate) fn cluster_time_us(&self) -> Option<u64> {
         planted!(OwnClockIsClusterTime => return Some(self.own_us));
         self.latest_first[self.majority - 1]
+    }
+
+    /// Cluster time as this member tells it to owners.
+    pub(crate) fn owners_time_us(&self) -> Option<u64> {
+        let [cluster, own, t] =
+            [self.cluster_time_us()?, self.own_us, self.tolerance_us].map(Duration::from_micros);
+        Some(owners_time(cluster, own, t).as_micros() as u64)
     }
 
     /// Where a schedule begins if nobody knows its past. One of the clocks that agree is right, and no right one is T ahead of it.

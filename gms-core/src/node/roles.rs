@@ -59,7 +59,7 @@ impl Node {
     }
 
     /// The time by which schedules are due, in milliseconds since 1970: the latest that the wall clocks of a majority of the
-    /// seeds have reached.
+    /// seeds have reached. If this host's clock is at most a member timeout behind that, it is that clock's time.
     ///
     /// Only members that ask for a scheduled role, and the seeds of their cluster, keep track of it. `None` on other members,
     /// and until the seeds have answered.
@@ -69,7 +69,7 @@ impl Node {
 
     pub(crate) fn cluster_time_us(&self, now: Timestamp) -> Option<u64> {
         let Phase::InView(member) = &self.phase else { return None };
-        member.clocks(now)?.cluster_time_us()
+        member.clocks(now)?.owners_time_us()
     }
 
     /// A warning for each schedule whose progress lies in the future.

@@ -246,7 +246,7 @@ impl Planner {
                 Action::Start { slot_ms, missed, next_ms }
             });
         }
-        match self.open_run().filter(|_| progress.retry.is_none_or(|retry| retry.at_ms <= now_ms)) {
+        match self.open_run().filter(|_| self.next_attempt_ms() <= Some(now_ms)) {
             Some(run)
                 if run.attempt.saturating_sub(run.failures.saturating_add(run.stops))
                     >= self.attempts.max(1) =>
@@ -267,6 +267,11 @@ impl Planner {
         self.progress.running.filter(|run| run.is_manual || self.progress.paused_ms.is_none())
     }
 
+    /// When the open run may start again. This owner's clock may not have reached its slot yet.
+    fn next_attempt_ms(&self) -> Option<u64> {
+        Some(self.open_run()?.slot_ms.max(self.progress.retry.map_or(0, |retry| retry.at_ms)))
+    }
+
     fn manual_slot(&self) -> Option<u64> {
         planted!(PauseHoldsManualRuns => if self.progress.paused_ms.is_some() { return None });
         Some(self.progress.requested_ms?.max(self.progress.through_ms().saturating_add(1)))
@@ -274,8 +279,7 @@ impl Planner {
 
     fn wakes_at(&self) -> Option<u64> {
         let next = self.progress.next_ms.filter(|_| self.progress.paused_ms.is_none());
-        let retry = self.open_run().and(self.progress.retry).map(|retry| retry.at_ms);
-        [next, retry, self.manual_slot()].into_iter().flatten().min()
+        [next, self.next_attempt_ms(), self.manual_slot()].into_iter().flatten().min()
     }
 }
 

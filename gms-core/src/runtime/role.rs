@@ -134,7 +134,7 @@ impl Gms {
     /// Like [`Turn::cluster_time_ms`], for a driver of the worker, which has one clock for all turns.
     #[doc(hidden)]
     pub fn cluster_time_ms(&self) -> Option<u64> {
-        Some(self.parts().0.published().cluster_time?.unix_us(crate::clock::now()) / 1_000)
+        self.parts().0.cluster_time_ms()
     }
 
     pub(super) fn take(

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
@@ -15,6 +16,7 @@ use crate::runtime::errors::RoleError;
 use crate::runtime::events::Subscriptions;
 use crate::runtime::kill_timer::{Cover, KillTimer};
 use crate::runtime::stats::Counters;
+use crate::seat_clocks::owners_time;
 use crate::time::WallClock;
 use crate::token::Token;
 use crate::transport::Transport;
@@ -167,6 +169,15 @@ impl Shared {
             _ = views.wait_for(|view| !view.as_deref().is_some_and(names_one)) => {}
             () = alarm::sleep(patience) => {}
         }
+    }
+
+    /// The time by which this host's schedules are due.
+    pub(super) fn cluster_time_ms(&self) -> Option<u64> {
+        let published = self.published();
+        // The loop reads its two clocks one after the other, so what it publishes can be a little ahead.
+        let [told, own] =
+            [published.cluster_time?.unix_us(clock::now()), clock::unix_us()].map(Duration::from_micros);
+        Some(owners_time(told, own, published.view.as_ref()?.timing().member_timeout).as_millis() as u64)
     }
 
     /// Waits until `find` finds something in where the member stands.

@@ -92,11 +92,12 @@ impl Turn {
 
     /// Returns the time by which schedules are due, in milliseconds since 1970: the latest that the wall clocks of
     /// a majority of the seeds have reached. Give it to the [`Planner`](crate::roles::Planner), so that a wrong clock
-    /// on this host does no harm.
+    /// on this host does no harm. If that clock is at most a member timeout behind, you get its time, so no run sees
+    /// a time before its own.
     ///
     /// Returns `None` if the member has no scheduled role, or the seeds have not answered yet. Use the host's clock then.
     pub fn cluster_time_ms(&self) -> Option<u64> {
-        Some(self.grant.lease.shared.published().cluster_time?.unix_us(crate::clock::now()) / 1_000)
+        self.grant.lease.shared.cluster_time_ms()
     }
 
     /// Asks the cluster to take an entry. A run's result counts even if you drop the turn right after.

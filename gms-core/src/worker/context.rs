@@ -7,6 +7,7 @@ use super::calls::{Call, JobId, Request};
 use super::io::{Event, JobOutput, Output};
 use super::session::Session;
 use crate::clients::ClaimId;
+use crate::seat_clocks::owners_time;
 use crate::time::Timestamp;
 
 #[derive(Debug, Default)]
@@ -96,15 +97,22 @@ impl Context {
         self.stopped_at.is_some()
     }
 
-    /// The time by which schedules are due. A member of release 0.1.2 does not tell it.
+    /// The clock by which schedules are due. The member may be on another host, and one of release 0.1.2 tells no time.
+    fn schedule_clock(&self, member: &Member) -> Reading {
+        let Some(told) = member.cluster_time else { return self.clock };
+        let [cluster, own] =
+            [told, self.clock].map(|Reading(ms, at)| Duration::from_millis(ms) + self.now.since(at));
+        if owners_time(cluster, own, member.member_timeout) == own { self.clock } else { told }
+    }
+
     pub(super) fn now_ms(&self, member: usize) -> u64 {
-        let Reading(ms, at) = self.members[member].cluster_time.unwrap_or(self.clock);
+        let Reading(ms, at) = self.schedule_clock(&self.members[member]);
         ms.saturating_add(self.now.since(at).as_millis() as u64)
     }
 
     /// The first alarm at this member: when it rings, and for which job.
     pub(super) fn next_alarm(&self, member: &Member) -> Option<(Timestamp, JobId)> {
-        let Reading(ms, at) = member.cluster_time.unwrap_or(self.clock);
+        let Reading(ms, at) = self.schedule_clock(member);
         let (due_ms, job) = member.alarms.first()?;
         Some((at + Duration::from_millis(due_ms.saturating_sub(ms)), *job))
     }

@@ -15,7 +15,7 @@ pub enum Input {
     /// The time of [`Worker::poll_timeout`](super::Worker::poll_timeout) has come.
     Timeout,
     /// The time in milliseconds since 1970: an own member's cluster time, or else the wall clock. Tell it first, and
-    /// then every second. A client prefers what its member says.
+    /// then every second. A client prefers what its member says, unless that is a little later.
     Clock(u64),
     /// Adds a job. It retires an earlier one with the same name, and begins when that has finished.
     Add(JobId, JobSpec),

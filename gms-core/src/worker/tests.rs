@@ -191,6 +191,21 @@ fn a_result_outlasts_its_claim_and_comes_before_the_release() {
     assert_eq!(answer!(bench, Call::ReleaseBySecret(..), Ok(Answer::Done)).member, 1);
 }
 
+//= docs/protocol.md#sc-16
+#[test]
+fn a_client_waits_for_a_slightly_slow_clock() {
+    for (own_ms, waits) in [(HOUR_MS - 200, true), (HOUR_MS + 200, false), (HOUR_MS - 4_001, false)] {
+        let mut bench = Bench::client(false);
+        bench.handle(Input::Clock(own_ms));
+        let due = TurnStatus { cluster_time_ms: Some(HOUR_MS), ..turn(Some(T), Some(idle())) };
+        bench.open(JOB, JobKind::Scheduled(hourly()), status(Some(due)));
+        bench.pass(Duration::from_millis(199));
+        assert_eq!(asks!(bench, Call::Propose(..)), !waits, "{own_ms}");
+        bench.pass(Duration::from_millis(1));
+        assert!(asks!(bench, Call::Propose(..)));
+    }
+}
+
 #[test]
 fn a_failure_just_before_a_signal_is_a_stop() {
     for (lag_ms, end) in [(199, RunEnd::Stopped), (200, RunEnd::Finished(Outcome::Exited(1)))] {

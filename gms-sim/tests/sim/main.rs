@@ -23,6 +23,7 @@ mod operator;
 mod planted;
 mod published;
 mod released;
+mod schedules;
 mod seeds;
 mod sick;
 mod signs;

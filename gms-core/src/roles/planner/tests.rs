@@ -93,6 +93,17 @@ fn winding_down_runs_only_the_granted_slot() {
     assert_eq!((agreed(&mut planner, &mut progress, 50), progress.finished), (Step::Done, 1));
 }
 
+#[test]
+//= docs/protocol.md#sc-16
+fn a_further_attempt_waits_for_its_owners_clock() {
+    let (mut slow, mut progress) = (Planner::new(Token(2), 3), fresh());
+    assert_eq!(agreed(&mut Planner::new(Token(1), 3), &mut progress, 20), run(20, 1, 1, 0));
+    assert_eq!(
+        [19, 20].map(|now| agreed(&mut slow, &mut progress, now)),
+        [Step::Wait(Some(20)), run(20, 2, 2, 0)]
+    );
+}
+
 fn order(progress: &mut Progress, order: Order, now: u64) {
     progress.obey(order, (Token(progress.revision.0 + 1), now), Some(Token(1)));
 }

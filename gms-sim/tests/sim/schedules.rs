@@ -1,0 +1,33 @@
+//! One scheduled job among hosts that differ in their clocks, builds or crontabs, or that all stop.
+
+use gms_core::roles::RoleMark;
+use gms_sim::{Scenario, World};
+
+use crate::jobs::crontab;
+use crate::{run, seconds};
+
+fn mark(world: &World) -> RoleMark {
+    world.up().find_map(|process| process.view()?.role_mark("job-0")).expect("the job has had an owner")
+}
+
+/// The world after so many seconds, for each way to get turns.
+fn after(time: u64, line: &str, faults: &str) -> [World; 3] {
+    [0, 1, 2].map(|seed| run(Scenario { run_for: seconds(time), ..crontab(seed, line, faults) }).world)
+}
+
+/// Gives the job to the last host.
+fn prefer_m2(line: &str) -> String {
+    format!("{{ at = '0s', do = 'job', host = 2, priority = 1, preempt_after = '1s', {line} }},")
+}
+
+#[test]
+//= docs/protocol.md#sc-16
+fn a_run_waits_for_its_hosts_clock() {
+    let line = "every = '20s'";
+    let faults = prefer_m2(line) + "{ at = '5s', do = 'jump-wall-clock', host = 2, seconds = -0.7 }";
+    for mark in after(22, line, &faults).iter().map(mark) {
+        let (run, _) = mark.progress.unwrap().last.unwrap();
+        // The clocks differ a little from the start.
+        assert!(run.started_ms > run.slot_ms + 400, "{mark:?}");
+    }
+}
