@@ -358,6 +358,8 @@ impl Clients {
             node.turns_mut().propose(role, entry);
         } else if let Some(view) = node.view().filter(|_| is_known).cloned() {
             node.turns_mut().propose_late(&view, role, entry);
+        } else if node.view().is_none() {
+            node.turns_mut().keep_result(role, entry);
         }
         claim.state(now, node)
     }

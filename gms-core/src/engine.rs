@@ -182,12 +182,15 @@ impl Engine {
     pub fn new(now: Timestamp, setup: Setup, id: MemberId, seed: u64) -> Result<Self, SetupError> {
         // Stamps must keep growing even if the clock was set back.
         let token = setup.stored_seeds.as_ref().map_or(Token::NONE, SeedList::stamp).max(setup.stored_token);
-        let memo = setup.stored_memo.clone();
+        let mut memo = setup.stored_memo.clone();
         let token = token.max(
             memo.as_ref().map_or(Token::NONE, |memo| Token(memo.token.0 + TOKEN_HEADROOM).min(Token::MAX)),
         );
         let leases_end = memo.as_ref().map_or(Timestamp::ZERO, |memo| now + memo.rest);
-        let past = Past { token, seeds: setup.stored_seeds.clone(), leases_end, ..Past::default() };
+        let mut past = Past { token, seeds: setup.stored_seeds.clone(), leases_end, ..Past::default() };
+        for (role, entry) in memo.iter_mut().flat_map(|memo| memo.results.drain(..)) {
+            past.turns.keep_result(&role, entry);
+        }
         let mut engine = Self::with_past(now, setup, (past, memo), id, seed)?;
         engine.node.note_start();
         Ok(engine)

@@ -80,6 +80,11 @@ impl Facts {
         Some(self.clocks().cluster_time_us()? / 1_000)
     }
 
+    /// Cluster time, or else that of this member's clock.
+    pub(crate) fn schedule_clock_ms(&self) -> u64 {
+        self.cluster_time_ms().unwrap_or_else(|| self.clock.unix_us(self.now) / 1_000)
+    }
+
     /// Where a schedule without a known past begins, if the clocks of a majority agree.
     pub(crate) fn schedules_begin_ms(&self) -> Option<u64> {
         Some(self.clocks().beginning_us()? / 1_000)

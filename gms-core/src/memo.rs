@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::{MEMBER_TIMEOUT_MAX, Timing, TimingOverrides};
 use crate::member::Member;
 use crate::message::Ballot;
+use crate::model::job::Entry;
 use crate::seeds::{SeedName, SeedsTag};
 use crate::token::Token;
 use crate::view::{Having, View};
@@ -32,6 +33,9 @@ pub struct Memo {
     pub(crate) rest: Duration,
     pub(crate) wire: WireVersion,
     pub(crate) schedules: Option<Schedules>,
+    /// The results that no view had taken, by role. Only a disk has them, after the fields that release 0.1.3 reads.
+    #[serde(skip)]
+    pub(crate) results: Vec<(String, Entry)>,
 }
 
 /// The schedules of one view, and how far they can be trusted.
@@ -45,7 +49,7 @@ pub(crate) struct Schedules {
     /// The seat whose votes it has all of.
     seat: Option<SeedName>,
     /// A disk may lack the last votes.
-    is_from_disk: bool,
+    pub(crate) is_from_disk: bool,
     pub(crate) is_durable: bool,
     /// Whether some disks may still say that they are durable.
     pub(crate) was_durable: bool,
@@ -106,12 +110,15 @@ impl Memo {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        value_bytes(self)
+        if self.results.is_empty() { value_bytes(self) } else { value_bytes(&(self, &self.results)) }
     }
 
     /// The memo in `bytes`, if a cluster could have left it. Later builds may append fields.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let memo: Self = read_large_value(bytes)?;
+        let memo = match read_large_value::<(Self, _)>(bytes) {
+            Some((memo, results)) => Self { results, ..memo },
+            None => read_large_value(bytes)?,
+        };
         let is_plausible = memo.token <= Token::MAX && memo.rest <= MEMBER_TIMEOUT_MAX * 2;
         (is_plausible && memo.timing.validate().is_ok()).then_some(memo)
     }
@@ -207,6 +214,7 @@ impl Heritage {
                 .filter(|_| !self.has_acted)
                 .map_or_else(|| view.wire_version(), |memo| memo.wire.min(view.wire_version())),
             schedules: own.or_else(|| inherited?.schedules.clone()),
+            results: Vec::new(),
         })
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::memo::{Memo, TOKEN_HEADROOM};
+use crate::model::job::Entry;
 use crate::node::Node;
 use crate::token::Token;
 use crate::view::View;
@@ -17,12 +18,30 @@ pub(super) struct MemoStore {
     counts_from: Option<Token>,
     /// The newest write of those that has ended.
     pub(super) synced: Option<Token>,
+    /// The results in the newest write.
+    results: Vec<(String, Entry)>,
 }
 
 impl MemoStore {
     /// The memo to write, if the disk needs a new one.
-    //= docs/protocol.md#st-17
+    //= docs/protocol.md#sc-17
     pub(super) fn poll(&mut self, node: &Node) -> Option<Memo> {
+        let view = node.view().map(|view| &**view);
+        // With a lease, the next view takes a result, and a write of its own would only delay that view's.
+        let is_at_risk = node.lease().is_none() || view.is_some_and(View::is_restoring_schedules);
+        let results = if is_at_risk { node.turns().open_results(view) } else { Vec::new() };
+        let memo = match self.poll_view(node) {
+            Some(memo) => memo,
+            None if results.is_empty() || results == self.results => return None,
+            None if view.is_some() => self.wanted.clone()?,
+            None => node.current_memo().or_else(|| node.memo.clone())?.for_disk(),
+        };
+        self.results.clone_from(&results);
+        Some(Memo { results, ..memo })
+    }
+
+    //= docs/protocol.md#st-17
+    fn poll_view(&mut self, node: &Node) -> Option<Memo> {
         let (view, stage) = (node.view()?, node.memo_stage());
         let (old, old_stage) = self.seen.replace((Arc::clone(view), stage)).unzip();
         // Most views are about locks, and must not cost a copy of all schedules.

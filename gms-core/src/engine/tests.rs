@@ -109,7 +109,14 @@ fn a_member_alone_founds_anew_at_its_new_address() {
 }
 
 fn resting(rest: Duration) -> Memo {
-    Memo { token: Token(1), timing: Timing::default(), rest, wire: WireVersion::COMMON, schedules: None }
+    Memo {
+        token: Token(1),
+        timing: Timing::default(),
+        rest,
+        wire: WireVersion::COMMON,
+        schedules: None,
+        results: Vec::new(),
+    }
 }
 
 //= docs/protocol.md#st-7

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, is_name};
-use crate::model::job::{Cause, Class, Entry, JobUpdate, Order, Progress, RoleMark};
+use crate::model::job::{Cause, Class, JobUpdate, Order, Progress, RoleMark};
 use crate::model::request::ROLES_MAX;
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -101,7 +101,7 @@ pub(super) fn next_slot_due(facts: &Facts) -> Option<Timestamp> {
 }
 
 fn clock_ms(facts: &Facts) -> u64 {
-    facts.cluster_time_ms().unwrap_or_else(|| facts.clock.unix_us(facts.now) / 1_000)
+    facts.schedule_clock_ms()
 }
 
 /// The view to come.
@@ -161,10 +161,11 @@ impl Next<'_> {
     //= docs/protocol.md#sc-2
     fn take_late_result(&self, old: Progress, role: &str, news: &News<'_>) -> Option<Progress> {
         let (view, turn) = (&self.facts.view, old.running?.turn);
-        let is_over = view.role(role).is_none_or(|role| view.turn_token(role) != turn);
-        let mut entries = news.updates.values().filter_map(|update| update.entry);
-        let entry = entries.find(|entry| is_over && entry.turn == turn && entry.action.is_result())?;
-        old.with(Entry { after: old.version, ..entry }, self.token(), clock_ms(self.facts))
+        if view.role(role).is_some_and(|role| view.turn_token(role) == turn) {
+            return None;
+        }
+        let entries = news.updates.values().filter_map(|update| update.entry);
+        old.with_late_result(entries, self.token(), clock_ms(self.facts))
     }
 
     /// Carries out the orders that come with this change. Each is in one record first, so it counts once.

@@ -94,7 +94,9 @@ impl Restorer {
         let intact = view.office().filter(is_intact).count();
         planted!(OneMemoIsEnough => if intact > 0 { return Some(true) });
         if quorum::is_majority(intact, view.seats()) {
-            return Some(true);
+            let has_waited = facts.now.since(self.since?) >= timing.member_timeout * WAIT;
+            return (has_waited || !newest.is_some_and(|newest| self.awaits_result(view, newest)))
+                .then_some(true);
         }
         let vacant = view.holders().filter(Option::is_none).count();
         let to_come = vacant + self.missing(view).filter(|m| view.is_holder(&m.id)).count();
@@ -105,6 +107,22 @@ impl Restorer {
         };
         // During the rest, members without a seat come back with what they know.
         (facts.now >= facts.rest_ends && facts.now.since(self.since?) >= patience).then_some(false)
+    }
+
+    /// Whether a seed that is still to come may know how an open run has ended. Hosts don't boot equally fast.
+    //= docs/protocol.md#sc-17
+    fn awaits_result(&self, view: &View, newest: &Schedules) -> bool {
+        let is_to_come = |host: &str| {
+            self.missing(view).any(|member| member.name == host)
+                || view.holders().any(|holder| holder.is_none())
+                    && view.records().all(|member| member.name != host)
+        };
+        newest.is_from_disk
+            && newest.rows.iter().filter_map(|row| JobChange::read_schedule(row)).any(|(_, mark)| {
+                let is_open =
+                    mark.progress.and_then(|it| it.running).is_some_and(|run| run.turn != Token::NONE);
+                is_open && mark.ran_on.as_deref().is_some_and(is_to_come)
+            })
     }
 
     /// No older cluster can act after the rest, so the slots that came due while this one waited have not run.
@@ -135,6 +153,13 @@ impl Restorer {
         };
         let jobs = merge(&memos).into_iter().map(|(role, mut mark)| {
             if let Some(progress) = &mut mark.progress {
+                // A gap would close the run as interrupted.
+                let entries = facts
+                    .view
+                    .records()
+                    .filter_map(|m| facts.view.requests().of(&m.id).updates.get(role)?.entry);
+                *progress =
+                    progress.with_late_result(entries, token, facts.schedule_clock_ms()).unwrap_or(*progress);
                 gap_until.into_iter().for_each(|from_ms| progress.begin_after_gap(from_ms));
                 *progress = progress.renewed(token);
             }

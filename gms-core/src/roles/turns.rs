@@ -337,6 +337,26 @@ impl Turns {
         }
     }
 
+    /// Keeps a result while the member is in no view. Its next view tells whether that still counts.
+    //= docs/protocol.md#sc-17
+    pub(crate) fn keep_result(&mut self, role: &str, entry: Entry) {
+        let known = &mut self.update(role).entry;
+        if entry.action.is_result() && known.is_none_or(|known| !entry.is_outdated_by(known)) {
+            *known = Some(entry);
+        }
+    }
+
+    /// The results that the cluster may lack, by role.
+    pub(crate) fn open_results(&self, view: Option<&View>) -> Vec<(String, Entry)> {
+        let entries = self.updates.iter().filter_map(|(role, update)| Some((role, update.entry?)));
+        entries
+            .filter(|(role, entry)| {
+                entry.action.is_result() && view.is_none_or(|view| is_awaited(view, role, entry))
+            })
+            .map(|(role, entry)| (role.clone(), entry))
+            .collect()
+    }
+
     /// Whether this member has the result of a turn's run, and no view has taken it yet.
     pub(crate) fn has_late_result(&self, view: &View, role: &str, turn: Token) -> bool {
         let entry = self.updates.get(role).and_then(|update| update.entry);

@@ -614,7 +614,21 @@ impl Driver {
         if timeout(CLOSING, Arc::clone(&self.transport).close()).await.is_err() {
             tracing::warn!(target: "gms::transport_not_closed", transport = self.transport.name());
         }
+        if !matches!(reason, StopReason::Aborted) {
+            self.flush_state().await;
+        }
         self.stop(reason);
+    }
+
+    /// The process may exit next, and its last memo may have the only copy of a result.
+    //= docs/protocol.md#sc-17
+    async fn flush_state(&mut self) {
+        let Some(writer) = self.state_writer.take() else { return };
+        let (done, flushed) = tokio::sync::oneshot::channel();
+        drop(writer.send(Write::Flush(done)));
+        if timeout(LAST_WRITES, flushed).await.is_err() {
+            tracing::warn!(target: "gms::stored_seeds", "the state directory hangs: a run that has just ended may be repeated");
+        }
     }
 
     fn stop(&mut self, reason: StopReason) {
@@ -642,6 +656,8 @@ fn random<const N: usize>() -> std::io::Result<[u8; N]> {
 
 /// How long a stopping member waits for its last frames to be handed over.
 const LAST_FRAMES: Duration = Duration::from_secs(1);
+/// How long it waits for its disk.
+const LAST_WRITES: Duration = Duration::from_secs(5);
 /// How long it waits for its transport to close.
 const CLOSING: Duration = Duration::from_secs(1);
 

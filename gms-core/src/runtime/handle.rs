@@ -345,8 +345,8 @@ impl Gms {
 
     /// Leaves the cluster, and waits until the member has stopped.
     ///
-    /// This takes little more than the [leave timeout](crate::Builder::leave_timeout) at worst. Drop your
-    /// turns first, or their roles wait for 1.25 member timeouts.
+    /// This takes little more than the [leave timeout](crate::Builder::leave_timeout) at worst, and 5 s
+    /// more if the state directory hangs. Drop your turns first, or their roles wait for 1.25 member timeouts.
     pub async fn leave(&self) -> StopReason {
         self.inner.requests.tell(Request::Leave);
         self.stopped().await

@@ -37,6 +37,8 @@ const WRITE_AGAIN: Duration = Duration::from_secs(1);
 pub(super) enum Write {
     Seeds(SeedList),
     Memo(Box<Memo>),
+    /// The writer drops this once it has tried all earlier writes.
+    Flush(tokio::sync::oneshot::Sender<()>),
 }
 
 /// A directory that this member has locked.
@@ -112,11 +114,13 @@ impl StateDir {
                 Err(RecvTimeoutError::Disconnected) => return,
                 first => first.ok(),
             };
+            let mut flushes = Vec::new();
             // Only the newest matter, so all runs that are due together share one sync.
             for write in first.into_iter().chain(writes.try_iter()) {
                 match write {
                     Write::Seeds(newer) => list = Some(newer),
                     Write::Memo(newer) => memo = Some(newer),
+                    Write::Flush(done) => flushes.push(done),
                 }
             }
             // Before the list, so that `gms seeds set` waits for the schedules too.
@@ -130,6 +134,7 @@ impl StateDir {
                 driver.tell(Request::Update(Update::SeedsStored(outcome)));
                 is_written
             });
+            drop(flushes);
         }
     }
 

@@ -10,7 +10,7 @@ use super::io::Event;
 use super::outbox::Outbox;
 use super::spec::JobSpec;
 use crate::clients::ClaimId;
-use crate::roles::Report;
+use crate::roles::{Report, Unfit};
 use crate::time::Timestamp;
 use crate::token::Token;
 
@@ -40,6 +40,8 @@ pub(super) struct Candidate {
     closing: Vec<(ClaimId, Option<LostTurn>)>,
     lost_turn: Option<LostTurn>,
     is_releasing: bool,
+    /// Since when the job only waits for a member that takes its last result.
+    delivers_since: Option<Timestamp>,
 }
 
 /// A turn whose work has stopped, but whose member may never say so.
@@ -63,7 +65,9 @@ impl Candidate {
             {
                 // This member has given turns before, so only a new claim tells whether it refuses.
                 self.start_over(cx);
-            } else if claim.lost.is_some() || claim.is_queued() && !self.stays(cx, obstacle.reason) {
+            } else if claim.lost.is_some()
+                || claim.is_queued() && !self.outbox.is_urgent && !self.stays(cx, obstacle.reason)
+            {
                 self.close(cx);
                 self.fail_over(cx, spec, obstacle);
             } else {
@@ -82,13 +86,36 @@ impl Candidate {
     }
 
     /// Closes its claim. Returns whether the members have heard all that they will.
-    pub(super) fn leave(&mut self, cx: &mut Context, spec: &JobSpec) -> bool {
+    pub(super) fn leave(&mut self, cx: &mut Context, spec: &JobSpec, report: Report) -> bool {
+        if self.keeps_delivering(cx) {
+            // It wants no further turn.
+            self.advance(cx, spec, Some(Report { unfit: Some(Unfit::Pausing), ..report }));
+            return false;
+        }
         self.close(cx);
         let has_tried = |turn: &LostTurn| turn.tries >= cx.members.len() && cx.now >= turn.since + LEAVE_MAX;
-        // It opens no claim that could deliver a result.
+        // A release without the result would only hurry the repeat.
         self.lost_turn.take_if(|turn| has_tried(turn) || self.outbox.has_undelivered_result());
         self.release_lost_turn(cx, spec);
         self.closing.is_empty() && self.lost_turn.is_none() && !self.is_releasing
+    }
+
+    /// Whether a job that ends still looks for a member that takes its result. The cluster waits as long for the turn.
+    //= docs/protocol.md#sc-17
+    fn keeps_delivering(&mut self, cx: &mut Context) -> bool {
+        // An own member does not come back.
+        if !self.outbox.has_only_copy() || cx.is_own_member {
+            return false;
+        }
+        let t = cx.members.iter().map(|member| member.member_timeout).max().unwrap_or_default();
+        let until = *self.delivers_since.get_or_insert(cx.now) + t * 5 / 4;
+        if self.refusal.is_some() || cx.is_stopped_twice || cx.is_due(until) {
+            cx.log(Event::ResultLost);
+            (self.outbox, self.lost_turn) = (Outbox::default(), None);
+            return false;
+        }
+        self.outbox.is_urgent = true;
+        true
     }
 
     /// Closes its claim, and begins again with the first member.
@@ -231,6 +258,9 @@ impl Candidate {
                 }
             }
             Call::Close(id) => {
+                if answer.is_err() {
+                    self.outbox.handle_lost_claim(id);
+                }
                 let place =
                     self.closing.iter().position(|(claim, _)| *claim == id).expect("a claim is closed once");
                 if let (_, Some(mut turn)) = self.closing.swap_remove(place)
@@ -257,7 +287,7 @@ impl Candidate {
                         cx.now,
                         claim.member_timeout(),
                         entry,
-                        !is_unanswered && !has_lapsed,
+                        (!is_unanswered && !has_lapsed).then_some(id),
                     );
                 }
                 claim.answered(cx, sent, answer);

@@ -266,9 +266,10 @@ impl Claim {
     }
 
     fn next_call(&self, cx: &mut Context, report: Option<Report>, outbox: &Outbox) -> Option<Call> {
-        // A member without a view would drop the entry.
+        // Such a member can't pass the entry on yet, and one of release 0.1.3 would drop it.
         let is_cut_off = |it: &Obstacle| matches!(it.reason, Reason::Starting | Reason::Unavailable);
         let takes_entries = self.lease.is_some()
+            || outbox.is_urgent
             || !self.is_releasing && !self.status.obstacle.as_ref().is_some_and(is_cut_off);
         if takes_entries && let Some(entry) = outbox.due(cx, self.lease.is_some()) {
             return Some(Call::Propose(self.id, entry));

@@ -162,6 +162,8 @@ pub enum Event {
     Backoff(i32, Duration),
     /// The worker stops, and the run gets so long to finish.
     Finishing(Duration),
+    /// The job ends, and no member is known to have the result of its last run.
+    ResultLost,
     /// The hook has delivered a notice.
     NoticeSent,
     /// The hook has failed for this reason, and runs again.

@@ -141,7 +141,7 @@ impl Job {
             self.finish = self.reason_to_give_up(cx);
         }
         let finish = self.finish.clone()?;
-        (self.candidate.leave(cx, &self.spec) && self.forget(cx)).then_some(finish)
+        (self.candidate.leave(cx, &self.spec, self.fitness.report()) && self.forget(cx)).then_some(finish)
     }
 
     fn reason_to_give_up(&self, cx: &mut Context) -> Option<Finish> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::context::Context;
+use crate::clients::ClaimId;
 use crate::roles::{Entry, Progress};
 use crate::time::Timestamp;
 
@@ -16,6 +17,10 @@ pub(super) struct Outbox {
     is_result: bool,
     /// How often the present claim has taken it, or refused it for good.
     deliveries: u32,
+    /// The claim that took it last, unless its member turned out to have lost that claim.
+    taken_by: Option<ClaimId>,
+    /// Whether the job ends, so that any member will do.
+    pub(super) is_urgent: bool,
     has_failed: bool,
     again_at: Timestamp,
 }
@@ -56,6 +61,17 @@ impl Outbox {
         self.is_result && self.deliveries == 0
     }
 
+    /// Whether it has a result that no member is known to keep.
+    pub(super) const fn has_only_copy(&self) -> bool {
+        self.is_result && self.taken_by.is_none()
+    }
+
+    pub(super) fn handle_lost_claim(&mut self, claim: ClaimId) {
+        if self.taken_by.take_if(|id| *id == claim).is_some() {
+            self.deliveries = 0;
+        }
+    }
+
     pub(super) const fn has_failed(&self) -> bool {
         self.has_failed
     }
@@ -64,7 +80,9 @@ impl Outbox {
     pub(super) fn start_over(&mut self) {
         planted!(ResultsAreSentOnce => self.is_result = false);
         self.withdraw();
-        (self.deliveries, self.again_at) = (0, Timestamp::ZERO);
+        if !self.is_urgent || self.has_only_copy() {
+            (self.deliveries, self.again_at) = (0, Timestamp::ZERO);
+        }
     }
 
     /// Returns the entry if it is to be sent now. Without a turn no progress can confirm it, so one delivery must do.
@@ -74,11 +92,12 @@ impl Outbox {
         ((has_turn || self.deliveries == 0) && cx.is_due(self.again_at)).then_some(entry)
     }
 
-    pub(super) fn answered(&mut self, now: Timestamp, t: Duration, entry: Entry, has_arrived: bool) {
+    pub(super) fn answered(&mut self, now: Timestamp, t: Duration, entry: Entry, taken_by: Option<ClaimId>) {
         if self.entry != Some(entry) {
             return;
         }
-        if has_arrived {
+        if taken_by.is_some() {
+            self.taken_by = taken_by;
             self.again_at = now + t / 10 * (1 << self.deliveries.min(DOUBLINGS_MAX));
             self.deliveries = self.deliveries.saturating_add(1);
         } else {

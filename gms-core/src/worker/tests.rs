@@ -206,6 +206,44 @@ fn a_client_waits_for_a_slightly_slow_clock() {
     }
 }
 
+/// A client that stops, and whose member has died before or after it took the result.
+fn stopping_with_result(proposal: Result<Answer, Obstacle>) -> Bench {
+    let spec = ScheduleSpec { finish_timeout: T, ..hourly() };
+    let mut bench = Bench::running(JobKind::Scheduled(spec), Some(granted()));
+    bench.handle(Input::Stop);
+    bench.tell(JobInput::Ended(Ended::ByItself(0)));
+    answer!(bench, Call::Propose(..), proposal);
+    answer!(bench, Call::Watch(..), fails(Reason::Lapsed));
+    bench.take();
+    bench.tell(JobInput::Recorded);
+    answer!(bench, Call::Close(_), fails(Reason::Lapsed));
+    bench
+}
+
+//= docs/protocol.md#sc-17
+#[test]
+fn a_stopping_job_delivers_its_result_elsewhere() {
+    for proposal in [fails(Reason::Unavailable), Ok(Answer::Done)] {
+        let mut bench = stopping_with_result(proposal);
+        let cut_off = Status { obstacle: fails(Reason::Unavailable).err(), ..status(None) };
+        answer!(bench, Call::Open(..), fails(Reason::Unavailable));
+        answer!(bench, Call::Open(..), Ok(Answer::Status(cut_off)));
+        answer!(bench, Call::Propose(_, Entry { action: Action::End(_), .. }), Ok(Answer::Done));
+        answer!(bench, Call::Close(_), Ok(Answer::Done));
+        assert_eq!(answer!(bench, Call::ReleaseBySecret(..), Ok(Answer::Done)).member, 1);
+        assert_eq!(bench.take(), [JobOutput::Finished(Finish::Stopped)]);
+    }
+}
+
+#[test]
+fn a_stopping_job_gives_up_without_members() {
+    let mut bench = stopping_with_result(fails(Reason::Unavailable));
+    bench.pass(T);
+    assert_eq!(bench.take(), []);
+    bench.pass(T / 4);
+    assert_eq!(bench.take(), [JobOutput::Finished(Finish::Stopped)]);
+}
+
 #[test]
 fn a_failure_just_before_a_signal_is_a_stop() {
     for (lag_ms, end) in [(199, RunEnd::Stopped), (200, RunEnd::Finished(Outcome::Exited(1)))] {

@@ -260,7 +260,10 @@ impl World {
                 let (host, slot) = (process.host, process.slot);
                 self.queue.push(self.now + wait, Item::Begin { host, slot, after: index });
             }
-            None => self.end_watches(index, WatchEnd::Goodbye),
+            None => {
+                self.flush_memos(self.processes[index].host);
+                self.end_watches(index, WatchEnd::Goodbye);
+            }
         }
     }
 

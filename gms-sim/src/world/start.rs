@@ -17,6 +17,8 @@ use super::{Item, World};
 
 /// The wait after a write has failed, as in the runtime.
 const WRITE_AGAIN: Duration = Duration::from_secs(1);
+/// How long a member that stops waits for its disk.
+const LAST_WRITES: Duration = Duration::from_secs(5);
 
 /// What outlasts the processes of a host.
 #[derive(Debug, Default)]
@@ -105,6 +107,16 @@ impl World {
             self.plan_sync(process, if synced.is_some() { Duration::ZERO } else { WRITE_AGAIN });
         }
         self.report_write(index, Update::MemoStored(synced.ok_or_else(|| String::from("the disk is full"))));
+    }
+
+    /// A member that stops waits a while for its disk, as the runtime does.
+    pub(super) fn flush_memos(&mut self, host: Host) {
+        let installation = self.installation(host);
+        let is_in_time =
+            !installation.is_full && installation.sync.is_some_and(|sync| sync * 2 <= LAST_WRITES);
+        while is_in_time && self.truth.disks.is_writing(host) {
+            self.truth.disks.finish(host, false);
+        }
     }
 
     /// The host's last process is gone. The memo that it had not synced may have reached the disk.

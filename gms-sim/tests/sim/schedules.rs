@@ -1,6 +1,6 @@
 //! One scheduled job among hosts that differ in their clocks, builds or crontabs, or that all stop.
 
-use gms_core::roles::RoleMark;
+use gms_core::roles::{Outcome, RoleMark};
 use gms_sim::{Scenario, World};
 
 use crate::jobs::crontab;
@@ -29,5 +29,26 @@ fn a_run_waits_for_its_hosts_clock() {
         let (run, _) = mark.progress.unwrap().last.unwrap();
         // The clocks differ a little from the start.
         assert!(run.started_ms > run.slot_ms + 400, "{mark:?}");
+    }
+}
+
+#[test]
+//= docs/protocol.md#sc-17
+fn a_result_outlasts_the_stop_of_all_hosts() {
+    // The run of 18 s finishes its work at SIGTERM, when the majority has left.
+    let line = "every = '20s', hangs = 1, trust_exit_code = true";
+    for (is_durable, owner_returns) in [(true, 25), (true, 32), (false, 25)] {
+        let faults = format!(
+            "{} {{ at = '0s', do = 'state-dir', hosts = '0-2', sync = '50ms' }},
+            {{ at = '0s', do = 'durable-schedules', hosts = '0-2', on = {is_durable} }},
+            {{ at = '20s', do = 'leave', host = 0 }}, {{ at = '21s', do = 'leave', host = 1 }},
+            {{ at = '21010ms', do = 'stop-worker', host = 2 }}, {{ at = '21400ms', do = 'leave', host = 2 }},
+            {{ at = '25s', do = 'start', hosts = [0, 1] }}, {{ at = '{owner_returns}s', do = 'start', host = 2 }}",
+            prefer_m2(line)
+        );
+        for mark in after(36, line, &faults).iter().map(mark) {
+            let result = mark.progress.unwrap().last_result().map(|(run, outcome)| (run.attempt, outcome));
+            assert_eq!(result, Some((1, Outcome::Exited(0))), "{faults}: {mark:?}");
+        }
     }
 }

@@ -60,6 +60,9 @@ impl Journal {
                     humantime::format_duration(time)
                 );
             }
+            Event::ResultLost => {
+                warn!(role, "no member has confirmed how the last run ended, so it may be repeated")
+            }
             Event::NoticeSent => info!(role, "--on-failure has sent a notice"),
             Event::NoticeFailed(why) => warn!(role, "--on-failure {why}: it is tried again"),
             Event::NoticeDropped(why, tries) => {

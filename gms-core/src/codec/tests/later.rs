@@ -205,6 +205,7 @@ fn memos() -> Vec<Example> {
         rest: Duration::from_millis(1_250),
         wire: WireVersion(3),
         schedules: Some(message_of_seed(seed)),
+        results: Vec::new(),
     };
     // A memo counts as intact only if it has the tag of the seed list.
     let tag = ("seeds-tag".into(), value_bytes(&seed_list(3, 20).tag()));

@@ -58,6 +58,20 @@ impl Progress {
         Some(self.renewed(version))
     }
 
+    /// The progress with the result of its open run, if that is among `entries`. The run's turn must be over.
+    pub(crate) fn with_late_result(
+        self,
+        mut entries: impl Iterator<Item = Entry>,
+        version: Token,
+        now_ms: u64,
+    ) -> Option<Self> {
+        let turn = self.running?.turn;
+        // A result that follows a later version belongs to a later run of that turn.
+        let entry =
+            entries.find(|it| it.turn == turn && it.action.is_result() && it.after <= self.version)?;
+        self.with(Entry { after: self.version, ..entry }, version, now_ms)
+    }
+
     //= docs/protocol.md#sc-14
     fn skip_during_run(&mut self, slot_ms: u64, missed: u32) -> Option<()> {
         if !self.has_orders || self.paused_ms.is_some() || slot_ms <= self.through_ms().max(self.from_ms) {

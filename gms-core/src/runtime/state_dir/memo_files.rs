@@ -137,6 +137,7 @@ mod tests {
             timing,
             wire: WireVersion::COMMON,
             schedules: None,
+            results: Vec::new(),
         }
     }
 
