@@ -48,6 +48,8 @@ pub(super) struct Founding {
     due: Option<Timestamp>,
     /// When to ask the others again to be in a cluster with them.
     ask_at: Timestamp,
+    /// Why the last attempt left a seed out as too old.
+    pub(super) outdated: Option<JoinRefusal>,
 }
 
 impl Founding {
@@ -60,8 +62,8 @@ impl Founding {
     }
 
     /// There is a cluster to join: founding would begin anew.
-    pub(super) const fn stand_back(&mut self) {
-        (self.possible, self.first_since, self.due) = (None, None, None);
+    pub(super) fn stand_back(&mut self) {
+        (self.possible, self.first_since, self.due, self.outdated) = (None, None, None, None);
     }
 
     /// When to call [`Founding::advance`].
@@ -111,8 +113,13 @@ impl Founding {
             self.due = Some(due.min(self.ask_at));
             return None;
         }
+        let floor = Summary::founding_floor(companions.iter().map(|it| &it.member).chain([&joiner.me]));
+        let (companions, old): (Vec<_>, Vec<_>) =
+            companions.into_iter().partition(|it| it.member.wire.newest >= floor);
         let agreed = common_timing(joiner, &companions);
         let members = fitting(joiner, &agreed, &companions, out);
+        self.outdated =
+            old.first().map(|it| JoinRefusal::WireVersion { joiner: it.member.wire, cluster: floor });
         if !quorum::is_majority(members.len(), seeds.list().len()) {
             self.due = Some(self.ask_at);
             return None;
@@ -140,6 +147,12 @@ impl Founding {
             }
         }
     }
+}
+
+/// Whether a first view has a seed that missed an upgrade. An older founder knows no better.
+pub(super) fn is_outdated(first: &View) -> bool {
+    let seeds: Vec<&Member> = first.records().collect();
+    first.wire_version() < Summary::founding_floor(seeds.into_iter())
 }
 
 /// Whether this process reaches too few members of a first view to keep contact in it, but enough free processes to found another.

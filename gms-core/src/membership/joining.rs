@@ -294,7 +294,7 @@ impl Joining {
                 .member(&self.joiner.me.id)
                 .is_some_and(|m| m.name == self.joiner.me.name && m.endpoint == self.joiner.me.endpoint)
             && view.is_plausible()
-            && (is_asked || !founding::can_do_better(now, &self.joiner, view))
+            && (is_asked || !founding::is_outdated(view) && !founding::can_do_better(now, &self.joiner, view))
     }
 
     /// Does what is due, or has become possible by what was learned.
@@ -367,7 +367,10 @@ impl Joining {
         }
         self.tell_at = now + SAYS_AFTER;
         let seeds = self.joiner.seeds.answers(now);
-        let waiting = Event::Waiting { refusal: self.told_refusal(&seeds), seeds };
+        let waiting = Event::Waiting {
+            refusal: self.told_refusal(&seeds).or_else(|| self.founding.outdated.clone()),
+            seeds,
+        };
         if self.told.as_ref() != Some(&waiting) {
             self.told = Some(waiting.clone());
             out.event(waiting);

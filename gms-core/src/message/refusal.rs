@@ -50,7 +50,7 @@ pub enum JoinRefusal {
     Unreachable(String),
     /// The joiner's build does not speak the wire version that the cluster uses.
     #[error(
-        "this build speaks wire version {joiner}, and the cluster uses {cluster}: start another build, or see `gms versions --help`"
+        "a joining build speaks wire version {joiner}, and the cluster uses {cluster}: start another build, or see `gms versions --help`"
     )]
     WireVersion {
         /// The wire versions that the joiner supports.

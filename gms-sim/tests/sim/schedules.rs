@@ -52,3 +52,28 @@ fn a_result_outlasts_the_stop_of_all_hosts() {
         }
     }
 }
+
+#[test]
+//= docs/protocol.md#wr-7
+fn a_seed_that_missed_the_upgrade_founds_nothing() {
+    // The first seed would be the founder.
+    for old in [0, 2] {
+        let faults = format!(
+            "{{ at = '5s', do = 'roles', host = 1, command = 'pause' }},
+            {{ at = '6s', do = 'crash', host = {old} }}, {{ at = '6s', do = 'limit-wire', host = {old}, version = 2 }},
+            {{ at = '0s', do = 'state-dir', host = 1, sync = '5ms' }},
+            {{ at = '10s', do = 'crash', host = 1 }}, {{ at = '12s', do = 'start', host = {old} }},
+            {{ at = '20s', do = 'start', host = 1 }}"
+        );
+        for mark in after(45, "every = '20s'", &faults).iter().map(mark) {
+            assert!(mark.progress.is_some_and(|it| it.paused_ms.is_some() && it.finished == 0), "{mark:?}");
+        }
+    }
+}
+
+#[test]
+fn a_seed_that_was_taken_back_may_found() {
+    let faults = "{ at = '0s', do = 'state-dir', hosts = '0-2', sync = '5ms' }, { at = '6s', do = 'crash', hosts = '0-2' },
+        { at = '7s', do = 'limit-wire', host = 1, version = 3 }, { at = '8s', do = 'start', hosts = [0, 1] }";
+    assert!(after(15, "every = '20s'", faults).iter().all(|world| world.is_in_one_view(2)));
+}
