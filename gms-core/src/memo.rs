@@ -39,7 +39,7 @@ pub struct Memo {
 }
 
 /// The schedules of one view, and how far they can be trusted.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Schedules {
     token: Token,
     /// The ballot in which the member voted for that view, unless it installed it.
@@ -74,9 +74,14 @@ impl Memo {
 
     pub(crate) fn summary(&self) -> Summary {
         let has_schedules = self.schedules.as_ref().is_some_and(|it| !it.rows.is_empty());
+        let is_distrusted = self.schedules.as_ref().is_some_and(Schedules::is_distrusted);
         Summary {
             token: self.token,
-            timing: TimingOverrides::of(&self.timing),
+            timing: if is_distrusted {
+                TimingOverrides::default()
+            } else {
+                TimingOverrides::of(&self.timing)
+            },
             wire: self.wire,
             has_schedules,
         }
@@ -94,9 +99,10 @@ impl Memo {
     pub(crate) fn distrust(&mut self) {
         // That cluster may have had older members, which must be let in again.
         self.wire = WireVersion::COMMON;
-        self.schedules.iter_mut().for_each(|schedules| {
-            (schedules.seeds, schedules.is_durable) = (Some(SeedsTag::default()), false)
-        });
+        self.results.clear();
+        // The token and the rest stay, because larger ones are always safe.
+        let schedules = self.schedules.get_or_insert_default();
+        (schedules.seeds, schedules.is_durable) = (Some(SeedsTag::default()), false);
     }
 
     /// Whether a disk that has `stored` needs this one.
@@ -144,7 +150,16 @@ impl Schedules {
 
     /// Orders memos by age, as Paxos orders votes.
     pub(crate) fn rank(&self) -> impl Ord + use<> {
-        (self.token, self.vote.is_none(), self.vote)
+        (self.token, self.vote.is_none(), self.vote, !self.is_distrusted())
+    }
+
+    pub(crate) const fn is_from_seat(&self) -> bool {
+        self.seat.is_some()
+    }
+
+    /// Whether another release has used the directory since.
+    pub(crate) fn is_distrusted(&self) -> bool {
+        self.seeds == Some(SeedsTag::default())
     }
 
     /// Whether it has all that the seat of `holder` has agreed to, or on disk all that the seat has called synced.

@@ -151,7 +151,21 @@ impl Restorer {
         } else {
             Some(self.gap_end_ms(facts, from_ms?))
         };
+        // Another release needs a majority to run a job. The memo of a seed that was down meanwhile is just as stale.
+        //= docs/protocol.md#sc-9
+        let trusted = memos.iter().filter(|memo| memo.is_from_seat() && !memo.is_distrusted()).count();
+        let is_stale = memos.iter().any(|memo| memo.is_distrusted())
+            && !quorum::is_majority(trusted, facts.view.seats());
         let jobs = merge(&memos).into_iter().map(|(role, mut mark)| {
+            if is_stale {
+                let progress = mark.progress.map(Progress::history);
+                mark = RoleMark {
+                    since_ms: mark.since_ms,
+                    schedule: mark.schedule,
+                    progress,
+                    ..RoleMark::default()
+                };
+            }
             if let Some(progress) = &mut mark.progress {
                 // A gap would close the run as interrupted.
                 let entries = facts

@@ -236,6 +236,21 @@ impl Progress {
         self.next_ms = self.overdue_ms(now_ms);
     }
 
+    /// What still holds if another release has run the job since: the past, but no order, alarm or open run.
+    pub(crate) fn history(mut self) -> Self {
+        self.give_up_run();
+        Self {
+            from_ms: self.through_ms().max(self.from_ms),
+            next_ms: self.next_ms,
+            finished: self.finished,
+            missed: self.missed,
+            interrupted: self.interrupted,
+            has_orders: self.has_orders,
+            notices_made: self.notices_made,
+            ..Self::default()
+        }
+    }
+
     /// Begins anew at `from_ms`, because an earlier cluster may have come further than this.
     //= docs/protocol.md#sc-8
     pub(crate) fn begin_after_gap(&mut self, from_ms: u64) {

@@ -111,6 +111,29 @@ fn founders_without_a_memo_wait_for_a_missing_seed_while_they_rest() {
 }
 
 #[test]
+#[cfg(feature = "runtime")]
+//= docs/protocol.md#sc-9
+fn no_order_returns_after_a_rollback() {
+    let mut old = running(true);
+    let mut mark = old.facts.view.role_mark("job").unwrap();
+    mark.progress = mark.progress.map(|it| Progress { paused_ms: Some(11), requested_ms: Some(12), ..it });
+    let job = JobChange { role: "job".into(), state: Some((Class::Schedule, mark)) };
+    old.install(Change { roles: old.facts.view.job_rows(&[job]), ..old.empty() });
+    for rolled_back in 1..=3 {
+        let mut memos = [0, 1, 2].map(|n| (n, memo(&old, n, None).for_disk()));
+        memos[..rolled_back].iter_mut().for_each(|(_, memo)| memo.distrust());
+        let it = restored(&heir(&memos)).unwrap();
+        // One seed alone can't have run the job.
+        let expected = if rolled_back == 1 { (Some(11), Some(12), false) } else { (None, None, true) };
+        assert_eq!((it.paused_ms, it.requested_ms, it.gap.is_some()), expected, "{rolled_back}");
+        assert_eq!(
+            (it.finished, it.last_result(), memos[0].1.summary().timing.member_timeout),
+            (10, None, None)
+        );
+    }
+}
+
+#[test]
 fn the_largest_token_takes_no_run_back() {
     let (mut ahead, mut further) = (running(false), running(false));
     further.install(start(&further, 20));
