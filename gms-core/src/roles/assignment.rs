@@ -170,7 +170,7 @@ impl<'a> Next<'a> {
         let counts = groups.into_iter().filter_map(count).collect();
         let mut all = records.iter().copied().chain(change.joined.iter().map(|m| &**m));
         let protects_clients = all.all(|m| m.supports(Feature::Clients));
-        let rankings = Ranking::all(&facts.view, &records, requests);
+        let rankings = Ranking::all(&facts.view, &records, requests, facts.schedule_clock_ms());
         Self { facts, change, tracker, records, counts, rankings, protects_clients }
     }
 

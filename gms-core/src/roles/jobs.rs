@@ -212,9 +212,15 @@ impl Next<'_> {
     //= docs/protocol.md#sc-5
     fn begin_turn(&self, mark: &mut RoleMark, role: &str) {
         mark.since_ms = clock_ms(self.facts);
-        let schedule = Ranking::of(&self.facts.view, self.records.iter().copied(), self.requests, role)
-            .schedule
-            .map(str::to_owned);
+        let schedule = Ranking::of(
+            &self.facts.view,
+            self.records.iter().copied(),
+            self.requests,
+            role,
+            Some(mark.since_ms),
+        )
+        .schedule
+        .map(str::to_owned);
         planted!(TurnsForgetProgress => (mark.schedule, mark.progress) = (None, None));
         if schedule == mark.schedule {
             return;

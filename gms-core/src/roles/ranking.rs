@@ -11,6 +11,9 @@ use crate::view::decoded::RequestTable;
 use crate::view::table::Role;
 use crate::wire::Feature;
 
+/// Member timeouts for which unfit candidates keep a role without an owner from another schedule.
+const UNFIT_HOLDS_FOR: u32 = 12;
+
 /// How good a candidate is. The largest wins, field by field.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Merit {
@@ -37,16 +40,17 @@ pub(super) struct Ranking<'a> {
 
 impl<'a> Ranking<'a> {
     pub(super) fn in_view(view: &'a View, role: &str) -> Self {
-        Self::of(view, view.records(), view.requests(), role)
+        Self::of(view, view.records(), view.requests(), role, None)
     }
 
-    /// Ranks `records`, which may be those of the view after `view`.
+    /// Ranks `records`, which may be those of the view after `view`. Only a proposer gives the time.
     //= docs/protocol.md#sc-7
     pub(super) fn of<'m>(
         view: &View,
         records: impl Iterator<Item = &'m Member>,
         requests: &'a RequestTable,
         role: &str,
+        now_ms: Option<u64>,
     ) -> Self {
         let (mut candidates, mut drained, mut wrong_clocks) = (Vec::new(), Vec::new(), Vec::new());
         for (record, place) in records.filter_map(|m| Some((m, m.job_place(role)?))) {
@@ -60,11 +64,16 @@ impl<'a> Ranking<'a> {
         let fits = is_counted
             || candidates.iter().all(|(_, said)| said.schedule.is_none())
             || view.room_for_schedules() > 0;
+        // Unfit candidates count for a while, or a health check that flaps would change the schedule each time.
+        let patience_ms = (view.timing().member_timeout * UNFIT_HOLDS_FOR).as_millis() as u64;
+        let has_waited =
+            |since_ms: u64| now_ms.is_some_and(|now_ms| now_ms.abs_diff(since_ms) >= patience_ms);
+        let is_stuck = owner.is_none() && view.job_state(role).is_none_or(|mark| has_waited(mark.since_ms));
         // A candidate without a schedule would run a nightly job in a loop, so it comes last, if a schedule has room.
-        // Unfit candidates count, or a failed health check could change the schedule.
         let leading = candidates.iter().min_by_key(|(id, said)| {
             let is_new = remembered != Some(&said.schedule);
-            (fits && said.schedule.is_none(), drained.contains(id), is_new, owner != Some(*id))
+            let gives_way = is_stuck && said.report.unfit.is_some();
+            (fits && said.schedule.is_none(), drained.contains(id), gives_way, is_new, owner != Some(*id))
         });
         let schedule = leading.and_then(|(_, said)| said.schedule.as_deref());
         let has_room = fits || schedule.is_none();
@@ -76,13 +85,14 @@ impl<'a> Ranking<'a> {
         view: &View,
         records: &[&'a Member],
         requests: &'a RequestTable,
+        now_ms: u64,
     ) -> BTreeMap<&'a str, Self> {
         let described =
             records.iter().flat_map(|m| requests.named(m)).filter(|(.., it)| it.candidates.is_some());
         let roles: BTreeSet<&str> = described.map(|(_, role, _)| role).collect();
         roles
             .into_iter()
-            .map(|role| (role, Self::of(view, records.iter().copied(), requests, role)))
+            .map(|role| (role, Self::of(view, records.iter().copied(), requests, role, Some(now_ms))))
             .collect()
     }
 

@@ -77,3 +77,18 @@ fn a_seed_that_was_taken_back_may_found() {
         { at = '7s', do = 'limit-wire', host = 1, version = 3 }, { at = '8s', do = 'start', hosts = [0, 1] }";
     assert!(after(15, "every = '20s'", faults).iter().all(|world| world.is_in_one_view(2)));
 }
+
+#[test]
+//= docs/protocol.md#sc-7
+fn an_unhealthy_host_holds_its_schedule_for_a_while() {
+    let line = "every = '20s', health = true";
+    let fails =
+        |at: u64, span: u64| format!("{{ at = '{at}s', do = 'fail-health', host = 2, for = '{span}s' }},");
+    let edit = prefer_m2(line) + "{ at = '5s', do = 'job', hosts = [0, 1], every = '10s' },";
+    // The old schedule does not come back with its host.
+    for (checks, period_ms) in [(fails(8, 9) + &fails(19, 9), "20000"), (fails(8, 15), "10000")] {
+        for mark in after(30, line, &format!("{edit}{checks}")).iter().map(mark) {
+            assert_eq!(mark.schedule.as_deref(), Some(period_ms), "{checks}");
+        }
+    }
+}
