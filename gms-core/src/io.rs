@@ -492,6 +492,11 @@ pub enum OrderError {
     /// The cluster uses an older wire version, because of the member with this name.
     #[error("this needs wire version 3, but {0} speaks only an older one: upgrade it, or lift its limit")]
     OldMember(String),
+    /// The job's progress lies in the future, and this order can't act on it now.
+    #[error(
+        "the job's schedule is ahead of the clocks: correct them (see `gms status`), let its run end, and then resume the job"
+    )]
+    Ahead,
     /// An earlier order of this member for the job is still on its way.
     #[error("an earlier request for this job is still on its way: try again in a moment")]
     Busy,

@@ -22,16 +22,18 @@ pub(super) struct Orders {
 struct Pending {
     id: OrderId,
     role: String,
+    /// Whether it is meant to take back a progress that lies in the future.
+    goes_back: bool,
     deadline: Timestamp,
     /// The job's progress in the first view that had the order.
     taken: Option<Progress>,
 }
 
 impl Orders {
-    pub(super) fn add(&mut self, role: &str, deadline: Timestamp) -> OrderId {
+    pub(super) fn add(&mut self, role: &str, goes_back: bool, deadline: Timestamp) -> OrderId {
         self.count += 1;
         let id = OrderId(self.count);
-        self.pending.push(Pending { id, role: role.to_owned(), deadline, taken: None });
+        self.pending.push(Pending { id, role: role.to_owned(), goes_back, deadline, taken: None });
         id
     }
 
@@ -64,6 +66,9 @@ impl Pending {
             return Some(Err(OrderError::Unconfirmed));
         };
         let taken = *self.taken.get_or_insert(progress);
+        if self.goes_back && node.is_ahead(&taken) {
+            return Some(Err(OrderError::Ahead));
+        }
         planted!(OrdersDontWaitForDisks => return Some(Ok(taken)));
         (taken.revision <= view.safe_revision()).then_some(Ok(taken))
     }

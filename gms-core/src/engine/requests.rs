@@ -156,16 +156,22 @@ impl Engine {
         if let Some(old) = view.member_without(Feature::Memos) {
             return Err(OrderError::OldMember(old.name.clone()));
         }
-        view.job_state(role)
+        let progress = view
+            .job_state(role)
             .and_then(|mark| mark.progress)
             .ok_or_else(|| OrderError::NoSchedule(role.to_owned()))?;
         if let (Order::Stop { .. }, Some(old)) = (order, view.member_without(Feature::Stops)) {
             return Err(OrderError::NoStops(old.name.clone()));
         }
+        // The run would wait until the clocks have caught up.
+        if order == Order::Run && self.node.is_ahead(&progress) {
+            return Err(OrderError::Ahead);
+        }
+        let goes_back = order == Order::Resume && progress.paused_ms.is_none();
         if !self.node.turns_mut().order(role, order) {
             return Err(OrderError::Busy);
         }
-        Ok(self.orders.add(role, now + self.node.member_timeout()))
+        Ok(self.orders.add(role, goes_back, now + self.node.member_timeout()))
     }
 
     /// The next answer to an order, as of the last [`Engine::advance`].

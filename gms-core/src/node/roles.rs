@@ -72,6 +72,12 @@ impl Node {
         member.clocks(now)?.owners_time_us()
     }
 
+    /// Whether a progress lies further in the future than a new schedule's, also by a clock that is T behind.
+    pub(crate) fn is_ahead(&self, progress: &roles::Progress) -> bool {
+        let Phase::InView(member) = &self.phase else { return false };
+        progress.lead(member.facts.schedule_clock_ms()) > self.member_timeout() * 13 / 4
+    }
+
     /// A warning for each schedule whose progress lies in the future.
     #[doc(hidden)]
     pub fn future_schedules(&self, now: Timestamp) -> Vec<Warning> {

@@ -181,7 +181,7 @@ impl Next<'_> {
                     // The clock may be what is wrong, and going back would repeat runs.
                     now_ms = now_ms.max(progress.through_ms()).max(progress.from_ms);
                 }
-                progress.obey(order, (self.token(), now_ms), turn);
+                progress.obey(order, (self.token(), now_ms), turn, view.timing().member_timeout);
             }
         }
     }

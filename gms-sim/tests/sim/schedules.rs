@@ -92,3 +92,15 @@ fn an_unhealthy_host_holds_its_schedule_for_a_while() {
         }
     }
 }
+
+#[test]
+//= docs/protocol.md#sc-10
+fn a_schedule_that_began_ahead_needs_a_resume() {
+    let ahead = "{ at = '0s', do = 'jump-wall-clock', hosts = '0-2', seconds = 1200 },
+        { at = '5s', do = 'jump-wall-clock', hosts = '0-2', seconds = -1200 },
+        { at = '7s', do = 'roles', host = 0, command = 'run' }, { at = '9s', do = 'roles', host = 0, command = 'resume' }";
+    for world in after(22, "every = '20s'", ahead) {
+        assert_eq!(mark(&world).progress.unwrap().finished, 1);
+        assert!(world.draws().never().contains(&"command=run"), "the member refuses the run");
+    }
+}

@@ -10,6 +10,8 @@ use crate::{CRONTAB_PREFIX, Warning};
 /// Member timeouts after which a run is overdue: longer than a takeover.
 const OVERDUE_TIMEOUTS: u32 = 3;
 const MEND_PROGRAM: &str = "read the program's log there, and repair it";
+/// The least such time for a manual run, because the command that asks for it fails then.
+const REQUEST_PATIENCE_MS: u64 = 5_000;
 const REPAIR: &str = "run the --health-cmd there, and repair what it checks";
 
 pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
@@ -164,6 +166,13 @@ impl Problems {
                 "then let that run end, or stop it"
             };
             list.push(warning("run_overdue", &what, &format!("{why}; {next}")));
+            list.push(warning("run_overdue", &what, why));
+        } else if request_waits_since(job, &progress)
+            .is_some_and(|ms| ms.max(reached_ms).saturating_add(patience.max(REQUEST_PATIENCE_MS)) < now_ms)
+        {
+            let what = format!("{name} has not started the run that an operator asked for");
+            let next = "upgrade the gms lead that owns it, or move the job: clients before 0.1.3 ignore such requests";
+            list.push(warning("run_overdue", &what, next));
         // An older proposer passes the field on unread, so a later run may not have cleared it.
         } else if let Some(slot_ms) =
             progress.passed_ms.filter(|ms| newest.is_none_or(|run| run.slot_ms < *ms))
@@ -174,6 +183,13 @@ impl Problems {
             list.push(warning("runs_missed", &words::missed(name, run), &accept));
         }
     }
+}
+
+/// Since when an idle owner could have started the run that an operator has asked for.
+fn request_waits_since(job: &JobStatus<'_>, progress: &Progress) -> Option<u64> {
+    let ended_ms = progress.last_result().map_or(0, |(run, _)| run.ended_ms);
+    let since_ms = progress.requested_ms?.max(ended_ms).max(job.mark.as_ref()?.since_ms);
+    (job.owner.is_some() && progress.running.is_none()).then_some(since_ms)
 }
 
 /// Why a candidate's schedule keeps it waiting. Asking the view reads all candidates, so only odd ones do.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Client, Error, ErrorKind};
-use gms_api::{Job, JobResult, Ordered};
+use gms_api::{Job, JobResult, Ordered, Role};
 use gms_core::clock;
 use gms_core::roles::label;
 
@@ -43,6 +43,7 @@ pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
     let known = known.and_then(|role| role.job).map(|job| job.results).unwrap_or_default();
     let (after_ms, name) = (order(args, Client::run_role)?.after_ms.unwrap_or(0), label(&args.role));
     if !waits {
+        confirm_start(&member, &args.role)?;
         output::one_line(&format!("{name} runs as soon as it can; gms roles shows the result"))?;
         return Ok(Code::Success);
     }
@@ -103,6 +104,31 @@ fn order(
     })
 }
 
+/// Waits until an idle owner has started the run. Nothing else tells an old client, which ignores the request.
+fn confirm_start(member: &Blocking, role: &str) -> Result<(), Failure> {
+    let until = clock::now() + SILENCE_MAX;
+    while clock::now() < until
+        && let Ok(Role { owner: Some(_), job: Some(job), .. }) =
+            member.ask(async |client| client.role(role).await)
+        && is_unserved(&job)
+    {
+        if let Some(why) = why_unserved(&job) {
+            return Err(Failure::fault(why));
+        }
+        std::thread::sleep(PERIOD);
+    }
+    Ok(())
+}
+
+fn is_unserved(job: &Job) -> bool {
+    job.progress.as_ref().is_some_and(|it| it.requested_ms.is_some() && it.running.is_none())
+}
+
+fn why_unserved(job: &Job) -> Option<String> {
+    let problem = job.problems.iter().find(|it| it.kind == "run_overdue" && is_unserved(job))?;
+    Some(format!("{} The request stays. Next: {}", problem.what, problem.next))
+}
+
 /// Waits for the result of the first run after `after_ms`.
 fn wait(member: &Blocking, role: &str, after_ms: u64, known: &[JobResult]) -> Result<JobResult, String> {
     let (mut known_at, mut has_warned) = (clock::now(), false);
@@ -118,10 +144,11 @@ fn wait(member: &Blocking, role: &str, after_ms: u64, known: &[JobResult]) -> Re
                 if let Some(result) = job.results.iter().find(is_ours) {
                     return Ok(result.clone());
                 }
-                if let Some(problem) =
-                    job.problems.iter().find(|it| it.kind == "job_ownerless" && !has_warned)
+                let ownerless = job.problems.iter().find(|it| it.kind == "job_ownerless");
+                if !has_warned
+                    && let Some(why) = ownerless.map(|it| it.what.clone()).or_else(|| why_unserved(&job))
                 {
-                    output::complain(&format!("still waiting: {}", problem.what));
+                    output::complain(&format!("still waiting: {why}"));
                     has_warned = true;
                 }
                 (!is_pending(&job, after_ms)).then(|| "the cluster has lost the request".into())

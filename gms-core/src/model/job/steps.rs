@@ -1,5 +1,7 @@
 //! How entries, orders and foundings move a schedule's progress.
 
+use std::time::Duration;
+
 use crate::token::Token;
 
 use super::{Action, Entry, Gap, Notice, Order, Outcome, Progress, Retry, Run};
@@ -20,6 +22,11 @@ impl Progress {
     pub(crate) fn through_ms(&self) -> u64 {
         let last = self.last.map(|(run, _)| run);
         self.running.or(last).map_or(self.from_ms, |run| run.slot_ms)
+    }
+
+    /// How far it has come beyond this time.
+    pub(crate) fn lead(&self, now_ms: u64) -> Duration {
+        Duration::from_millis(self.through_ms().max(self.from_ms).saturating_sub(now_ms))
     }
 
     /// Grows with every step towards the end of a slot, in whichever cluster.
@@ -268,26 +275,31 @@ impl Progress {
         }
     }
 
-    /// Carries an order out in the view with the token `revision`. `turn` is that of the owner.
+    /// Carries an order out in the view with the token `revision`. `turn` is that of the owner, and `t` the member timeout.
     //= docs/protocol.md#sc-10
-    pub(crate) fn obey(&mut self, order: Order, (revision, now_ms): (Token, u64), turn: Option<Token>) {
+    pub(crate) fn obey(
+        &mut self,
+        order: Order,
+        (revision, now_ms): (Token, u64),
+        turn: Option<Token>,
+        t: Duration,
+    ) {
         let before = *self;
         match order {
             Order::Run => self.requested_ms = self.requested_ms.or(Some(now_ms)),
             Order::Stop { slot_ms } => self.stop(slot_ms, revision, turn),
             Order::Pause => self.paused_ms = self.paused_ms.or(Some(now_ms)),
             Order::Acknowledge => (self.is_acknowledged, self.gap, self.passed_ms) = (true, None, None),
-            Order::Resume => self.resume((revision, now_ms), turn),
+            Order::Resume => self.resume((revision, now_ms), turn, t),
         }
         if *self != before {
             self.revision = revision;
         }
     }
 
-    fn resume(&mut self, (version, now_ms): (Token, u64), turn: Option<Token>) {
-        // A young schedule begins a little in the future on purpose. No cluster's R comes near this.
-        let is_ahead = self.from_ms > now_ms.saturating_add(30 * 60 * 1_000)
-            || self.through_ms() > now_ms.max(self.from_ms);
+    fn resume(&mut self, (version, now_ms): (Token, u64), turn: Option<Token>, t: Duration) {
+        // A young schedule begins up to T + R in the future on purpose.
+        let is_ahead = self.lead(now_ms) > t * 9 / 4 || self.through_ms() > now_ms.max(self.from_ms);
         planted!(PausesDropDueSlots => self.next_ms = None);
         if self.paused_ms.is_some()
             && let Some(due_ms) = self.overdue_ms(now_ms).filter(|due_ms| *due_ms <= now_ms)

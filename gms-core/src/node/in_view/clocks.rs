@@ -66,8 +66,7 @@ impl InView {
         let limit = self.facts.timing().removal_silence() * AHEAD_MAX;
         self.facts.view.remembered_jobs().filter_map(move |job| {
             let progress = job.mark.as_ref()?.progress?;
-            let ahead_ms = progress.through_ms().max(progress.from_ms).saturating_sub(time_us? / 1_000);
-            let ahead = Duration::from_millis(ahead_ms);
+            let ahead = progress.lead(time_us? / 1_000);
             (ahead > limit).then(|| Warning::ScheduleInFuture { role: job.role.clone(), ahead })
         })
     }

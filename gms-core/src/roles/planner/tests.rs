@@ -105,7 +105,7 @@ fn a_further_attempt_waits_for_its_owners_clock() {
 }
 
 fn order(progress: &mut Progress, order: Order, now: u64) {
-    progress.obey(order, (Token(progress.revision.0 + 1), now), Some(Token(1)));
+    progress.obey(order, (Token(progress.revision.0 + 1), now), Some(Token(1)), Duration::from_secs(1));
 }
 
 /// The slot and attempt that run next, which then end with `outcome`.
