@@ -140,7 +140,7 @@ pub struct Notice {
     pub number: u32,
     /// The scheduled time. Missed times are this one or lie just before it.
     pub slot_ms: u64,
-    /// The last attempt, or 0 for missed times.
+    /// The last attempt, or 0 for missed times and for a gap, which is `interrupted`.
     pub attempt: u32,
     /// `exited`, `timed_out`, `killed`, `cancelled`, `interrupted` or `missed`.
     pub outcome: String,
@@ -148,6 +148,9 @@ pub struct Notice {
     pub exit_code: Option<i32>,
     /// How many failures or missed times it stands for.
     pub count: u32,
+    /// If set, it covers all times from `slot_ms` to this one, and counts them as one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<u64>,
 }
 
 /// One step of a schedule. Give `start_ms`, or `outcome`, or only `next_ms`.

@@ -99,6 +99,7 @@ impl From<roles::Progress> for Progress {
             outcome: it.outcome.code().into(),
             exit_code: it.outcome.exit_code(),
             count: it.count,
+            until_ms: it.until_ms,
         });
         Self {
             version: progress.version.0,
@@ -152,7 +153,8 @@ impl From<Progress> for roles::Progress {
         });
         for (place, it) in read.notices.iter_mut().zip(told.notices.into_iter().flatten()) {
             let outcome = read_any_outcome(&it.outcome, it.exit_code);
-            *place = Some(roles::Notice::new(it.number, it.slot_ms, it.attempt, outcome, it.count));
+            let notice = roles::Notice::new(it.number, it.slot_ms, it.attempt, outcome, it.count);
+            place.insert(notice).until_ms = it.until_ms;
         }
         read
     }
@@ -223,7 +225,7 @@ mod tests {
         let old = r#""version":1,"from_ms":2,"next_ms":3,"finished":4,"missed":5,"interrupted":6"#;
         let new = r#""revision":7,"paused_ms":8,"requested_ms":9,"gap":{"from_ms":1,"until_ms":2},
             "acknowledged":true,"retry":{"at_ms":1,"outcome":"timed_out"},"succeeded_ms":3,
-            "notices":[{"number":1,"slot_ms":2,"attempt":3,"outcome":"exited","exit_code":4,"count":5}]"#;
+            "notices":[{"number":1,"slot_ms":2,"attempt":3,"outcome":"exited","exit_code":4,"count":5,"until_ms":6}]"#;
         for json in [format!("{{{old}}}"), format!(r#"{{{old},{new},"last":{run},"earlier":{run}}}"#)] {
             let told: Progress = serde_json::from_str(&json).unwrap();
             assert_eq!(Progress::from(roles::Progress::from(told.clone())), told);

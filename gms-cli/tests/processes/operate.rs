@@ -151,6 +151,8 @@ fn a_gap_shows_until_it_is_acknowledged() {
     let addrs = [free_addr(), free_addr(), free_addr()];
     let join = addrs.join(",");
     let mut command = lead("@every 1s");
+    let notices = tempfile::NamedTempFile::new().unwrap();
+    command.arg("--on-failure").arg(format!("echo $GMS_OUTCOME $GMS_UNTIL >> {}", notices.path().display()));
     // Only failures, because a good run would clear the gap.
     command.args(["--bind", &addrs[0], "--join", &join, "--member-timeout", MEMBER_TIMEOUT, "--", "false"]);
     let mut host = Member::spawn("a", command);
@@ -169,6 +171,11 @@ fn a_gap_shows_until_it_is_acknowledged() {
         since.is_some_and(|since| role["job"]["progress"]["gap"]["until_ms"] == since.as_millisecond())
     });
     wait_gap(&host, 1.0);
+    let deadline = Instant::now() + DEADLINE;
+    while !fs::read_to_string(&notices).unwrap().contains("gap 20") {
+        assert!(Instant::now() < deadline, "the hook has not heard of the gap");
+        std::thread::sleep(Duration::from_millis(50));
+    }
     let history = expect(&at, "history --last 1000", 0, "backup may not have run from 20");
     let ends: Vec<_> = history.split("ended its run of ").skip(1).map(|rest| &rest[..20]).collect();
     assert_eq!(ends.len(), BTreeSet::from_iter(&ends).len(), "{history}");

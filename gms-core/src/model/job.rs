@@ -226,7 +226,7 @@ impl Retry {
 pub struct Notice {
     /// Counts the job's notices, from 1.
     pub number: u32,
-    /// The scheduled time. Missed times are this one or lie just before it.
+    /// The scheduled time. Missed times are this one or lie just before it, unless `until_ms` is set.
     pub slot_ms: u64,
     /// The last attempt, or 0 for missed times and for a gap, whose outcome is `Interrupted`.
     pub attempt: u32,
@@ -234,12 +234,21 @@ pub struct Notice {
     pub outcome: Outcome,
     /// How many times it stands for: those that were missed, and those that found the queue full.
     pub count: u32,
+    /// Set for a gap, and for times that a pause or another schedule has dropped. The notice then covers all times
+    /// from `slot_ms` to this one. The cluster reads no schedule, so it counts them as one.
+    #[serde(skip)]
+    pub until_ms: Option<u64>,
 }
 
 impl Notice {
     /// Returns a notice with these fields.
     pub const fn new(number: u32, slot_ms: u64, attempt: u32, outcome: Outcome, count: u32) -> Self {
-        Self { number, slot_ms, attempt, outcome, count }
+        Self { number, slot_ms, attempt, outcome, count, until_ms: None }
+    }
+
+    /// Returns whether it reports a [`Gap`].
+    pub const fn is_gap(&self) -> bool {
+        self.attempt == 0 && matches!(self.outcome, Outcome::Interrupted)
     }
 }
 

@@ -94,6 +94,19 @@ impl Planner {
         self.progress.notices.into_iter().flatten().find(|notice| notice.number > noticed)
     }
 
+    /// Like [`notice`](Self::notice), with all times of its span in the count.
+    //= docs/protocol.md#sc-15
+    pub(crate) fn counted_notice(
+        &self,
+        slot_after: impl Fn(&Progress, u64) -> Option<u64>,
+    ) -> Option<Notice> {
+        let notice = self.notice()?;
+        let slot_after = |time| slot_after(&self.progress, time).filter(|slot| *slot > time);
+        let further =
+            notice.until_ms.map_or(0, |until_ms| newest_due(notice.slot_ms, until_ms, slot_after).1);
+        Some(Notice { count: notice.count.saturating_add(further), ..notice })
+    }
+
     /// Says that the notices up to this number are delivered. The next entry tells the cluster.
     pub fn noticed(&mut self, number: u32) {
         self.noticed = self.noticed.max(Some(number));

@@ -29,6 +29,8 @@ const RUNNING: u8 = 10;
 const LAST: u8 = 11;
 const RAN_ON: u8 = 12;
 const PASSED: u8 = 13;
+/// It names notices by their numbers, because release 0.1.3 changes the queue and passes this on.
+const NOTICE_SPANS: u8 = 14;
 const HAD_STANDBY: u8 = 20;
 
 const UPDATE_NOTICED: u8 = 1;
@@ -118,6 +120,7 @@ pub(super) fn plain_mark(mark: &RoleMark) -> RoleMark {
 pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
     if let Some(it) = &mark.progress {
         let notices: Vec<Notice> = it.notices.into_iter().flatten().collect();
+        let spans: Vec<_> = notices.iter().filter_map(|it| Some((it.number, it.until_ms?))).collect();
         write_field(bytes, REVISION, (it.revision > it.version).then_some(it.revision));
         write_field(bytes, PAUSED, it.paused_ms);
         write_field(bytes, REQUESTED, it.requested_ms);
@@ -127,6 +130,7 @@ pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
         write_field(bytes, RETRY, it.retry);
         write_field(bytes, SUCCEEDED, it.succeeded_ms);
         write_field(bytes, NOTICES, (it.notices_made > 0).then_some((it.notices_made, notices)));
+        write_field(bytes, NOTICE_SPANS, (!spans.is_empty()).then_some(spans));
         write_field(bytes, RUNNING, it.running.map(details));
         write_field(bytes, LAST, it.last.map(|(run, outcome)| (outcome, details(run))));
     }
@@ -143,7 +147,9 @@ pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
         match (tag, &mut mark.progress) {
             (HAD_STANDBY, _) => mark.had_standby = value_of(field) == Some(true),
             (RAN_ON, _) => mark.ran_on = value_of(field),
-            (REVISION..=LAST | PASSED, Some(progress)) => drop(read_progress_field(progress, tag, field)),
+            (REVISION..=LAST | PASSED | NOTICE_SPANS, Some(progress)) => {
+                drop(read_progress_field(progress, tag, field))
+            }
             (ends::STOP..=ends::TOOK, Some(progress)) => drop(ends::read_progress(progress, tag, field)),
             _ => mark.unknown.extend(field),
         }
@@ -166,6 +172,13 @@ fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
         NOTICES => {
             let (made, notices): (u32, Vec<Notice>) = value_of(field)?;
             (it.notices_made, it.notices) = (made, std::array::from_fn(|place| notices.get(place).copied()));
+        }
+        NOTICE_SPANS => {
+            let spans: Vec<(u32, u64)> = value_of(field)?;
+            for notice in it.notices.iter_mut().flatten() {
+                notice.until_ms =
+                    spans.iter().find(|(number, _)| *number == notice.number).map(|(_, ms)| *ms);
+            }
         }
         RUNNING => it.running = Some(with_details(it.running?, value_of(field)?)),
         _ => {

@@ -27,8 +27,13 @@ impl Notices {
     }
 
     /// Takes the oldest notice, unless it has one already, and starts the hook if it is time.
-    pub(super) fn advance(&mut self, cx: &mut Context, member: usize, oldest: Option<Notice>) {
-        self.current = self.current.or(oldest);
+    pub(super) fn advance(
+        &mut self,
+        cx: &mut Context,
+        member: usize,
+        oldest: impl FnOnce() -> Option<Notice>,
+    ) {
+        self.current = self.current.or_else(oldest);
         if let Some(notice) = self.current
             && !self.is_busy
             && cx.is_due(self.again_at)

@@ -95,7 +95,7 @@ impl Scheduler {
             }
             // A run may take days or hang, and no notice must wait for its end.
             self.skip_lost_slots(cx, &mut job);
-            self.notices.advance(cx, job.claim.member, self.planner.notice());
+            self.notify(cx, &job);
         }
         // A result is sent until the turn ends, and at least once.
         let can_deliver = job.claim.lost.is_none() && !(job.lease.is_over && job.outbox.has_failed());
@@ -107,6 +107,12 @@ impl Scheduler {
         }
         self.set_standby(cx, false);
         Some(self.next.clone())
+    }
+
+    fn notify(&mut self, cx: &mut Context, job: &Parts<'_>) {
+        let oldest =
+            || self.planner.counted_notice(|progress, ms| job.spec.calendar.slot_after(progress, ms));
+        self.notices.advance(cx, job.claim.member, oldest);
     }
 
     fn skip_lost_slots(&mut self, cx: &mut Context, job: &mut Parts<'_>) {
@@ -158,7 +164,7 @@ impl Scheduler {
         }
         let step =
             self.planner.step(&progress, cx.now_ms(member), |ms| job.spec.calendar.slot_after(&progress, ms));
-        self.notices.advance(cx, member, self.planner.notice());
+        self.notify(cx, job);
         if !matches!(step, Step::Propose(_)) {
             job.outbox.withdraw();
         }

@@ -166,7 +166,6 @@ impl Problems {
                 "then let that run end, or stop it"
             };
             list.push(warning("run_overdue", &what, &format!("{why}; {next}")));
-            list.push(warning("run_overdue", &what, why));
         } else if request_waits_since(job, &progress)
             .is_some_and(|ms| ms.max(reached_ms).saturating_add(patience.max(REQUEST_PATIENCE_MS)) < now_ms)
         {

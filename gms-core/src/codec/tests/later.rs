@@ -26,7 +26,7 @@ use crate::wire::{WireVersion, WireVersions, v2};
 
 pub(super) fn lines() -> String {
     let notes = notes().map(|(name, bytes)| format!("note {name} {}\n", hex(&bytes)));
-    let values = [rows(), extensions(), updates(), memos()].concat();
+    let values = [rows(), extensions(), updates(), memos(), appended()].concat();
     let values = values.iter().map(|(name, bytes)| format!("value {name} {}\n", hex(bytes)));
     // These come first, because the names of their seeds for the fuzzer have their line numbers.
     version_4().into_iter().chain(notes).chain(values).collect()
@@ -210,4 +210,24 @@ fn memos() -> Vec<Example> {
     // A memo counts as intact only if it has the tag of the seed list.
     let tag = ("seeds-tag".into(), value_bytes(&seed_list(3, 20).tag()));
     (1..=4).map(|seed| ("memo".into(), memo(seed).encode())).chain([tag]).collect()
+}
+
+/// What follows the bytes that release 0.1.3 reads of a row and of a memo.
+fn appended() -> Vec<Example> {
+    let mut progress =
+        Progress { has_orders: true, passed_ms: Some(1), notices_made: 2, ..Progress::default() };
+    progress.notices[0] = Some(Notice { until_ms: Some(3), ..Notice::new(4, 5, 0, Outcome::Missed, 6) });
+    let mark = RoleMark { progress: Some(progress), ..RoleMark::default() };
+    let row = v2::job_row("job", Class::Schedule, &mark, true);
+    assert_eq!(v2::read_job_row(&row, true).2, Some(mark));
+    let memo = Memo {
+        token: Token(7),
+        timing: crate::testing::timing(),
+        rest: Duration::from_secs(8),
+        wire: WireVersion(4),
+        schedules: None,
+        results: vec![("job".into(), Entry::new(Token(9), Token(10), Action::End(Outcome::Exited(11))))],
+    };
+    assert_eq!(Memo::decode(&memo.encode()).as_ref(), Some(&memo));
+    vec![("row-passed".into(), row.into_bytes()), ("memo-results".into(), memo.encode())]
 }

@@ -84,8 +84,8 @@ impl Progress {
         if !self.has_orders || self.paused_ms.is_some() || slot_ms <= self.through_ms().max(self.from_ms) {
             return None;
         }
-        self.pass_over(slot_ms, missed.saturating_add(1));
-        self.from_ms = slot_ms;
+        self.miss(slot_ms, missed.saturating_add(1));
+        (self.from_ms, self.passed_ms) = (slot_ms, Some(slot_ms));
         Some(())
     }
 
@@ -94,10 +94,11 @@ impl Progress {
         self.next_ms.filter(|next_ms| self.from_ms < *next_ms && *next_ms < self.paused_ms.unwrap_or(now_ms))
     }
 
-    /// Counts slots as missed that no run or result will show.
+    /// Counts a slot as missed that no run or result will show. Others may have followed it up to `until_ms`.
     //= docs/protocol.md#sc-15
-    fn pass_over(&mut self, slot_ms: u64, count: u32) {
-        self.miss(slot_ms, count);
+    fn pass_over(&mut self, slot_ms: u64, until_ms: u64) {
+        self.missed = self.missed.saturating_add(1);
+        self.notify(Notice { until_ms: Some(until_ms), ..Notice::new(0, slot_ms, 0, Outcome::Missed, 1) });
         self.passed_ms = Some(slot_ms);
     }
 
@@ -129,7 +130,8 @@ impl Progress {
                 if let Some(due_ms) = self.overdue_ms(new.started_ms)
                     && next_ms.is_none_or(|next_ms| next_ms > due_ms)
                 {
-                    self.pass_over(due_ms, 1);
+                    let until_ms = self.paused_ms.unwrap_or(new.started_ms).min(next_ms.unwrap_or(u64::MAX));
+                    self.pass_over(due_ms, until_ms - 1);
                 }
                 self.next_ms = next_ms;
             }
@@ -271,7 +273,10 @@ impl Progress {
             self.gap = Some(Gap { from_ms: self.gap.map_or(first, |older| older.from_ms), until_ms });
             planted!(GapsAreSilent => return);
             // Older members can read no further outcome.
-            self.notify(Notice::new(0, first, 0, Outcome::Interrupted, 1));
+            self.notify(Notice {
+                until_ms: Some(until_ms),
+                ..Notice::new(0, first, 0, Outcome::Interrupted, 1)
+            });
         }
     }
 
@@ -301,10 +306,10 @@ impl Progress {
         // A young schedule begins up to T + R in the future on purpose.
         let is_ahead = self.lead(now_ms) > t * 9 / 4 || self.through_ms() > now_ms.max(self.from_ms);
         planted!(PausesDropDueSlots => self.next_ms = None);
-        if self.paused_ms.is_some()
+        if let Some(paused_ms) = self.paused_ms
             && let Some(due_ms) = self.overdue_ms(now_ms).filter(|due_ms| *due_ms <= now_ms)
         {
-            self.pass_over(due_ms, 1);
+            self.pass_over(due_ms, paused_ms - 1);
         }
         // The end of a pause never goes back, because this clock may be the wrong one.
         let goes_back = match self.paused_ms.take() {

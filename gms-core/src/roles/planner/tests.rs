@@ -135,6 +135,22 @@ fn a_pause_leaves_its_times_out_and_lets_manual_runs_through() {
 }
 
 #[test]
+//= docs/protocol.md#sc-15
+fn a_notice_counts_all_times_of_its_span() {
+    let (mut resumed, mut restored) = (fresh(), fresh());
+    order(&mut resumed, Order::Pause, 45);
+    order(&mut resumed, Order::Resume, 75);
+    restored.begin_after_gap(75);
+    for (mut progress, expected) in [(resumed, (20, Some(44), 3, false)), (restored, (20, Some(75), 6, true))]
+    {
+        let mut planner = Planner::new(Token(1), 3).with_notices();
+        agreed(&mut planner, &mut progress, 76);
+        let it = planner.counted_notice(|_, ms| tens(ms)).unwrap();
+        assert_eq!((it.slot_ms, it.until_ms, it.count, it.is_gap()), expected);
+    }
+}
+
+#[test]
 fn no_order_starts_a_running_attempt_again() {
     let (mut planner, mut progress) = (Planner::new(Token(1), 3), fresh());
     assert_eq!(agreed(&mut planner, &mut progress, 20), run(20, 1, 1, 0));
