@@ -36,6 +36,8 @@ pub use spec::{Calendar, JobKind, JobSpec, LockSpec, Members, ScheduleSpec};
 
 /// Service managers and shells may send two signals within this time that mean one.
 const SAME_STOP: Duration = Duration::from_secs(1);
+/// Member timeouts after which a member that has refused a session may have room, or be upgraded.
+const SESSION_AGAIN: u32 = 12;
 
 /// The state machine that takes turns and runs jobs in them.
 #[derive(Debug)]
@@ -263,9 +265,13 @@ impl Worker {
             }
             // The member is too old, or has no room for a session. Each claim renews by itself.
             _ => {
-                member.lacks_sessions = true;
+                member.lacks_sessions_until = now + member.member_timeout * SESSION_AGAIN;
                 for id in claims {
-                    self.update_claim(id, |_, cx| cx.members[sent.member].session.remove(id));
+                    self.update_claim(id, |claim, cx| {
+                        // The next session must give no time to a turn that it does not have yet.
+                        claim.session_turn = None;
+                        cx.members[sent.member].session.remove(id);
+                    });
                 }
             }
         }

@@ -129,9 +129,6 @@ impl Candidate {
         assert!(claim.lease.is_none(), "a claim is closed only after its work has stopped");
         let (t, member) = (claim.member_timeout(), &mut cx.members[claim.member]);
         member.session.remove(claim.id);
-        member.open_claims -= 1;
-        // It may come back upgraded.
-        member.lacks_sessions &= member.open_claims > 0;
         cx.claims.remove(&claim.id);
         cx.call(claim.member, t / 2, Call::Close(claim.id));
         let turn = claim.secret.map(|(token, secret)| LostTurn {
@@ -249,7 +246,6 @@ impl Candidate {
                 match answer {
                     Ok(Answer::Status(status)) => {
                         cx.claims.insert(id, job);
-                        cx.members[sent.member].open_claims += 1;
                         self.claim = Some(Claim::new(cx, id, &sent, report.clone(), status));
                         self.searches_since = None;
                     }

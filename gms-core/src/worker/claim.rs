@@ -258,7 +258,7 @@ impl Claim {
             self.is_busy = true;
             cx.call(self.member, self.member_timeout() / 2, call);
         }
-        if cx.uses_sessions && !cx.members[self.member].lacks_sessions {
+        if cx.uses_sessions && cx.now >= cx.members[self.member].lacks_sessions_until {
             cx.members[self.member].session.name(self.id, self.wanted());
         } else if !cx.is_own_member {
             self.renew_alone(cx, outbox.has_entry() && self.lease.is_some());

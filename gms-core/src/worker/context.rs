@@ -37,11 +37,11 @@ pub(super) struct Context {
 #[derive(Debug, Default)]
 pub(super) struct Member {
     pub(super) is_local: bool,
-    pub(super) lacks_sessions: bool,
+    /// Until when each claim renews by itself, because the member has refused a session.
+    pub(super) lacks_sessions_until: Timestamp,
     pub(super) member_timeout: Duration,
     pub(super) cluster_time: Option<Reading>,
     pub(super) session: Session,
-    pub(super) open_claims: usize,
     /// How many calls wait there for the news of a single claim.
     pub(super) watches: usize,
     /// When jobs are due by that member's cluster time, which may step.

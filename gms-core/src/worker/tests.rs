@@ -376,6 +376,17 @@ fn an_older_member_gets_a_renewal_for_each_claim() {
 }
 
 #[test]
+fn a_refused_session_is_tried_again() {
+    let mut bench = Bench::client(true);
+    bench.open(JOB, JobKind::Service, status(None));
+    answer!(bench, Call::RenewAll(_), fails(Reason::Full));
+    for (time, asks) in [(T * 11, false), (T * 2, true)] {
+        bench.pass(time);
+        assert_eq!(asks!(bench, Call::RenewAll(_)), asks);
+    }
+}
+
+#[test]
 fn a_refusal_without_a_code_counts_only_at_the_last_address() {
     for (reason, tries) in [(Reason::Denied, 2), (Reason::Unsupported, 2), (Reason::Refused, 1)] {
         let mut bench = Bench::client(false);
