@@ -482,7 +482,7 @@ pub enum ForgetError {
     NoLostStandby(String),
 }
 
-/// An error returned by [`Gms::order`](crate::Gms::order).
+/// An error returned by [`Gms::control_job`](crate::Gms::control_job).
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OrderError {

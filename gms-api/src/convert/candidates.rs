@@ -82,7 +82,7 @@ impl From<roles::Entry> for Entry {
             }
             Action::Manual { slot_ms } => Self { start_ms: Some(slot_ms), manual: Some(true), ..bare },
             Action::End(end) => ended(end),
-            Action::Retry(retry) => Self { retry_after_ms: Some(retry.at_ms), ..ended(retry.outcome) },
+            Action::Retry(retry) => Self { retry_after_ms: Some(retry.delay_ms()), ..ended(retry.outcome) },
             Action::Stop => Self { outcome: Some(STOPPED.into()), ..bare },
             _ => bare,
         }
@@ -110,7 +110,7 @@ impl From<roles::Progress> for Progress {
             finished: progress.finished,
             missed: progress.missed,
             interrupted: progress.interrupted,
-            revision: progress.has_orders.then_some(progress.revision.0),
+            revision: progress.supports_orders().then_some(progress.revision.0),
             paused_ms: progress.paused_ms,
             requested_ms: progress.requested_ms,
             stop_ms: progress.stop_ms,
@@ -118,7 +118,7 @@ impl From<roles::Progress> for Progress {
             acknowledged: given(progress.is_acknowledged),
             earlier: progress.earlier.map(ended),
             retry: progress.retry.map(|it| Retry {
-                at_ms: it.at_ms,
+                at_ms: it.due_ms(),
                 outcome: it.outcome.code().into(),
                 exit_code: it.outcome.exit_code(),
             }),

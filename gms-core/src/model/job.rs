@@ -90,7 +90,7 @@ pub(crate) struct JobUpdate {
     pub(crate) order: Option<(u32, Order)>,
 }
 
-/// What an operator wants of a scheduled job, for [`Gms::order`](crate::Gms::order).
+/// What an operator wants of a scheduled job, for [`Gms::control_job`](crate::Gms::control_job).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Order {
@@ -155,7 +155,7 @@ pub struct Progress {
     /// The token of the view that last changed any field.
     #[serde(skip)]
     pub revision: Token,
-    /// Whether the cluster takes orders and all actions, as it does from wire version 3. Below that, the fields from here on are empty.
+    /// The same as [`Self::supports_orders`]. It does not say that an order waits.
     #[serde(skip)]
     pub has_orders: bool,
     /// Since when the job is paused.
@@ -207,7 +207,7 @@ pub struct Gap {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Retry {
-    /// When the next attempt is due. In an [`Action`], it counts from when the cluster takes the entry.
+    /// A time in a [`Progress`], but a delay in an [`Action`]. Read it with [`Self::due_ms`] or [`Self::delay_ms`].
     pub at_ms: u64,
     /// How the last one ended. It is the run's outcome if a newer slot comes first.
     pub outcome: Outcome,
@@ -217,6 +217,16 @@ impl Retry {
     /// Returns a retry with these fields.
     pub const fn new(at_ms: u64, outcome: Outcome) -> Self {
         Self { at_ms, outcome }
+    }
+
+    /// Returns when the next attempt is due, for the retry of a [`Progress`].
+    pub const fn due_ms(&self) -> u64 {
+        self.at_ms
+    }
+
+    /// Returns how long the next attempt waits once the cluster has the entry, for the retry of an [`Action`].
+    pub const fn delay_ms(&self) -> u64 {
+        self.at_ms
     }
 }
 
@@ -387,7 +397,7 @@ impl Entry {
     }
 }
 
-/// What an [`Entry`] does. All but the first three need [`Progress::has_orders`].
+/// What an [`Entry`] does. All but the first three need [`Progress::supports_orders`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Action {

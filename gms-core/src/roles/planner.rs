@@ -69,7 +69,7 @@ impl Planner {
 
     /// Repeats a failed run so many times, unless a newer slot is due. The delay doubles each time, up to an hour.
     ///
-    /// Like all that follows, this has no effect without [`Progress::has_orders`].
+    /// Like all that follows, this has no effect without [`Progress::supports_orders`].
     #[must_use]
     pub fn retries(self, count: u32, first_delay: Duration) -> Self {
         Self { retries: (count, millis(first_delay)), ..self }
@@ -282,7 +282,7 @@ impl Planner {
 
     /// When the open run may start again. This owner's clock may not have reached its slot yet.
     fn next_attempt_ms(&self) -> Option<u64> {
-        Some(self.open_run()?.slot_ms.max(self.progress.retry.map_or(0, |retry| retry.at_ms)))
+        Some(self.open_run()?.slot_ms.max(self.progress.retry.map_or(0, |retry| retry.due_ms())))
     }
 
     fn manual_slot(&self) -> Option<u64> {

@@ -173,13 +173,22 @@ impl Gms {
     ///
     /// Fails if the role has no schedule, or the cluster uses a wire version below 3. Also fails if the cluster
     /// has not decided within the member timeout, though it may still do so.
-    pub async fn order(&self, role: impl Into<String>, order: Order) -> Result<Progress, OrderError> {
+    pub async fn control_job(&self, role: impl Into<String>, order: Order) -> Result<Progress, OrderError> {
         let (role, (_, requests)) = (role.into(), self.parts());
         let patience = self.view().ok_or(CommandError::NotNow)?.timing().member_timeout;
         tokio::select! {
             answer = requests.ask(|reply| Request::Order { role, order, reply }) => answer?,
             () = alarm::sleep(patience) => Err(OrderError::Unconfirmed),
         }
+    }
+
+    /// An older name of [`control_job`](Self::control_job).
+    ///
+    /// # Errors
+    ///
+    /// As for that method.
+    pub async fn order(&self, role: impl Into<String>, order: Order) -> Result<Progress, OrderError> {
+        self.control_job(role, order).await
     }
 
     /// Drops the [mark](crate::View::role_marks) of a schedule or a crashed job that nobody asks for.

@@ -7,6 +7,12 @@ use crate::token::Token;
 use super::{Action, Entry, Gap, Notice, Order, Outcome, Progress, Retry, Run};
 
 impl Progress {
+    /// Returns whether the cluster takes an [`Order`] and every [`Action`], as it does from wire version 3. Below that,
+    /// the fields from `paused_ms` on are empty.
+    pub const fn supports_orders(&self) -> bool {
+        self.has_orders
+    }
+
     /// Returns the newest run that has an outcome, even from before a gap or a pause.
     pub fn last_result(&self) -> Option<(Run, Outcome)> {
         self.last.or(self.earlier)
@@ -111,7 +117,7 @@ impl Progress {
             Action::End(outcome) => self.close(outcome),
             Action::Retry(retry) if self.has_orders => {
                 (run.turn, run.failures) = (Token::NONE, run.failures.saturating_add(1));
-                self.retry = Some(Retry::new(now_ms.saturating_add(retry.at_ms), retry.outcome));
+                self.retry = Some(Retry::new(now_ms.saturating_add(retry.delay_ms()), retry.outcome));
             }
             Action::Stop if self.has_orders => {
                 (run.turn, run.stops) = (Token::NONE, run.stops.saturating_add(1))
