@@ -154,7 +154,7 @@ impl Control for Gms {
     }
 
     async fn order(&self, role: String, order: Order) -> Result<Progress, OrderError> {
-        Self::order(self, role, order).await
+        self.control_job(role, order).await
     }
 
     async fn drain(&self, drains: bool) -> Result<(), CommandError> {

@@ -148,7 +148,7 @@ pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
             (HAD_STANDBY, _) => mark.had_standby = value_of(field) == Some(true),
             (RAN_ON, _) => mark.ran_on = value_of(field),
             (REVISION..=LAST | PASSED | NOTICE_SPANS, Some(progress)) => {
-                drop(read_progress_field(progress, tag, field))
+                read_progress_field(progress, tag, field);
             }
             (ends::STOP..=ends::TOOK, Some(progress)) => drop(ends::read_progress(progress, tag, field)),
             _ => mark.unknown.extend(field),
