@@ -12,12 +12,12 @@ use serde::{Deserialize, Serialize};
 use crate::config::{MEMBER_TIMEOUT_MAX, Timing, TimingOverrides};
 use crate::member::Member;
 use crate::message::Ballot;
-use crate::model::job::Entry;
+use crate::model::job::{Entry, JobUpdate};
 use crate::seeds::{SeedName, SeedsTag};
 use crate::token::Token;
 use crate::view::{Having, View};
 use crate::wire::decode::{read_large_value, value_bytes};
-use crate::wire::{Feature, WireVersion};
+use crate::wire::{Feature, WireVersion, v2};
 
 pub(crate) use crate::view::inherited::Summary;
 
@@ -116,15 +116,18 @@ impl Memo {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        if self.results.is_empty() { value_bytes(self) } else { value_bytes(&(self, &self.results)) }
+        let update = |entry| JobUpdate { entry: Some(entry), ..JobUpdate::default() };
+        let results: Vec<_> =
+            self.results.iter().map(|(role, entry)| v2::update_bytes(role, &update(*entry))).collect();
+        if results.is_empty() { value_bytes(self) } else { value_bytes(&(self, results)) }
     }
 
     /// The memo in `bytes`, if a cluster could have left it. Later builds may append fields.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let memo = match read_large_value::<(Self, _)>(bytes) {
-            Some((memo, results)) => Self { results, ..memo },
-            None => read_large_value(bytes)?,
-        };
+        let (mut memo, results): (Self, Vec<Vec<u8>>) =
+            read_large_value(bytes).or_else(|| Some((read_large_value(bytes)?, Vec::new())))?;
+        let updates = results.iter().filter_map(|bytes| v2::read_update(bytes));
+        memo.results = updates.filter_map(|(role, update)| Some((role, update.entry?))).collect();
         let is_plausible = memo.token <= Token::MAX && memo.rest <= MEMBER_TIMEOUT_MAX * 2;
         (is_plausible && memo.timing.validate().is_ok()).then_some(memo)
     }

@@ -136,7 +136,13 @@ fn read_address(value: &[u8]) -> Option<(String, Vec<(u16, Token)>)> {
     Some((address.to_owned(), turns.collect()))
 }
 
-fn read_update(value: &[u8]) -> Option<(String, JobUpdate)> {
+pub(crate) fn update_bytes(role: &str, update: &JobUpdate) -> Vec<u8> {
+    let mut bytes = [role.as_bytes(), &[0], &value_bytes(update)].concat();
+    v3::write_update_fields(&mut bytes, update);
+    bytes
+}
+
+pub(crate) fn read_update(value: &[u8]) -> Option<(String, JobUpdate)> {
     let mut parts = value.splitn(2, |byte| *byte == 0);
     let (role, (mut update, fields)) = (str::from_utf8(parts.next()?).ok()?, read_value(parts.next()?)?);
     v3::read_update_fields(&mut update, fields);
@@ -180,9 +186,7 @@ fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u8>> {
         }
     }
     for (role, update) in &requests.updates {
-        let mut value = [role.as_bytes(), &[0], &value_bytes(update)].concat();
-        v3::write_update_fields(&mut value, update);
-        write_note(&mut bytes, NO_WISH, NOTE_UPDATE, &value);
+        write_note(&mut bytes, NO_WISH, NOTE_UPDATE, &update_bytes(role, update));
     }
     bytes.iter().any(|byte| *byte != 0).then_some(bytes)
 }

@@ -226,7 +226,7 @@ fn appended() -> Vec<Example> {
         rest: Duration::from_secs(8),
         wire: WireVersion(4),
         schedules: None,
-        results: vec![("job".into(), Entry::new(Token(9), Token(10), Action::End(Outcome::Exited(11))))],
+        results: vec![("job".into(), Entry::new(Token(9), Token(10), Action::End(Outcome::Killed(11))))],
     };
     assert_eq!(Memo::decode(&memo.encode()).as_ref(), Some(&memo));
     vec![("row-passed".into(), row.into_bytes()), ("memo-results".into(), memo.encode())]
