@@ -24,12 +24,15 @@ fn prefer_m2(line: &str) -> String {
 //= docs/protocol.md#sc-16
 fn a_run_waits_for_its_hosts_clock() {
     let line = "every = '20s'";
-    let faults = prefer_m2(line) + "{ at = '5s', do = 'jump-wall-clock', host = 2, seconds = -0.7 }";
-    for mark in after(22, line, &faults).iter().map(mark) {
-        let (run, _) = mark.progress.unwrap().last.unwrap();
-        // The clocks differ a little from the start.
-        assert!(run.started_ms > run.slot_ms + 400, "{mark:?}");
-    }
+    // The clocks differ by up to T/2 from the start, so one of these steps leaves the owner less than T behind.
+    let [small, large] = [-0.4, -0.8].map(|step| {
+        let jump = format!("{{ at = '5s', do = 'jump-wall-clock', host = 2, seconds = {step} }}");
+        after(22, line, &(prefer_m2(line) + &jump)).map(|world| {
+            let (run, _) = mark(&world).progress.unwrap().last.unwrap();
+            run.started_ms - run.slot_ms
+        })
+    });
+    assert!(small.into_iter().zip(large).all(|(one, other)| one.max(other) > 200), "{small:?} {large:?}");
 }
 
 #[test]
