@@ -59,8 +59,14 @@ fn table(file: &str, heading: &str) -> BTreeSet<String> {
 
 /// The flags that the help shows for `command` and its subcommands.
 fn flags_of(command: &clap::Command) -> BTreeSet<String> {
-    let own = command.get_arguments().filter(|it| !it.is_hide_set()).filter_map(clap::Arg::get_long);
-    own.map(|name| format!("--{name}")).chain(command.get_subcommands().flat_map(flags_of)).collect()
+    let own = command
+        .get_arguments()
+        .filter(|it| !it.is_hide_set())
+        .filter_map(clap::Arg::get_long_and_visible_aliases);
+    own.flatten()
+        .map(|name| format!("--{name}"))
+        .chain(command.get_subcommands().flat_map(flags_of))
+        .collect()
 }
 
 fn metrics() -> Vec<Metric> {

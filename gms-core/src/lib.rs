@@ -1,4 +1,7 @@
-//! Group membership: every process of a cluster sees the same member list, in the same order.
+//! GMS runs a job on exactly one host of a cluster, and moves it when that host fails. It also gives every process
+//! the same list of who is alive.
+//!
+//! [`Gms::role`] runs a job, and [`Gms::lock`] takes a lock across hosts.
 //!
 //! The list is a [`View`], and views are numbered. When a process joins, leaves or dies, the members agree on the next
 //! view. A member that loses contact with the majority learns it before the others go on without it.

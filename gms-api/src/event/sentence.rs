@@ -50,7 +50,7 @@ impl EventKind {
             Self::MemberSuspected { member, by, reason, silent_for_ms, note } => {
                 format!("{by} suspects {member}: {}", suspicion(reason, *silent_for_ms, note.as_deref()))
             }
-            Self::MemberCleared { member, by } => format!("{member} is cleared by {by}"),
+            Self::MemberCleared { member, by } => format!("{member} is alive, says {by}"),
             Self::TakeoverWaits { member, reason, .. } => {
                 format!("the roles of {member} wait, because its death is not proved: {reason}")
             }
@@ -173,7 +173,7 @@ fn suspicion(reason: &Reason, silence: u64, note: Option<&str>) -> String {
         (Reason::SilentBesideAnother, _) => {
             format!("silent for {silence} ms while another member was checked")
         }
-        (Reason::InOffice, _) => format!("silent for {silence} ms in office"),
+        (Reason::InOffice, _) => format!("silent for {silence} ms while coordinator or next in line"),
         (Reason::Refused, _) => format!("its address refused a connection (last heard {silence} ms before)"),
         (Reason::Replaced, _) => String::from("another process answers at its address"),
         (Reason::Requested, Some(note)) if !note.is_empty() => format!("requested ({note})"),

@@ -34,8 +34,8 @@ pub(crate) struct ScheduleArgs {
     pub(crate) on_failure: Option<String>,
     /// Don't repeat a scheduled run whose host failed
     ///
-    /// By default the next owner starts it again, up to three attempts in all.
-    #[arg(long, env = "GMS_NO_RETRY", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    /// By default the next owner starts it again, up to three attempts in all. For a program that fails, see --retries.
+    #[arg(long, visible_alias = "no-rerun", env = "GMS_NO_RETRY", value_parser = BoolishValueParser::new(), hide_short_help = true)]
     pub(crate) no_retry: bool,
     /// When gms is stopped, give a run this long to finish before it gets SIGTERM
     ///

@@ -113,8 +113,8 @@ pub(crate) enum Misread {
 }
 
 const ABOUT: &str = "\
-GMS (group membership service) tells every process in a cluster which others are alive, \
-and they all get the same answer. A crash shows within milliseconds.";
+GMS runs a job on exactly one host of a cluster, and moves it when that host fails. \
+It also gives every process the same list of who is alive.";
 
 const START: &str = "\
 New here? Run `gms demo`. It needs no setup and takes two seconds.";
@@ -126,6 +126,8 @@ Examples:
   gms demo
   gms run --name a --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
   gms lead web --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3 -- ./server
+  gms cron crontab --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
+  gms jobs
   gms status
 
 Exit codes:

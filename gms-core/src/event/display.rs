@@ -34,7 +34,7 @@ fn sentence(event: &Event) -> String {
         E::FinalCheckFailed { member, verdict, .. } => {
             format!("final check of {} failed: {verdict}", member.name)
         }
-        E::MemberCleared { member, by } => format!("{} is cleared by {}", member.name, by.name),
+        E::MemberCleared { member, by } => format!("{} is alive, says {}", member.name, by.name),
         E::QuorumLost(report) => quorum("lost", report),
         E::QuorumRegained(report) => quorum("regained", report),
         E::Isolated(_) => "isolated: no contact with a majority of the seeds".into(),

@@ -50,11 +50,11 @@ pub(super) fn check(checker: &str, reason: &Reason) -> String {
 
 fn finding(Verifier { by, finding, .. }: &Verifier) -> String {
     match finding {
-        Some(Finding::Alive) => format!("{by} looked, too, and reached it."),
-        Some(Finding::Refused) => format!("{by} looked, too: the connection was refused."),
-        Some(Finding::Silent) => format!("{by} looked, too, and got no answer."),
-        Some(other) => format!("{by} looked, too, and found {other}."),
-        None => format!("{by} was asked to look, too, and had not answered by then."),
+        Some(Finding::Alive) => format!("{by} also probed it, and reached it."),
+        Some(Finding::Refused) => format!("{by} also probed it: the connection was refused."),
+        Some(Finding::Silent) => format!("{by} also probed it, and got no answer."),
+        Some(other) => format!("{by} also probed it, and found {other}."),
+        None => format!("{by} was also asked to probe it, and had not answered by then."),
     }
 }
 
@@ -65,6 +65,7 @@ fn result(evidence: &Evidence) -> String {
         Some(outcome @ (Connection::Refused | Connection::Reset)) => {
             format!("a new connection was {outcome}")
         }
+        Some(Connection::Sick) => String::from("it reported a hang"),
         Some(outcome) => format!("a new connection {outcome}"),
         None => String::from("a new connection was still pending"),
     };

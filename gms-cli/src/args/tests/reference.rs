@@ -95,6 +95,8 @@ fn row(arg: &Arg) -> String {
     let mut words = Vec::from_iter(arg.get_short().map(|short| format!("-{short},")));
     words.extend(arg.get_long().or_else(|| arg.is_last_set().then_some("")).map(|long| format!("--{long}")));
     let mut meaning = sentences(&arg.get_long_help().or_else(|| arg.get_help()).unwrap().to_string());
+    meaning
+        .extend(arg.get_visible_aliases().into_iter().flatten().map(|alias| format!(" Alias: `--{alias}`.")));
     if arg.get_action().takes_values() {
         words.extend(arg.get_value_names().into_iter().flatten().map(ToString::to_string));
         for default in arg.get_default_values().iter().filter(|value| !value.is_empty()) {

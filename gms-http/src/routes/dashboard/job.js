@@ -143,7 +143,7 @@ async function post(path, body) {
   const secret = $("secret").value.trim();
   if (!secret) {
     $("secret").focus();
-    throw new Error("Enter the member's secret first. Without --http-secret, a member takes no orders from a browser.");
+    throw new Error("Enter the member's secret first. Without --http-secret, a member refuses commands from a browser.");
   }
   const headers = { "Content-Type": "application/json", Authorization: `Bearer ${secret}` };
   const answer = await fetch(BASE + path, { method: "POST", headers, body: JSON.stringify(body), signal: AbortSignal.timeout(30000) });
