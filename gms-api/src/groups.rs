@@ -13,11 +13,11 @@ pub struct Row<'a> {
     pub group: Option<(&'a str, Vec<&'a Role>)>,
 }
 
-/// Keeps the order, with each group in the place of its first shard.
+/// Keeps the order, with each group in the place of its first shard. A crontab is no job, and is left out.
 pub fn fold(roles: &[Role]) -> Vec<Row<'_>> {
     let mut rows: Vec<Row<'_>> = Vec::new();
     let mut places = BTreeMap::new();
-    for role in roles {
+    for role in roles.iter().filter(|role| !role.is_crontab()) {
         // Members of 0.1.2 name the group only in the job.
         let Some(name) = role.shard_of.as_deref().or_else(|| role.job.as_ref()?.group.as_deref()) else {
             rows.push(Row { worst: role, group: None });

@@ -83,6 +83,14 @@ pub struct Role {
 }
 
 impl Role {
+    /// Whether it stands for a whole crontab, and runs nothing itself.
+    #[doc(hidden)]
+    pub fn is_crontab(&self) -> bool {
+        self.role.starts_with(crate::CRONTAB_PREFIX)
+            && self.lock.is_none()
+            && self.job.as_ref().is_none_or(|job| job.schedule.is_none())
+    }
+
     /// Says who holds it: the member, and what the holder has published.
     pub fn holder(&self) -> Option<String> {
         let owner = self.owner.as_ref()?;

@@ -28,7 +28,7 @@ Examples:
     gms lead job --at unix:/run/gms/gms.sock --health-cmd ./check.sh -- ./job.sh
 
   See who runs it:
-    gms roles
+    gms jobs
 
 The program finds GMS_ROLE, GMS_TOKEN and GMS_MEMBER_TIMEOUT_MS in its
 environment, and with a schedule GMS_SCHEDULED_AT, GMS_ATTEMPT and GMS_MANUAL.

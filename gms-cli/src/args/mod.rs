@@ -40,7 +40,7 @@ pub(crate) use keys::{KeyArgs, KeyCommand, KeygenArgs};
 pub(crate) use lead::{GuardArgs, LeadArgs};
 pub(crate) use lock::LockArgs;
 pub(crate) use roles::{
-    DrainArgs, DrainWaitArgs, LogsArgs, OrderArgs, RolesArgs, RolesCommand, TagArgs, TagCommand,
+    DrainArgs, DrainWaitArgs, LogsArgs, OrderArgs, PauseArgs, RolesArgs, RolesCommand, TagArgs, TagCommand,
 };
 pub(crate) use run::{DoctorArgs, LogFormat, OutsideArgs, ProfileName, RunArgs, SentinelArgs};
 pub(crate) use seeds::{RecoverArgs, SeedsArgs, SeedsCommand, SetSeedsArgs};
@@ -154,7 +154,7 @@ pub(crate) fn command() -> clap::Command {
     }
     let command =
         Cli::command().mut_subcommand("doctor", |it| it.mut_arg("json", |arg| arg.help("Print JSON")));
-    group_by_task(tidy(command))
+    group_by_task(tidy(command.mut_subcommand("jobs", roles::speak_of_jobs)))
 }
 
 /// What to do.
@@ -201,7 +201,9 @@ pub(crate) enum Command {
     /// The part of `gms lead` that ends the program in time
     #[command(hide = true)]
     Guard(GuardArgs),
-    /// Show how each job is doing, or move or forget one
+    /// List the jobs; run, pause or move one, or read its logs
+    Jobs(RolesArgs),
+    /// Like `gms jobs`, and also list locks, tokens and candidates
     Roles(RolesArgs),
     /// Change the tags of a member
     Tag(TagArgs),
@@ -287,7 +289,7 @@ const TASKS: [(&str, &[&str]); 7] = [
     ("Run", &["run", "lead", "cron", "lock", "wait"]),
     ("Watch", &["status", "top", "members", "view", "events"]),
     ("Investigate", &["why", "history", "check", "diagram"]),
-    ("Manage jobs and members", &["roles", "drain", "undrain", "tag", "leave", "suspect", "remove"]),
+    ("Manage jobs and members", &["jobs", "roles", "drain", "undrain", "tag", "leave", "suspect", "remove"]),
     ("Manage the cluster", &["seeds", "key", "versions", "recover"]),
 ];
 

@@ -8,18 +8,18 @@ use super::values;
 
 const ROLES_EXAMPLES: &str = "\
 Examples:
-  gms roles
-  gms roles --json
-  gms roles run backup --wait
-  gms roles pause backup
-  gms roles logs backup
-  gms roles move backup --to orders-2
-  gms roles forget backup
+  gms jobs
+  gms jobs show backup
+  gms jobs run backup --wait
+  gms jobs pause backup
+  gms jobs logs backup
+  gms jobs move backup --to orders-2
+  gms jobs forget backup
 
-A role is a job that exactly one member does at a time. `gms lead` runs a
-program for a role.";
+gms cron and gms lead run jobs. The API and the libraries call a job a role.
+gms jobs and gms roles have the same subcommands, and print the same JSON.";
 
-/// Arguments of `gms roles`.
+/// Arguments of `gms jobs` and `gms roles`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = ROLES_EXAMPLES, args_conflicts_with_subcommands = true)]
 pub(crate) struct RolesArgs {
@@ -32,29 +32,36 @@ pub(crate) struct RolesArgs {
     pub(crate) at: At,
 }
 
+/// Calls each ROLE in the help a JOB.
+pub(super) fn speak_of_jobs(jobs: clap::Command) -> clap::Command {
+    jobs.mut_subcommands(|it| {
+        it.mut_args(|arg| if arg.get_id() == "role" { arg.value_name("JOB") } else { arg })
+    })
+}
+
 const MOVE_EXAMPLES: &str = "\
 Example:
-  gms roles move backup --to orders-2
+  gms jobs move backup --to orders-2
 
-The present owner finishes its work first. gms roles shows when the role has
+The present owner finishes its work first. gms jobs shows when the job has
 moved.";
 
 const FORGET_EXAMPLES: &str = "\
 Example:
-  gms roles forget backup
+  gms jobs forget backup
 
 The cluster keeps reporting a scheduled job, and one whose last host failed,
 until you forget it. Stop the job on all hosts first.";
 
 const STANDBYS_EXAMPLES: &str = "\
 Example:
-  gms roles forget-standbys backup
+  gms jobs forget-standbys backup
 
 gms status reports a job that had two hosts and has one, until you run this.";
 
 const RUN_EXAMPLES: &str = "\
 Example:
-  gms roles run backup --wait
+  gms jobs run backup --wait
 
 The run starts when no other is going, also while the job is paused. If a
 scheduled time is due, its run serves the request. A good run clears a failure.
@@ -65,28 +72,31 @@ With --wait, exits with the program's code, or with:
 
 const STOP_EXAMPLES: &str = "\
 Example:
-  gms roles stop backup --wait
+  gms jobs stop backup --wait
 
 The program gets SIGTERM, and SIGKILL after its --stop-timeout. The run counts
 as cancelled, and is not repeated. The next scheduled time runs, unless you
 pause the job first.";
 
 const PAUSE_EXAMPLES: &str = "\
-Example:
-  gms roles pause backup
+Examples:
+  gms jobs pause backup
+  gms jobs pause --all
 
-A run that is going finishes. The pause lasts until gms roles resume.";
+A run that is going finishes. The pause lasts until gms jobs resume.
+--all pauses the schedules that exist now. Services and later jobs still run.";
 
 const RESUME_EXAMPLES: &str = "\
-Example:
-  gms roles resume backup
+Examples:
+  gms jobs resume backup
+  gms jobs resume --all
 
 The times that fell into the pause don't run. This also mends a schedule that
 a wrong clock has moved into the future.";
 
 const ACK_EXAMPLES: &str = "\
 Example:
-  gms roles ack backup
+  gms jobs ack backup
 
 Status and metrics then count the job as well, until it fails again.";
 
@@ -96,6 +106,21 @@ pub(crate) struct OrderArgs {
     /// The job
     #[arg(value_name = "ROLE", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) role: String,
+    #[command(flatten)]
+    pub(crate) at: At,
+    #[command(flatten)]
+    pub(crate) secret: Secret,
+}
+
+/// One scheduled job, or all.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct PauseArgs {
+    /// The job
+    #[arg(value_name = "ROLE", required = true, conflicts_with = "all", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) role: Option<String>,
+    /// All scheduled jobs, in place of one
+    #[arg(long)]
+    all: bool,
     #[command(flatten)]
     pub(crate) at: At,
     #[command(flatten)]
@@ -125,19 +150,19 @@ pub(crate) enum RolesCommand {
     },
     /// Pause a schedule on all hosts
     #[command(after_help = PAUSE_EXAMPLES)]
-    Pause(OrderArgs),
+    Pause(PauseArgs),
     /// End a pause
     #[command(after_help = RESUME_EXAMPLES)]
-    Resume(OrderArgs),
+    Resume(PauseArgs),
     /// Acknowledge a failed run or a gap
     #[command(after_help = ACK_EXAMPLES)]
     Ack(OrderArgs),
     /// Show the last runs of a scheduled job, and their output
     Logs(LogsArgs),
-    /// Give a role to another member
+    /// Give a job to another member
     #[command(after_help = MOVE_EXAMPLES)]
     Move {
-        /// The role
+        /// The job
         #[arg(value_name = "ROLE")]
         role: String,
         /// Name or id of the member that gets it
@@ -165,7 +190,7 @@ pub(crate) enum RolesCommand {
     /// Drop a job that no host runs any more
     #[command(after_help = FORGET_EXAMPLES)]
     Forget {
-        /// The role
+        /// The job
         #[arg(value_name = "ROLE", value_parser = NonEmptyStringValueParser::new())]
         role: String,
         #[command(flatten)]
@@ -177,16 +202,16 @@ pub(crate) enum RolesCommand {
 
 const LOGS_EXAMPLES: &str = "\
 Examples:
-  gms roles logs backup
-  gms roles logs backup --follow
-  gms roles logs backup --failed --last 1
-  gms roles logs backup --list --last 50
+  gms jobs logs backup
+  gms jobs logs backup --follow
+  gms jobs logs backup --failed --last 1
+  gms jobs logs backup --list --last 50
 
 Output stays on the host that ran the job, and any member fetches it from there.
 It may hold secrets, so reading it needs the same rights as changing the
 cluster. The exit code is 1 if a host's runs are missing.";
 
-/// Arguments of `gms roles logs`.
+/// Arguments of `gms jobs logs`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = LOGS_EXAMPLES)]
 pub(crate) struct LogsArgs {

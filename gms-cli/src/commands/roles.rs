@@ -1,28 +1,33 @@
-//! `gms roles`: lists the roles, and gives orders to one.
+//! `gms jobs` and `gms roles`, which differ only in their tables.
 
 mod orders;
+mod pause;
 mod standbys;
 
+use gms_api::Roles;
 use gms_api::client::{Client, Error, ErrorKind};
 use gms_core::roles::label;
 
 use crate::args::{RolesArgs, RolesCommand};
 use crate::exit::{Code, Failure};
-use crate::render::{roles_table, show};
+use crate::render::{Paint, show};
 use crate::{output, remote};
 
-pub(crate) fn command(args: &RolesArgs) -> Result<Code, Failure> {
+pub(crate) fn command(
+    args: &RolesArgs,
+    table: fn(&Roles, jiff::Timestamp, Paint) -> String,
+) -> Result<Code, Failure> {
     match &args.command {
         Some(RolesCommand::Run { job, wait }) => return orders::run(job, *wait),
         Some(RolesCommand::Stop { job, wait }) => orders::stop(job, *wait)?,
-        Some(RolesCommand::Pause(job)) => orders::pause(job)?,
-        Some(RolesCommand::Resume(job)) => orders::resume(job)?,
+        Some(RolesCommand::Pause(job)) => pause::pause(job)?,
+        Some(RolesCommand::Resume(job)) => pause::resume(job)?,
         Some(RolesCommand::Ack(job)) => orders::acknowledge(job)?,
         Some(RolesCommand::Move { role, to, at, secret }) => {
             let answer = remote::writer(at, secret)?.ask(async |client| client.move_role(role, to).await)?;
             let (owner, role) = (answer.owner.as_deref().unwrap_or("its owner"), label(role));
             output::one_line(&format!(
-                "{owner} finishes its work on {role}, then {to} gets it (see gms roles)"
+                "{owner} finishes its work on {role}, then {to} gets it (see gms jobs)"
             ))?;
         }
         Some(RolesCommand::ForgetStandbys { role, at, secret, .. }) => {
@@ -38,7 +43,7 @@ pub(crate) fn command(args: &RolesArgs) -> Result<Code, Failure> {
         None => {
             let roles = remote::reader(&args.at)?.ask(Client::roles)?;
             output::line(&show(&roles, args.json, |roles, paint| {
-                roles_table(roles, jiff::Timestamp::now(), paint)
+                table(roles, jiff::Timestamp::now(), paint)
             }))?;
         }
     }

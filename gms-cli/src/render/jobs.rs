@@ -6,6 +6,7 @@ use gms_api::groups::{self, Row};
 use gms_api::{Candidate, Job, JobState, Progress, Role, RoleState, Roles};
 use gms_core::roles::label;
 use jiff::Timestamp;
+use unicode_width::UnicodeWidthStr as _;
 
 use super::{Paint, Tone, aligned, stale_note, words};
 
@@ -23,9 +24,61 @@ const HEADINGS: [&str; 11] = [
     "CANDIDATES",
 ];
 
+const JOB_HEADINGS: [&str; 7] = ["JOB", "STATE", "HOST", "LAST RUN", "RESULT", "NEXT RUN", "SCHEDULE"];
+/// The width of `gms jobs`.
+const COLUMNS: usize = 100;
+/// Which column gives way next, and down to what width. The name is last, because people copy it into commands.
+const CUTS: [(usize, usize); 7] = [(6, 16), (2, 16), (4, 12), (6, 8), (2, 8), (4, 9), (0, 16)];
+
+/// The table of `gms jobs`.
+pub(crate) fn jobs_table(roles: &Roles, now: Timestamp, paint: Paint) -> String {
+    let mut jobs = groups::fold(&roles.roles);
+    jobs.retain(|row| row.worst.lock != Some(true));
+    if jobs.is_empty() && roles.stale != Some(true) {
+        return String::from("there are no jobs: gms cron and gms lead run some");
+    }
+    let mut rows = vec![JOB_HEADINGS.map(String::from)];
+    rows.extend(jobs.iter().map(|row| job_cells(row, now)));
+    fit(&mut rows);
+    let lines = aligned(&rows);
+    let mut out = paint.dim(&lines[0]);
+    out.extend(
+        lines[1..].iter().zip(&jobs).map(|(line, row)| format!("\n{}", paint.tone(tone(row.worst), line))),
+    );
+    out + &stale_note(roles.stale, paint)
+}
+
+fn job_cells(row: &Row<'_>, now: Timestamp) -> [String; JOB_HEADINGS.len()] {
+    let [name, host, _, state, _, result, next, _, schedule, ..] = row_cells(row, now);
+    let last = row.worst.job.as_ref().and_then(|job| job.results.last()).map(|run| {
+        let began = crate::schedule::timestamp(run.started_ms.unwrap_or(run.slot_ms));
+        format!("{} ago", span(now.duration_since(began).as_secs()))
+    });
+    [name, state, host, last.unwrap_or_else(|| "-".into()), result, next, schedule]
+}
+
+/// Shortens cells until the table fits.
+fn fit(rows: &mut [[String; JOB_HEADINGS.len()]]) {
+    for (column, least) in CUTS {
+        let width = |column: usize| rows.iter().map(|row| row[column].width()).max().unwrap_or(0);
+        let others: usize = (0..JOB_HEADINGS.len()).filter(|it| *it != column).map(|it| width(it) + 2).sum();
+        let room = COLUMNS.saturating_sub(others).max(least);
+        for cell in rows.iter_mut().map(|row| &mut row[column]).filter(|cell| cell.width() > room) {
+            // Names of hosts and derived names of jobs differ at their ends.
+            let kept = if matches!(column, 0 | 2) { room / 2 } else { 0 };
+            let start = cell.char_indices().map(|(at, _)| at).find(|at| cell[*at..].width() <= kept);
+            let end = cell.split_off(start.unwrap_or(cell.len()));
+            while cell.width() + end.width() >= room {
+                cell.pop();
+            }
+            *cell = format!("{cell}…{end}");
+        }
+    }
+}
+
 /// The table of `gms roles`.
 pub(crate) fn roles_table(roles: &Roles, now: Timestamp, paint: Paint) -> String {
-    if roles.roles.is_empty() && roles.stale != Some(true) {
+    if roles.roles.iter().all(Role::is_crontab) && roles.stale != Some(true) {
         return String::from("no member wants a role");
     }
     let rows = role_rows::<{ HEADINGS.len() }>(&roles.roles, now);

@@ -194,6 +194,45 @@ old     b         view 4  owned      -         -                      -         
 }
 
 #[test]
+fn jobs_show_their_last_and_next_run() {
+    let roles = sample(json!({ "roles": [
+        { "role": "backup", "state": "owned", "owner": "a", "job": {
+            "state": "scheduled", "last_result": "ok", "next_run": "1970-01-02T03:00:00Z", "schedule": "0 3 * * *",
+            "results": [{ "exit_code": 0, "started_ms": 10_800_000 }] } },
+        { "role": "crontab:all", "state": "owned", "owner": "a", "job": { "state": "running" } },
+        { "role": "migrate", "state": "owned", "owner": "a", "lock": true },
+        { "role": "web", "state": "owned", "owner": "b", "job": { "state": "running" } },
+    ] }));
+    let expected = "\
+JOB     STATE      HOST  LAST RUN    RESULT  NEXT RUN  SCHEDULE
+backup  scheduled  a     16h55m ago  ok      in 7h05m  0 3 * * *
+web     running    b     -           -       -         -";
+    let now = "1970-01-01T19:55:00Z".parse().unwrap();
+    assert_eq!(jobs_table(&roles, now, Paint(false)), expected);
+    assert!(!roles_table(&roles, now, Paint(false)).contains("crontab"));
+}
+
+#[test]
+fn the_table_of_jobs_fits_100_columns() {
+    use unicode_width::UnicodeWidthStr as _;
+    for (name, is_whole) in [("n".repeat(26), true), ("n".repeat(57), false), ("東".repeat(19), false)] {
+        let name = format!("{name}-a147b2");
+        let roles = sample(
+            json!({ "roles": [{ "role": name, "state": "owned", "owner": "h".repeat(63) + "7", "job": {
+            "state": "scheduled", "last_result": "exit 255", "progress": { "acknowledged": true },
+            "next_run": "1970-01-02T23:00:00Z", "schedule": "1,2,3,4,5,6 3 * * * America/Argentina/Buenos_Aires",
+            "results": [{ "exit_code": 255 }] } }] }),
+        );
+        let table = jobs_table(&roles, "1970-01-01T19:55:00Z".parse().unwrap(), Paint(false));
+        assert!(
+            table.lines().all(|line| line.width() <= 100) && table.contains(&name) == is_whole,
+            "{table}"
+        );
+        assert!(["-a147b2 ", "h7 ", "exit 255", "in 27h05m"].iter().all(|it| table.contains(it)), "{table}");
+    }
+}
+
+#[test]
 fn a_group_is_one_row_with_its_worst_state() {
     let shard = |n: usize| match n {
         7 => json!({ "role": "t/7", "state": "free", "job": { "state": "moving", "group": "t" } }),

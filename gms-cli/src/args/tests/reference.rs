@@ -82,6 +82,9 @@ fn section(parent: &str, command: &Command, shared: &Shared) -> String {
         text.extend(own.into_iter().map(row));
     }
     text.extend(["The program finds", "Signals", "Exit"].map(|title| closing_block(command, title)));
+    if command.get_name() == "roles" {
+        return text + "It has the subcommands of [gms jobs](#gms-jobs).\n";
+    }
     let subcommands = command.get_subcommands().filter(|sub| sub.get_name() != "help");
     text.extend(subcommands.map(|sub| section(&format!("#{heading}"), sub, shared)));
     text

@@ -1,4 +1,4 @@
-//! `gms roles run`, `stop`, `pause`, `resume` and `ack`.
+//! `gms jobs run`, `stop` and `ack`.
 
 use std::time::Duration;
 
@@ -21,16 +21,6 @@ const NO_RESULT: Code = Code::OfProgram(75);
 /// As from `timeout`.
 const TIMED_OUT: Code = Code::OfProgram(124);
 
-pub(super) fn pause(args: &OrderArgs) -> Result<(), Failure> {
-    order(args, Client::pause_role)?;
-    output::one_line(&format!("{} is paused on all hosts; a run that is going finishes", label(&args.role)))
-}
-
-pub(super) fn resume(args: &OrderArgs) -> Result<(), Failure> {
-    order(args, Client::resume_role)?;
-    output::one_line(&format!("{} follows its schedule; gms roles shows the next run", label(&args.role)))
-}
-
 pub(super) fn acknowledge(args: &OrderArgs) -> Result<(), Failure> {
     order(args, Client::acknowledge_role)?;
     output::one_line(&format!("acknowledged: {} is no problem until it fails again", label(&args.role)))
@@ -44,7 +34,7 @@ pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
     let (after_ms, name) = (order(args, Client::run_role)?.after_ms.unwrap_or(0), label(&args.role));
     if !waits {
         confirm_start(&member, &args.role)?;
-        output::one_line(&format!("{name} runs as soon as it can; gms roles shows the result"))?;
+        output::one_line(&format!("{name} runs as soon as it can; gms jobs shows the result"))?;
         return Ok(Code::Success);
     }
     let result = wait(&member, &args.role, after_ms, &known).map_err(|why| Failure {
@@ -66,7 +56,7 @@ pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
     };
     Err(Failure {
         code,
-        sentence: format!("{name} {how}{}: gms roles logs shows its output", took.unwrap_or_default()),
+        sentence: format!("{name} {how}{}: gms jobs logs shows its output", took.unwrap_or_default()),
     })
 }
 
@@ -95,13 +85,17 @@ fn order(
     send: impl AsyncFn(&Client, &str) -> Result<Ordered, Error>,
 ) -> Result<Ordered, Failure> {
     let answer = remote::writer(&args.at, &args.secret)?.ask(async |client| send(client, &args.role).await);
-    answer.map_err(|error| match &error.kind {
+    answer.map_err(failure)
+}
+
+pub(super) fn failure(error: Error) -> Failure {
+    match &error.kind {
         // A member that has the route gives its 404 a code.
         ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => Failure::fault(
             format!("the member at {} is too old to operate jobs this way: upgrade it", error.address),
         ),
         _ => error.into(),
-    })
+    }
 }
 
 /// Waits until an idle owner has started the run. Nothing else tells an old client, which ignores the request.

@@ -186,7 +186,7 @@ fn short(name: &str) -> String {
 fn roles(roles: &Roles) -> Vec<Row> {
     let none = if roles.stale == Some(true) { "ROLES: unknown" } else { "ROLES: nobody wants one" };
     let roles = &roles.roles;
-    if roles.is_empty() {
+    if roles.iter().all(gms_api::Role::is_crontab) {
         return vec![(String::from(none), Tone::Plain)];
     }
     role_rows::<ROLE_COLUMNS>(roles, jiff::Timestamp::now())

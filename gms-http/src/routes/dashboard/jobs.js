@@ -14,8 +14,11 @@ let clockOffset = 0;
 const memberNow = () => Date.now() + clockOffset;
 const hues = new Map();
 
+// Each gms cron asks for a role that stands for its file, and runs nothing.
+const isCrontab = ({ role, lock, job }) => role.startsWith("crontab:") && !lock && !job?.schedule;
+
 function takeTimeline(timeline) {
-  moves = timeline.moves;
+  moves = timeline.moves.filter((move) => !isCrontab(move));
   clockOffset = Date.parse(timeline.now) - Date.now();
 }
 
@@ -56,14 +59,15 @@ function nextRun({ progress, next_run: next }) {
   return Number.isNaN(left) ? null : (progress?.retry ? "retry " : "") + (left > -1000 ? `in ${span(left)}` : `${span(-left)} late`);
 }
 
-function drawJobs({ roles: unfolded, stale }) {
+function drawJobs({ roles: all, stale }) {
+  const unfolded = all.filter((role) => !isCrontab(role));
   const roles = foldShards(unfolded);
   // Jobs that need attention come first, and shards and locks last.
   const rank = (role) => (role.job?.problems.length ? 0 : 2) + (role.lock || role.job?.group ? 1 : 0);
   const rows = [...roles].sort((one, other) => rank(one) - rank(other)).slice(0, ROWS_MAX).map(jobRow);
   const note = (text) => node("tr", {}, node("td", { colspan: 9, class: "soft" }, text));
-  if (roles.length > ROWS_MAX) rows.push(note(`${roles.length - ROWS_MAX} more: see gms roles.`));
-  if (!roles.length) rows.push(note(stale ? "Unknown. Ask another member." : "No jobs yet. Start one with gms lead."));
+  if (roles.length > ROWS_MAX) rows.push(note(`${roles.length - ROWS_MAX} more: see gms jobs.`));
+  if (!roles.length) rows.push(note(stale ? "Unknown. Ask another member." : "No jobs yet. Start one with gms cron or gms lead."));
   const focused = document.activeElement?.closest("#roles a")?.hash;
   $("roles").replaceChildren(...rows);
   if (focused) [...$("roles").querySelectorAll("a")].find((link) => link.hash === focused)?.focus();
