@@ -1,4 +1,4 @@
-//! Flags of `gms lock`. Those that `flock` has mean the same here.
+//! Flags of `gms lock`. Those that `flock` has mean the same here, except `--timeout`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ Exits with the program's code, or with:
 
 /// Arguments of `gms lock`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = LOCK_END)]
+#[command(after_help = LOCK_END, mut_arg("timeout", super::timeout::of_lock))]
 pub(crate) struct LockArgs {
     /// Name of the lock, the same on all hosts
     #[arg(value_name = "NAME", value_parser = values::role)]

@@ -19,6 +19,7 @@ mod seeds;
 pub(crate) mod settings;
 mod simulate;
 mod status;
+mod timeout;
 mod transport;
 mod values;
 mod versions;
@@ -80,6 +81,7 @@ impl Cli {
         warnings.extend(retired::warnings(&matches));
         warnings.extend(environment::misspelt(&command));
         warnings.extend(doubts::of_flags(&command, &matches));
+        warnings.extend(timeout::doubt(&matches));
         let mut cli = Self::from_arg_matches_mut(&mut matches)
             .map_err(|error| Misread::Args(error.format(&mut command)))?;
         warnings.extend(lists::split(&mut cli.command));
