@@ -2,8 +2,6 @@
 
 mod follow;
 
-use std::time::Duration;
-
 use gms_api::client::{Error, ErrorKind};
 use gms_api::{PastRun, RunOutput, Runs};
 use gms_core::roles::label;
@@ -85,20 +83,6 @@ fn text(kept: &RunOutput) -> String {
 }
 
 fn heading(run: &PastRun) -> String {
-    let result = match (run.exit_code, run.outcome.as_str()) {
-        (Some(code), "killed") => format!("exited with {code}, but its work in the background was killed"),
-        (Some(0), _) => {
-            run.success_code.map_or_else(|| "succeeded".into(), |code| format!("succeeded with code {code}"))
-        }
-        (None, PastRun::RUNNING) => "still running".into(),
-        (Some(code), _) => format!("failed with code {code}"),
-        (None, "timed_out") => "timed out".into(),
-        (None, other) => format!("was {other}"),
-    };
-    let took = match run.ended_ms.saturating_sub(run.started_ms) {
-        ms @ ..60_000 => words::time(Duration::from_millis(ms)),
-        ms => humantime::format_duration(Duration::from_secs(ms / 1000)).to_string(),
-    };
     let manual = if run.manual { ", manual" } else { "" };
     let attempt = if run.attempt > 1 { format!(", attempt {}", run.attempt) } else { String::new() };
     // Such a run may be older than the job that has this name now.
@@ -106,7 +90,12 @@ fn heading(run: &PastRun) -> String {
         None | Some("operator") => String::new(),
         Some(code) => format!(" as {}", code.strip_prefix("user:").unwrap_or("a client of the port")),
     };
-    format!("{:.0} on {}{by}{manual}{attempt}: {result} after {took}", timestamp(run.slot_ms), run.member)
+    format!(
+        "{:.0} on {}{by}{manual}{attempt}: {}",
+        timestamp(run.slot_ms),
+        run.member,
+        words::run_result(run)
+    )
 }
 
 fn failure(error: Error) -> Failure {

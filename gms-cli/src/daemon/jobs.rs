@@ -17,6 +17,7 @@ mod member;
 mod notices;
 mod older;
 mod runner;
+mod story;
 mod task;
 mod thread;
 mod transcript;

@@ -1,29 +1,38 @@
 //! Logs on stderr through a bounded queue: a blocked reader never holds who logs.
+//!
+//! Scripts read every step of a schedule, and people need two lines for a run. So text leaves out the lines that
+//! have the field `routine`, and JSON those that have the field `prose`.
 
-use std::{fmt, io};
+mod labels;
+mod text;
+
+use std::io;
+use std::sync::OnceLock;
 
 use gms_http::daemon::LineSink;
 use gms_text::escape;
 use tracing_subscriber::Layer as _;
-use tracing_subscriber::field::RecordFields;
-use tracing_subscriber::filter::{FilterExt as _, Targets, filter_fn};
-use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
+use tracing_subscriber::filter::{FilterExt as _, LevelFilter, Targets, filter_fn};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::args::LogFormat;
 use crate::exit::Failure;
 use crate::output;
+use crate::render::Paint;
+pub(super) use labels::Labels;
+pub(super) use text::{line, lost_lines};
 
 /// Log lines that wait for stderr.
 const QUEUE_LINES: usize = 1024;
 
+static FORMAT: OnceLock<LogFormat> = OnceLock::new();
+
 /// Starts logging.
 pub(super) fn start(filter: &Targets, format: LogFormat) -> Result<LineSink, Failure> {
+    let _ = FORMAT.set(format);
     let lost: fn(u64) -> String = match format {
-        LogFormat::Text => {
-            |count| format!("{count} log lines are missing here: stderr was not read in time\n")
-        }
+        LogFormat::Text => |count| lost_lines(count, "log lines"),
         LogFormat::Json => |count| format!("{{\"level\":\"WARN\",\"lost_log_lines\":{count}}}\n"),
     };
     let sink = LineSink::spawn("gms-log", QUEUE_LINES, io::stderr(), lost).map_err(|error| {
@@ -31,35 +40,31 @@ pub(super) fn start(filter: &Targets, format: LogFormat) -> Result<LineSink, Fai
     })?;
     let writer = sink.clone();
     let layer = tracing_subscriber::fmt::layer();
-    let filter = filter.clone();
-    // Scripts read every step of a schedule. People need one line for each run.
+    let mut levels = filter.iter().map(|(_, level)| level).chain(filter.default_level());
+    let is_verbose = levels.any(|level| level >= LevelFilter::DEBUG);
+    let for_scripts = filter_fn(|line| line.fields().field("prose").is_none());
     let wants_routine = filter.would_enable("gms::schedule", &tracing::Level::DEBUG);
     let for_people = filter_fn(move |line| wants_routine || line.fields().field("routine").is_none());
     let layer = match format {
         LogFormat::Text => layer
-            .with_ansi(output::colour_of_log())
-            .fmt_fields(EscapedFields)
+            .event_format(text::Format { paint: Paint(output::colour_of_log()), is_verbose })
             .with_writer(move || writer.clone())
-            .with_filter(filter.and(for_people))
+            .with_filter(filter.clone().and(for_people))
             .boxed(),
-        LogFormat::Json => {
-            layer.json().with_writer(move || EscapedJson(writer.clone())).with_filter(filter).boxed()
-        }
+        LogFormat::Json => layer
+            .json()
+            .with_writer(move || EscapedJson(writer.clone()))
+            .with_filter(filter.clone().and(for_scripts))
+            .boxed(),
     };
     // Fails only where a subscriber is set already, as in tests that run commands in one process.
     drop(tracing_subscriber::registry().with(layer).try_init());
     Ok(sink)
 }
 
-/// Keeps each entry on one line. `tracing` lets newlines through, and escape codes in most fields.
-struct EscapedFields;
-
-impl<'a> FormatFields<'a> for EscapedFields {
-    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'a>, fields: R) -> fmt::Result {
-        let mut text = String::new();
-        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
-        writer.write_str(&escape(&text))
-    }
+/// The labels for the output of a job that shares this process's. Beside JSON, programs read that output as it is.
+pub(super) fn labels(job: &str) -> Option<Labels> {
+    (FORMAT.get() == Some(&LogFormat::Text)).then(|| Labels::new(job))
 }
 
 /// Escapes the control characters that JSON allows. It gets one whole line in each call.

@@ -142,7 +142,7 @@ fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {
         job.map(|job| job.restarts.to_string()),
         job.and_then(last_result),
         job.and_then(|job| next_run(job, now)),
-        job.and_then(|job| job.results.last()?.duration_ms).map(took),
+        job.and_then(|job| job.results.last()?.duration_ms).map(words::took),
         job.and_then(|job| job.schedule.clone()),
         role.token.map(|token| token.to_string()),
         (!candidates.is_empty()).then(|| candidates.join(", ")),
@@ -170,13 +170,6 @@ fn next_run(job: &Job, now: Timestamp) -> Option<String> {
     };
     let ago = now.duration_since(at).as_secs();
     Some(if ago > 0 { format!("{what}{} late", span(ago)) } else { format!("{what}in {}", span(-ago)) })
-}
-
-fn took(ms: u64) -> String {
-    match ms {
-        ..1000 => format!("{ms}ms"),
-        _ => span(i64::try_from(ms / 1000).unwrap_or(i64::MAX)),
-    }
 }
 
 /// Who has the role, and who gets it next.

@@ -185,11 +185,11 @@ fn roles_show_how_their_jobs_are_doing() {
         { "role": "old", "state": "owned", "owner": "b", "token": 9, "since_view": 4, "candidates": ["b"] },
     ] }));
     let expected = "\
-ROLE    OWNER     SINCE   STATE      RESTARTS  LAST RESULT            NEXT RUN  TOOK  SCHEDULE   TOKEN  CANDIDATES
-backup  a         3d ago  scheduled  0         ok                     in 7h05m  1m    0 3 * * *  7      a (priority 5), b (unhealthy)
-mail    (nobody)  -       orphaned   0         -                      5m late   -     -          -      -
-nap     a         -       paused     0         exit 3 (acknowledged)  paused    20ms  -          8      -
-old     b         view 4  owned      -         -                      -         -     -          9      b";
+ROLE    OWNER     SINCE   STATE      RESTARTS  LAST RESULT            NEXT RUN  TOOK    SCHEDULE   TOKEN  CANDIDATES
+backup  a         3d ago  scheduled  0         ok                     in 7h05m  1m 35s  0 3 * * *  7      a (priority 5), b (unhealthy)
+mail    (nobody)  -       orphaned   0         -                      5m late   -       -          -      -
+nap     a         -       paused     0         exit 3 (acknowledged)  paused    20 ms   -          8      -
+old     b         view 4  owned      -         -                      -         -       -          9      b";
     assert_eq!(roles_table(&roles, "2026-01-04T19:55:00Z".parse().unwrap(), Paint(false)), expected);
 }
 

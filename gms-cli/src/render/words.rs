@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use gms_api::PastRun;
+
 /// Widest list of names that is shown whole.
 const LIST_COLUMNS_MAX: usize = 32;
 /// How many names of a longer list are shown.
@@ -14,6 +16,29 @@ pub(crate) fn time(time: Duration) -> String {
         ..9.95 => format!("{millis:.1} ms"),
         ..999.5 => format!("{millis:.0} ms"),
         _ => format!("{:.2} s", time.as_secs_f64()),
+    }
+}
+
+/// How a run ended, and how long it took: `failed with code 3 after 13 ms`.
+pub(crate) fn run_result(run: &PastRun) -> String {
+    let result = match (run.exit_code, run.outcome.as_str()) {
+        (Some(code), "killed") => format!("exited with {code}, but its work in the background was killed"),
+        (Some(0), _) => {
+            run.success_code.map_or_else(|| "succeeded".into(), |code| format!("succeeded with code {code}"))
+        }
+        (None, PastRun::RUNNING) => "still running".into(),
+        (Some(code), _) => format!("failed with code {code}"),
+        (None, "timed_out") => "timed out".into(),
+        (None, other) => format!("was {other}"),
+    };
+    format!("{result} after {}", took(run.ended_ms.saturating_sub(run.started_ms)))
+}
+
+/// The duration of a run: `13 ms`, `2.71 s`, `1m 35s`.
+pub(crate) fn took(ms: u64) -> String {
+    match ms {
+        ..60_000 => time(Duration::from_millis(ms)),
+        _ => humantime::format_duration(Duration::from_secs(ms / 1000)).to_string(),
     }
 }
 

@@ -150,6 +150,8 @@ pub enum Finish {
 pub enum Event {
     /// A turn has begun.
     TurnBegan(Token),
+    /// The worker stops the program for this reason.
+    Stopping(String),
     /// The job waits because of this trouble.
     StillWaiting(String),
     /// A job of a crontab was refused, and asks again.

@@ -178,6 +178,11 @@ impl Job {
         self.program.extend(cx, lease.deadline());
         let (is_unfit, is_leaving, exits) = (self.fitness.is_unfit(), self.finish.is_some(), self.spec.exits);
         let must_stop = lease.is_over || is_unfit || is_leaving;
+        if matches!(self.program, Program::Running { is_stopping: false, .. })
+            && let Some(why) = reason_to_stop(&self.spec.kind, claim, lease, is_unfit)
+        {
+            cx.log(Event::Stopping(why));
+        }
         let program = &mut self.program;
         match &self.spec.kind {
             JobKind::Crontab => (must_stop || lease.handover_asked).then_some(Next::Wait),
@@ -222,6 +227,21 @@ impl Job {
             self.candidate.start_over(cx);
         }
     }
+}
+
+/// Why the program must stop, although nobody has stopped the worker.
+fn reason_to_stop(kind: &JobKind, claim: &Claim, lease: Lease, is_unfit: bool) -> Option<String> {
+    Some(match (kind, &claim.lost) {
+        // Its finish says so.
+        (JobKind::Lock(_), _) => return None,
+        (_, Some(lost)) => {
+            format!("its member has stopped, restarted or ended the claim ({})", lost.sentence)
+        }
+        _ if lease.is_over => "its turn was not renewed".into(),
+        _ if is_unfit => "this host is unhealthy".into(),
+        (JobKind::Service, _) if lease.handover_asked => "the cluster has asked for a handover".into(),
+        _ => return None,
+    })
 }
 
 /// Runs the program of a service or a lock. Returns how it has ended.

@@ -41,7 +41,7 @@ pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
         code: NO_RESULT,
         sentence: format!("the result of {name} is unknown: {why}"),
     })?;
-    let took = result.duration_ms.map(|ms| format!(" after {}", words::time(Duration::from_millis(ms))));
+    let took = result.duration_ms.map(|ms| format!(" after {}", words::took(ms)));
     let (code, how) = match (result.exit_code, result.outcome.as_str()) {
         (_, "killed") => (NO_RESULT, "left work in the background, which gms killed".into()),
         (Some(0), _) => {

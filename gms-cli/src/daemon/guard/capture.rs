@@ -15,6 +15,8 @@ use rustix::fs::{Mode, fchmod, fstat};
 use rustix::io::{Errno, ioctl_fionbio, ioctl_fionread};
 use tokio::sync::oneshot;
 
+use crate::daemon::logging::Labels;
+
 const CHUNK_BYTES: usize = 64 << 10;
 /// `--realtime` locks the whole stack.
 const STACK_BYTES: usize = 128 << 10;
@@ -94,7 +96,7 @@ struct Read {
 }
 
 impl Capture {
-    pub(super) fn start(pipes: Pipes) -> io::Result<Self> {
+    pub(super) fn start(pipes: Pipes, labels: Option<Labels>) -> io::Result<Self> {
         let (shared, (done, is_done)) =
             (Arc::new(Shared { pipes, read: Mutex::default() }), oneshot::channel());
         let (theirs, passes_on) = (Arc::clone(&shared), STUCK.load(SeqCst) < STUCK_MAX);
@@ -102,7 +104,7 @@ impl Capture {
             tracing::warn!("nobody reads the output of gms, so this run's is only kept for gms roles logs");
         }
         std::thread::Builder::new().name("gms-output".into()).stack_size(STACK_BYTES).spawn(move || {
-            theirs.relay(passes_on);
+            theirs.relay(passes_on, vec![labels; theirs.pipes.0.len()]);
             drop(done);
         })?;
         Ok(Self { shared, is_done })
@@ -129,7 +131,7 @@ impl Capture {
 
 impl Shared {
     /// Works until no process has the program's ends any more.
-    fn relay(&self, passes_on: bool) {
+    fn relay(&self, passes_on: bool, mut labels: Vec<Option<Labels>>) {
         let mut open: Vec<_> = self.pipes.0.iter().enumerate().collect();
         while !open.is_empty() {
             // `Capture::end` may have emptied a pipe that some daemon keeps open.
@@ -144,7 +146,15 @@ impl Shared {
             read.is_writing = true;
             drop(read);
             for (place, bytes) in unsent.iter().filter(|_| passes_on) {
-                if *place == 0 { write(io::stdout(), bytes) } else { write(io::stderr(), bytes) }
+                match &mut labels[*place] {
+                    Some(labels) => labels.push(bytes, |lines| pass_on(*place, lines)),
+                    None => pass_on(*place, bytes),
+                }
+            }
+            if open.is_empty() {
+                for (place, labels) in labels.iter_mut().flatten().enumerate() {
+                    labels.finish(|line| pass_on(place, line));
+                }
             }
             let mut read = self.lock();
             read.is_writing = false;
@@ -172,6 +182,10 @@ impl Read {
             other => matches!(other, Err(Errno::AGAIN | Errno::INTR)),
         }
     }
+}
+
+fn pass_on(place: usize, bytes: &[u8]) {
+    if place == 0 { write(io::stdout(), bytes) } else { write(io::stderr(), bytes) }
 }
 
 /// Takes none of the locks of `std`, which the log needs. What can't be written is lost.

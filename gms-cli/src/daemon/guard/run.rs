@@ -58,7 +58,7 @@ pub(crate) async fn once(
             break (run, permission);
         }
     };
-    let (guardians, mut gate) = standby.take(&turn.output)?;
+    let (guardians, mut gate) = standby.take(job, &turn.output)?;
     if job.caller.group.is_some() {
         // In the caller's group, the kernel knows only the processes that a guardian has seen.
         job.watches.mean(Meaning::NoProof);

@@ -1,45 +1,57 @@
 //! Logs the events of a job, and what became of each scheduled time, as the view has it.
 //!
 //! A new owner repeats what the view still holds, because the last one may have died before it wrote its lines.
-//! A log for people leaves out the lines that have the field `routine`.
+//! A log for people leaves out the lines that have the field `routine`, and has the [`story`] instead.
 
 use std::sync::Arc;
 
 use gms_api::PastRun;
+use gms_core::Token;
 use gms_core::roles::{Outcome, Progress, Run};
 use gms_core::worker::Event;
 use tracing::field::Empty;
 use tracing::{debug, error, info, warn};
 
 use super::job::Job;
+use super::story::{self, TARGET};
 use crate::schedule::timestamp;
-
-const TARGET: &str = "gms::schedule";
 
 pub(super) struct Journal {
     job: Arc<Job>,
     is_member: bool,
     seen: Option<Progress>,
     announced: Option<u64>,
+    turn: Token,
+    /// Whether people have yet to hear of this turn.
+    is_new_turn: bool,
 }
 
 impl Journal {
     pub(super) fn new(job: Arc<Job>, is_member: bool) -> Self {
         if let Some(scheduled) = job.scheduled() {
             // Only the cluster knows the next run: a new one leaves its first times out, and the job may be paused.
-            info!(target: TARGET, role = job.spec.name, schedule = scheduled.schedule.text(), "this host waits for the job; gms roles shows its next run");
+            info!(target: TARGET, role = job.spec.name, schedule = scheduled.schedule.text(), routine = Empty, "this host waits for the job; gms roles shows its next run");
+            if !job.spec.is_in_crontab {
+                story::waits(&job.spec.name, &scheduled.schedule);
+            }
         }
-        Self { job, is_member, seen: None, announced: None }
+        Self { job, is_member, seen: None, announced: None, turn: Token::NONE, is_new_turn: true }
     }
 
     pub(super) fn log(&mut self, event: Event) {
         let role = self.role();
         match event {
             Event::Progress(progress) => self.note(&progress),
-            Event::TurnBegan(token) if self.is_member => {
-                info!(role, token = token.0, "this member runs the program")
+            Event::TurnBegan(token) => {
+                let who = if self.is_member { "member" } else { "client" };
+                if self.job.scheduled().is_some() || self.job.is_crontab() {
+                    info!(role, token = token.0, routine = Empty, "this {who} runs the program");
+                } else {
+                    info!(role, token = token.0, "this {who} runs the program");
+                }
+                (self.turn, self.is_new_turn) = (token, true);
             }
-            Event::TurnBegan(token) => info!(role, token = token.0, "this client runs the program"),
+            Event::Stopping(why) => warn!(role, "gms stops the program, because {why}"),
             Event::StillWaiting(why) => warn!("still waiting: {why}"),
             Event::Refused(why) => error!(role, "this host can't take the job, and tries again: {why}"),
             Event::NeedsUpgrade => warn!(
@@ -49,6 +61,7 @@ impl Journal {
             ),
             Event::Backoff(code, pause) => {
                 warn!(
+                    role,
                     code,
                     "the program ended: it is started again in {pause:?}, unless another host takes over"
                 );
@@ -82,17 +95,20 @@ impl Journal {
         {
             let local = scheduled.schedule.local(ms).strftime("%a %F %T %Z").to_string();
             let (role, scheduled_at) = (self.role(), timestamp(ms));
-            if self.announced.is_none() {
-                info!(target: TARGET, role, run = "next", %scheduled_at, "the next run is on {local}");
-            } else {
-                info!(target: TARGET, role, run = "next", %scheduled_at, routine = Empty, "the next run is on {local}");
-            }
+            info!(target: TARGET, role, run = "next", %scheduled_at, routine = Empty, "the next run is on {local}");
         }
         self.announced = slot;
     }
 
     fn note(&mut self, progress: &Progress) {
         let before = self.seen.replace(*progress);
+        match (self.is_new_turn, before, self.job.scheduled()) {
+            (true, _, Some(scheduled)) => {
+                self.is_new_turn = !story::took_over(self.role(), &scheduled.schedule, progress)
+            }
+            (false, Some(before), _) => story::went_on(self.role(), self.turn, &before, progress),
+            _ => {}
+        }
         if before == Some(*progress) {
             return;
         }
@@ -103,7 +119,7 @@ impl Journal {
             // These times have passed during a run.
             let (before, count) =
                 (timestamp(progress.next_ms.unwrap_or(progress.from_ms)), progress.missed - seen.missed);
-            warn!(target: TARGET, role, run = "missed", %before, count, "scheduled times were missed");
+            warn!(target: TARGET, role, run = "missed", %before, count, routine = Empty, "scheduled times were missed");
         } else if before.is_none_or(|seen| seen.from_ms != progress.from_ms) {
             info!(target: TARGET, role, run = "unknown", until = %since, routine = Empty, "earlier times start no new run, and may be unknown here");
         }
@@ -123,7 +139,7 @@ impl Journal {
             let (scheduled_at, attempt, at) = (timestamp(run.slot_ms), run.attempt, timestamp(retry.at_ms));
             let (outcome, code, manual) =
                 (retry.outcome.code(), retry.outcome.exit_code(), flag(run.is_manual));
-            warn!(target: TARGET, role, run = "retry", %scheduled_at, attempt, manual, outcome, code, %at, "a run failed, and will be tried again");
+            warn!(target: TARGET, role, run = "retry", %scheduled_at, attempt, manual, outcome, code, %at, routine = Empty, "a run failed, and will be tried again");
         }
         let Progress { finished, missed, interrupted, .. } = *progress;
         debug!(target: TARGET, role, run = "totals", %since, finished, missed, interrupted, "scheduled times so far");
@@ -149,7 +165,7 @@ impl Journal {
         let (role, scheduled_at, attempt, token) =
             (self.role(), timestamp(run.slot_ms), run.attempt, run.turn.0);
         if run.missed > 0 && seen.is_none_or(|seen| seen.slot_ms != run.slot_ms) {
-            warn!(target: TARGET, role, run = "missed", before = %scheduled_at, count = run.missed, "scheduled times were missed");
+            warn!(target: TARGET, role, run = "missed", before = %scheduled_at, count = run.missed, routine = Empty, "scheduled times were missed");
         }
         // A skipped time has no attempt, and a run that waits for the next has no turn.
         let is_new = seen.is_none_or(|seen| (seen.slot_ms, seen.attempt) != (run.slot_ms, attempt));
@@ -164,16 +180,16 @@ impl Journal {
         let (outcome, code, manual) = (ended.code(), ended.exit_code(), flag(run.is_manual));
         match ended {
             Outcome::Missed => {
-                warn!(target: TARGET, role, run = "skipped", %scheduled_at, "a time was missed, because --start-within had passed");
+                warn!(target: TARGET, role, run = "skipped", %scheduled_at, routine = Empty, "a time was missed, because --start-within had passed");
             }
             Outcome::Interrupted | Outcome::Cancelled => {
-                warn!(target: TARGET, role, run = "interrupted", %scheduled_at, attempt, token, manual, "a run was interrupted, and won't be repeated");
+                warn!(target: TARGET, role, run = "interrupted", %scheduled_at, attempt, token, manual, routine = Empty, "a run was interrupted, and won't be repeated");
             }
             Outcome::Exited(0) => {
                 info!(target: TARGET, role, run = "finished", %scheduled_at, attempt, token, manual, outcome, code, routine = Empty, "a run succeeded");
             }
             _ => {
-                warn!(target: TARGET, role, run = "finished", %scheduled_at, attempt, token, manual, outcome, code, "a run failed");
+                warn!(target: TARGET, role, run = "finished", %scheduled_at, attempt, token, manual, outcome, code, routine = Empty, "a run failed");
             }
         }
     }
@@ -184,7 +200,8 @@ pub(super) fn ended_here(role: &str, run: &PastRun) {
     let (scheduled_at, attempt, token) = (timestamp(run.slot_ms), run.attempt, run.token);
     let (outcome, code) = (run.outcome.as_str(), run.exit_code);
     let took_ms = run.ended_ms.saturating_sub(run.started_ms);
-    info!(target: TARGET, role, run = "ended", %scheduled_at, attempt, token, manual = flag(run.manual), outcome, code, took_ms, "a run ended here");
+    info!(target: TARGET, role, run = "ended", %scheduled_at, attempt, token, manual = flag(run.manual), outcome, code, took_ms, routine = Empty, "a run ended here");
+    story::ended(role, run);
 }
 
 /// A field that shows only if it is true.

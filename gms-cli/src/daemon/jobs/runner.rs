@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::job::{Job, Kind};
 use super::member::Member;
 use super::transcript::Transcript;
-use super::{Inputs, holder, journal};
+use super::{Inputs, holder, journal, story};
 use crate::daemon::guard::{self, Remaining, Standby, Tail, Terms};
 use crate::schedule::timestamp;
 
@@ -92,6 +92,7 @@ impl Runner {
 
     async fn run(&mut self, Order { start, member, remaining, stop }: Order) -> Box<Finished> {
         let (id, job, inputs) = (self.id, &*self.job, self.inputs.clone());
+        start.run.iter().for_each(|run| story::started(&job.spec.name, run));
         let terms = Terms {
             token: start.token.0,
             member_timeout: start.member_timeout,
@@ -110,7 +111,7 @@ impl Runner {
             never = holder::introduce(&member, start, &job.program.words[0]), if is_lock => match never {},
         };
         let ended = ended.unwrap_or_else(|error| {
-            tracing::error!(%error, "the program can't be started");
+            tracing::error!(role = job.spec.name, %error, "the program can't be started");
             Ended::Unstartable(if is_lock { NOT_RUNNABLE } else { guard::NOT_RUN })
         });
         (terms.tell)(JobInput::Ended(ended));

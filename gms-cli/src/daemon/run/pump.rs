@@ -4,7 +4,7 @@
 use std::io;
 use std::time::Duration;
 
-use gms_api::{Event, EventKind, JobChange};
+use gms_api::{CRONTAB_PREFIX, Event, EventKind, JobChangeKind};
 use gms_core::StampedEvent;
 use gms_http::daemon::{LineSink, Lines as _, Recorder};
 
@@ -12,8 +12,10 @@ use super::access::OwnKey;
 use super::on_event::OnEvent;
 use super::service;
 use crate::args::OutsideArgs;
+use crate::daemon::logging;
 use crate::exit::Failure;
-use crate::render::{Paint, event_line, json};
+use crate::output;
+use crate::render::{Paint, Tone, event_tone, json};
 
 /// Lines that wait for stdout.
 const QUEUE_LINES: usize = 1024;
@@ -41,7 +43,7 @@ impl Pump {
         let lost: fn(u64) -> String = if args.json {
             |missed| format!("{{\"event\":\"lagged\",\"missed\":{missed}}}\n")
         } else {
-            |missed| format!("{missed} events are missing here: stdout was not read in time\n")
+            |missed| logging::lost_lines(missed, "events")
         };
         let out: Box<dyn io::Write + Send> =
             if has_program { Box::new(io::stderr()) } else { Box::new(io::stdout()) };
@@ -75,14 +77,18 @@ impl Pump {
         if let Some(on_event) = &mut self.on_event {
             on_event.push(json());
         }
-        // Each run takes two views, which would bury the program's own output.
-        let is_routine = matches!(&event.kind, EventKind::ViewInstalled { changes, .. }
-            if changes.has_same_members() && changes.jobs.iter().all(JobChange::is_routine));
         if self.json {
-            self.stdout.push(json().into_bytes());
-        } else if !(self.has_program && is_routine) {
-            self.stdout.push(event_line(event, Paint(crate::output::colour())).into_bytes());
+            return self.stdout.push(json().into_bytes());
         }
+        let Some(sentence) = sentence(event, self.has_program) else { return };
+        let tone = event_tone(event);
+        // Most turns end as planned.
+        let is_trouble = matches!(tone, Tone::Warn | Tone::Bad)
+            && !matches!(event.kind, EventKind::RoleLost(_) | EventKind::LeaseEnded { .. });
+        let at = event.at.parse().unwrap_or_else(|_| jiff::Timestamp::now());
+        let paint = Paint(if self.has_program { output::colour_of_log() } else { output::colour() });
+        let line = logging::line(at, if is_trouble { "WARN" } else { "INFO" }, &sentence, tone, paint);
+        self.stdout.push(line.into_bytes());
     }
 
     /// Ends readers, and waits for what is queued, at most for `timeout`.
@@ -93,4 +99,22 @@ impl Pump {
         }
         self.stdout.flush(timeout);
     }
+}
+
+/// What people need to know of an event. A process with jobs logs its own turns and runs itself.
+fn sentence(event: &Event, has_program: bool) -> Option<String> {
+    let mut kind = event.kind.clone();
+    let is_news = match &mut kind {
+        // Each run and each lock takes two views or more.
+        EventKind::ViewInstalled { changes, .. } => {
+            changes.jobs.retain(|job| {
+                let is_failure = matches!(job.change, JobChangeKind::RunFailed | JobChangeKind::RunRetries);
+                !(job.is_routine() || job.role.starts_with(CRONTAB_PREFIX) || has_program && is_failure)
+            });
+            !changes.is_routine()
+        }
+        EventKind::RoleAcquired(_) | EventKind::RoleLost(_) | EventKind::HandoverAsked(_) => !has_program,
+        _ => true,
+    };
+    is_news.then(|| kind.sentence())
 }

@@ -71,7 +71,7 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
     wait_until("the new job has run", || host.dir().join("new").exists());
     wait_for_status(&host, |status| !status.contains("The crontab"));
 
-    assert!(is_running(program) && !host.read("log").contains("no longer in the crontab role=\"kept"));
+    assert!(is_running(program) && !host.read("log").contains("kept: the job is no longer in the crontab"));
     fs::remove_file(host.dir().join("go")).unwrap();
     host.wait_for("ends", "finished");
     wait_until("the old job is forgotten", || !host.expect("gms roles", 0, "kept").contains("echo-"));

@@ -45,7 +45,7 @@ fn a_program_may_write_after_gms_died() {
 }
 
 #[test]
-fn a_good_run_logs_one_true_line() {
+fn the_log_announces_the_true_first_run() {
     let host = Host::start();
     let _job = host.spawn(&format!(
         "{} --schedule '@every 1s' -- sh -c 'echo ran $GMS_SCHEDULED_AT'",
@@ -54,10 +54,9 @@ fn a_good_run_logs_one_true_line() {
     wait_until("it has run four times", || host.read("log").matches("\nran ").count() >= 4);
     let log = host.read("log");
     let parts: Vec<_> = log.split("\nran ").collect();
-    assert_eq!(parts[2].lines().count(), 2, "{log}");
-    let announced = parts[0].split("run=\"next\" scheduled_at=").nth(1).unwrap();
+    let announced = log.split("the next run is on ").nth(1).unwrap()[4..23].replace(' ', "T");
     // A busy machine may start late, and so with a later time.
-    assert!(announced[..20] == parts[1][..20] || log.contains("were missed"), "{log}");
+    assert!(announced == parts[1][..19] || log.contains(" missed"), "{log}");
 }
 
 #[test]

@@ -1,0 +1,70 @@
+//! What people read of a scheduled job: the start and the end of each run on this host, and the times that were lost.
+
+use gms_api::PastRun;
+use gms_core::Token;
+use gms_core::roles::{Outcome, Progress, Run};
+use tracing::field::Empty;
+use tracing::{info, warn};
+
+use crate::render::words;
+use crate::schedule::{Schedule, timestamp};
+
+pub(super) const TARGET: &str = "gms::schedule";
+
+pub(super) fn waits(role: &str, schedule: &Schedule) {
+    say(role, &format!("this host waits for the job, whose schedule is {}", schedule.text()));
+}
+
+/// It leaves out the results in `progress`, which are those of earlier turns. Returns whether there was
+/// anything to say: a new job has no next run at first.
+pub(super) fn took_over(role: &str, schedule: &Schedule, progress: &Progress) -> bool {
+    let next = match (progress.running, progress.next_ms) {
+        (Some(run), _) => format!(", and the run of {:.0} is still open", timestamp(run.slot_ms)),
+        _ if progress.paused_ms.is_some() => ", which is paused".into(),
+        (None, Some(ms)) => {
+            format!(", and the next run is on {}", schedule.local(ms).strftime("%a %F %T %Z"))
+        }
+        (None, None) => return false,
+    };
+    say(role, &format!("this host has the job{next}"));
+    true
+}
+
+pub(super) fn started(role: &str, run: &Run) {
+    let why = if run.is_manual { "manual".into() } else { format!("due {}", timestamp(run.slot_ms)) };
+    let attempt = if run.attempt > 1 { format!(", attempt {}", run.attempt) } else { String::new() };
+    say(role, &format!("run started ({why}{attempt}, token {})", run.turn.0));
+}
+
+pub(super) fn ended(role: &str, run: &PastRun) {
+    let text = format!("run {}", words::run_result(run));
+    if run.has_succeeded() { say(role, &text) } else { complain(role, &text) }
+}
+
+/// Tells what the cluster has decided during this `turn`.
+pub(super) fn went_on(role: &str, turn: Token, before: &Progress, now: &Progress) {
+    let ended = now.last_result().filter(|last| Some(*last) != before.last_result());
+    match now.missed.saturating_sub(before.missed) {
+        0 => {}
+        1 => complain(role, "a scheduled time was missed"),
+        count => complain(role, &format!("{count} scheduled times were missed")),
+    }
+    if let Some((run, Outcome::Interrupted)) = ended {
+        let whose = if run.turn == turn { "" } else { " under an earlier owner" };
+        let due = timestamp(run.slot_ms);
+        complain(role, &format!("the run of {due:.0} was interrupted{whose}, and won't be repeated"));
+    }
+    if let Some(retry) = now.retry
+        && before.retry.is_none()
+    {
+        say(role, &format!("the next attempt is at {:.0}", timestamp(retry.at_ms)));
+    }
+}
+
+fn say(role: &str, text: &str) {
+    info!(target: TARGET, role, prose = Empty, "{text}");
+}
+
+fn complain(role: &str, text: &str) {
+    warn!(target: TARGET, role, prose = Empty, "{text}");
+}
