@@ -145,8 +145,13 @@ class Proxy:
         method, path, _ = line.split()
         headers = parse_headers(reader)
         body = reader.read(int(headers.get("Content-Length", 0)))
-        self.log.append(exchange := Exchange(path, sock, json.loads(body or "{}")))
-        self.before(exchange)
+        exchange = Exchange(path, sock, json.loads(body or "{}"))
+        if exchange.verb == "define":
+            # It has no bearing on turns, so no case counts it. An older member answers the same.
+            exchange.refuse(404)
+        else:
+            self.log.append(exchange)
+            self.before(exchange)
         if not exchange.status:
             with closing(self._member.connect()) as upstream:
                 kept = {name: headers[name] for name in ("Content-Type", "Last-Event-ID") if name in headers}

@@ -33,6 +33,7 @@ pub mod client;
 mod config;
 #[doc(hidden)]
 pub mod convert;
+mod definitions;
 mod event;
 mod evidence;
 #[doc(hidden)]
@@ -62,6 +63,7 @@ pub use claims::{
     ReleaseRequest, Released, Renewal, RenewalRequest, StoppedTurn, TurnId, TurnsRequest, Woken,
 };
 pub use config::{Config, Recipients, Timing};
+pub use definitions::{Definition, Definitions};
 pub use event::Event;
 pub use event::kind::EventKind;
 pub use event::parts::{

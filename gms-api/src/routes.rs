@@ -127,6 +127,8 @@ routes! {
     ROLES: Get "/v1/roles", RolesQuery => 200 JSON Roles;
     /// One role.
     ROLE: Get "/v1/roles/{name}", () => 200 JSON Role;
+    /// Fetches a job's file, line and command from its hosts. It changes nothing, but needs the rights of a command.
+    SHOW_ROLE: Post "/v1/roles/{name}/show", () => 200 JSON crate::Definitions;
     /// Where a job moved, and why.
     EXPLAIN_ROLE: Get "/v1/roles/{name}/explain", () => 200 JSON JobStory;
     /// The last runs of a scheduled job, from all its hosts, without their output.
@@ -199,6 +201,8 @@ routes! {
     PROPOSE: Post "/v1/claims/{name}/entries", Entry => 200 JSON Claim, or 410 429;
     /// Publishes a text with the running turns, such as who holds a lock. It renews nothing.
     PUBLISH: Post "/v1/claims/{name}/publish", PublishRequest => 200 JSON Claim, or 410 429;
+    /// Says what a candidate for a role runs, for operators to see. It renews nothing.
+    DEFINE: Post "/v1/claims/{name}/define", crate::Definition => 200 JSON Claim, or 410 429;
     /// The client has stopped working in the named turns.
     RELEASE: Post "/v1/claims/{name}/release", TurnsRequest => 200 JSON Released;
     /// A client that has lost its claim or its member has stopped working in these turns.

@@ -7,8 +7,10 @@ mod sessions;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::http::StatusCode;
+use gms_api::Definition;
 use gms_core::{ClaimError, ClientClaim, Timestamp, clock};
 use rustix::process::{Resource, getrlimit};
+use tokio::sync::watch;
 
 use crate::problem::Problem;
 use crate::runs::Registration;
@@ -21,9 +23,12 @@ const OPENS_MAX: u32 = 20_000;
 /// Requests a second for one claim. A client needs eight in a member timeout, and two for each offer.
 const REQUESTS_MAX: u32 = 1_000;
 
+/// Where a candidate for a role says what it runs.
+pub(crate) type Definer = watch::Sender<Definition>;
+
 #[derive(Default)]
 pub(crate) struct Claims {
-    open: Registry<(Arc<ClientClaim>, Arc<Rate>)>,
+    open: Registry<(Arc<ClientClaim>, Arc<Rate>, Option<Definer>)>,
     opens: Rate,
     sessions: Registry<Arc<sessions::Slot>>,
 }
@@ -40,9 +45,10 @@ impl Claims {
         claim: ClientClaim,
         death: Option<Death>,
         mut registration: Option<Registration>,
+        definer: Option<Definer>,
     ) -> Result<String, Problem> {
         let claim = Arc::new(claim);
-        let entry = self.open.insert((Arc::clone(&claim), Arc::default()))?;
+        let entry = self.open.insert((Arc::clone(&claim), Arc::default(), definer))?;
         let id = entry.id.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -59,14 +65,18 @@ impl Claims {
 
     /// Finds a claim for a request that counts towards its rate.
     pub(crate) fn counted(&self, id: &str) -> Result<Arc<ClientClaim>, Problem> {
-        let (claim, rate) = self.open.find(id).ok_or(ClaimError::Expired)?;
+        let (claim, rate, _) = self.open.find(id).ok_or(ClaimError::Expired)?;
         rate.count(clock::now(), REQUESTS_MAX, "requests for one claim")?;
         Ok(claim)
     }
 
     /// Finds a claim whatever its rate. Refusing a release would only hold others up.
     pub(crate) fn find(&self, id: &str) -> Option<Arc<ClientClaim>> {
-        self.open.find(id).map(|(claim, _)| claim)
+        self.open.find(id).map(|(claim, ..)| claim)
+    }
+
+    pub(crate) fn definer(&self, id: &str) -> Option<Definer> {
+        self.open.find(id)?.2
     }
 }
 

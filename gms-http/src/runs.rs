@@ -1,5 +1,6 @@
 //! The last runs of scheduled jobs. Each member keeps those of its host, and asks the others for theirs.
 
+mod definitions;
 mod folder;
 mod owners;
 mod register;
@@ -61,6 +62,8 @@ enum Question {
         #[serde(default)]
         from: u64,
     },
+    /// The answer is null if the member that asks may not know.
+    Definitions { role: String },
     /// Whose jobs these are. Each name may come with its owner at the member that asks.
     Owners { names: Vec<(String, Option<String>)> },
 }
@@ -75,6 +78,7 @@ pub struct RunKeeper {
     has_operators: bool,
     register: Arc<Register>,
     asking: Arc<Semaphore>,
+    catalog: definitions::Catalog,
 }
 
 impl RunKeeper {
@@ -88,6 +92,7 @@ impl RunKeeper {
             has_operators: has_operators(me),
             register: Arc::default(),
             asking,
+            catalog: definitions::Catalog::default(),
         }
     }
 
@@ -122,8 +127,12 @@ impl RunKeeper {
         let (register, views, is_guarded) =
             (Arc::clone(&self.register), gms.watch_view(), self.has_operators);
         let archive = self.archive.clone();
+        let catalog = self.catalog.clone();
         async move {
             while let Some(question) = questions.recv().await {
+                let view = views.borrow().clone();
+                let may_read = !is_guarded
+                    || view.is_some_and(|view| view.member(&question.from).is_some_and(has_operators));
                 let answer = match serde_json::from_slice(&question.bytes) {
                     Ok(Question::Runs { role, with_running }) => {
                         let mut runs = store.list(&role);
@@ -131,12 +140,11 @@ impl RunKeeper {
                         serde_json::to_vec(&runs)
                     }
                     Ok(Question::Output { role, id, from }) => {
-                        let view = views.borrow().clone();
-                        let may_read = !is_guarded
-                            || view
-                                .is_some_and(|view| view.member(&question.from).is_some_and(has_operators));
                         let kept = store.output(&role, &id, from);
                         serde_json::to_vec(&kept.map(|kept| if may_read { kept } else { withheld(kept) }))
+                    }
+                    Ok(Question::Definitions { role }) => {
+                        serde_json::to_vec(&may_read.then(|| catalog.of(&role)))
                     }
                     Ok(Question::Owners { names }) => {
                         let answer = |(name, theirs): &(String, Option<String>)| {

@@ -67,6 +67,11 @@ impl Client {
         self.call(routes::PUBLISH, id, crate::PublishRequest { text }).await
     }
 
+    /// Says what this candidate runs, for operators to see. This renews nothing.
+    pub async fn define(&self, id: &str, definition: crate::Definition) -> Result<Claim, Error> {
+        self.call(routes::DEFINE, id, definition).await
+    }
+
     /// Says that the work of these turns has stopped.
     pub async fn release(&self, id: &str, turns: Vec<TurnId>) -> Result<Released, Error> {
         self.call(routes::RELEASE, id, TurnsRequest { turns }).await

@@ -7,7 +7,8 @@ use super::{Client, Error, ErrorKind};
 use crate::routes::{self, Method, Spec};
 
 /// Writes that mean the same on every member. A `leave` at the next address would end the wrong one.
-const CLUSTER_WRITES: [Spec; 14] = [
+const CLUSTER_WRITES: &[Spec] = &[
+    routes::SHOW_ROLE.spec,
     routes::RUN_OUTPUT.spec,
     routes::MOVE_ROLE.spec,
     routes::FORGET_ROLE.spec,
@@ -59,7 +60,7 @@ impl<'a> Round<'a> {
         let is_among = |specs: &[Spec]| specs.iter().any(|other| other.path == spec.path);
         let is_about_cluster = match spec.method {
             Method::Get => !is_among(&OWN_READS),
-            Method::Post => is_among(&CLUSTER_WRITES),
+            Method::Post => is_among(CLUSTER_WRITES),
         };
         let (place, left) = if is_about_cluster {
             (all.preferred.load(Ordering::Relaxed), all.fallbacks.len())

@@ -140,6 +140,11 @@ impl Client {
         self.call(routes::PAUSE_ROLE, name, ()).await
     }
 
+    /// Fetches a job's file, line and command from its hosts.
+    pub async fn show_role(&self, name: &str) -> Result<crate::Definitions, Error> {
+        self.call(routes::SHOW_ROLE, name, ()).await
+    }
+
     /// Ends a pause.
     pub async fn resume_role(&self, name: &str) -> Result<Ordered, Error> {
         self.call(routes::RESUME_ROLE, name, ()).await

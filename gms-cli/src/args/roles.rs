@@ -59,6 +59,14 @@ Example:
 
 gms status reports a job that had two hosts and has one, until you run this.";
 
+const SHOW_EXAMPLES: &str = "\
+Example:
+  gms jobs show backup
+
+Any member fetches this from the job's hosts. A command may hold secrets, so
+reading it needs the same rights as changing the cluster. The exit code is 1 if
+a host does not answer or refuses.";
+
 const RUN_EXAMPLES: &str = "\
 Example:
   gms jobs run backup --wait
@@ -130,6 +138,15 @@ pub(crate) struct PauseArgs {
 /// What to do with roles.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum RolesCommand {
+    /// Show a job's file, line and command on each host
+    #[command(after_help = SHOW_EXAMPLES)]
+    Show {
+        #[command(flatten)]
+        job: OrderArgs,
+        /// Print JSON
+        #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new())]
+        json: bool,
+    },
     /// Run a scheduled job once more, now
     #[command(after_help = RUN_EXAMPLES)]
     Run {

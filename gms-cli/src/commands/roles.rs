@@ -2,6 +2,7 @@
 
 mod orders;
 mod pause;
+mod show;
 mod standbys;
 
 use gms_api::Roles;
@@ -18,6 +19,7 @@ pub(crate) fn command(
     table: fn(&Roles, jiff::Timestamp, Paint) -> String,
 ) -> Result<Code, Failure> {
     match &args.command {
+        Some(RolesCommand::Show { job, json }) => return show::command(job, *json),
         Some(RolesCommand::Run { job, wait }) => return orders::run(job, *wait),
         Some(RolesCommand::Stop { job, wait }) => orders::stop(job, *wait)?,
         Some(RolesCommand::Pause(job)) => pause::pause(job)?,

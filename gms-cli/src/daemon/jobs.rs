@@ -4,6 +4,7 @@
 
 pub(crate) mod client;
 mod crontab;
+mod definition;
 mod driver;
 mod health;
 mod holder;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use gms_api::groups::{self, Row};
-use gms_api::{Candidate, Job, JobState, Progress, Role, RoleState, Roles};
+use gms_api::{Candidate, Definitions, Job, JobState, Progress, Role, RoleState, Roles};
 use gms_core::roles::label;
 use jiff::Timestamp;
 use unicode_width::UnicodeWidthStr as _;
@@ -46,6 +46,29 @@ pub(crate) fn jobs_table(roles: &Roles, now: Timestamp, paint: Paint) -> String 
         lines[1..].iter().zip(&jobs).map(|(line, row)| format!("\n{}", paint.tone(tone(row.worst), line))),
     );
     out + &stale_note(roles.stale, paint)
+}
+
+/// The text of `gms jobs show`. Hosts that agree share a paragraph.
+pub(crate) fn job_text(role: &Role, all: &Definitions, now: Timestamp) -> String {
+    let cells = job_cells(&Row { worst: role, group: None }, now);
+    let facts = JOB_HEADINGS.iter().zip(cells).filter(|(_, cell)| cell != "-");
+    let mut rows: Vec<_> = facts.map(|(heading, cell)| [heading.to_lowercase(), cell]).collect();
+    let mut versions = BTreeMap::<_, Vec<&str>>::new();
+    for it in &all.definitions {
+        let line = it.line.map(|line| format!(", line {line}")).unwrap_or_default();
+        let file = it.file.as_ref().map(|file| format!("{file}{line}"));
+        versions.entry([file, it.user.clone(), Some(it.command.clone())]).or_default().push(&it.member);
+    }
+    for name in &all.untold {
+        let command = String::from("(unknown: a library or an older gms runs it)");
+        versions.entry([None, None, Some(command)]).or_default().push(name);
+    }
+    for (version, hosts) in versions {
+        rows.extend([[String::new(), String::new()], ["on".into(), hosts.join(", ")]]);
+        let known = ["file", "user", "command"].into_iter().zip(version);
+        rows.extend(known.filter_map(|(key, value)| Some([key.into(), value?])));
+    }
+    aligned(&rows).join("\n")
 }
 
 fn job_cells(row: &Row<'_>, now: Timestamp) -> [String; JOB_HEADINGS.len()] {

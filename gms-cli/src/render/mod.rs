@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 
 pub(crate) use event::{event_line, event_tone};
 pub(crate) use health::{health_text, outage_text};
-pub(crate) use jobs::{jobs_table, role_rows, roles_table};
+pub(crate) use jobs::{job_text, jobs_table, role_rows, roles_table};
 pub(crate) use label::step_sentence;
 pub(crate) use past::{history_text, job_story_text, story_text};
 pub(crate) use table::{

@@ -28,6 +28,11 @@ fn printed(args: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+fn outcome_of_show(at: &str) -> String {
+    let output = run(&["jobs", "show", "job", "--at", at]);
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
 /// Posts until the answer has this status. A busy machine may cost a member its lease for a moment.
 fn post_until(member: &Member, path: &str, body: &Value, status: u16) -> Value {
     let deadline = Instant::now() + DEADLINE;
@@ -64,6 +69,9 @@ fn the_port_has_no_way_to_an_operators_job() {
     printed(&["roles", "run", "job", "--wait", "--at", &at_b]);
     b.wait_answer("GET /v1/roles/job/runs", |runs| runs["runs"][0]["claimant"] == "operator");
     assert!(printed(&["roles", "logs", "job", "--at", &at_b]).contains("private"));
+    while !outcome_of_show(&at_b).contains("echo private") {
+        assert!(Instant::now() < deadline + DEADLINE, "an operator sees no command");
+    }
 
     let kept = b.http("GET /v1/roles/job/runs", "").1["runs"][0].clone();
     let all_is_refused = || {
@@ -73,10 +81,14 @@ fn the_port_has_no_way_to_an_operators_job() {
                 assert_eq!(post_until(member, "/v1/claims", claim, 403)["code"], "foreign_job");
             }
             post_until(member, "/v1/roles/job/runs", &json!({ "run": kept, "output": "forged" }), 403);
+            post_until(member, "/v1/roles/job/show", &json!({}), 403);
             post_until(member, "/v1/roles/job/output", &json!({ "member": "a", "id": kept["id"] }), 403);
         }
     };
     all_is_refused();
+    let (_open, at_open) = start(&dir, "open", &[&a.addr], "everyone");
+    let shown = outcome_of_show(&at_open);
+    assert!(!shown.contains("private") && shown.contains("only to members that have --operators"), "{shown}");
     // While no host asks for the job, its last run says whose it is.
     gms_lab::send_signal(rustix::process::Pid::from_child(&job.0), rustix::process::Signal::TERM).unwrap();
     job.ended();
@@ -84,7 +96,6 @@ fn the_port_has_no_way_to_an_operators_job() {
     all_is_refused();
     printed(&["lock", "other", "--at", &b.http, "true"]);
 
-    let (_open, at_open) = start(&dir, "open", &[&a.addr], "everyone");
     let logs = printed(&["roles", "logs", "job", "--at", &at_open]);
     assert!(!logs.contains("private") && logs.contains("only to members that have --operators"), "{logs}");
     let doctor = printed(&["doctor", "--join", &a.addr, "--bind", "127.0.0.1:0", "--http", "off"]);

@@ -14,6 +14,7 @@ use gms_core::member::is_name;
 use gms_core::{ClaimError, ClientClaim, RoleOptions, Token, roles};
 
 use super::call::Call;
+use crate::claims::Definer;
 use crate::problem::Problem;
 use crate::runs::Registration;
 use crate::seat::Seat;
@@ -36,7 +37,12 @@ pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
     let is_stuck = |state: &ClaimState| !matches!(state.obstacle, None | Some(ClaimError::Undecided));
     // A client that hangs up during this wait drops the claim, and leaves the queue at once.
     let state = wait(&claim, request.wait_ms, |state| !state.turns.is_empty() || is_stuck(state)).await?;
-    let id = app.claims.insert(claim, death, registration)?;
+    let definer = request.role.as_ref().map(|role| {
+        let definer = Definer::default();
+        app.runs.define(role, definer.subscribe());
+        definer
+    });
+    let id = app.claims.insert(claim, death, registration, definer)?;
     // Older members ignore a query, but would refuse a field.
     let renews = call.head.uri.query().is_some_and(|query| query.split('&').any(|it| it == "renew=true"));
     //= docs/protocol.md#cl-6
@@ -101,6 +107,16 @@ pub(super) async fn report(call: Call<Report>) -> Result<Claim, Problem> {
 pub(super) async fn publish(call: Call<gms_api::PublishRequest>) -> Result<Claim, Problem> {
     let (claim, request) = (call.app.claims.counted(&call.name)?, call.body(r#"send {"text": "TEXT"}"#)?);
     Ok(convert::claim(call.name, claim.publish(request.text).await?))
+}
+
+pub(super) async fn define(call: Call<gms_api::Definition>) -> Result<Claim, Problem> {
+    let (claim, definition) =
+        (call.app.claims.counted(&call.name)?, call.body(r#"send {"command": "TEXT"}"#)?);
+    let (definer, state) = (call.app.claims.definer(&call.name), claim.state()?);
+    let refusal =
+        || Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "locks and shards have no command: use a role");
+    definer.ok_or_else(refusal)?.send_replace(definition);
+    Ok(convert::claim(call.name, state))
 }
 
 pub(super) async fn propose(call: Call<Entry>) -> Result<Claim, Problem> {

@@ -45,6 +45,7 @@ const OPEN: &[Spec] = &[
     r::REPORT.spec,
     r::PROPOSE.spec,
     r::PUBLISH.spec,
+    r::DEFINE.spec,
     r::RELEASE.spec,
     r::CLOSE_CLAIM.spec,
     // This needs the secret of a turn, and acts only on that turn.

@@ -37,6 +37,10 @@ pub(super) async fn one(Call { app, name, .. }: Call) -> Result<Role, Problem> {
     })
 }
 
+pub(super) async fn show(call: Call) -> Result<gms_api::Definitions, Problem> {
+    call.app.runs.definitions(&call.name).await
+}
+
 pub(super) async fn active(Call { app, name, .. }: Call) -> Result<TurnId, Problem> {
     let Some(token) = in_time(async { Ok(app.control.active_turn(&name).await) }).await? else {
         let detail = format!("no turn in {name:?} runs here now: GET /v1/roles shows the owners");

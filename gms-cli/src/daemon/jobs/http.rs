@@ -1,6 +1,7 @@
 //! Carries the worker's calls to a member of `--at`, and its answers back.
 
 mod answers;
+mod define;
 
 use std::collections::BTreeMap;
 use std::os::fd::AsFd as _;
@@ -40,6 +41,8 @@ pub(super) struct Remote {
     /// Renewals have a queue of their own, so that nothing else delays them.
     renewals: Semaphore,
     other_calls: Semaphore,
+    /// Only people wait for these, so they go one at a time.
+    definitions: Semaphore,
     state: Mutex<State>,
 }
 
@@ -57,6 +60,8 @@ struct State {
 struct Names {
     id: String,
     role: String,
+    /// Its task ends with the claim.
+    _definer: Arc<tokio::task::JoinSet<()>>,
 }
 
 impl Names {
@@ -92,6 +97,7 @@ impl Remote {
             proof: tokio::sync::Mutex::default(),
             renewals: Semaphore::new(CALLS_MAX),
             other_calls: Semaphore::new(CALLS_MAX),
+            definitions: Semaphore::new(1),
             state: Mutex::new(State {
                 client,
                 is_local: address.starts_with("unix:"),
@@ -156,7 +162,12 @@ impl Remote {
         Obstacle::new(Reason::Unavailable, format!("no member at {} answered in time", self.address))
     }
 
-    async fn call(&self, call: Call, job: Option<&Job>, timeout: Duration) -> Result<Answer, Obstacle> {
+    async fn call(
+        self: &Arc<Self>,
+        call: Call,
+        job: Option<&Job>,
+        timeout: Duration,
+    ) -> Result<Answer, Obstacle> {
         let (client, shown) = (self.client(timeout), |claim| Answer::Status(status(claim)));
         let done = match call {
             Call::Open(id, _, report) => {
@@ -164,7 +175,10 @@ impl Remote {
                 let claim = self.open(job.claim_request(report), timeout).await?;
                 let mut state = self.state();
                 state.ids.insert(claim.id.clone(), id);
-                state.claims.insert(id, Names { id: claim.id.clone(), role: job.spec.name.clone() });
+                let _definer = Arc::new(self.define(claim.id.clone(), job));
+                state
+                    .claims
+                    .insert(id, Names { id: claim.id.clone(), role: job.spec.name.clone(), _definer });
                 return Ok(shown(claim));
             }
             Call::Renew(id, token) => {

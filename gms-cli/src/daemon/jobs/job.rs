@@ -5,14 +5,15 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gms_api::ClaimRequest;
 use gms_api::client::Client;
+use gms_api::{ClaimRequest, Definition};
 use gms_core::RoleOptions;
 use gms_core::roles::{Progress, Report};
 use gms_core::worker::{Calendar, JobKind, JobSpec, ScheduleSpec};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 use tokio::sync::watch;
 
+use super::definition;
 use super::mail::Mailer;
 use super::task::{Roster, Task};
 use super::thread::no_thread;
@@ -56,6 +57,8 @@ pub(crate) struct Job {
     pub(super) spec: JobSpec,
     pub(super) kind: Kind,
     pub(crate) program: Program,
+    /// Its command is empty for a lock and a whole crontab.
+    pub(super) definition: watch::Sender<Definition>,
     /// What to publish with each turn.
     address: Option<String>,
     priority: i32,
@@ -141,6 +144,7 @@ impl Job {
             spec,
             kind: Kind::Service,
             program,
+            definition: watch::Sender::default(),
             address: None,
             priority: 0,
             preempt_after: None,
@@ -165,6 +169,7 @@ impl Job {
             (None, false) => Caller::of_member(&[SIGQUIT, SIGUSR1, SIGUSR2]),
         };
         let mut job = Self::new(&args.role, &args.program, args.stop_timeout, caller.map_err(no_thread)?)?;
+        job.definition.send_replace(definition::of_program(&args.program));
         let (when, health) = (&args.when, &args.health);
         (job.address, job.priority, job.preempt_after) =
             (args.publish.clone(), args.priority, args.preempt_after);
@@ -215,6 +220,7 @@ impl Job {
             ..self.program.clone()
         });
         (job.priority, job.spec.is_in_crontab) = (options.priority.unwrap_or(0), true);
+        job.definition.send_replace(definition::of_line(task));
         let line = Some(Line { task: watch::Sender::new(Arc::clone(task)), mailer });
         let scheduled = Scheduled {
             schedule: Arc::new(entry.schedule.clone()),
@@ -255,6 +261,10 @@ impl Job {
     pub(super) fn adopt(&self, new: &Arc<Task>) -> bool {
         let terms = |task: &Task| (task.entry.schedule.text(), task.entry.options.clone());
         let same = self.line().filter(|line| terms(&line.task.borrow()) == terms(new));
+        let definition = definition::of_line(new);
+        if same.is_some() && *self.definition.borrow() != definition {
+            self.definition.send_replace(definition);
+        }
         same.map(|line| line.task.send_replace(Arc::clone(new))).is_some()
     }
 

@@ -79,6 +79,7 @@ impl Local {
         let ((requests, queue), (shared_turn, turn)) =
             (mpsc::unbounded_channel(), watch::channel(Weak::new()));
         self.claims.insert(id, Handle { requests, turn });
+        self.keeper.define(role.name(), job.definition.subscribe());
         // Keeps others than operators from claiming the name.
         let registration = self.keeper.own_role(role.name());
         let (gms, inputs, is_scheduled) = (self.gms.clone(), inputs.clone(), job.scheduled().is_some());

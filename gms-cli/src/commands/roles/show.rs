@@ -1,0 +1,32 @@
+//! `gms jobs show`: one job, and what each of its hosts runs for it.
+
+use gms_api::client::ErrorKind;
+
+use crate::args::OrderArgs;
+use crate::exit::{Code, Failure};
+use crate::render::{job_text, json, show};
+use crate::{output, remote};
+
+pub(super) fn command(args: &OrderArgs, as_json: bool) -> Result<Code, Failure> {
+    let member = remote::writer(&args.at, &args.secret)?;
+    let all =
+        member.ask(async |client| client.show_role(&args.role).await).map_err(|error| match &error.kind {
+            ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => Failure::fault(
+                format!("the member at {} is too old to show commands: upgrade it", error.address),
+            ),
+            _ => error.into(),
+        })?;
+    output::line(&if as_json {
+        json(&all)
+    } else {
+        let role = member.ask(async |client| client.role(&args.role).await)?;
+        show(&(role, all.clone()), false, |(role, all), _| job_text(role, all, jiff::Timestamp::now()))
+    })?;
+    for name in &all.silent {
+        output::warn(&format!("{name} did not answer, or is too old: see gms status and gms versions"));
+    }
+    for name in &all.withheld {
+        output::warn(&format!("{name} gives commands only to members that have --operators: ask on {name}"));
+    }
+    Ok(if all.silent.is_empty() && all.withheld.is_empty() { Code::Success } else { Code::Fault })
+}
