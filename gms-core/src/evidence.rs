@@ -201,7 +201,12 @@ impl Evidence {
                 a.silent_for.as_millis()
             ));
         }
-        let probe = self.probe.map_or_else(|| String::from("pending"), |p| p.to_string());
+        let probe = match self.probe {
+            None => "pending".into(),
+            // Its own text is a value of the HTTP API, and has to stay.
+            Some(ProbeOutcome::Sick) => "reported a hang".into(),
+            Some(outcome) => outcome.to_string(),
+        };
         parts.push(format!(
             "checked by {} for {} ms: {} request{}, connection {probe}",
             name_of(&self.checker),

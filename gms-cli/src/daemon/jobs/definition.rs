@@ -11,7 +11,9 @@ const TEXT_BYTES_MAX: usize = 3000;
 
 pub(super) fn of_line(task: &Task) -> Definition {
     let mut it = Definition::default();
-    (it.file, it.line) = (None, Some(task.entry.line as u64));
+    // The reader does not know the working directory.
+    let file = std::path::absolute(&task.file).unwrap_or_else(|_| task.file.clone());
+    (it.file, it.line) = (Some(shortened(&file.to_string_lossy())), Some(task.entry.line as u64));
     (it.user, it.command) = (Some(task.account.name.clone()), shortened(&task.entry.command));
     it
 }

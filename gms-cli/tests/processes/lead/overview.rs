@@ -19,7 +19,11 @@ fn any_member_shows_each_hosts_line() {
     let _own = host.spawn(&format!("gms cron b --crontab-name all {member}"));
     let client = host.spawn("gms cron c --crontab-name all --at $GMS_AT");
     let show = "gms jobs show x --at unix:d.sock";
-    wait_for(&host, show, |text| ["echo private-b\n", "echo private-c\n"].iter().all(|it| text.contains(it)));
+    wait_for(&host, show, |text| {
+        ["/b, line 4\n", "/c, line 4\n", "echo private-b\n", "echo private-c\n"]
+            .iter()
+            .all(|it| text.contains(it))
+    });
     for path in ["/v1/roles", "/v1/roles/x/explain", "/v1/view", "/v1/history", "/metrics"] {
         assert!(!host.member.http_text(&format!("GET {path}")).contains("private"), "{path}");
     }
