@@ -7,7 +7,6 @@ mod labels;
 mod text;
 
 use std::io;
-use std::sync::OnceLock;
 
 use gms_http::daemon::LineSink;
 use gms_text::escape;
@@ -26,11 +25,8 @@ pub(super) use text::{line, lost_lines};
 /// Log lines that wait for stderr.
 const QUEUE_LINES: usize = 1024;
 
-static FORMAT: OnceLock<LogFormat> = OnceLock::new();
-
 /// Starts logging.
 pub(super) fn start(filter: &Targets, format: LogFormat) -> Result<LineSink, Failure> {
-    let _ = FORMAT.set(format);
     let lost: fn(u64) -> String = match format {
         LogFormat::Text => |count| lost_lines(count, "log lines"),
         LogFormat::Json => |count| format!("{{\"level\":\"WARN\",\"lost_log_lines\":{count}}}\n"),
@@ -60,11 +56,6 @@ pub(super) fn start(filter: &Targets, format: LogFormat) -> Result<LineSink, Fai
     // Fails only where a subscriber is set already, as in tests that run commands in one process.
     drop(tracing_subscriber::registry().with(layer).try_init());
     Ok(sink)
-}
-
-/// The labels for the output of a job that shares this process's. Beside JSON, programs read that output as it is.
-pub(super) fn labels(job: &str) -> Option<Labels> {
-    (FORMAT.get() == Some(&LogFormat::Text)).then(|| Labels::new(job))
 }
 
 /// Escapes the control characters that JSON allows. It gets one whole line in each call.

@@ -152,6 +152,8 @@ pub enum Event {
     TurnBegan(Token),
     /// The worker stops the program for this reason.
     Stopping(String),
+    /// The worker stops a service for a planned handover.
+    HandingOver,
     /// The job waits because of this trouble.
     StillWaiting(String),
     /// A job of a crontab was refused, and asks again.

@@ -181,7 +181,7 @@ impl Job {
         if matches!(self.program, Program::Running { is_stopping: false, .. })
             && let Some(why) = reason_to_stop(&self.spec.kind, claim, lease, is_unfit)
         {
-            cx.log(Event::Stopping(why));
+            cx.log(why);
         }
         let program = &mut self.program;
         match &self.spec.kind {
@@ -230,8 +230,8 @@ impl Job {
 }
 
 /// Why the program must stop, although nobody has stopped the worker.
-fn reason_to_stop(kind: &JobKind, claim: &Claim, lease: Lease, is_unfit: bool) -> Option<String> {
-    Some(match (kind, &claim.lost) {
+fn reason_to_stop(kind: &JobKind, claim: &Claim, lease: Lease, is_unfit: bool) -> Option<Event> {
+    Some(Event::Stopping(match (kind, &claim.lost) {
         // Its finish says so.
         (JobKind::Lock(_), _) => return None,
         (_, Some(lost)) => {
@@ -239,9 +239,9 @@ fn reason_to_stop(kind: &JobKind, claim: &Claim, lease: Lease, is_unfit: bool) -
         }
         _ if lease.is_over => "its turn was not renewed".into(),
         _ if is_unfit => "this host is unhealthy".into(),
-        (JobKind::Service, _) if lease.handover_asked => "the cluster has asked for a handover".into(),
+        (JobKind::Service, _) if lease.handover_asked => return Some(Event::HandingOver),
         _ => return None,
-    })
+    }))
 }
 
 /// Runs the program of a service or a lock. Returns how it has ended.

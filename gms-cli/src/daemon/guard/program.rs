@@ -27,6 +27,8 @@ pub(crate) struct Program {
     /// Whether those who stop it ask for real-time priority.
     pub(crate) realtime: bool,
     pub(crate) captures_output: bool,
+    /// Whether its lines get the job's name. Those of a single program may go into a script's pipe, and get none.
+    pub(crate) labels_output: bool,
     /// Whether this process runs other programs beside it.
     pub(crate) is_one_of_many: bool,
     pub(crate) caller: Arc<Caller>,

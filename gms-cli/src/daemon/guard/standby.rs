@@ -211,8 +211,7 @@ impl Standby {
     /// Hands what [`Self::prepare`] has started to one run.
     pub(super) fn take(&mut self, job: &Program, output: &Tail) -> io::Result<(&mut Guardians, Gate)> {
         let (guardians, gate) = self.guardians.as_mut().zip(self.gate.take()).expect("they are prepared");
-        // The output of a single program may go into a script's pipe.
-        let labels = if job.is_one_of_many { crate::daemon::logging::labels(&job.role) } else { None };
+        let labels = job.labels_output.then(|| crate::daemon::logging::Labels::new(&job.role));
         self.capture = guardians.pipes.take().map(|pipes| Capture::start(pipes, labels)).transpose()?;
         self.capture.iter().for_each(|capture| output.attach(capture));
         Ok((guardians, gate))

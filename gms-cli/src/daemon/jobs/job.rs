@@ -17,7 +17,7 @@ use super::definition;
 use super::mail::Mailer;
 use super::task::{Roster, Task};
 use super::thread::no_thread;
-use crate::args::{AttemptArgs, CronArgs, HealthArgs, LeadArgs};
+use crate::args::{AttemptArgs, CronArgs, HealthArgs, LeadArgs, LogFormat};
 use crate::daemon::guard::{Caller, Program, Stops, Watches};
 use crate::daemon::{executable, inherited, outside};
 use crate::exit::Failure;
@@ -131,6 +131,7 @@ impl Job {
             linger: Duration::ZERO,
             realtime: false,
             captures_output: false,
+            labels_output: false,
             is_one_of_many: false,
             caller,
             sockets: Arc::default(),
@@ -203,6 +204,8 @@ impl Job {
         let caller = if args.at.is_some() { Caller::of_client(stops) } else { Caller::of_member(&[]) };
         let mut job = Self::new(role, &["sh".into()], STOP_TIMEOUT, caller.map_err(no_thread)?)?;
         (job.spec.kind, job.kind) = (JobKind::Crontab, Kind::Crontab(rosters));
+        // Beside JSON, programs read the output as it is.
+        job.program.labels_output = !args.run.outside.json && args.run.outside.log_format == LogFormat::Text;
         job.program.realtime = args.run.wants_realtime();
         Ok(job)
     }

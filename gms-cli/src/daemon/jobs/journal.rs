@@ -51,7 +51,8 @@ impl Journal {
                 }
                 (self.turn, self.is_new_turn) = (token, true);
             }
-            Event::Stopping(why) => warn!(role, "gms stops the program, because {why}"),
+            Event::Stopping(why) => warn!(role, prose = Empty, "gms stops the program, because {why}"),
+            Event::HandingOver => info!(role, prose = Empty, "gms stops the program to hand the job over"),
             Event::StillWaiting(why) => warn!("still waiting: {why}"),
             Event::Refused(why) => error!(role, "this host can't take the job, and tries again: {why}"),
             Event::NeedsUpgrade => warn!(

@@ -16,7 +16,7 @@ pub(crate) struct Labels {
 }
 
 impl Labels {
-    pub(super) fn new(job: &str) -> Self {
+    pub(crate) fn new(job: &str) -> Self {
         Self { job: format!("{job}: "), rest: Vec::new() }
     }
 

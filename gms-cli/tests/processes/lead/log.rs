@@ -47,6 +47,23 @@ fn json_has_neither_prose_nor_labels() {
 }
 
 #[test]
+fn output_beside_json_events_has_no_labels() {
+    let host = Host::start();
+    write(&host, "b", "# gms: name=x\n@yearly echo one");
+    let flags = format!("--name b --bind 127.0.0.1:0 --http off --join {}", host.member.addr);
+    let _cron = host.spawn(&format!("gms cron b --json {flags}"));
+    run(&host, 0);
+    host.wait_for("log", "\none\n");
+}
+
+#[test]
+fn a_missed_time_is_named() {
+    let host = Host::start();
+    let _job = host.spawn("gms lead x --at $GMS_AT --schedule '@every 1s' -- sleep 3");
+    host.wait_for("log", " missed before 2");
+}
+
+#[test]
 fn a_new_owner_repeats_no_failure() {
     let host = Host::start();
     let lead = "gms lead x --at $GMS_AT --schedule @yearly --no-rerun -- false";
