@@ -98,6 +98,12 @@ class Defaults(OneHost):
         self.until(host.can, "gms status")
         host.sh("sed -i /^http/d /etc/gms/gms.toml")
 
+    def test_an_upgrade_tells_of_a_failed_restart(self) -> None:
+        host = self.install()
+        host.sh("mv /etc/gms/crontab /etc/gms/cron.d/app; systemctl start gms-cron")
+        self.write("/etc/systemd/system/gms-cron.service.d/broken.conf", "[Service]\nExecStartPre=/bin/false")
+        self.assertIn("a unit did not restart", host.sh(f"{UPGRADE} 2>&1"))
+
     def test_an_upgrade_from_0_1_3_keeps_access_and_units(self) -> None:
         program, source = self.path_in("GMS_RELEASED_0_1_3"), self.folder / "source"
         source.mkdir()

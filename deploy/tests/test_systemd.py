@@ -123,7 +123,7 @@ class Units(Systemd):
         self.until(self.host.can, "grep nobody /tmp/cron")
         self.host.sh("systemctl reload gms-cron; echo wrong >>/etc/gms/crontab")
         self.assertFalse(self.host.can("systemctl reload gms-cron"))
-        self.host.sh("cd /etc/gms; mv crontab cron.d/app; sed -i s,/tmp/cron,/tmp/folder, cron.d/app")
+        self.host.sh("cd /etc/gms; mkdir cron.d; sed s/cron/folder/ crontab >cron.d/app; rm crontab")
         self.host.sh("systemctl stop gms-cron; rm -f /tmp/folder; systemctl start gms-cron")
         self.until(self.host.can, "grep nobody /tmp/folder")
         self.until(self.host.can, "(gms status || true) | grep 'cron.d/app: line 2'")
