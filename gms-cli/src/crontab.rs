@@ -106,6 +106,8 @@ impl Crontab {
             variables: Arc::default(),
             variable_bytes: 0,
             wrong_variables: BTreeSet::new(),
+            stray_words: BTreeSet::new(),
+            has_stray_options: false,
             job_lines: 0,
             comment: None,
             dropped: None,
@@ -137,6 +139,10 @@ struct Reader<'a> {
     variable_bytes: usize,
     /// Those whose last assignment was wrong. No job runs without them: think of `rm -r $CACHE/*`.
     wrong_variables: BTreeSet<String>,
+    /// The first words of lines such as `CACHE: /var/x`. No job runs that uses one as a variable.
+    stray_words: BTreeSet<String>,
+    /// Whether the next job may have lost its options. Under a derived name, it would run beside itself on other hosts.
+    has_stray_options: bool,
     /// Also counts those that give no job, because they take as long to read.
     job_lines: usize,
     /// The options for the next job.
@@ -180,6 +186,10 @@ impl Reader<'_> {
                 self.wrong_variables.insert(name.into());
                 return " (the jobs that would get this variable can't run until then)";
             }
+            None if text.starts_with(char::is_alphabetic) => {
+                self.has_stray_options |= self.comment.take().is_some();
+                self.stray_words.extend(variables::words(text).take(2).map(String::from));
+            }
             None => self.comment = None,
         }
         ""
@@ -197,6 +207,7 @@ impl Reader<'_> {
     /// Options that stand alone are most likely those of a deleted job.
     fn expect_no_comment(&mut self) {
         let mistake = "no job follows these options: put them directly above their job, or remove them";
+        self.has_stray_options |= self.comment.is_some();
         self.found.mistakes.extend(self.comment.take().map(|comment| Remark::new(comment.line, mistake)));
     }
 
@@ -222,6 +233,7 @@ impl Reader<'_> {
         }
         self.variable_bytes = bytes;
         self.wrong_variables.remove(name);
+        self.stray_words.remove(name);
         Arc::make_mut(&mut self.variables).insert(name.into(), value.into());
         Ok(())
     }
@@ -240,9 +252,10 @@ impl Reader<'_> {
             );
             self.found.doubts.push(Remark::new(line, &doubt));
         }
-        let comment = self.comment.take().unwrap_or_else(|| Comment::new(line, &self.format.options));
         // With this sign, cronie keeps a job out of the system's log.
         let (when, rest) = times::split(text.strip_prefix('-').unwrap_or(text))?;
+        let comment = self.comment.take().unwrap_or_else(|| Comment::new(line, &self.format.options));
+        let lacks_options = std::mem::take(&mut self.has_stray_options) && comment.name.is_none();
         let parts = command::split(rest, self.format.has_users);
         let words = rest.split_whitespace().collect::<Vec<_>>().join(" ");
         let salt = comment.name.as_deref().unwrap_or(&words);
@@ -260,6 +273,13 @@ impl Reader<'_> {
             self.found.doubts.push(Remark::new(line, &doubt));
         }
         if comment.is_wrong || !self.wrong_variables.is_empty() {
+            return Ok(());
+        }
+        let mut used = rest.split('$').skip(1).filter_map(|after| variables::words(after).next());
+        if lacks_options || used.any(|name| self.stray_words.contains(name)) {
+            let doubt =
+                "this job does not run, because a wrong line above may hold its options or a variable";
+            self.found.doubts.push(Remark::new(line, doubt));
             return Ok(());
         }
         self.found.entries.push(Entry {

@@ -32,11 +32,19 @@ pub(super) fn assignment(line: &str) -> Result<Option<(&str, &str)>, String> {
 
 /// The variable that a wrong line was meant to set.
 pub(super) fn meant_name(line: &str) -> Option<&str> {
+    if words(line).next() == Some("CRON_TZ") && !line.contains('=') {
+        return Some("CRON_TZ");
+    }
     let (name, value) = line.strip_prefix("export ").unwrap_or(line).split_once('=')?;
     // Other schedulers take `CRON_TZ=UTC 0 3 * * * COMMAND` for a job.
     let is_job =
         name.trim().contains(char::is_whitespace) || name == "CRON_TZ" && times::begins(first_word(value).1);
     (!is_job && !name.is_empty()).then(|| name.trim())
+}
+
+/// The parts of a text that could be names of variables.
+pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').filter(|word| !word.is_empty())
 }
 
 fn unquoted(text: &str) -> Option<&str> {

@@ -25,9 +25,7 @@ pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
         || ["$RANDOM", "{RANDOM}", "(RANDOM", "( RANDOM"].iter().any(|it| command.contains(it))
             && !masked.contains("bash");
     let signs = ["&&", ">&", "<&", "|&", "&>"].iter().fold(masked.clone(), |text, it| text.replace(it, " "));
-    let detaches =
-        |words: &Vec<&str>| words[0] == "setsid" && !words.contains(&"-w") && !words.contains(&"--wait");
-    let leaves_work = signs.contains('&') && !runs("wait") || commands.iter().any(detaches);
+    let leaves_work = signs.contains('&') && !runs("wait");
     let is_housekeeping =
         |word: &&str| is_among(HOUSEKEEPING, word.trim_end_matches('/').rsplit('/').next().unwrap_or(word));
     let rules = [

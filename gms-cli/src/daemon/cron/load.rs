@@ -77,6 +77,9 @@ impl Loader<'_> {
         if let Some(why) = paths::other_writers(&about) {
             self.warn(path, &format!("is not safe: {why}"));
         }
+        if listing.is_empty {
+            self.warn(path, "is empty, as after a failed mount: if it should have no jobs, put a file .placeholder into it");
+        }
         for path in &listing.ignored {
             self.warn(path, "is ignored, as cron would: a crontab is a file with only letters, digits, - and _ in its name");
         }

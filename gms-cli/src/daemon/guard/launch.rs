@@ -26,7 +26,10 @@ impl Launch {
     pub(super) fn enter(self) -> io::Result<Command> {
         let variable = |name| self.variables.get(name).map_or("", String::as_str);
         // As under cron, `kill -- -$$` then reaches the job, and no job can type on the terminal of `gms`.
-        rustix::process::setsid()?;
+        // But in a session's leader, setsid(1) sends its work to the background, where it would be killed.
+        if !self.command.contains("setsid") || self.identity.is_some() && File::open("/dev/tty").is_ok() {
+            rustix::process::setsid()?;
+        }
         if let Some(identity) = &self.identity {
             let (shadow, name) = (std::fs::read("/etc/shadow").unwrap_or_default(), variable("LOGNAME"));
             if user::has_expired(&String::from_utf8_lossy(&shadow), name, gms_core::clock::unix_us() / DAY_US)
