@@ -23,6 +23,9 @@ pub struct Report {
     /// Whether a signal has suspended the program.
     #[serde(default)]
     pub stopped: bool,
+    /// Only for `gms cron`: checksums of its crontab. They count only from an operator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crontab: Option<Vec<u8>>,
 }
 
 /// How far a schedule has come. A slot is a scheduled time, in milliseconds since 1970.

@@ -8,7 +8,7 @@ use crate::{PastRun, Progress, Warning};
 
 /// How the role begins for which each `gms cron` asks. Its candidates report the version of their crontab.
 #[doc(hidden)]
-pub const CRONTAB_PREFIX: &str = "crontab:";
+pub const CRONTAB_PREFIX: &str = gms_core::worker::CRONTAB_PREFIX;
 
 /// How the work of a role is doing.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
@@ -111,6 +111,8 @@ words! {
         Drained = "drained",
         /// It has no owner, and nobody is left to take it.
         Orphaned = "orphaned",
+        /// It does not run, because an edit has removed it, and only hosts with an older crontab have it.
+        Dropped = "dropped",
     }
 }
 

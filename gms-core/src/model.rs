@@ -2,6 +2,7 @@
 
 pub(crate) mod candidacy;
 pub(crate) mod claim;
+pub(crate) mod crontab;
 pub(crate) mod identity;
 pub(crate) mod job;
 pub(crate) mod label;

@@ -6,6 +6,7 @@
 
 mod absence;
 mod assignment;
+mod crontabs;
 mod failover;
 mod jobs;
 mod keys;
@@ -16,6 +17,7 @@ mod overview;
 mod planner;
 mod ranking;
 mod restore;
+mod spread;
 mod stopped;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -29,7 +29,7 @@ impl WireVersion {
         self >= match feature {
             ProofOfDeath | FramesInDatagrams | Clients | Requests | Jobs | LargeRecords => Self::V2,
             Notes | Memos => Self::V3,
-            Deltas | Stops | Segments | HoldersWord => Self::V4,
+            Crontabs | Deltas | Stops | Segments | HoldersWord => Self::V4,
         }
     }
 }
@@ -53,6 +53,8 @@ pub(crate) enum Feature {
     Notes,
     /// Seeds keep memos, from which a new cluster restores its schedules.
     Memos,
+    /// Every proposer follows the versions of crontabs, and spreads scheduled jobs.
+    Crontabs,
     /// A frame can carry a large record as its difference from the one in the view.
     Deltas,
     /// An operator can stop a run.

@@ -10,6 +10,7 @@ mod calls;
 mod candidate;
 mod claim;
 mod context;
+mod crontab;
 mod fitness;
 mod io;
 mod job;
@@ -30,7 +31,9 @@ use claim::Claim;
 use context::{Context, Member, Reading, Sent};
 use job::Job;
 
+pub use crate::model::crontab::{CRONTAB_PREFIX, CrontabReport};
 pub use calls::{Answer, Call, JobId, Obstacle, Reason, Renewal, Renewed, Request, Status, TurnStatus};
+pub use crontab::CrontabCopy;
 pub use io::{Ended, Event, Finish, Input, JobInput, JobOutput, Output, RunEnd, Start};
 pub use spec::{Calendar, JobKind, JobSpec, LockSpec, Members, ScheduleSpec};
 

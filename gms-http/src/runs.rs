@@ -112,6 +112,9 @@ impl RunKeeper {
         kept.offset = offset;
         let run = kept.run.clone();
         self.store.keep(role, kept);
+        if let Some(view) = self.control.view().filter(|view| !view.is_restoring_schedules()) {
+            self.store.drop_dead(|job| view.is_job(job));
+        }
         run
     }
 

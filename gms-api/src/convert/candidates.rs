@@ -2,6 +2,7 @@
 
 use gms_core::Token;
 use gms_core::roles::{self, Action, Outcome, Unfit};
+use gms_core::worker::CrontabReport;
 
 use crate::{Entry, Gap, Notice, Progress, Report, Retry, Run};
 
@@ -13,6 +14,8 @@ pub fn read_report(report: Report) -> Option<roles::Report> {
     }
     (read.detail, read.restarts, read.last_exit) = (report.detail, report.restarts, report.last_exit);
     (read.failing, read.stopped) = (report.failing, report.stopped);
+    // The job of a later client must still run, so a form that this build can't read is no error.
+    read.crontab = report.crontab.as_deref().and_then(CrontabReport::from_bytes).map(Into::into);
     Some(read)
 }
 
@@ -58,8 +61,17 @@ fn given<T: Default + PartialEq>(value: T) -> Option<T> {
 
 impl From<roles::Report> for Report {
     fn from(report: roles::Report) -> Self {
-        let roles::Report { unfit, detail, restarts, last_exit, failing, stopped, .. } = report;
-        Self { unfit: unfit.map(|unfit| unfit.code().into()), detail, restarts, last_exit, failing, stopped }
+        let roles::Report { unfit, detail, restarts, last_exit, failing, stopped, crontab, .. } = report;
+        let crontab = crontab.map(|it| it.to_bytes());
+        Self {
+            unfit: unfit.map(|unfit| unfit.code().into()),
+            detail,
+            restarts,
+            last_exit,
+            failing,
+            stopped,
+            crontab,
+        }
     }
 }
 

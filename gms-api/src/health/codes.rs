@@ -12,6 +12,8 @@ pub const PROBLEM_CODES: &[&str] = &[
     "crontab_differs",
     "crontab_refused",
     "excluded",
+    "job_clash",
+    "job_dropped",
     "job_failing",
     "job_ownerless",
     "job_starting",

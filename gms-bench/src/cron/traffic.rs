@@ -62,15 +62,17 @@ impl Site {
         cluster.gms(0, &["keygen", "--out=gms.key"])?;
         for place in 0..HOSTS {
             let (host, http, ms) = (name(place), cluster.http(place), timeout.as_millis());
+            // With equal priorities, the jobs would spread during the measurement.
+            let cron = format!("cron jobs --priority={}", HOSTS - place);
             let member = format!(
                 "./gms {} {} --key=gms.key --http={http} --socket={host}.sock --member-timeout={ms}ms \
                  --state-dir={host} --durable-schedules",
-                if runner == Runner::Client { "run" } else { "cron jobs" },
+                if runner == Runner::Client { "run" } else { cron.as_str() },
                 cluster.member_flags(place, HOSTS).join(" "),
             );
             self.members.push(cluster.start(place, "member", &member)?);
             if runner == Runner::Client {
-                let client = format!("./gms cron jobs --at=unix:{host}.sock");
+                let client = format!("./gms {cron} --at=unix:{host}.sock");
                 self.clients.push(cluster.start(place, "client", &client)?);
             }
         }

@@ -11,6 +11,7 @@ mod certificates;
 mod clients;
 mod cluster;
 mod demo;
+mod deployments;
 mod doctor;
 mod durable;
 mod embedded;

@@ -257,6 +257,10 @@ impl Member {
         self.process.ended().code()
     }
 
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.0.id()
+    }
+
     pub(crate) fn is_running(&mut self) -> bool {
         self.process.0.try_wait().unwrap().is_none()
     }

@@ -78,7 +78,7 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     name_coordinator(facts, &mut change);
     let moves: Vec<Move> = agenda.requests.moves().cloned().collect();
     change.roles = roles::assign(facts, &change, agenda.roles, &moves);
-    change.roles.extend(roles::job_rows(facts, &change, &agenda.roles.restorer));
+    change.roles.extend(roles::job_rows(facts, &change, &agenda.roles.restorer, &moves));
     // A member that has to stay asks again after each view. Empty views would follow each other for ever.
     let is_idle = change.is_empty() && !is_view_due;
     // A role waits for no other removal, unless its owner goes too: hosts that are lost together leave together.

@@ -1,11 +1,13 @@
 //! What a candidate for a role tells the cluster about itself.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::time::Timestamp;
 
+use super::crontab::CrontabReport;
 use super::job::Cause;
 
 /// Longest [`Report::detail`], in bytes.
@@ -43,6 +45,10 @@ pub struct Report {
     pub failing: bool,
     /// Whether a signal such as SIGSTOP has suspended the program.
     pub stopped: bool,
+    /// The version of its crontab. Only for `gms cron`.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub crontab: Option<Arc<CrontabReport>>,
 }
 
 /// Why a candidate should not have its role now.
@@ -77,6 +83,7 @@ impl Candidacy {
             last_exit: None,
             failing: false,
             stopped: false,
+            crontab: None,
         },
     };
 

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::token::Token;
 
+use super::crontab::{Origin, Versions};
+
 /// What the cluster remembers about a role. Locks and shards have no mark.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -34,6 +36,15 @@ pub struct RoleMark {
     /// The fields that only a later build can read.
     #[serde(skip)]
     pub(crate) unknown: Vec<u8>,
+    /// For a job of a crontab.
+    #[serde(skip)]
+    pub(crate) origin: Option<Origin>,
+    /// For the role of a crontab.
+    #[serde(skip)]
+    pub(crate) versions: Option<Box<Versions>>,
+    /// Whether the proposer has asked for the handover of a scheduled job, and no operator.
+    #[serde(skip)]
+    pub(crate) is_spreading: bool,
 }
 
 /// Why a turn ended.
@@ -63,6 +74,8 @@ pub enum Cause {
     Removed,
     /// The member lost contact with the cluster.
     Unreachable,
+    /// The owner had more scheduled jobs than another host.
+    Spread,
 }
 
 impl Cause {

@@ -15,6 +15,7 @@ use crate::wire::Feature;
 use super::absence::is_heard;
 use super::loads::{Held, Loads, even_out};
 use super::ranking::{Merit, Ranking};
+use super::spread::Spread;
 use super::stopped::has_stopped;
 use super::tracker::RoleTracker;
 
@@ -33,6 +34,8 @@ enum Fate {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Preference {
     priority: Reverse<Option<Merit>>,
+    /// Its crontab has missed an edit, so it may have an old command.
+    is_stale: bool,
     /// Its shards of the role's group. The last owner has just lost one, so the shard usually stays with its data.
     shards: usize,
     /// A program that fails on the last owner may do better elsewhere.
@@ -61,7 +64,7 @@ pub(crate) fn assign(
     let known = facts.view.each_role().map(|role| role.name.as_str());
     let (mut loads, mut open) = (Loads::new(&next.records, &requests), Vec::new());
     let mut held: BTreeMap<&str, Vec<Held<'_>>> = BTreeMap::new();
-    let (mut changes, mut waiting) = (BTreeMap::new(), BTreeMap::new());
+    let (mut changes, mut waiting, mut scheduled) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     for name in known.chain(new.iter().map(String::as_str)) {
         match next.fate(name) {
             Fate::Stays => {
@@ -75,8 +78,10 @@ pub(crate) fn assign(
                     changes.insert(name, RoleChange::to(name, to));
                 }
                 loads.add(name, to.unwrap_or(owner));
+                let kept = Held { role: name, owner, since: role.since, to };
+                scheduled.extend(next.rankings.get(name).and_then(|it| it.schedule).map(|_| kept));
                 if let Some((group, _)) = shard_of(name) {
-                    held.entry(group).or_default().push(Held { role: name, owner, since: role.since, to });
+                    held.entry(group).or_default().push(kept);
                 }
             }
             Fate::Blocked => {
@@ -104,6 +109,12 @@ pub(crate) fn assign(
             next.records.iter().copied().filter(|m| next.shares(m, group)).collect();
         let held = held.get(group).map_or(&[][..], Vec::as_slice);
         changes.extend(even_out(group, &candidates, held, &mut loads));
+    }
+    // Jobs that get an owner now are not counted yet.
+    if changes.values().all(|change| change.owner.is_none() || !next.rankings.contains_key(&*change.role)) {
+        changes.extend(
+            next.spread(&scheduled).into_iter().map(|(job, to)| (job, RoleChange::to(job, Some(to)))),
+        );
     }
     changes.into_values().collect()
 }
@@ -149,6 +160,7 @@ struct Next<'a> {
     change: &'a Change,
     tracker: &'a RoleTracker,
     records: Vec<&'a Member>,
+    requests: &'a RequestTable,
     counts: BTreeMap<&'a str, u16>,
     rankings: BTreeMap<&'a str, Ranking<'a>>,
     /// Whether no old build stays in the view or joins it. It would take a client's turn for the member's own.
@@ -171,7 +183,7 @@ impl<'a> Next<'a> {
         let mut all = records.iter().copied().chain(change.joined.iter().map(|m| &**m));
         let protects_clients = all.all(|m| m.supports(Feature::Clients));
         let rankings = Ranking::all(&facts.view, &records, requests, facts.schedule_clock_ms());
-        Self { facts, change, tracker, records, counts, rankings, protects_clients }
+        Self { facts, change, tracker, records, requests, counts, rankings, protects_clients }
     }
 
     /// Whether the last wish for a lock goes. A view drops a free role only with a change of roles.
@@ -316,6 +328,7 @@ impl<'a> Next<'a> {
             Preference {
                 //= docs/protocol.md#ro-14
                 priority: Reverse(self.priority(m, name)),
+                is_stale: self.is_stale(m, name),
                 shards,
                 was_owner: last == Some(m.id),
                 may_fail: is_late && !self.facts.is_me(&m.id),
@@ -329,6 +342,22 @@ impl<'a> Next<'a> {
             preference(one).cmp(&preference(other)).then_with(by_hash)
         });
         best.map(|m| m.id)
+    }
+
+    fn is_stale(&self, member: &Member, role: &str) -> bool {
+        let first =
+            member.job_place(role).and_then(|place| self.requests.of(&member.id).candidates(place).first());
+        first.is_some_and(|said| self.facts.view.is_stale(member, role, said))
+    }
+
+    fn spread<'j>(&self, jobs: &[Held<'j>]) -> Vec<(&'j str, MemberId)> {
+        let Self { facts, requests, tracker, .. } = *self;
+        Spread { facts, records: &self.records, requests }.moves(jobs, |member, role| {
+            tracker.steadiness.is_steady(facts, &member.id)
+                && member.clock_error_ms().is_none()
+                && self.suits(member, role)
+                && self.is_able(member)
+        })
     }
 
     fn suits(&self, member: &Member, role: &str) -> bool {

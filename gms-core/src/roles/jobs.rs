@@ -10,10 +10,11 @@ use crate::model::request::ROLES_MAX;
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::decoded::{JobChange, RequestTable, SCHEDULES_MAX};
-use crate::view::table::{Owner, RoleChange};
+use crate::view::table::{Move, Owner, RoleChange};
 use crate::view::{Change, View};
 use crate::wire::Feature;
 
+use super::crontabs;
 use super::ranking::Ranking;
 use super::restore::Restorer;
 
@@ -30,12 +31,22 @@ struct News<'a> {
 }
 
 /// The rows with which `change` alters jobs and their terms. Its roles must be assigned.
-pub(crate) fn job_rows(facts: &Facts, change: &Change, restorer: &Restorer) -> Vec<RoleChange> {
-    let (view, mut jobs) = (&facts.view, update_jobs(facts, change));
+pub(crate) fn job_rows(
+    facts: &Facts,
+    change: &Change,
+    restorer: &Restorer,
+    moves: &[Move],
+) -> Vec<RoleChange> {
+    let (view, mut jobs) = (&facts.view, update_jobs(facts, change, moves));
     let mut terms = view.terms();
     if let Some((restored, inherited)) =
         restorer.restored(facts, next_token(view), facts.schedules_begin_ms())
     {
+        // The sort is stable, so an inherited crontab takes the place of a new one.
+        jobs.splice(..0, restorer.crontabs());
+        jobs.sort_by(|one, other| one.role.cmp(&other.role));
+        jobs.dedup_by(|one, other| one.role == other.role);
+        jobs = within_limits(view, jobs);
         jobs.retain(|job| restored.iter().all(|other| other.role != job.role));
         jobs.extend(restored);
         terms = Some(inherited);
@@ -56,7 +67,7 @@ fn next_token(view: &View) -> Token {
 }
 
 //= docs/protocol.md#ro-15
-fn update_jobs(facts: &Facts, change: &Change) -> Vec<JobChange> {
+fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange> {
     let view = &facts.view;
     let mut new_records = change.updated.iter().chain(&change.joined);
     if !view.has(Feature::Jobs) || new_records.any(|m| !m.supports(Feature::Jobs)) {
@@ -81,14 +92,14 @@ fn update_jobs(facts: &Facts, change: &Change) -> Vec<JobChange> {
             quit.for_each(|role| all.entry(role).or_default().quitters.push(old.id));
         }
     }
-    let next = Next { facts, change, records, requests };
+    let next = Next { facts, change, records, requests, moves };
     let changes = all.iter().filter(|(role, _)| is_name(role)).filter_map(|(role, news)| {
         let state = next.state(role, news);
         let old = view.remembered_job(role).map(|job| (job.class, job.mark.as_ref()));
         let differs = old != state.as_ref().map(|(class, mark)| (*class, Some(mark)));
         differs.then(|| JobChange { role: (*role).to_owned(), state })
     });
-    within_limits(view, changes.collect())
+    within_limits(view, crontabs::follow(view, change, changes.collect(), clock_ms(facts)))
 }
 
 /// When a slot that an owner has proposed comes due.
@@ -110,6 +121,7 @@ struct Next<'a> {
     change: &'a Change,
     records: Vec<&'a Member>,
     requests: &'a RequestTable,
+    moves: &'a [Move],
 }
 
 impl Next<'_> {
@@ -140,6 +152,11 @@ impl Next<'_> {
                 (mark.last_owner, mark.cause) = (Some(owner.name.clone()), self.cause((role, owner), news));
                 mark.since_ms = clock_ms(self.facts);
             }
+        }
+        if let Some(change) = news.change {
+            let may_spread = mark.schedule.is_some() && view.has(Feature::Crontabs);
+            mark.is_spreading =
+                may_spread && change.to.is_some() && self.moves.iter().all(|it| it.role != role);
         }
         mark.progress.iter_mut().for_each(|progress| self.take_orders(progress, role, news));
         if begins {
@@ -257,6 +274,7 @@ impl Next<'_> {
             (Some(new), None) if new.drains => Cause::Drained,
             (Some(_), None) if to.is_none() => Cause::Released,
             (Some(_), None) if is_preempted() => Cause::Preempted,
+            (Some(_), None) if view.job_state(role).is_some_and(|mark| mark.is_spreading) => Cause::Spread,
             (Some(_), None) => Cause::Moved,
         })
     }

@@ -33,6 +33,8 @@ pub enum JobState {
     Drained,
     /// It has no owner, and nobody is left to take it.
     Orphaned,
+    /// It does not run, because an edit has removed it, and only hosts with an older crontab have it.
+    Dropped,
 }
 
 /// All that a view says about one job.
@@ -125,7 +127,10 @@ impl View {
             let own = candidacies.iter().find(|(member, _)| member.id == owner.id);
             self.state_at_owner(role, own.map(|(_, it)| it), progress)
         } else if self.candidates(name).next().is_some() {
-            if role.is_none() && mark.is_none() { JobState::Starting } else { JobState::Moving }
+            let is_new = role.is_none() && mark.as_ref().is_none_or(|mark| mark.versions.is_some());
+            if is_new { JobState::Starting } else { JobState::Moving }
+        } else if self.is_dropped(name) {
+            JobState::Dropped
         } else if willing().any(|report| report.unfit == Some(Unfit::Pausing)) {
             JobState::Failing
         } else if willing().any(|report| report.unfit.is_some()) {

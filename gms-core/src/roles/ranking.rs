@@ -53,12 +53,16 @@ impl<'a> Ranking<'a> {
         now_ms: Option<u64>,
     ) -> Self {
         let (mut candidates, mut drained, mut wrong_clocks) = (Vec::new(), Vec::new(), Vec::new());
+        let remembered = view.job_state(role).map(|mark| &mark.schedule);
         for (record, place) in records.filter_map(|m| Some((m, m.job_place(role)?))) {
-            candidates.extend(requests.of(&record.id).candidates(place).iter().map(|said| (record.id, said)));
+            //= docs/protocol.md#sc-21
+            let counts = |said: &&Candidacy| remembered.is_some() || !view.is_stale(record, role, said);
+            candidates.extend(
+                requests.of(&record.id).candidates(place).iter().filter(counts).map(|said| (record.id, said)),
+            );
             drained.extend(record.drains.then_some(record.id));
             wrong_clocks.extend(record.clock_error_ms().map(|_| record.id));
         }
-        let remembered = view.job_state(role).map(|mark| &mark.schedule);
         let owner = view.role(role).and_then(Role::member);
         let is_counted = remembered.is_some_and(Option::is_some);
         let fits = is_counted

@@ -135,6 +135,12 @@ impl Restorer {
             .map_or(from_ms, |read_ms| read_ms.clamp(from_ms.saturating_sub(waited_ms), from_ms))
     }
 
+    /// The versions of the crontabs in the newest memo.
+    pub(super) fn crontabs(&self) -> impl Iterator<Item = JobChange> {
+        let newest = self.memos.values().flatten().max_by_key(|memo| memo.rank());
+        newest.into_iter().flat_map(|memo| &memo.rows).filter_map(|row| JobChange::read_crontab(row))
+    }
+
     /// The schedules and the terms for the view with this token, once they can be told. `from_ms` is where a
     /// schedule would begin anew.
     pub(super) fn restored(

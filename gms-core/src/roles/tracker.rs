@@ -16,12 +16,14 @@ use crate::wire::Feature;
 use super::absence::{Absences, is_heard};
 use super::jobs::next_slot_due;
 use super::restore::Restorer;
+use super::spread::Steadiness;
 
 /// What one member remembers about the roles.
 #[derive(Debug, Default)]
 pub(crate) struct RoleTracker {
     pub(crate) absences: Absences,
     pub(crate) restorer: Restorer,
+    pub(super) steadiness: Steadiness,
     /// When the views of the last moments were installed, oldest first.
     recent: Vec<(ViewId, Timestamp)>,
     /// The newest view that was installed R ago or earlier.
@@ -65,6 +67,7 @@ impl RoleTracker {
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts, old: Option<&View>) {
         let view = &facts.view;
         self.restorer.handle_view_installed(facts);
+        self.steadiness.follow(facts);
         let r = facts.timing().removal_silence();
         let settled = self.recent.iter().take_while(|(_, at)| facts.now.since(*at) >= r).count();
         self.settled = self.recent.drain(..settled).map(|(id, _)| id).next_back().unwrap_or(self.settled);

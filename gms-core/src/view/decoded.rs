@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use crate::member::{Member, MemberId, is_name};
+use crate::model::crontab::{CRONTAB_PREFIX, Versions};
 use crate::model::job::{Class, Progress, RoleMark, Terms};
 use crate::model::request::{ROLES_MAX, Requests, RoleRequest};
 use crate::token::Token;
@@ -125,6 +126,14 @@ impl JobChange {
         Some((role, mark?)).filter(|_| class == Class::Schedule && is_name(role))
     }
 
+    /// The versions of a crontab in a row of a memo.
+    pub(crate) fn read_crontab(row: &str) -> Option<Self> {
+        let (role, class, mark) = v2::read_job_row(row, true);
+        let mark =
+            mark.filter(|mark| mark.versions.is_some() && class != Class::Schedule && is_name(role))?;
+        Some(Self { role: role.into(), state: Some((Class::Orphan, mark)) })
+    }
+
     fn row(&self, has_fields: bool) -> Option<String> {
         self.state.as_ref().map(|(class, mark)| v2::job_row(&self.role, *class, mark, has_fields))
     }
@@ -172,6 +181,14 @@ impl View {
     /// The jobs that it remembers, by name.
     pub(crate) fn remembered_jobs(&self) -> impl Iterator<Item = &Job> + Clone {
         self.job_pages().flat_map(|jobs| &jobs.list)
+    }
+
+    /// The role and the versions of each crontab.
+    pub(crate) fn crontabs(&self) -> impl Iterator<Item = (&str, &Versions)> {
+        let is_before = |job: &Job| job.role.as_str() < CRONTAB_PREFIX;
+        let jobs = self.job_pages().flat_map(move |jobs| &jobs.list[jobs.list.partition_point(is_before)..]);
+        jobs.take_while(|job| job.role.starts_with(CRONTAB_PREFIX))
+            .filter_map(|job| Some((job.role.as_str(), job.mark.as_ref()?.versions.as_deref()?)))
     }
 
     pub(crate) fn remembered_job(&self, role: &str) -> Option<&Job> {
@@ -257,10 +274,12 @@ impl View {
         old.into_iter().chain([RoleChange::owner(v2::terms_row(terms), Owner::Blocked)]).collect()
     }
 
-    /// The rows of its schedules, for a memo.
+    /// The rows of its schedules and crontabs, for a memo.
     pub(crate) fn schedule_rows(&self) -> impl Iterator<Item = &str> {
         let jobs = self.remembered_jobs().zip(self.roles.iter());
-        jobs.filter(|(job, _)| job.class == Class::Schedule).map(|(_, row)| row.name.as_str())
+        let is_crontab = |job: &Job| job.mark.as_ref().is_some_and(|mark| mark.versions.is_some());
+        jobs.filter(move |(job, _)| job.class == Class::Schedule || is_crontab(job))
+            .map(|(_, row)| row.name.as_str())
     }
 
     /// Leaves only what version 2 knows of jobs.

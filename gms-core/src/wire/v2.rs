@@ -3,7 +3,6 @@
 //! Those types are public and can't gain fields. So requests are an extension of a member's record, and a
 //! job's state is the name of a hidden row in the role table. `message/v2.rs` does the like for messages.
 
-use crate::model::candidacy::Candidacy;
 use crate::model::job::{Class, JobUpdate, RoleMark, Terms};
 use crate::model::options::{is_address, is_schedule};
 use crate::model::request::{Kind, Requests, RoleRequest, WISHES_MAX};
@@ -119,7 +118,7 @@ fn read_note(request: &mut RoleRequest, number: u8, value: &[u8]) {
         NOTE_WEIGHT => request.weight = value.first_chunk().map(|weight| u16::from_be_bytes(*weight).max(1)),
         NOTE_ADDRESS => request.addresses.extend(read_address(value)),
         _ => {
-            let said = read_value::<Candidacy>(value).map(|(said, _)| said);
+            let said = v3::read_candidate(value);
             let said = said.filter(|said| said.schedule.as_deref().is_none_or(is_schedule));
             request.candidates.get_or_insert_default().extend(said);
         }
@@ -182,7 +181,7 @@ fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u8>> {
     }
     for (place, request) in &requests.by_wish {
         for said in request.candidates.iter().flatten() {
-            write_note(&mut bytes, *place, NOTE_CANDIDATE, &value_bytes(said));
+            write_note(&mut bytes, *place, NOTE_CANDIDATE, &v3::candidate_bytes(said));
         }
     }
     for (role, update) in &requests.updates {

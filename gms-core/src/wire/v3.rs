@@ -8,7 +8,9 @@ mod ends;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::model::job::{JobUpdate, Notice, Outcome, Progress, RoleMark, Run};
+use crate::model::candidacy::Candidacy;
+use crate::model::crontab::CrontabReport;
+use crate::model::job::{Cause, JobUpdate, Notice, Outcome, Progress, RoleMark, Run};
 use crate::model::secret::TurnKey;
 
 use super::decode::{read_value, value_bytes};
@@ -32,6 +34,13 @@ const PASSED: u8 = 13;
 /// It names notices by their numbers, because release 0.1.3 changes the queue and passes this on.
 const NOTICE_SPANS: u8 = 14;
 const HAD_STANDBY: u8 = 20;
+
+const ORIGIN: u8 = 30;
+const VERSIONS: u8 = 31;
+const HOSTS: u8 = 32;
+const SPREAD: u8 = 33;
+
+const CANDIDATE_CRONTAB: u8 = 1;
 
 const UPDATE_NOTICED: u8 = 1;
 const UPDATE_ORDER: u8 = 2;
@@ -109,6 +118,7 @@ fn value_of<T: DeserializeOwned>(field: &[u8]) -> Option<T> {
 /// The state as version 2 can say it.
 pub(super) fn plain_mark(mark: &RoleMark) -> RoleMark {
     let mut plain = mark.clone();
+    plain.cause = mark.cause.map(|cause| if cause == Cause::Spread { Cause::Released } else { cause });
     let last = plain.progress.as_mut().and_then(|progress| progress.last.as_mut());
     if let Some((_, outcome @ Outcome::Missed)) = last {
         *outcome = Outcome::Interrupted;
@@ -138,6 +148,11 @@ pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
     write_field(bytes, PASSED, mark.progress.and_then(|it| it.passed_ms));
     write_field(bytes, HAD_STANDBY, mark.had_standby.then_some(true));
     mark.progress.into_iter().for_each(|progress| ends::write_progress(bytes, progress));
+    write_field(bytes, ORIGIN, mark.origin);
+    write_field(bytes, VERSIONS, mark.versions.as_ref().map(|it| (&it.list, it.superseded_ms)));
+    write_field(bytes, HOSTS, mark.versions.as_ref().map(|it| &it.hosts));
+    let spread = (mark.is_spreading, mark.cause == Some(Cause::Spread));
+    write_field(bytes, SPREAD, (spread != (false, false)).then_some(spread));
     bytes.extend(&mark.unknown);
 }
 
@@ -151,9 +166,44 @@ pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
                 read_progress_field(progress, tag, field);
             }
             (ends::STOP..=ends::TOOK, Some(progress)) => drop(ends::read_progress(progress, tag, field)),
+            (ORIGIN..=SPREAD, _) => drop(read_crontab_field(mark, tag, field)),
             _ => mark.unknown.extend(field),
         }
     }
+}
+
+fn read_crontab_field(mark: &mut RoleMark, tag: u8, field: &[u8]) -> Option<()> {
+    match tag {
+        ORIGIN => mark.origin = value_of(field),
+        VERSIONS => {
+            let versions = mark.versions.get_or_insert_default();
+            (versions.list, versions.superseded_ms) = value_of(field)?;
+        }
+        HOSTS => mark.versions.as_mut()?.hosts = value_of(field)?,
+        _ => {
+            let was_spread: bool;
+            (mark.is_spreading, was_spread) = value_of(field)?;
+            // An older proposer changes the cause, and keeps the field.
+            if was_spread && mark.cause == Some(Cause::Released) {
+                mark.cause = Some(Cause::Spread);
+            }
+        }
+    }
+    mark.versions.take_if(|versions| !versions.is_within_limits());
+    Some(())
+}
+
+pub(super) fn candidate_bytes(said: &Candidacy) -> Vec<u8> {
+    let mut bytes = value_bytes(said);
+    write_field(&mut bytes, CANDIDATE_CRONTAB, said.report.crontab.as_deref());
+    bytes
+}
+
+pub(super) fn read_candidate(bytes: &[u8]) -> Option<Candidacy> {
+    let (mut said, rest) = read_value::<Candidacy>(bytes)?;
+    let field = fields(rest).find(|(tag, _)| *tag == CANDIDATE_CRONTAB);
+    said.report.crontab = field.and_then(|(_, field)| value_of::<CrontabReport>(field)).map(Into::into);
+    Some(said)
 }
 
 fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {

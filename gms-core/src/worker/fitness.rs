@@ -2,11 +2,13 @@
 //!
 //! The host has no role during a backoff, so another one can take over at once.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::context::Context;
 use super::io::Event;
 use super::spec::JobSpec;
+use crate::model::crontab::CrontabReport;
 use crate::roles::{Report, Unfit};
 use crate::time::Timestamp;
 
@@ -23,6 +25,7 @@ pub(super) struct Fitness {
     /// Why the health check keeps this host from the role.
     pub(super) unhealthy: Option<String>,
     pub(super) detail: Option<Result<String, String>>,
+    pub(super) crontab: Option<Arc<CrontabReport>>,
     pub(super) is_suspended: bool,
     /// Whether the last run left its work to a background process.
     pub(super) has_daemonized: bool,
@@ -45,7 +48,7 @@ impl JobSpec {
 impl Fitness {
     pub(super) fn new(spec: &JobSpec) -> Self {
         let unhealthy = spec.has_health_check.then(|| "the first health check has not finished".into());
-        Self { unhealthy, ..Self::default() }
+        Self { unhealthy, crontab: spec.crontab.clone(), ..Self::default() }
     }
 
     pub(super) const fn is_unfit(&self) -> bool {
@@ -68,6 +71,7 @@ impl Fitness {
             last_exit: self.last_exit,
             failing,
             stopped: self.is_suspended,
+            crontab: self.crontab.clone(),
         }
     }
 

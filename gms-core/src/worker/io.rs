@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::calls::{Answer, JobId, Obstacle, Request, Status};
 use super::spec::JobSpec;
 use crate::clients::ClaimId;
+use crate::model::crontab::CrontabReport;
 use crate::roles::{Notice, Outcome, Progress, Run};
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -36,6 +37,10 @@ pub enum Input {
 pub enum JobInput {
     /// Its line has left the crontab. A run may finish, and then the cluster forgets the job.
     Remove,
+    /// Its line can't be read any more. A run may finish, and the cluster remembers the job.
+    Retire,
+    /// Its crontab has a new version.
+    Crontab(CrontabReport),
     /// The verdict of the health checks has changed.
     Health(Result<(), String>),
     /// What the report says if there is no other trouble. An error counts as failing.

@@ -78,6 +78,8 @@ impl Job {
         match input {
             JobInput::Remove if self.finish.is_some() => {}
             JobInput::Remove => (self.finish, self.removal) = (Some(Finish::Stopped), Some((0, cx.now))),
+            JobInput::Retire => self.retire(),
+            JobInput::Crontab(report) => self.fitness.crontab = Some(report.into()),
             JobInput::Health(verdict) => self.fitness.unhealthy = verdict.err(),
             JobInput::Detail(detail) => self.fitness.detail = Some(detail),
             JobInput::Suspended(is_suspended) => self.fitness.is_suspended = is_suspended,

@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::model::crontab::CrontabReport;
 use crate::roles::{Planner, Progress};
 use crate::token::Token;
 
@@ -36,12 +37,21 @@ pub struct JobSpec {
     pub has_health_check: bool,
     /// Whether it is one of many. It then asks less often, and outlasts a refusal.
     pub is_in_crontab: bool,
+    /// The version of that crontab, for its first report.
+    pub crontab: Option<Arc<CrontabReport>>,
 }
 
 impl JobSpec {
     /// Returns a job without options.
     pub fn new(name: impl Into<String>, kind: JobKind) -> Self {
-        Self { name: name.into(), kind, exits: false, has_health_check: false, is_in_crontab: false }
+        Self {
+            name: name.into(),
+            kind,
+            exits: false,
+            has_health_check: false,
+            is_in_crontab: false,
+            crontab: None,
+        }
     }
 
     pub(super) const fn lock(&self) -> Option<LockSpec> {

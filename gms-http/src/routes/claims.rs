@@ -27,7 +27,8 @@ const ENTRY_SHAPE: &str = "send token and after, with either start_ms, missed an
                            or an outcome: timed_out, interrupted, or exited with an exit_code";
 
 pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
-    let (request, app) = (call.body(SHAPE)?, &call.app);
+    let (mut request, app) = (call.body(SHAPE)?, &call.app);
+    request.report = request.report.take().map(|report| trusted(&call, report));
     app.claims.admit()?;
     let death = request.proof.as_ref().map(|id| app.proofs.find(id)).transpose()?;
     let wanted = wanted(&request)?;
@@ -95,12 +96,19 @@ fn options(request: &ClaimRequest) -> Result<RoleOptions, Problem> {
         .fold(options, RoleOptions::preempt_after))
 }
 
+/// The version of a crontab can make the cluster forget jobs, which only operators may do.
+fn trusted<In>(call: &Call<In>, mut report: Report) -> Report {
+    report.crontab.take_if(|_| !call.caller.is_operator);
+    report
+}
+
 fn read_report(report: Report) -> Result<roles::Report, Problem> {
     convert::read_report(report).ok_or_else(|| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, REPORT_SHAPE))
 }
 
 pub(super) async fn report(call: Call<Report>) -> Result<Claim, Problem> {
-    let (claim, report) = (call.app.claims.counted(&call.name)?, read_report(call.body(REPORT_SHAPE)?)?);
+    let (claim, report) =
+        (call.app.claims.counted(&call.name)?, read_report(trusted(&call, call.body(REPORT_SHAPE)?))?);
     Ok(convert::claim(call.name, claim.report(report).await?))
 }
 

@@ -42,7 +42,6 @@ const OPEN: &[Spec] = &[
     r::RENEW.spec,
     r::RENEW_ALL.spec,
     r::WAKE.spec,
-    r::REPORT.spec,
     r::PROPOSE.spec,
     r::PUBLISH.spec,
     r::DEFINE.spec,
@@ -51,7 +50,7 @@ const OPEN: &[Spec] = &[
     // This needs the secret of a turn, and acts only on that turn.
     r::RELEASE_BY_SECRET.spec,
 ];
-const CLAIMANT: &[Spec] = &[r::OPEN_CLAIM.spec, r::KEEP_RUN.spec, r::RUN_OUTPUT.spec];
+const CLAIMANT: &[Spec] = &[r::OPEN_CLAIM.spec, r::REPORT.spec, r::KEEP_RUN.spec, r::RUN_OUTPUT.spec];
 
 impl Right {
     pub(super) fn of(spec: Spec) -> Self {

@@ -10,6 +10,8 @@ use gms_api::{PastRun, RunOutput};
 use super::folder::{Folder, Kept};
 
 pub(super) const RUNS_PER_JOB: usize = 20;
+/// Jobs that keep their runs although the cluster has forgotten them. Somebody may ask about one that was just renamed.
+const DEAD_JOBS_MAX: usize = 64;
 /// For all jobs together.
 const BYTES_MAX: usize = 16 << 20;
 /// What a run counts for without its output.
@@ -64,6 +66,23 @@ impl Store {
             jobs.folder.iter_mut().for_each(|folder| folder.write(&kept));
         }
         jobs.add(kept);
+    }
+
+    /// Drops the runs of forgotten jobs, but for the jobs that ran last.
+    pub(super) fn drop_dead(&self, is_job: impl Fn(&str) -> bool) {
+        let mut jobs = self.lock();
+        // Only a job's first run makes the list longer, so the others are spared the search.
+        if !jobs.runs.values().any(|runs| runs[0].number == jobs.last_number) {
+            return;
+        }
+        let dead = jobs.runs.iter().filter(|(role, _)| !is_job(role));
+        let dead: BTreeMap<_, _> =
+            dead.map(|(role, runs)| (runs.last().map(|it| it.number), role.clone())).collect();
+        for role in dead.values().rev().skip(DEAD_JOBS_MAX) {
+            while jobs.runs.contains_key(role) {
+                jobs.drop_one(role);
+            }
+        }
     }
 
     pub(super) fn list(&self, role: &str) -> Vec<PastRun> {
@@ -170,6 +189,17 @@ mod tests {
         let mut kept = RunOutput::default();
         (kept.run.id, kept.run.exit_code, kept.output) = (id.to_string(), Some(code), output.into());
         kept
+    }
+
+    #[test]
+    fn only_the_newest_dead_jobs_keep_their_runs() {
+        let store = Store::default();
+        for n in 0..200 {
+            store.keep(&n.to_string(), run(n, 0, ""));
+            store.drop_dead(|job| job == "0");
+        }
+        let kept = (0..200).filter(|n| !store.list(&n.to_string()).is_empty());
+        assert!(kept.eq([0].into_iter().chain(200 - DEAD_JOBS_MAX..200)));
     }
 
     #[test]

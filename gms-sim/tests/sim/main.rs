@@ -28,6 +28,7 @@ mod seeds;
 mod sick;
 mod signs;
 mod smoke;
+mod spread;
 mod stopped;
 mod sweep;
 mod upgrades;

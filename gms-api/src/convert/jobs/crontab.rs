@@ -2,10 +2,36 @@
 
 use std::collections::BTreeMap;
 
-use gms_core::roles::JobStatus;
+use gms_core::roles::{JobState, JobStatus, label};
 
 use super::words;
 use crate::Warning;
+
+/// What is wrong between the lines from which hosts have this job.
+pub(super) fn line_problem(role: &str, job: &JobStatus<'_>) -> Option<Warning> {
+    let mut lines =
+        job.candidacies.iter().filter_map(|(member, it)| Some((*member, it, it.report.crontab.as_ref()?)));
+    let (kind, what, next) = if job.state == JobState::Dropped {
+        let hosts = words::some(lines.map(|(member, it, _)| words::host(member, it)));
+        (
+            "job_dropped",
+            format!("does not run: other hosts have removed it, and the crontab on {hosts} is older"),
+            "copy the newer crontab there, or put the line back on a host that has removed it",
+        )
+    } else {
+        let first = lines.next()?;
+        let other = lines.find(|other| other.2.clashes_with(first.2))?;
+        let [one, other] = [first, other].map(|(member, it, _)| words::host(member, it));
+        (
+            "job_clash",
+            format!(
+                "is the name of different jobs in two crontabs, on {one} and on {other}, so only one of them runs"
+            ),
+            "give one of them its own name, with \"# gms: name=NAME\" above its line",
+        )
+    };
+    Some(Warning { kind: kind.into(), what: format!("{} {what}.", label(role)), next: next.into() })
+}
 
 pub(super) fn problems(name: &str, job: &JobStatus<'_>) -> Vec<Warning> {
     let (mut versions, mut refusals) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
@@ -22,8 +48,12 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>) -> Vec<Warning> {
     if !refusals.is_empty() {
         let hosts = words::some(refusals.into_iter());
         let what =
-            format!("The crontab {name:?} is refused on {hosts}, so its last good version runs there.");
-        add("crontab_refused", what, "run gms cron --check FILE there, and correct the file");
+            format!("The crontab {name:?} has a mistake on {hosts}, so not all of it is in force there.");
+        add(
+            "crontab_refused",
+            what,
+            "run gms cron --check FILE there, with --system if its lines name users, and correct the file",
+        );
     }
     if versions.len() > 1 {
         let each = versions

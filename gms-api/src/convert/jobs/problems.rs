@@ -25,6 +25,7 @@ pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> V
     let why = format!("gms why --role {argument}");
     let mut found = Problems { name, argument, why, list: Vec::new() };
     found.state(job);
+    found.list.extend(crontab::line_problem(role, job));
     found.candidates(view, role, job);
     if let Some(progress) = job.progress() {
         let patience = whole_millis(view.timing().member_timeout * OVERDUE_TIMEOUTS);

@@ -74,6 +74,7 @@ pub(super) fn reason(cause: Cause, owner: &str) -> String {
     match cause {
         Cause::Moved => "an operator moved it".into(),
         Cause::Preempted => format!("a candidate had a higher priority than {owner}, or a schedule"),
+        Cause::Spread => format!("{owner} had more jobs than another host"),
         Cause::Drained => format!("{owner} was drained"),
         Cause::Unhealthy => format!("the health check failed on {owner}"),
         Cause::Failed => format!("the program ended on {owner}"),

@@ -1,17 +1,19 @@
 //! Gives the driver a job for each line of a crontab, and follows the file's versions.
 
 use std::collections::BTreeMap;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gms_core::worker::{Finish, JobId, JobInput};
+use gms_core::worker::{CrontabCopy, CrontabReport, Finish, JobId, JobInput};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::driver::{Driver, MAIN};
 use super::job::{Job, Kind};
 use super::mail::Mailer;
-use super::task::Roster;
+use super::task::{CronFile, FileState, Roster};
 use crate::daemon::guard::Sweeper;
 
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
@@ -20,14 +22,21 @@ const MAILS_END: Duration = Duration::from_secs(10);
 
 struct Crontab {
     parent: Arc<Job>,
+    path: PathBuf,
     mailer: Mailer,
-    lines: BTreeMap<String, (JobId, Arc<Job>)>,
+    lines: BTreeMap<String, Line>,
+}
+
+struct Line {
+    id: JobId,
+    job: Arc<Job>,
+    report: CrontabReport,
 }
 
 /// Runs the driver, with the jobs of the crontab if its main job stands for one.
 pub(super) async fn run_with_lines(mut driver: Driver) -> Finish {
     let parent = driver.start();
-    let Kind::Crontab(rosters) = &parent.kind else { return driver.run().await };
+    let Kind::Crontab(rosters, path) = &parent.kind else { return driver.run().await };
     let (mut rosters, (mailer, mails)) = (watch::Receiver::clone(rosters), Mailer::new());
     let mails = tokio::spawn(mails);
     tokio::spawn(async {
@@ -37,7 +46,7 @@ pub(super) async fn run_with_lines(mut driver: Driver) -> Finish {
             sweeper.sweep();
         }
     });
-    let mut crontab = Crontab { parent, mailer, lines: BTreeMap::new() };
+    let mut crontab = Crontab { path: path.clone(), parent, mailer, lines: BTreeMap::new() };
     let finish = loop {
         let roster = rosters.borrow_and_update().clone();
         crontab.follow(&mut driver, &roster);
@@ -61,21 +70,50 @@ impl Crontab {
             }
             _ => tracing::info!(jobs = tasks.len(), "version {version:08x} of the crontab is in force"),
         }
+        let (copy, reports) = self.reports(roster);
+        driver.tell(MAIN, JobInput::Crontab(copy.clone()));
         driver.tell(
             MAIN,
             JobInput::Detail(mistake.clone().map_or_else(|| Ok(format!("version {version:08x}")), Err)),
         );
-        self.lines.retain(|name, (id, _)| {
+        self.lines.retain(|name, line| {
             if !tasks.contains_key(name) {
-                driver.tell(*id, JobInput::Remove);
+                // A cluster with older members forgets a job only when it is asked to.
+                driver.tell(
+                    line.id,
+                    if copy.vouches_for(&line.report) { JobInput::Remove } else { JobInput::Retire },
+                );
             }
             tasks.contains_key(name)
         });
-        for (name, task) in tasks.iter() {
-            if !self.lines.get(name).is_some_and(|(_, job)| job.adopt(task)) {
-                let job = Arc::new(self.parent.of_line(task, self.mailer.clone()));
-                self.lines.insert(name.clone(), (driver.add(Arc::clone(&job)), job));
+        for (name, report) in reports {
+            let task = &tasks[&name];
+            if let Some(line) = self.lines.get_mut(&name).filter(|line| line.job.adopt(task)) {
+                driver.tell(line.id, JobInput::Crontab(report.clone()));
+                line.report = report;
+            } else {
+                let mut job = self.parent.of_line(task, self.mailer.clone());
+                job.spec.crontab = Some(report.clone().into());
+                let job = Arc::new(job);
+                self.lines.insert(name, Line { id: driver.add(Arc::clone(&job)), job, report });
             }
         }
+    }
+
+    /// What the cluster is told of the whole copy, and of each job.
+    fn reports(&self, roster: &Roster) -> (CrontabReport, BTreeMap<String, CrontabReport>) {
+        let mut copy = CrontabCopy::default();
+        for source in &roster.sources {
+            let is_read = source.state == FileState::Read;
+            copy.add_path(is_read && (source.is_folder || source.files.iter().all(CronFile::is_valid)));
+            for file in &source.files {
+                if source.is_folder {
+                    copy.add_file(file.path.file_name().unwrap_or_default().as_bytes(), file.is_valid());
+                }
+                file.tasks.iter().for_each(|task| copy.add_job(&task.entry.name, task.entry.version()));
+            }
+        }
+        let system = rustix::system::uname();
+        copy.reports(&self.parent.spec.name, system.nodename().to_bytes(), self.path.as_os_str().as_bytes())
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
 use gms_api::client::{Client, ErrorKind};
-use gms_api::{Claim, ClaimRequest, ClaimTurns, RenewalRequest, StoppedTurn, TurnId};
+use gms_api::{Claim, ClaimRequest, ClaimTurns, RenewalRequest, Report, StoppedTurn, TurnId};
 use gms_core::clients::ClaimId;
 use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request};
 use gms_core::{ClaimError, Timestamp, Token, clock};
@@ -23,7 +23,7 @@ use crate::args::{At, Secret};
 use crate::daemon::guard::Watches;
 use crate::exit::Failure;
 use crate::remote;
-use answers::{obstacle, released, status};
+use answers::{drop_crontab, obstacle, released, status};
 
 /// So many calls of one kind go to a member at once. Each connection costs memory here and there.
 const CALLS_MAX: usize = 32;
@@ -198,9 +198,17 @@ impl Remote {
                 let session = self.state().session.id.clone().ok_or(ClaimError::Expired)?;
                 client.wake(&session).await.map(drop)
             }
-            Call::Report(id, report) => client.report(&self.names(id)?.id, report.into()).await.map(drop),
             Call::Propose(id, entry) => {
                 super::older::propose(&client, &self.names(id)?.id, entry.into()).await
+            }
+            Call::Report(id, report) => {
+                let (id, mut report) = (self.names(id)?.id, Report::from(report));
+                match client.report(&id, report.clone()).await {
+                    Err(error) if drop_crontab(&mut report, &error) => {
+                        client.report(&id, report).await.map(drop)
+                    }
+                    answer => answer.map(drop),
+                }
             }
             Call::ReleaseBySecret(role, token, secret) => {
                 client.release_by_secret(vec![StoppedTurn::new(role, token.0, secret)]).await.map(drop)
@@ -249,6 +257,9 @@ impl Remote {
                 Ok(claim) => return Ok(claim),
                 Err(error) => error,
             };
+            if request.report.as_mut().is_some_and(|report| drop_crontab(report, &error)) {
+                continue;
+            }
             if !is_local && let Some(socket) = self.socket.instead_of(&client, &error).await {
                 self.switch_to(socket);
                 continue;

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -73,8 +74,8 @@ pub(super) enum Kind {
     Scheduled(Scheduled),
     /// With the member that tells a waiting person who holds it.
     Lock(Option<Box<Client>>),
-    /// Its program never runs, and is the pattern for those of its lines.
-    Crontab(watch::Receiver<Roster>),
+    /// Its program never runs, and is the pattern for those of its lines. Its first path tells it from other copies.
+    Crontab(watch::Receiver<Roster>, PathBuf),
 }
 
 pub(super) struct Scheduled {
@@ -203,9 +204,10 @@ impl Job {
         let stops = Stops { waiting: &[SIGTERM, SIGINT], running: &[] };
         let caller = if args.at.is_some() { Caller::of_client(stops) } else { Caller::of_member(&[]) };
         let mut job = Self::new(role, &["sh".into()], STOP_TIMEOUT, caller.map_err(no_thread)?)?;
-        (job.spec.kind, job.kind) = (JobKind::Crontab, Kind::Crontab(rosters));
         // Beside JSON, programs read the output as it is.
         job.program.labels_output = !args.run.outside.json && args.run.outside.log_format == LogFormat::Text;
+        let path = args.paths().find_map(|path| std::path::absolute(path).ok()).unwrap_or_default();
+        (job.spec.kind, job.kind) = (JobKind::Crontab, Kind::Crontab(rosters, path));
         job.program.realtime = args.run.wants_realtime();
         Ok(job)
     }
@@ -245,7 +247,7 @@ impl Job {
 
     /// Whether it stands for all lines of a crontab.
     pub(crate) const fn is_crontab(&self) -> bool {
-        matches!(self.kind, Kind::Crontab(_))
+        matches!(self.kind, Kind::Crontab(..))
     }
 
     pub(super) const fn scheduled(&self) -> Option<&Scheduled> {

@@ -84,7 +84,7 @@ impl Runner {
             Kind::Lock(member) if !has_run => {
                 Box::pin(holder::follow(member.as_deref(), &program.role)).await
             }
-            Kind::Lock(_) | Kind::Crontab(_) => self.standby.rest().await,
+            Kind::Lock(_) | Kind::Crontab(..) => self.standby.rest().await,
             _ if program.is_one_of_many && !is_near => self.standby.rest().await,
             _ => Box::pin(self.standby.keep_ready(program)).await,
         }

@@ -146,6 +146,7 @@ fn extensions() -> Vec<Example> {
         last_exit: Some(3),
         failing: true,
         stopped: false,
+        crontab: None,
     };
     let (label, schedule) = (Some("label".into()), Some("@daily".into()));
     let request = RoleRequest {

@@ -240,7 +240,7 @@ fn scheduled(text: &str) -> Candidacy {
 fn decide_with_state(test: &mut Fixture, change: impl FnOnce(&Fixture) -> Change) {
     let mut change = change(test);
     change.roles = test.assign(&change);
-    change.roles.extend(job_rows(&test.facts, &change, &test.tracker.restorer));
+    change.roles.extend(job_rows(&test.facts, &change, &test.tracker.restorer, &test.moves));
     test.install(change);
 }
 

@@ -23,7 +23,7 @@ fn start(test: &Fixture, slot_ms: u64) -> Change {
 }
 
 fn decide(test: &mut Fixture, mut change: Change) {
-    change.roles.extend(job_rows(&test.facts, &change, &test.tracker.restorer));
+    change.roles.extend(job_rows(&test.facts, &change, &test.tracker.restorer, &test.moves));
     test.install(change);
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::member::Member;
 use crate::model::candidacy::Candidacy;
+use crate::model::crontab::CRONTAB_PREFIX;
 use crate::model::request::{Kind, Requests, RoleWish, ShardsWish, WISHES_MAX, shard_names, shard_of};
 use crate::model::secret::TurnKey;
 use crate::roles::limits::next_wishes_max;
@@ -108,9 +109,12 @@ impl Turns {
             .filter_map(|(place, wish)| Some((place, self.asked.get(&wish.role)?.candidacies())));
         let described: Vec<_> =
             all.filter(|(_, all)| all.iter().any(|said| *said != Candidacy::default())).collect();
+        // Their details are all that status knows of a mistake in a file.
+        let mut crontabs = 0..WISHES_MAX;
         for (place, all) in &described {
             // A view has to fit a frame, so a crowded record says only what decides the owner.
-            let is_crowded = described.len() > WISHES_MAX;
+            let is_crowded = described.len() > WISHES_MAX
+                && !(wishes[*place].role.starts_with(CRONTAB_PREFIX) && crontabs.next().is_some());
             let mut candidates = all[..if is_crowded { all.len().min(2) } else { all.len() }].to_vec();
             if is_crowded {
                 candidates.iter_mut().for_each(|said| (said.label, said.report.detail) = (None, None));

@@ -7,6 +7,7 @@ use super::*;
 use crate::codec::{decode_frame, encode_frame};
 use crate::member::Member;
 use crate::message::{Frame, FrameBody, Head, Installation};
+use crate::model::candidacy::Candidacy;
 use crate::roles::testing::Fixture;
 use crate::roles::{Action, Cause, Outcome, Owner, RoleChange, RoleWish, Unfit};
 use crate::testing::id;
@@ -144,8 +145,13 @@ fn version_three_has_no_further_variants() {
     }
     assert_eq!(
         [variants::<Cause>(), variants::<Unfit>(), variants::<Outcome>(), variants::<Action>()],
-        [11, 2, 4, 7]
+        [12, 2, 4, 7]
     );
+    // The twelfth cause travels as a field.
+    let row =
+        job_row("job", Class::Job, &RoleMark { cause: Some(Cause::Spread), ..RoleMark::default() }, true);
+    let causes = [false, true].map(|has_fields| read_job_row(&row, has_fields).2.unwrap().cause);
+    assert_eq!(causes, [Cause::Released, Cause::Spread].map(Some));
 }
 
 /// A reader accepts further bytes, but this build must go on reading values that end here.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gms_api::client::{Error, ErrorKind};
-use gms_api::{Claim, Released};
+use gms_api::{Claim, Released, Report};
 use gms_core::worker::{Answer, Obstacle, Reason, Status, TurnStatus};
 use gms_core::{ClaimError, Token};
 
@@ -39,6 +39,12 @@ pub(super) fn released(answer: Result<Released, Error>) -> Result<Answer, Obstac
         Some(true) => Err(ClaimError::Expired.into()),
         _ => Ok(Answer::Done),
     }
+}
+
+/// A member of 0.1.3 refuses a report with a field that it does not know. Returns whether to send the report again.
+pub(super) fn drop_crontab(report: &mut Report, error: &Error) -> bool {
+    matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 422)
+        && report.crontab.take().is_some()
 }
 
 pub(super) fn obstacle(error: Error) -> Obstacle {

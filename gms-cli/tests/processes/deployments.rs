@@ -1,0 +1,224 @@
+//! The jobs of three hosts follow from the crontabs that they have now.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use gms_lab::send_signal;
+use rustix::process::{Pid, Signal};
+use serde_json::Value;
+
+use crate::advice;
+use crate::lead::wait_until;
+use crate::support::{Guard, Member, free_addr, gms, outcome};
+
+/// `GMS_DEPLOYMENTS=100` makes it long enough to judge the members' memory.
+#[test]
+fn deployments_by_restart_leave_nothing_behind() {
+    let rounds = std::env::var("GMS_DEPLOYMENTS").map_or(3, |rounds| rounds.parse().unwrap());
+    let (mut site, mut sizes) = (Site::start(), Vec::new());
+    for round in 0..rounds {
+        let names: Vec<_> = (0..64).map(|n| format!("r{round:03}-{n:02}")).collect();
+        let lines: String = names.iter().map(|name| line(name, "@yearly echo output")).collect();
+        for n in 0..3 {
+            site.write(n, "app", &lines);
+            site.restart_cron(n);
+        }
+        site.wait_jobs(|jobs| jobs.keys().copied().eq(&names) && jobs.values().all(|job| is_ready(job)));
+        let ran = if rounds < 100 { &names[..2] } else { &names[..] };
+        ran.iter().for_each(|name| site.order(name, "run"));
+        site.wait_jobs(|jobs| ran.iter().all(|name| jobs[name.as_str()]["job"]["last_result"] == "ok"));
+        sizes.push(site.sizes());
+    }
+    wait_until("the status is healthy", || outcome(&["status", "--at", &site.members[0].http]).0 == 0);
+    assert!(!site.members[0].http_text("GET /metrics").contains("r000-"));
+    if rounds >= 100 {
+        // The members' histories are full by the middle.
+        let (middle, end) = (sizes[rounds / 2], sizes[rounds - 1]);
+        assert!((0..2).all(|n| end[n] < middle[n] * 5 / 4), "KiB of memory and disk: {sizes:?}");
+    }
+}
+
+#[test]
+fn a_typo_a_reboot_and_a_deletion_spare_other_jobs() {
+    let mut site = Site::start();
+    let (kept, doomed) =
+        (line("kept", "@every 5s echo $GMS_SCHEDULED_AT >> runs"), line("doomed", "@yearly true"));
+    for n in 0..3 {
+        site.write(n, "app", &(kept.clone() + &line("typo", "0 3 * * * true")));
+        site.write(n, "old", &doomed);
+        site.restart_cron(n);
+    }
+    site.wait_jobs(|jobs| jobs.len() == 3 && jobs.values().all(|job| is_ready(job)));
+    ["typo", "doomed"].iter().for_each(|name| site.order(name, "pause"));
+    (0..3).for_each(|n| site.write(n, "app", &(kept.clone() + &line("typo", "0 25 * * * true"))));
+    site.wait_jobs(|jobs| jobs["typo"]["job"]["state"] == "orphaned");
+    site.reboot();
+
+    site.stop_cron(2);
+    for n in 0..2 {
+        site.stop_cron(n);
+        fs::remove_file(site.folder(n).join("old")).unwrap();
+        site.restart_cron(n);
+    }
+    site.wait_jobs(|jobs| jobs.keys().eq(&["kept", "typo"]));
+    site.reboot();
+    advice::follow(&site.members[0].http, "job_dropped", "put the line back", || {
+        site.write(0, "old", &doomed)
+    });
+    (0..3).for_each(|n| site.write(n, "app", &(kept.clone() + &line("typo", "0 3 * * * true"))));
+    site.wait_jobs(|jobs| jobs["typo"]["job"]["state"] == "paused" && jobs["doomed"]["owner"].is_string());
+
+    // A slow reboot may outlast a period, but then the cluster counts that.
+    let runs = site.runs();
+    let progress = site.members[0].http("GET /v1/roles/kept", "").1["job"]["progress"].take();
+    let counted = progress["missed"].as_i64().unwrap() + progress["interrupted"].as_i64().unwrap();
+    let due = (runs.last().unwrap() - runs.first().unwrap()) / 5 + 1;
+    assert!(progress["gap"].is_null() && runs.len() as i64 + counted >= due, "{runs:?} {progress}");
+}
+
+#[test]
+fn different_jobs_with_one_name_show_in_status() {
+    let (member, dir) = (Member::start("m", &[]), tempfile::tempdir().unwrap());
+    let write = |app, name| {
+        fs::write(dir.path().join(app), format!("APP={app}\n{name}\n@yearly ./report\n")).unwrap()
+    };
+    let _crons = ["staging", "production"].map(|app| {
+        write(app, "");
+        cron(&dir.path().join(app), &member)
+    });
+    advice::follow(&member.http, "job_clash", "its own name", || write("staging", "# gms: name=staging"));
+}
+
+#[test]
+fn a_mistake_among_many_jobs_shows_in_status() {
+    let (member, dir) = (Member::start("m", &[]), tempfile::tempdir().unwrap());
+    let lines: String = (0..70).map(|n| format!("@yearly echo {n}\n")).collect();
+    fs::write(dir.path().join("app"), lines + "0 25 * * * true\n").unwrap();
+    let _cron = cron(dir.path(), &member);
+    member.wait_answer("GET /v1/roles", |all| {
+        all["roles"][70].is_object() && all.to_string().contains("line 71")
+    });
+}
+
+fn line(name: &str, job: &str) -> String {
+    format!("# gms: name={name}\n{job}\n")
+}
+
+fn is_ready(job: &Value) -> bool {
+    job["job"]["next_run"].is_string() && job["candidates"][2].is_string()
+}
+
+fn cron(path: &Path, member: &Member) -> Guard {
+    let mut command = gms(&["cron", "--time-zone", "UTC", "--log", "error", "--at", &member.http]);
+    Guard(command.arg(path).stdout(Stdio::null()).spawn().unwrap())
+}
+
+/// Each host has a durable member, and a `gms cron` that reads a folder.
+struct Site {
+    crons: [Option<Guard>; 3],
+    members: Vec<Member>,
+    addrs: [String; 3],
+    dir: tempfile::TempDir,
+}
+
+impl Site {
+    fn start() -> Self {
+        let (addrs, dir) = ([free_addr(), free_addr(), free_addr()], tempfile::tempdir().unwrap());
+        let mut site = Self { crons: [None, None, None], members: Vec::new(), addrs, dir };
+        (0..3).for_each(|n| fs::create_dir_all(site.folder(n)).unwrap());
+        site.start_members();
+        site
+    }
+
+    fn start_members(&mut self) {
+        for (n, addr) in self.addrs.iter().enumerate() {
+            let name = format!("m{n}");
+            let mut run = gms(&["run", "--name", &name, "--bind", addr, "--join", &self.addrs.join(",")]);
+            run.args(
+                "--durable-schedules --member-timeout 3s --http 127.0.0.1:0 --json --log error".split(' '),
+            );
+            self.members.push(Member::spawn(
+                &name,
+                run.arg("--state-dir").arg(self.dir.path().join("state").join(&name)),
+            ));
+        }
+        self.members.iter_mut().for_each(Member::wait_lease);
+    }
+
+    fn reboot(&mut self) {
+        // A run starts only once the disks have all that came before it. The first may have started already.
+        let before = self.runs().len();
+        wait_until("two more runs", || self.runs().len() > before + 1);
+        self.members.iter().for_each(|member| member.signal(Signal::STOP));
+        self.members.clear();
+        self.crons = [None, None, None];
+        self.start_members();
+        (0..3).rev().for_each(|n| self.restart_cron(n));
+        self.wait_jobs(|jobs| jobs.get("kept").is_some_and(|job| is_ready(job)));
+    }
+
+    fn stop_cron(&mut self, n: usize) {
+        if let Some(mut cron) = self.crons[n].take() {
+            send_signal(Pid::from_child(&cron.0), Signal::TERM).unwrap();
+            assert!(cron.ended().success());
+        }
+    }
+
+    fn restart_cron(&mut self, n: usize) {
+        self.stop_cron(n);
+        self.crons[n] = Some(cron(&self.folder(n), &self.members[n]));
+    }
+
+    fn folder(&self, n: usize) -> PathBuf {
+        self.dir.path().join(format!("{n}/cron.d"))
+    }
+
+    fn write(&self, n: usize, file: &str, lines: &str) {
+        let draft = self.dir.path().join("draft");
+        fs::write(&draft, format!("HOME={}\nMAILTO=\"\"\n{lines}", self.dir.path().display())).unwrap();
+        fs::rename(draft, self.folder(n).join(file)).unwrap();
+    }
+
+    fn order(&self, job: &str, order: &str) {
+        wait_until(order, || self.members[0].http(&format!("POST /v1/roles/{job}/{order}"), "").0 < 300);
+    }
+
+    fn wait_jobs(&self, is: impl Fn(&BTreeMap<&str, &Value>) -> bool) {
+        self.members[0].wait_answer("GET /v1/roles", |all| {
+            let roles =
+                all["roles"].as_array().into_iter().flatten().map(|it| (it["role"].as_str().unwrap(), it));
+            let jobs: BTreeMap<_, _> = roles.filter(|(name, _)| !name.starts_with("crontab:")).collect();
+            all["stale"] == false && !jobs.is_empty() && is(&jobs)
+        });
+    }
+
+    /// The scheduled times that have run, in seconds.
+    fn runs(&self) -> BTreeSet<i64> {
+        let runs = fs::read_to_string(self.dir.path().join("runs")).unwrap_or_default();
+        runs.lines().map(|time| time.parse::<jiff::Timestamp>().unwrap().as_second()).collect()
+    }
+
+    /// The memory and the state directories of all members, in KiB.
+    fn sizes(&self) -> [u64; 2] {
+        let memory = self.members.iter().map(|member| {
+            let status = fs::read_to_string(format!("/proc/{}/status", member.pid())).unwrap();
+            status
+                .split_whitespace()
+                .skip_while(|word| *word != "RssAnon:")
+                .nth(1)
+                .unwrap()
+                .parse::<u64>()
+                .unwrap()
+        });
+        [memory.sum(), bytes(&self.dir.path().join("state")) >> 10]
+    }
+}
+
+fn bytes(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|entry| bytes(&entry.path())).sum(),
+        Err(_) => path.metadata().map_or(0, |file| file.len()),
+    }
+}

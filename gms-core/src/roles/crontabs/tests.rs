@@ -1,0 +1,267 @@
+//! Three hosts edit, break and restart their crontabs under the real proposer. A set of jobs is a byte, with a bit each.
+
+use super::*;
+use crate::model::candidacy::Report;
+use crate::model::request::{Kind, Requests, RoleRequest};
+use crate::roles::testing::Fixture;
+use crate::roles::{JobState, RoleWish, job_rows};
+use crate::testing::id;
+use crate::time::{Timestamp, WallClock};
+use crate::worker::CrontabCopy;
+
+const ROLE: &str = "crontab:all";
+
+#[test]
+//= docs/protocol.md#sc-21
+fn a_dropped_job_returns_only_on_purpose() {
+    let mut site = Site::with(0b11);
+    site.stop(2);
+    (0..2).for_each(|n| site.restart(n, folder(0b01)));
+    assert_eq!(site.known(), 0b01);
+    // The stale host is alone, and its folder is mounted late.
+    (0..2).for_each(|n| site.stop(n));
+    site.restart(2, Folder { is_mounted: false, ..folder(0b11) });
+    site.load(2, folder(0b11));
+    assert_eq!((site.owned(), site.test.facts.view.job("j1").state), (0b01, JobState::Dropped));
+    site.restart(0, folder(0b11));
+    assert_eq!(site.owned(), 0b11);
+}
+
+#[test]
+fn an_edit_of_another_file_revives_nothing() {
+    let mut site = Site::with(0x11);
+    site.stop(2);
+    (0..2).for_each(|n| site.load(n, folder(0x01)));
+    site.load(2, folder(0x13));
+    (0..2).for_each(|n| site.load(n, folder(0x03)));
+    assert_eq!(site.owned(), 0x03);
+}
+
+#[test]
+fn a_new_host_drops_no_paused_job() {
+    let mut site = Site::new();
+    site.load(0, folder(0b11));
+    let mut mark = site.test.facts.view.role_mark("j0").unwrap();
+    mark.progress.as_mut().unwrap().paused_ms = Some(1);
+    let roles = site
+        .test
+        .facts
+        .view
+        .job_rows(&[JobChange { role: "j0".into(), state: Some((Class::Schedule, mark)) }]);
+    site.test.install(Change { roles, ..site.test.empty() });
+    site.stop(0);
+    site.load(1, folder(0b100));
+    assert_eq!(site.known(), 0b101);
+}
+
+#[test]
+fn a_typo_protects_only_its_own_file() {
+    let mut site = Site::with(0b11_0111);
+    for jobs in [0b11_0111, 0b01_0011] {
+        (0..3).for_each(|n| site.restart(n, Folder { typos: 0b1, ..folder(jobs) }));
+    }
+    assert_eq!((site.known(), site.owned()), (0b01_0111, 0b01_0010));
+}
+
+#[test]
+//= docs/protocol.md#sc-20
+fn new_hosts_deploy_and_roll_back() {
+    let mut site = Site::with(1);
+    (1..3).for_each(|n| site.stop(n));
+    // Each starts before the last one stops.
+    for (round, jobs) in (1..).zip((2..60).chain([58, 59, 3])) {
+        site.names[usize::from(round % 2)] = round + 2;
+        site.load(round % 2, folder(jobs));
+        site.stop(1 - round % 2);
+        assert_eq!((site.known(), site.owned()), (jobs, jobs));
+    }
+}
+
+#[test]
+fn a_host_stays_stale_through_many_deployments() {
+    let mut site = Site::with(0x80);
+    site.stop(2);
+    (1..50).for_each(|jobs| (0..2).for_each(|n| site.load(n, folder(jobs))));
+    site.load(2, folder(0x80));
+    assert_eq!(site.known(), 49);
+}
+
+#[test]
+fn unrelated_files_with_one_name_keep_running() {
+    let mut site = Site::new();
+    site.load(0, folder(0b01));
+    site.load(1, folder(0b10));
+    site.restart(0, folder(0b01));
+    assert_eq!(site.owned(), 0b11);
+    site.test.hear(1_000_000, None);
+    site.decide(site.test.empty());
+    site.stop(0);
+    site.load(1, folder(0b100));
+    assert_eq!(site.known(), 0b101);
+}
+
+#[test]
+fn random_edits_neither_lose_nor_revive_a_job() {
+    let seeds = std::env::var("GMS_CRONTAB_SEEDS").map_or(40, |seeds| seeds.parse().unwrap());
+    for seed in 0..seeds {
+        // Few jobs make many rollbacks.
+        let (mut rng, mut wanted) = (fastrand::Rng::with_seed(seed), 0x33);
+        let (mut site, mut disks, mut is_up) = (Site::with(wanted), [folder(wanted); 3], [true; 3]);
+        for _ in 0..25 {
+            let (n, before) = (rng.usize(..3), site.known());
+            let mut hosts = vec![n];
+            match rng.u8(..8) {
+                0 | 1 if is_up[n] && disks[n] == folder(wanted) => {
+                    wanted = rng.u8(..) & 0x33;
+                    hosts.extend((0..3).filter(|other| *other != n && is_up[*other]));
+                    hosts.iter().for_each(|host| disks[*host] = folder(wanted));
+                }
+                2 => disks[n].typos = rng.u8(..) & disks[n].jobs,
+                3 => disks[n].is_mounted = false,
+                4 => disks[n] = folder(disks[n].jobs),
+                // If a host returns with other files, the cluster takes that for an edit.
+                5 if is_up[n] => disks[n] = folder(wanted),
+                _ => is_up[n] ^= true,
+            }
+            site.must_stay = wanted;
+            for host in hosts {
+                match (is_up[host], rng.bool()) {
+                    (false, _) => site.stop(host as u8),
+                    (true, true) => site.restart(host as u8, disks[host]),
+                    (true, false) => site.load(host as u8, disks[host]),
+                }
+            }
+            let live = || (0..3).filter(|n| is_up[*n]).map(|n| disks[n]);
+            let offered = live().fold(0, |all, it| all | it.readable());
+            assert_eq!(wanted & offered & !site.owned(), 0, "a job stands still: {}", site.story);
+            assert_eq!(site.known() & !before & !wanted, 0, "a job is back: {}", site.story);
+            if live().filter(|it| *it == folder(wanted)).count() == 3 {
+                assert_eq!(site.known(), wanted, "a job is left over: {}", site.story);
+            }
+        }
+    }
+}
+
+/// Two files with up to four jobs each.
+#[derive(Clone, Copy, PartialEq, Debug)]
+struct Folder {
+    jobs: u8,
+    typos: u8,
+    is_mounted: bool,
+}
+
+const fn folder(jobs: u8) -> Folder {
+    Folder { jobs, typos: 0, is_mounted: true }
+}
+
+impl Folder {
+    const fn readable(self) -> u8 {
+        if self.is_mounted { self.jobs & !self.typos } else { 0 }
+    }
+
+    fn reports(self, host: u8) -> BTreeMap<String, CrontabReport> {
+        let mut copy = CrontabCopy::default();
+        copy.add_path(self.is_mounted);
+        for file in [0x0F, 0xF0].into_iter().filter(|_| self.is_mounted) {
+            copy.add_file(&[file], self.typos & file == 0);
+            (0..8)
+                .filter(|n| self.readable() & file & (1 << n) != 0)
+                .for_each(|n| copy.add_job(&format!("j{n}"), 0));
+        }
+        let (whole, mut all) = copy.reports(ROLE, &[host], b"");
+        all.insert(ROLE.into(), whole);
+        all
+    }
+}
+
+struct Site {
+    test: Fixture,
+    names: [u8; 3],
+    claims: [BTreeMap<String, CrontabReport>; 3],
+    /// No view may forget these jobs.
+    must_stay: u8,
+    rng: fastrand::Rng,
+    story: String,
+}
+
+impl Site {
+    fn new() -> Self {
+        let mut test = Fixture::new(3, &RoleWish::new("other"));
+        test.facts.clock = WallClock::new(1 << 50, Timestamp::ZERO);
+        test.hear(10_000, None);
+        let (claims, rng) = (Default::default(), fastrand::Rng::with_seed(0));
+        Self { test, names: [0, 1, 2], claims, must_stay: 0, rng, story: String::new() }
+    }
+
+    fn with(jobs: u8) -> Self {
+        let mut site = Self::new();
+        (0..3).for_each(|n| site.load(n, folder(jobs)));
+        site
+    }
+
+    fn restart(&mut self, n: u8, folder: Folder) {
+        self.stop(n);
+        self.load(n, folder);
+    }
+
+    fn stop(&mut self, n: u8) {
+        self.story.push_str(&format!("\n{n} stops"));
+        self.claim(n, &BTreeMap::new());
+    }
+
+    fn load(&mut self, n: u8, folder: Folder) {
+        self.story.push_str(&format!("\n{n} loads {folder:x?}"));
+        self.claim(n, &folder.reports(self.names[usize::from(n)]));
+    }
+
+    /// The claims change one by one, in any order.
+    fn claim(&mut self, n: u8, new: &BTreeMap<String, CrontabReport>) {
+        let mut roles: Vec<_> = new.keys().chain(self.claims[usize::from(n)].keys()).cloned().collect();
+        self.rng.shuffle(&mut roles);
+        for role in roles {
+            let claims = &mut self.claims[usize::from(n)];
+            let old = claims.remove(&role);
+            claims.extend(new.get(&role).map(|report| (role.clone(), report.clone())));
+            if old.as_ref() != new.get(&role) {
+                self.decide(self.test.amended(&id(n), |record| ask(record, &self.claims[usize::from(n)])));
+            }
+        }
+        assert!((0..4).any(|_| !self.decide(self.test.empty())), "the views never end: {}", self.story);
+    }
+
+    /// Returns whether any role or mark has changed.
+    fn decide(&mut self, mut change: Change) -> bool {
+        let before = self.known();
+        change.roles = self.test.assign(&change);
+        change.roles.extend(job_rows(&self.test.facts, &change, &self.test.tracker.restorer, &[]));
+        let has_news = !change.roles.is_empty();
+        self.test.install(change);
+        assert_eq!(before & self.must_stay & !self.known(), 0, "a job is lost: {}", self.story);
+        has_news
+    }
+
+    fn known(&self) -> u8 {
+        jobs(|job| self.test.facts.view.job_state(job).is_some())
+    }
+
+    fn owned(&self) -> u8 {
+        jobs(|job| self.test.facts.view.owner_record(job).is_some())
+    }
+}
+
+fn jobs(is: impl Fn(&str) -> bool) -> u8 {
+    (0..8).filter(|n| is(&format!("j{n}"))).map(|n| 1 << n).sum()
+}
+
+fn ask(record: &mut Member, claims: &BTreeMap<String, CrontabReport>) {
+    let request = |(role, crontab): (&String, &CrontabReport)| {
+        let report = Report { crontab: Some(crontab.clone().into()), ..Report::default() };
+        let said =
+            Candidacy { schedule: (role != ROLE).then(|| "daily".into()), report, ..Candidacy::default() };
+        RoleRequest { candidates: Some(vec![said]), ..RoleRequest::default() }
+    };
+    let requests =
+        Requests { by_wish: claims.iter().map(request).enumerate().collect(), ..Requests::default() };
+    let kinds = vec![Kind { is_client: true, is_lock: false }; claims.len()];
+    record.set_requests(claims.keys().map(RoleWish::new).collect(), &kinds, &requests);
+}

@@ -1,0 +1,141 @@
+//! Spreads scheduled jobs over hosts of equal priority. Between two runs, a handover interrupts nothing.
+
+use std::collections::BTreeMap;
+
+use crate::facts::Facts;
+use crate::member::{Member, MemberId};
+use crate::model::candidacy::Candidacy;
+use crate::model::job::{Cause, RoleMark};
+use crate::time::Timestamp;
+use crate::view::Having;
+use crate::view::decoded::RequestTable;
+use crate::wire::Feature;
+
+use super::keys::key_hash;
+use super::loads::{Held, MOVES_MAX};
+
+/// Member timeouts for which a job stays with an owner, and a host stands by before it gets any.
+const STEADY: u32 = 6;
+/// The least time for a handover before the next run. It takes three views.
+const HANDOVER_MS: u64 = 750;
+
+/// A member, and the host of one of its candidates. Clients on several hosts may share a member.
+type Host = (MemberId, u32);
+
+/// How many scheduled candidates each member has, and since when. A host that keeps restarting would cut runs short.
+#[derive(Debug, Default)]
+pub(super) struct Steadiness(BTreeMap<MemberId, (usize, Timestamp)>);
+
+impl Steadiness {
+    pub(super) fn follow(&mut self, facts: &Facts) {
+        let (view, known) = (&facts.view, std::mem::take(&mut self.0));
+        if !view.is_holder(&facts.me.id) || view.schedule_count() < 2 {
+            return;
+        }
+        for record in view.records_having(Having::Roles) {
+            let all =
+                view.requests().of(&record.id).by_wish.values().flat_map(|it| it.candidates.iter().flatten());
+            let count = all.filter(|said| said.schedule.is_some() && !record.drains).count();
+            let same = known.get(&record.id).filter(|(old, _)| *old == count);
+            self.0.insert(record.id, same.copied().unwrap_or((count, facts.now)));
+        }
+    }
+
+    pub(super) fn is_steady(&self, facts: &Facts, member: &MemberId) -> bool {
+        self.0
+            .get(member)
+            .is_some_and(|(_, since)| facts.now.since(*since) >= facts.timing().member_timeout * STEADY)
+    }
+}
+
+/// The view to come.
+pub(super) struct Spread<'a> {
+    pub(super) facts: &'a Facts,
+    pub(super) records: &'a [&'a Member],
+    pub(super) requests: &'a RequestTable,
+}
+
+impl Spread<'_> {
+    /// Which of the `jobs` should move to which member. Each move narrows a difference, so the moves come to an end.
+    //= docs/protocol.md#sc-22
+    pub(super) fn moves<'j>(
+        &self,
+        jobs: &[Held<'j>],
+        may_take: impl Fn(&Member, &str) -> bool,
+    ) -> Vec<(&'j str, MemberId)> {
+        let mut moves = Vec::new();
+        let applies = jobs.len() > 1 && self.facts.view.has(Feature::Crontabs);
+        let Some(now_ms) = applies.then(|| self.facts.cluster_time_ms()).flatten() else { return moves };
+        let (mut loads, mut leaving) = (BTreeMap::<Host, usize>::new(), BTreeMap::<MemberId, usize>::new());
+        for job in jobs {
+            let next =
+                job.to.and_then(|to| self.successor(job, self.record(to)?)).or_else(|| self.holder(job));
+            next.into_iter().for_each(|(host, _)| *loads.entry(host).or_default() += 1);
+            *leaving.entry(job.owner).or_default() += usize::from(job.to.is_some());
+        }
+        for job in jobs.iter().filter(|job| job.to.is_none()) {
+            let may_move = leaving[&job.owner] < MOVES_MAX
+                && self.facts.view.job_state(job.role).is_some_and(|mark| self.may_move(mark, now_ms));
+            let Some((from, own)) = may_move.then(|| self.holder(job)).flatten() else { continue };
+            let load = |host: &Host| loads.get(host).copied().unwrap_or(0);
+            let takers = self.records.iter().filter_map(|record| {
+                let (host, said) = self.successor(job, record)?;
+                (load(&host) + 1 < load(&from) && is_as_good(said, own) && may_take(record, job.role))
+                    .then_some(host)
+            });
+            let Some(to) = takers.min_by_key(load) else { continue };
+            *loads.entry(from).or_default() -= 1;
+            *loads.entry(to).or_default() += 1;
+            *leaving.entry(job.owner).or_default() += 1;
+            moves.push((job.role, to.0));
+        }
+        moves
+    }
+
+    fn may_move(&self, mark: &RoleMark, now_ms: u64) -> bool {
+        let Some(progress) = &mark.progress else { return false };
+        let t_ms =
+            u64::try_from(self.facts.timing().member_timeout.as_millis()).expect("the timeout has a limit");
+        // A frequent job never has much time, so it moves right after a run.
+        let has_time = |next_ms: u64| {
+            let half = next_ms.saturating_sub(progress.through_ms()) / 2;
+            next_ms.saturating_sub(now_ms) >= half.min(t_ms * 3).max(HANDOVER_MS)
+        };
+        // It is where an operator wants it, or has left a host on which it fails.
+        let is_placed = matches!(mark.cause, Some(Cause::Moved | Cause::Failed | Cause::Unhealthy));
+        let is_idle =
+            progress.running.is_none() && progress.requested_ms.is_none() && progress.notices[0].is_none();
+        is_idle
+            && !is_placed
+            && now_ms.saturating_sub(mark.since_ms) >= t_ms * u64::from(STEADY)
+            && progress.next_ms.is_some_and(has_time)
+    }
+
+    fn record(&self, id: MemberId) -> Option<&Member> {
+        self.records.iter().copied().find(|record| record.id == id)
+    }
+
+    fn holder(&self, job: &Held<'_>) -> Option<(Host, &Candidacy)> {
+        self.candidate(job, self.record(job.owner)?, 0)
+    }
+
+    /// Who gets the job if it moves to this member. A client that gives a turn up goes to the end of the queue.
+    fn successor(&self, job: &Held<'_>, record: &Member) -> Option<(Host, &Candidacy)> {
+        self.candidate(job, record, usize::from(record.id == job.owner))
+    }
+
+    fn candidate(&self, job: &Held<'_>, record: &Member, nth: usize) -> Option<(Host, &Candidacy)> {
+        let said = self.requests.of(&record.id).candidates(record.job_place(job.role)?).get(nth)?;
+        let host =
+            said.report.crontab.as_ref().map(|it| it.host).or_else(|| said.label.as_ref().map(key_hash));
+        Some(((record.id, host.unwrap_or(0)), said))
+    }
+}
+
+/// Evening out must not change what a job does, so both need the same line.
+fn is_as_good(said: &Candidacy, owner: &Candidacy) -> bool {
+    let content = |it: &Candidacy| it.report.crontab.as_ref().and_then(|line| line.content());
+    said.is_eligible(owner.schedule.as_deref())
+        && !said.report.failing
+        && (said.priority, content(said)) == (owner.priority, content(owner))
+}

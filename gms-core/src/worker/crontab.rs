@@ -1,0 +1,72 @@
+//! Sums a host's crontab up in the reports of its candidates.
+
+use std::collections::BTreeMap;
+
+use crate::model::crontab::{CrontabReport, FLAWED_MAX, FileId, Files, Part};
+use crate::roles::key_hash;
+use crate::wire::decode::{read_large_value, value_bytes};
+
+/// The files of one crontab as this host has read them. Add each path, then its files, each followed by its jobs.
+#[derive(Debug, Default)]
+pub struct CrontabCopy {
+    files: Files,
+    /// The file that was added last.
+    path: u8,
+    name: u32,
+    lines: BTreeMap<String, Part>,
+}
+
+impl CrontabCopy {
+    /// Adds a file or folder of the command line. A folder is valid if it could be listed and has any entry.
+    pub fn add_path(&mut self, is_valid: bool) {
+        // From the eighth on, paths share a bit, and count as valid only together.
+        (self.path, self.name) = (self.path.saturating_mul(2).clamp(1, 0x80), 0);
+        *(if is_valid { &mut self.files.read } else { &mut self.files.unread }) |= self.path;
+    }
+
+    /// Adds a file of that folder.
+    pub fn add_file(&mut self, name: &[u8], is_valid: bool) {
+        self.name = key_hash(name);
+        if !is_valid && self.files.flawed.len() < FLAWED_MAX {
+            self.files.flawed.push(FileId { path: self.path, name: self.name });
+        } else if !is_valid {
+            self.files.unread |= self.path;
+        }
+    }
+
+    /// Adds a job, with a checksum of what it does.
+    pub fn add_job(&mut self, name: &str, content: u32) {
+        self.lines.insert(name.into(), Part::Line(FileId { path: self.path, name: self.name }, content));
+    }
+
+    /// Returns the reports for the crontab's `role` and for each job. `location` tells the copies on one host apart.
+    pub fn reports(
+        self,
+        role: &str,
+        host: &[u8],
+        location: &[u8],
+    ) -> (CrontabReport, BTreeMap<String, CrontabReport>) {
+        let is_valid = |line: &Part| matches!(line, Part::Line(file, _) if self.files.is_valid(*file));
+        let names: Vec<_> =
+            self.lines.iter().filter(|(_, line)| is_valid(line)).map(|(name, _)| name).collect();
+        let version = key_hash(value_bytes(&(&self.files, &names)));
+        let [crontab, host, location] = [role.as_bytes(), host, location].map(key_hash);
+        let report = |part| CrontabReport { crontab, version, host, location, part };
+        let copy =
+            report(Part::Copy(Files { jobs: names.len().try_into().unwrap_or(u32::MAX), ..self.files }));
+        (copy, self.lines.into_iter().map(|(name, line)| (name, report(line))).collect())
+    }
+}
+
+impl CrontabReport {
+    /// Returns the form in which a client sends it.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        value_bytes(self)
+    }
+
+    /// Reads that form.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        read_large_value::<Self>(bytes)
+            .filter(|it| it.files().is_none_or(|files| files.flawed.len() <= FLAWED_MAX))
+    }
+}

@@ -1,0 +1,76 @@
+//! Scheduled jobs spread over hosts of equal priority.
+
+use std::fmt::Write as _;
+
+use gms_core::roles::Cause;
+use gms_sim::Scenario;
+
+use crate::run;
+
+/// Host 0 has nine jobs before the others start. Returns each job's last owner, and why it has moved there.
+fn ends(seed: u64, priorities: [i32; 3], faults: &str) -> Vec<(usize, Option<Cause>)> {
+    let via = ["session", "own-member", "claims"][seed as usize % 3];
+    let mut text = format!("members = 3\nseed = {seed}\nmember_timeout = '1s'\nfor = '60s'\nfault = [\n");
+    for (job, host) in (0..9).flat_map(|job| (0..3).map(move |host| (job, host))) {
+        let line = format!("every = '{}s', lasts = '1s', start_within = '500ms', no_retry = true", 3 + job);
+        let priority = priorities[host];
+        writeln!(
+            text,
+            "{{ at = '0s', do = 'job', host = {host}, job = {job}, priority = {priority}, {line} }},"
+        )
+        .unwrap();
+    }
+    let start =
+        |at, hosts| format!("{{ at = '{at}', do = 'start-worker', hosts = '{hosts}', via = '{via}' }},");
+    let text = format!("{text}{}{}{faults}]", start("0s", "0"), start("3s", "1-2"));
+    let world = run(Scenario::from_toml(&text).expect("a valid scenario")).world;
+    let view = world.up().find_map(|process| process.view()).unwrap();
+    let end = |n| {
+        let job = view.job(&format!("job-{n}"));
+        let (progress, owner) = (job.progress().unwrap(), job.owner.unwrap().id);
+        assert!(progress.finished > 3 && progress.missed + progress.interrupted == 0, "{job:?}");
+        let mark = job.mark.unwrap();
+        assert!(mark.since_ms < progress.from_ms + 40_000, "it still moves: {mark:?}");
+        (world.up().position(|process| process.member().id == owner).unwrap(), mark.cause)
+    };
+    (0..9).map(end).collect()
+}
+
+fn shares(ends: &[(usize, Option<Cause>)]) -> [usize; 3] {
+    [0, 1, 2].map(|host| ends.iter().filter(|(owner, _)| *owner == host).count())
+}
+
+#[test]
+//= docs/protocol.md#sc-22
+fn jobs_spread_without_losing_a_run() {
+    for seed in 0..3 {
+        let ends = ends(seed, [0; 3], "");
+        assert_eq!(shares(&ends), [3; 3]);
+        assert!(ends.iter().all(|(host, cause)| *cause == (*host != 0).then_some(Cause::Spread)), "{ends:?}");
+    }
+}
+
+#[test]
+fn a_lower_priority_gets_no_share() {
+    assert_eq!(shares(&ends(0, [1, 1, 0], "")), [5, 4, 0]);
+}
+
+#[test]
+fn jobs_stay_where_an_operator_moves_them() {
+    let moves = [0, 1, 2, 3, 4]
+        .map(|job| format!("{{ at = '5s', do = 'roles', host = 1, job = {job}, command = 'move' }},"));
+    let ends = ends(0, [0; 3], &moves.concat());
+    assert_eq!((&ends[..5], shares(&ends)), (&[(1, Some(Cause::Moved)); 5][..], [2, 5, 2]));
+}
+
+#[test]
+fn a_host_that_keeps_restarting_gets_no_share() {
+    let restart = |at: u32| {
+        let again = at + 1;
+        format!(
+            "{{ at = '{at}s', do = 'stop-worker', host = 2 }}, {{ at = '{again}s', do = 'start-worker', host = 2 }},"
+        )
+    };
+    let faults: String = (5..60).step_by(5).map(restart).collect();
+    assert_eq!(shares(&ends(0, [0; 3], &faults)), [5, 4, 0]);
+}
