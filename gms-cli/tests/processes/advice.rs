@@ -1,11 +1,51 @@
 //! Doing what status advises clears each problem.
 
+mod hosts;
+mod simulated;
+
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use gms_api::client::Client;
-use gms_api::{Grade, Health};
+use gms_api::{Grade, Health, PROBLEM_CODES};
+use regex::Regex;
 
 use crate::support::DEADLINE;
+
+#[test]
+fn every_problem_is_listed_documented_and_mended() {
+    let listed: BTreeSet<String> = PROBLEM_CODES.iter().map(|code| (*code).into()).collect();
+    let sources = ["gms-api/src/health/cluster.rs", "gms-api/src/convert/jobs"].map(read).concat();
+    let mut made = found(r#"(?:(?:warning|problem|add|Warning::new)\(\s*|kind: )"([a-z_]+)""#, &sources);
+    let warnings = read("gms-core/src/event/warning.rs");
+    let word = Regex::new(r"\B[A-Z]").unwrap();
+    let variants = found(r"(?m)^    ([A-Z]\w+)[ (,]", &warnings);
+    made.extend(variants.iter().map(|name| word.replace_all(name, "_$0").to_lowercase()));
+    let documented = found(r"(?m)(?:^\||,) `([a-z_]+)`", &read("docs/reference/problems.md"));
+    let mended = found(r#"\bfollow\([^";]*"([a-z_]+)""#, &read("gms-cli/tests/processes"));
+    assert!(made.len() > 40, "the sources have moved: {made:?}");
+    for (lack, codes) in [
+        ("are not listed", &made - &listed),
+        ("are not documented", &listed - &documented),
+        ("have no test", &listed - &mended),
+    ] {
+        assert!(codes.is_empty(), "these codes {lack}: {codes:?}");
+    }
+}
+
+/// A file of the repository, or all in a folder.
+fn read(path: impl AsRef<Path>) -> String {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
+    match path.read_dir() {
+        Ok(entries) => entries.map(|entry| read(entry.unwrap().path())).collect(),
+        Err(_) => String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned(),
+    }
+}
+
+fn found(pattern: &str, text: &str) -> BTreeSet<String> {
+    Regex::new(pattern).unwrap().captures_iter(text).map(|it| it[1].to_owned()).collect()
+}
 
 /// Waits until the member at `at` shows the problem with this advice, has `mend` follow it, and waits until it is gone.
 #[track_caller]

@@ -7,8 +7,10 @@ use std::time::Duration;
 use gms_quic::certs::{self, Validity};
 use rustix::process::Signal;
 
+use crate::advice::follow;
+use crate::jobs::expect;
 use crate::quic::{QUIC, cluster};
-use crate::support::{Member, free_addr, outcome, run, seeds};
+use crate::support::{Member, free_addr, gms, outcome, run, seeds};
 
 fn flag(dir: &Path, name: &str) -> String {
     dir.join(name).display().to_string()
@@ -160,6 +162,46 @@ fn the_end_of_a_certificate_is_told_ahead_and_when_it_is_there() {
     member.signal(Signal::HUP);
     member.wait_log("of another CA than before");
     member.wait_log("after that members that run go on to trust it");
+    follow(&member.http, "authority_expiring", "add a new CA", || folder.fill(day(), day()));
+}
+
+#[test]
+fn expired_certificates_show_until_each_is_renewed() {
+    let ca = certs::authority("gms CA", day()).unwrap();
+    let (folders, addrs) = ([(); 3].map(|()| Folder::new()), [(); 3].map(|()| free_addr()));
+    let issue = |n: usize, valid| {
+        let made = certs::member(&ca, "default", "m", valid).unwrap();
+        for (file, text) in [("ca.pem", &ca.cert), ("m.pem", &made.cert), ("m.key", &made.key)] {
+            std::fs::write(folders[n].dir.path().join(file), text).unwrap();
+        }
+    };
+    let start = |n: usize| {
+        issue(n, day());
+        // With the default timeout, a busy machine breaks no connection that could not be made again.
+        let mut command =
+            gms(&["run", "--name", &format!("m{n}"), "--bind", &addrs[n], "--join", &addrs.join(",")]);
+        Member::spawn(
+            "m",
+            command.args(["--http", "127.0.0.1:0", "--json", "--log", "off"]).args(folders[n].flags()),
+        )
+    };
+    let [first, _second, third] = [0, 1, 2].map(start);
+    let at = &first.http;
+    expect(at, "status", 0, "1 may fail");
+    assert!(first.http_text("GET /metrics").contains("\ngms_certificate_expiry_timestamp_seconds 1"));
+    // Certificates begin an hour ago, so this is less than a tenth.
+    issue(1, Validity::for_next(Duration::from_secs(300)));
+    follow(at, "certificate_expiring", "renew its files", || issue(1, day()));
+
+    (0..3).for_each(|n| issue(n, Validity::for_next(Duration::from_secs(15))));
+    assert!(expect(at, "status", 1, "the certificate of m2 has expired").contains("none may fail"));
+    expect(at, "status --without m2", 2, "valid certificates");
+    drop(third);
+    let restarted = start(2);
+    follow(&restarted.http, "seed_misfit", "renew what has expired", || {
+        follow(at, "certificate_expired", "renew its files", || (0..2).for_each(|n| issue(n, day())));
+    });
+    expect(at, "status", 0, "1 may fail");
 }
 
 #[test]

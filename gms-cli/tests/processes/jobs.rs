@@ -8,6 +8,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tokio::time::timeout;
 
+use crate::advice::follow;
 use crate::support::{DEADLINE, Member, build, free_addr, gms, released, run};
 
 /// A host that asks for the job `web`.
@@ -104,6 +105,7 @@ async fn status_names_each_trouble_of_a_job() {
     expect_metric(&at, r#"gms_job_failing{role="app"} 1"#).await;
     report(|it| it.stopped = true);
     expect(&at, "status", 1, "app is suspended on app.");
+    follow(&at, "job_suspended", "SIGCONT", || report(|_| ()));
     report(|it| (it.unfit, it.detail) = (Some(Unfit::Unhealthy), Some("disk full".into())));
     drop(turn);
     expect(&at, "status", 1, "app has no owner: the health check fails on app (disk full).");

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
+use crate::advice::follow;
 use crate::jobs::expect;
 use crate::support::{DEADLINE, MEMBER_TIMEOUT, Member, free_addr, gms, outcome};
 
@@ -78,7 +79,7 @@ fn a_failure_is_acknowledged_or_run_again() {
     assert!(metric(member, "last_duration_seconds") >= Some(0.2));
     assert_eq!(metric(member, "last_success_timestamp_seconds"), None);
 
-    site.order("roles ack backup", 0, "");
+    follow(at, "job_failing", "ack backup", || site.order("roles ack backup", 0, ""));
     site.order("status", 0, "");
     expect(at, "roles", 0, "exit 3 (acknowledged)");
     site.order("roles run backup --wait", 3, "");
@@ -89,6 +90,7 @@ fn a_failure_is_acknowledged_or_run_again() {
     assert!(
         metric(member, "last_success_timestamp_seconds") > metric(member, "known_since_timestamp_seconds")
     );
+    assert_eq!(metric(member, "notices_total"), Some(2.0));
     expect(at, "history", 0, "an operator asked for a run of backup");
     expect(at, "history", 0, "an operator acknowledged the failure of backup");
 }
@@ -180,7 +182,7 @@ fn a_gap_shows_until_it_is_acknowledged() {
     let ends: Vec<_> = history.split("ended its run of ").skip(1).map(|rest| &rest[..20]).collect();
     assert_eq!(ends.len(), BTreeSet::from_iter(&ends).len(), "{history}");
     assert!(history.contains("backup keeps the schedule"), "{history}");
-    expect(&at, "roles ack backup", 0, "acknowledged");
+    follow(&at, "schedule_gap", "ack backup", || expect(&at, "roles ack backup", 0, "acknowledged"));
     wait_gap(&host, 0.0);
 }
 

@@ -4,6 +4,7 @@ use std::fs;
 
 use rustix::process::Signal;
 
+use crate::advice::follow;
 use crate::support::{Member, free_addr, gms, run};
 
 #[test]
@@ -18,8 +19,10 @@ fn a_reload_tells_of_settings_that_it_ignores() {
     member.signal(Signal::HUP);
     member.wait_warning("gms.toml, line 2");
 
-    fs::write(&file, "tag = ['zone=b']").unwrap();
-    member.signal(Signal::HUP);
+    follow(&member.http, "reload_refused", "send SIGHUP again", || {
+        fs::write(&file, "tag = ['zone=b']").unwrap();
+        member.signal(Signal::HUP);
+    });
     member.wait_answer("GET /v1/view", |view| view["notes"].to_string().contains("restart_needed"));
     let status = run(&["status", "--at", &member.http]);
     let said = String::from_utf8_lossy(&status.stdout);

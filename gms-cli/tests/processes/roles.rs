@@ -1,15 +1,16 @@
 //! What members say about roles when something is wrong.
 
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal};
 use serde_json::json;
 
+use crate::advice::follow;
 use crate::support::{Member, free_addr, gms, run};
 
 /// A candidate whose program ignores the request to stop.
 fn lead(role: &str, name: &str, bind: &str, join: &str) -> Member {
     let mut command = gms(&["lead", role, "--name", name, "--bind", bind, "--join", join, "--json"]);
     command.args(["--http", "127.0.0.1:0", "--member-timeout", "1s", "--stop-timeout", "5m"]);
-    command.args(["--", "sh", "-c", "trap '' TERM; echo 'at work' >&2; exec sleep 300"]);
+    command.args(["--", "sh", "-c", "trap '' TERM; echo at work $$ >&2; exec sleep 300"]);
     Member::spawn(name, command)
 }
 
@@ -56,13 +57,17 @@ fn roles_that_look_alike_are_told_apart() {
     assert!(table.contains("\n\"backup \"  "), "{table}");
     second.wait_log(r#"the role "backup " has a stray space"#);
     first.wait_warning("look alike but are two roles");
+    follow(&first.http, "similar_roles", "the same role name", || {
+        drop(second);
+        lead("backup", "m2", "127.0.0.1:0", &seed)
+    });
 }
 
 #[test]
 fn status_reports_a_stuck_move() {
     let seed = free_addr();
     let owner = lead("job", "m1", &seed, &seed);
-    owner.wait_log("at work");
+    let program = owner.wait_log("at work").rsplit(' ').next().unwrap().parse().ok().and_then(Pid::from_raw);
     let _next = lead("job", "m2", "127.0.0.1:0", &seed);
     owner.wait_answer("GET /v1/roles/job", |role| role["candidates"] == json!(["m1", "m2"]));
     let listed = |query| owner.http(&format!("GET /v1/roles{query}"), "").1["roles"][0].clone();
@@ -71,6 +76,9 @@ fn status_reports_a_stuck_move() {
     assert_eq!((&brief["owner"], &brief["job"]["candidates"]), (&json!("m1"), &json!([])));
     assert_eq!(owner.http("POST /v1/roles/job/move", r#"{"to": "m2"}"#).0, 202);
     owner.wait_warning("the move to m2 is stuck");
+    follow(&owner.http, "stuck_handover", "it must end", || {
+        gms_lab::send_signal(program.unwrap(), Signal::KILL).unwrap()
+    });
 }
 
 #[test]

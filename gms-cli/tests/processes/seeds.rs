@@ -7,6 +7,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tempfile::NamedTempFile;
 
+use crate::advice::follow;
 use crate::support::{MEMBER_TIMEOUT, Member, free_addr, run};
 
 /// The exit code of a member that could not join.
@@ -32,6 +33,16 @@ fn a_longer_list_founds_no_second_cluster() {
     first.ended();
     let mut first = Member::start_at("m1", &addrs[0], &[&all], &[]);
     first.wait_view(&["m1", "m2", "m3"]);
+}
+
+#[test]
+fn a_joiner_gets_the_right_list() {
+    let first = Member::start("m1", &[]);
+    let second = Member::start("m2", &[&first.addr, &free_addr(), &free_addr()]);
+    follow(&first.http, "other_seeds", "the same --join", || {
+        drop(second);
+        Member::start("m2", &[&first.addr])
+    });
 }
 
 /// What the name `svc` resolves to, for members in namespaces of their own.
@@ -110,6 +121,6 @@ fn a_name_that_grows_stops_only_newcomers() {
 
     let another = std::net::UdpSocket::bind(format!("127.0.0.3:{port}")).unwrap();
     first.wait_warning(&both);
-    drop(another);
+    follow(&first.http, "shared_seed_name", "a name or address of its own", || drop(another));
     first.wait_answer("GET /v1/view", |view| view["warnings"] == json!([]) && view["state"] == "member");
 }

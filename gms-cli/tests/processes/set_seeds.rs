@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, test_kill_process};
 use serde_json::{Value, json};
 
+use crate::advice::follow;
 use crate::lead::wait_until;
 use crate::support::{Guard, Member, build, finish, free_addr, gms, outcome, released};
 
@@ -144,7 +145,8 @@ fn one_host_grows_to_five_without_a_break() {
     site.start(&[3], &ALL);
     site.start(&[4], &[0]);
     site.members[&3].wait_warning("--join names seeds that the cluster does not have");
-    site.set(3, &ALL);
+    let at = site.members[&3].http.clone();
+    follow(&at, "unused_seeds", "gms seeds set", || site.set(3, &ALL));
     site.assert_one_run();
     site.members[&3].wait_answer("GET /v1/view", |view| view["warnings"] == json!([]));
 

@@ -52,10 +52,12 @@ impl Problems {
             JobState::Starting if job.owner.is_some() => {
                 warning("job_starting", &format!("{name} waits until the new cluster may act"), "gms wait")
             }
-            JobState::Starting => {
-                warning("job_starting", &format!("{name} waits for its first owner"), "gms roles")
-            }
-            JobState::Moving => ownerless("it waits for a takeover", why),
+            JobState::Starting => warning(
+                "job_starting",
+                &format!("{name} waits for its first owner"),
+                "wait, or repair the other problems",
+            ),
+            JobState::Moving => ownerless("it waits for a takeover", &format!("wait; {why} tells more")),
             JobState::Unhealthy => {
                 ownerless(&format!("the health check fails on {}", hosts(job, is_unhealthy)), REPAIR)
             }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use gms_core::Token;
 use gms_core::event::{Lease, State};
+use gms_core::member::{self, Endpoint, MemberId};
+use gms_core::seeds::{SeedList, SeedName};
 use serde_json::{Value, json};
 
 use super::*;
@@ -67,4 +69,32 @@ fn contact_that_something_limits_is_a_number() {
         ..alone()
     };
     assert_eq!(status_json("test", &status)["connected_for_ms"], 9000);
+}
+
+#[test]
+fn seeds_at_one_address_fail_together() {
+    let spare = |hosts: &[u8]| {
+        let mut status = alone();
+        let seed = |(n, host): (u8, &u8)| {
+            let addr = ([10, 0, 0, *host], 7790 + u16::from(n)).into();
+            let mut it =
+                member::Member::new(MemberId::from_bytes([n; 16]), format!("m{n}"), Endpoint::single(addr));
+            it.seat = Some(SeedName::of_address(addr).unwrap());
+            it
+        };
+        let members: Vec<_> = (1..).zip(hosts).map(seed).collect();
+        let founding = view::Founding {
+            cluster: status.view.as_ref().unwrap().cluster(),
+            cluster_name: "test".into(),
+            timing: status.timing.clone(),
+            epoch: 1000,
+            seeds: SeedList::new(members.iter().filter_map(|it| it.seat.clone())).unwrap(),
+            founder: members[0].id,
+        };
+        status.view = Some(view::View::founding(founding, members).unwrap().into());
+        status.seeds = vec![status.seeds[0].clone(); hosts.len()];
+        status.quorum.seeds_needed = hosts.len() / 2 + 1;
+        view("test", &status, &[]).quorum.may_lose
+    };
+    assert_eq!([&[1, 2, 3][..], &[1, 2, 2], &[1, 2, 3, 4, 5], &[1, 2, 3, 3, 4]].map(spare), [1, 0, 2, 1]);
 }

@@ -1,0 +1,118 @@
+//! Hosts that are patched, lost and retired.
+
+use std::fs;
+
+use gms_core::Gms;
+use gms_core::roles::Report;
+use rustix::process::Signal;
+
+use super::{follow, wait};
+use crate::jobs::{expect, host, seed};
+use crate::support::{Guard, Member, cluster, free_addr, gms, run};
+
+/// Waits until status has this text and no problem. On a busy machine, datagrams that are read late count as lost.
+#[track_caller]
+fn expect_sound(at: &str, text: &str) {
+    wait(at, &format!("status says {text:?}"), |health, _| {
+        health.problems.iter().all(|it| it.kind == "packet_loss")
+            && String::from_utf8_lossy(&run(&["status", "--at", at]).stdout).contains(text)
+    });
+}
+
+#[test]
+fn status_says_what_a_host_takes_with_it() {
+    let mut members = cluster(3);
+    let at = members[0].http.clone();
+    let lead = |job, n: usize| {
+        let mut command = gms(&["lead", job, "--at", &members[n].http, "--log", "off"]);
+        Guard(command.args(["--schedule", "@yearly", "--", "true"]).spawn().unwrap())
+    };
+    let _first = ["a", "b"].map(|job| lead(job, 0));
+    expect_sound(&at, "1 may fail\none host     only m1 can run a, b");
+    expect(&at, "status --without m1", 1, "would stop   a, b");
+    let standbys = ["a", "b"].map(|job| lead(job, 1));
+    expect(&at, "status --without m1", 0, "nothing would stop");
+    expect(&at, "roles forget-standbys a", 1, "not down to its last host");
+
+    drop(standbys);
+    expect(&members[2].http, "status", 1, "2 jobs have lost their last standby: a, b.");
+    follow(&at, "standby_lost", "forget-standbys --all", || {
+        expect(&at, "roles forget-standbys --all", 0, "one host")
+    });
+    expect_sound(&members[2].http, "only m1 can run a, b");
+
+    let lost = members.pop().unwrap().addr;
+    expect(&at, "status --without m2 --json", 2, "contact");
+    expect(&at, &format!("status --without {}", members[1].addr), 2, "the cluster would stop");
+    expect(&at, &format!("status --without {lost}"), 0, "nothing would stop");
+    expect(&at, "status --without m9", 4, "no member, seed or client");
+}
+
+#[test]
+fn a_dead_seed_is_replaced_and_given_up() {
+    let (dir, addrs) = (tempfile::tempdir().unwrap(), [(); 4].map(|()| free_addr()));
+    let start = |n: usize| {
+        let state = dir.path().join(n.to_string()).display().to_string();
+        Member::start_at(&format!("m{n}"), &addrs[n], &[&addrs[..3].join(",")], &["--state-dir", &state])
+    };
+    let [dead, first, second, _new] = [0, 1, 2, 3].map(start);
+    [&first, &second].iter().for_each(|member| expect_sound(&member.http, "members      4"));
+    drop(dead);
+    follow(&first.http, "seed_missing", "gms seeds set", || {
+        expect(&first.http, &format!("seeds set {} --confirm {}", addrs[1..].join(","), addrs[0]), 0, "")
+    });
+    follow(&second.http, "member_missing", "gms remove m0 --reason retired", || {
+        // A busy member may not answer in time.
+        while expect(&first.http, "remove m0 --reason retired", 0, "no longer misses")
+            .contains("did not confirm")
+        {}
+    });
+    expect_sound(&first.http, "1 may fail");
+}
+
+#[test]
+fn a_service_is_left_on_one_host() {
+    let seed = seed("seed", &[]);
+    let (_first, second) = (host("h1", &seed), host("h2", &seed));
+    second.signal(Signal::TERM);
+    let at = &seed.http;
+    follow(at, "standby_lost", "forget-standbys web", || expect(at, "roles forget-standbys web", 0, ""));
+    wait(at, "it is healthy", |_, metrics| {
+        metrics.contains("\ngms_healthy 1") && metrics.contains("\ngms_jobs_on_one_host 1")
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failing_standby_is_repaired() {
+    let seed = seed("seed", &[]);
+    let _owner = host("h1", &seed);
+    let transport = gms_udp::UdpTransport::bind("127.0.0.1:0").await.unwrap();
+    let (gms, _events) = Gms::builder("default").join([&seed.addr]).start(transport).await.unwrap();
+    let (role, mut report) = (gms.role("web").unwrap(), Report::default());
+    report.failing = true;
+    role.reporter().report(report);
+    follow(&seed.http, "candidate_failing", "repair it", || {
+        expect(&seed.http, "status --without h1", 1, "would stop   web");
+        role.reporter().report(Report::default());
+    });
+}
+
+#[test]
+fn crontabs_are_corrected() {
+    let (seed, dir) = (seed("seed", &[]), tempfile::tempdir().unwrap());
+    let write = |file: &str, line: &str| {
+        fs::write(dir.path().join(file), format!("# gms: name=x\n{line}\n")).unwrap()
+    };
+    let start = |file| {
+        write(file, "@yearly true");
+        let mut command = gms(&["cron", file, "--crontab-name", "all", "--name", file, "--join", &seed.addr]);
+        command.args(["--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--json", "--log", "off"]);
+        Member::spawn(file, command.current_dir(&dir))
+    };
+    let _hosts = ["a", "b"].map(start);
+    seed.wait_answer("GET /v1/roles/x", |role| role["candidates"][1].is_string());
+    write("a", "@yearly echo");
+    follow(&seed.http, "crontab_differs", "the same file", || write("b", "@yearly echo"));
+    write("a", "61 * * * * echo");
+    follow(&seed.http, "crontab_refused", "--check", || write("a", "@yearly echo"));
+}

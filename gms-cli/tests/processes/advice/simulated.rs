@@ -1,0 +1,328 @@
+//! The problems that need broken links, clocks or disks, or that last only a moment.
+
+use std::time::Duration;
+
+use gms_api::{Grade, Health, Outage};
+use gms_core::roles::Progress;
+use gms_sim::network::{Host, StreamMode};
+use gms_sim::scenario::{JobCommand, JobLine, Via};
+use gms_sim::{Fault, Observer, Process, Scenario, Step, World, invariants};
+
+const T: Duration = Duration::from_secs(1);
+/// How soon advice must work, in member timeouts.
+const MENDS_IN: u32 = 30;
+/// So rare that no later run can clear a problem in place of the advice.
+const RARELY: Duration = Duration::from_secs(60);
+
+/// Three seeds and one more member.
+struct Site {
+    world: World,
+    asked: Host,
+}
+
+impl Site {
+    fn new(faults: Vec<Fault>) -> Self {
+        Self::with(T, faults, invariants::all())
+    }
+
+    fn with(member_timeout: Duration, faults: Vec<Fault>, checks: Vec<Box<dyn Observer>>) -> Self {
+        let faults = faults.into_iter().map(|fault| Step { at: Duration::ZERO, fault }).collect();
+        let scenario = Scenario { members: 4, member_timeout, faults, ..Scenario::default() };
+        let mut site = Self { world: World::new(scenario, checks).unwrap(), asked: 0 };
+        site.world.run_for(member_timeout * 4);
+        site.wait("it is healthy", MENDS_IN, |site| site.health().health == Grade::Healthy);
+        site
+    }
+
+    fn process(&self) -> &Process {
+        self.world.processes().iter().rfind(|process| process.host() == self.asked).unwrap()
+    }
+
+    fn health(&self) -> Health {
+        self.process().health(self.world.now())
+    }
+
+    fn without(&self, host: &str) -> Outage {
+        self.process().outage(self.world.now(), host).unwrap()
+    }
+
+    fn progress(&self) -> Progress {
+        self.process().view().and_then(|view| view.role_mark("job-0")?.progress).unwrap_or_default()
+    }
+
+    fn apply(&mut self, faults: impl IntoIterator<Item = Fault>) {
+        faults.into_iter().for_each(|fault| self.world.inflict(fault));
+    }
+
+    #[track_caller]
+    fn wait(&mut self, what: &str, timeouts: u32, is: impl Fn(&Self) -> bool) {
+        for _ in 0..timeouts * 20 {
+            if is(self) {
+                return;
+            }
+            self.world.run_for(self.world.scenario().member_timeout / 20);
+            assert_eq!(self.world.violation(), None, "before {what}");
+        }
+        panic!("waited in vain until {what}: {:#?}", self.health());
+    }
+
+    #[track_caller]
+    fn follow(&mut self, code: &str, advice: &str, mend: impl FnOnce(&mut Self)) {
+        let shows =
+            |site: &Self| site.health().problems.iter().any(|it| it.kind == code && it.next.contains(advice));
+        self.wait(&format!("{code} advises {advice:?}"), 200, shows);
+        mend(self);
+        self.wait(&format!("{code} is gone"), MENDS_IN, |site| super::is_clear(&site.health(), code));
+    }
+
+    #[track_caller]
+    fn expect_runs(&mut self) {
+        let before = self.progress().finished;
+        self.wait("the job goes on", MENDS_IN, |site| site.progress().finished > before + 2);
+    }
+}
+
+fn line(host: Host, every: Duration, change: impl FnOnce(&mut JobLine)) -> Fault {
+    let mut line = JobLine::default();
+    (line.host, line.every) = (host, Some(every));
+    change(&mut line);
+    Fault::Job(line)
+}
+
+const fn worker(host: Host) -> Fault {
+    Fault::StartWorker { host, via: Via::OwnMember, fallback: None }
+}
+
+fn job(hosts: &[Host], every: Duration) -> Vec<Fault> {
+    hosts.iter().flat_map(|&host| [line(host, every, |_| ()), worker(host)]).collect()
+}
+
+fn disks(hosts: &[Host]) -> Vec<Fault> {
+    let of =
+        |&host: &Host| [Fault::StateDir { host, sync: T / 100 }, Fault::DurableSchedules { host, on: true }];
+    hosts.iter().flat_map(of).collect()
+}
+
+const fn order(command: JobCommand) -> [Fault; 1] {
+    [Fault::Roles { host: 0, job: 0, command }]
+}
+
+const fn restart(host: Host) -> Fault {
+    Fault::Restart { host, elsewhere: false }
+}
+
+#[test]
+//= docs/protocol.md#sc-9
+fn two_durable_hosts_and_a_witness_fail_over() {
+    for lost in 0..3 {
+        let mut site = Site::new([disks(&[0, 1]), job(&[0, 1], T * 2)].concat());
+        site.asked = (lost + 1) % 3;
+        assert_eq!((site.health().schedules.as_deref(), site.health().quorum.may_lose), (Some("durable"), 1));
+        site.apply([Fault::Crash { host: lost }]);
+        site.expect_runs();
+
+        // The one disk that has these runs may be the last to come back from a power cut.
+        let (before, last) = (site.progress().finished, usize::from(lost == 0));
+        site.apply((0..4).filter(|host| *host != lost).map(|host| Fault::Crash { host }));
+        site.apply([1 - last, 2].map(|host| Fault::Start { host }));
+        site.world.run_for(T * 10);
+        site.apply([Fault::Start { host: last }]);
+        site.wait("the schedule is back", MENDS_IN, |site| site.progress().finished > 0);
+        assert!(site.progress().finished >= before && site.progress().gap.is_none(), "{:?}", site.progress());
+        site.expect_runs();
+    }
+}
+
+#[test]
+fn a_broken_disk_leaves_no_host_to_spare() {
+    let mut site = Site::new([disks(&[0, 1, 2]), job(&[0, 1], T * 2)].concat());
+    let hang = |host, sync| [Fault::StateDir { host, sync }];
+    let repair = |site: &mut Site, host| site.apply([Fault::StateDir { host, sync: T / 100 }, restart(host)]);
+    site.apply(hang(2, T * 1000));
+    site.follow("seeds_lag", "repair their --state-dir", |site| {
+        assert_eq!(site.health().quorum.may_lose, 0);
+        assert_eq!(
+            (site.without("m1").lost_majority.as_deref(), site.without("m1").exit_code),
+            (Some("disks"), 1)
+        );
+        assert_eq!(site.without("m2").exit_code, 0);
+        site.apply([Fault::Crash { host: 1 }]);
+        site.follow("schedules_not_stored", "start those seeds", |site| {
+            site.apply([Fault::Start { host: 1 }])
+        });
+        site.expect_runs();
+        repair(site, 2);
+        site.world.run_for(T * 8);
+    });
+    assert_eq!(site.health().quorum.may_lose, 1);
+}
+
+#[test]
+fn a_full_disk_is_repaired() {
+    let mut site = Site::new(job(&[0], T * 2));
+    site.asked = 2;
+    site.apply([disks(&[2]), vec![Fault::FullDisk { host: 2, on: true }, restart(2)]].concat());
+    site.follow("seeds_not_stored", "repair --state-dir", |site| {
+        site.follow("memo_not_stored", "repair --state-dir", |site| {
+            site.apply([Fault::FullDisk { host: 2, on: false }])
+        });
+    });
+}
+
+#[test]
+fn a_wrong_clock_leaves_no_host_to_spare() {
+    let mut site = Site::new(job(&[0, 1], T * 2));
+    site.apply([Fault::JumpWallClock { host: 2, seconds: -3600.0 }]);
+    site.follow("wrong_clock", "synchronise", |site| {
+        assert_eq!(
+            (site.health().quorum.may_lose, site.without("m1").lost_majority.as_deref()),
+            (0, Some("clocks"))
+        );
+        site.apply([Fault::JumpWallClock { host: 2, seconds: 3600.0 }]);
+    });
+    assert_eq!(site.health().quorum.may_lose, 1);
+}
+
+#[test]
+fn a_schedule_in_the_future_is_resumed() {
+    // The invariants forbid going back in a schedule, which this advice does on purpose.
+    let mut site = Site::with(T, job(&[0], T * 2), Vec::new());
+    for seconds in [7200.0, -7200.0] {
+        site.apply((0..4).map(|host| Fault::JumpWallClock { host, seconds }));
+        site.world.run_for(T * 6);
+    }
+    site.follow("schedule_ahead", "resume job-0", |site| {
+        site.follow("schedule_in_future", "resume", |site| site.apply(order(JobCommand::Resume)));
+    });
+    site.expect_runs();
+}
+
+#[test]
+fn a_member_gets_its_majority_back() {
+    let mut site = Site::new(Vec::new());
+    site.apply([1, 2].map(|host| Fault::Down { host }));
+    site.follow("no_majority", "repair the network", |site| {
+        assert_eq!(site.without("m3").exit_code, 2);
+        site.apply([1, 2].map(|host| Fault::Up { host }));
+    });
+    site.apply([Fault::Crash { host: 1 }, Fault::Crash { host: 2 }, restart(0)]);
+    site.follow("not_joined", "start the seeds", |site| {
+        site.apply([Fault::Start { host: 1 }]);
+        site.follow("cluster_starting", "wait", |_| ());
+    });
+    site.follow("seed_missing", "start the member", |site| site.apply([Fault::Start { host: 2 }]));
+}
+
+#[test]
+fn members_come_and_go() {
+    let mut site = Site::new(Vec::new());
+    site.asked = 3;
+    site.apply([Fault::Expel { host: 3, by: 0 }]);
+    site.follow("excluded", "wait", |_| ());
+    site.apply([Fault::Leave { host: 3 }]);
+    site.follow("leaving", "ask another member", |site| site.asked = 0);
+    site.world.run_for(T * 3);
+    site.asked = site.health().coordinator.unwrap()[1..].parse().unwrap();
+    site.apply([Fault::Stop { host: (site.asked + 1) % 3 }]);
+    site.follow("member_suspected", "wait", |_| ());
+}
+
+#[test]
+fn a_full_cluster_gets_room() {
+    let mut site = Site::new(Vec::new());
+    site.asked = 4;
+    site.world.start_changed(4, |setup| setup.members_max = 5);
+    site.follow("cluster_full", "stop members", |site| site.apply([Fault::Leave { host: 3 }]));
+}
+
+#[test]
+fn bad_links_are_repaired() {
+    let broken = |fault| {
+        let mut site = Site::new(job(&[0, 3], T * 2));
+        site.apply([fault]);
+        site
+    };
+    let heal = |site: &mut Site| site.apply([Fault::Heal]);
+    broken(Fault::HostLoss { host: 3, inward: 0.0, outward: 0.3 }).follow(
+        "packet_loss",
+        "repair the network",
+        heal,
+    );
+    broken(Fault::Cut { from: 3, to: 0 }).follow("member_silent", "packets get lost", heal);
+    broken(Fault::Streams { host: 0, mode: StreamMode::Break }).follow("one_channel", "TCP and UDP", heal);
+}
+
+#[test]
+fn old_settings_are_replaced() {
+    let mut site = Site::with(T * 8, Vec::new(), invariants::all());
+    site.apply([Fault::MemberTimeout { host: 0, timeout: None }, restart(0)]);
+    site.follow("timing_not_stored", "--state-dir", |site| {
+        site.apply([disks(&[0]), vec![restart(0)]].concat())
+    });
+
+    let mut site = Site::new(Vec::new());
+    site.apply([Fault::AddSeed { host: 4, by: 0 }]);
+    site.follow("outdated_seeds", "restart the member", |site| {
+        for host in 0..4 {
+            site.world.run_for(T * 4);
+            site.apply([restart(host)]);
+        }
+    });
+}
+
+#[test]
+fn schedules_wait_for_a_seed() {
+    let mut site = Site::new(job(&[0], RARELY));
+    site.apply([Fault::Crash { host: 2 }, restart(1)]);
+    site.follow("schedules_wait", "start those seeds", |site| {
+        site.follow("job_starting", "repair the other problems", |site| {
+            site.apply([Fault::Start { host: 2 }]);
+            site.wait("the schedule is back", 5, |site| site.progress().from_ms > 0);
+        });
+    });
+}
+
+#[test]
+fn missed_times_are_accepted() {
+    let mut site = Site::new(job(&[3], RARELY));
+    site.apply([Fault::Crash { host: 3 }]);
+    site.follow("run_overdue", "repair what keeps it waiting", |site| {
+        site.world.run_for(RARELY);
+        site.follow("job_ownerless", "start it again", |site| site.apply([Fault::Start { host: 3 }]));
+    });
+    site.world.run_for(T * 2);
+    site.follow("runs_missed", "ack job-0", |site| site.apply(order(JobCommand::Ack)));
+}
+
+#[test]
+//= docs/protocol.md#ro-17
+fn a_standby_that_cannot_take_over_is_none() {
+    let mut site = Site::new(job(&[0], RARELY));
+    let expect_one_host = |site: &Site| {
+        assert_eq!(site.health().one_host.get("job-0").map(String::as_str), Some("m0"));
+        assert_eq!((site.without("m0").exit_code, site.without("m1").exit_code), (1, 0));
+    };
+    expect_one_host(&site);
+    site.apply(job(&[1], RARELY * 2));
+    site.follow("other_schedule", "schedule", |site| {
+        expect_one_host(site);
+        site.apply([line(1, RARELY, |line| line.health = true)]);
+    });
+    site.world.run_for(T * 3);
+    site.apply([Fault::FailHealth { host: 1, span: T * 1000 }]);
+    site.follow("candidate_unhealthy", "repair what it checks", |site| {
+        expect_one_host(site);
+        site.apply([Fault::FailHealth { host: 1, span: Duration::ZERO }]);
+    });
+    assert_eq!((site.without("m0").moves, site.health().one_host.len()), (vec!["job-0".into()], 0));
+    site.apply([Fault::Drain { host: 1, on: true }]);
+    site.world.run_for(T);
+    expect_one_host(&site);
+
+    site.apply([Fault::Crash { host: 1 }]);
+    site.world.run_for(T * 3);
+    // A member that never saw the standby misses it too.
+    site.apply([restart(3)]);
+    site.asked = 3;
+    site.follow("standby_lost", "start it on another host", |site| site.apply([Fault::Start { host: 1 }]));
+}
