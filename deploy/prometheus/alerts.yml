@@ -19,6 +19,16 @@ groups:
           summary: "{{ $labels.role }} is failing in cluster {{ $labels.cluster }}"
           description: Run `gms why --role {{ $labels.role }}`, and read the program's log.
 
+      - alert: GmsJobHadFailure
+        # A good run can follow a bad one between two scrapes.
+        expr: >
+          max by (cluster, role) (increase(gms_job_notices_total[1h])) > 0
+          unless on (cluster, role) (gms_job_failing > 0 or increase(gms_job_missed_runs_total[1h]) > 0)
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.role }} had a failure in the last hour in cluster {{ $labels.cluster }}"
+          description: Run `gms why --role {{ $labels.role }}`.
+
       - alert: GmsJobMissedRun
         # A run may count as missed only when a later one starts. Until then it is overdue.
         expr: >
@@ -101,6 +111,15 @@ groups:
           summary: No member of cluster {{ $labels.cluster }} may act
           description: A majority of the seeds is missing. Run `gms status` on a seed that is up, and start the others.
 
+      - alert: GmsDegraded
+        # Longer than the reboot of a host.
+        expr: max by (cluster, code) (gms_problems) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has the problem {{ $labels.code }}
+          description: Run `gms status` on a member whose `gms_problems` shows it, and follow the advice.
+
       - alert: GmsMemberIsolated
         expr: gms_isolated == 1
         for: 1m
@@ -110,12 +129,13 @@ groups:
           description: Look at the network of this machine. The member comes back by itself.
 
       - alert: GmsNoSpareSeed
-        expr: max by (cluster) (gms_seeds_spare) == 0 and max by (cluster) (gms_seeds_needed) > 1
+        # Members older than 0.1.4 have only the second metric.
+        expr: max by (cluster) (gms_hosts_spare or gms_seeds_spare) == 0 and max by (cluster) (gms_seeds_needed) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The next seed that fails stops cluster {{ $labels.cluster }}
-          description: Start the missing seeds. `gms seeds` lists them.
+          description: Start or repair the seeds that `gms status` names.
 
       - alert: GmsViewsDiffer
         # Schedules and locks make new views between the scrapes of two members, so compare with the past.

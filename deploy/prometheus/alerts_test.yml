@@ -34,7 +34,7 @@ tests:
           - exp_labels: { cluster: orders, severity: warning }
             exp_annotations:
               summary: The next seed that fails stops cluster orders
-              description: Start the missing seeds. `gms seeds` lists them.
+              description: Start or repair the seeds that `gms status` names.
       - alertname: GmsViewsDiffer
         eval_time: 6m
         exp_alerts: []
@@ -247,3 +247,74 @@ tests:
             exp_annotations:
               summary: Members of cluster orders have different views
               description: A member can't catch up. Compare `gms view` at the members.
+
+  - name: all seeds are in contact, but one has a broken disk
+    interval: 1m
+    input_series:
+      - series: 'gms_problems{cluster="orders",member="a",code="seeds_lag"}'
+        values: 1x12 0x5
+      - series: 'gms_hosts_spare{cluster="orders",member="a"}'
+        values: 0x12 1x5
+      - series: 'gms_seeds_spare{cluster="orders",member="a"}'
+        values: 1x18
+      - series: 'gms_seeds_needed{cluster="orders",member="a"}'
+        values: 2x18
+    alert_rule_test:
+      - { alertname: GmsDegraded, eval_time: 9m, exp_alerts: [] }
+      - alertname: GmsDegraded
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { cluster: orders, code: seeds_lag, severity: warning }
+            exp_annotations:
+              summary: Cluster orders has the problem seeds_lag
+              description: Run `gms status` on a member whose `gms_problems` shows it, and follow the advice.
+      - alertname: GmsNoSpareSeed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { cluster: orders, severity: warning }
+            exp_annotations:
+              summary: The next seed that fails stops cluster orders
+              description: Start or repair the seeds that `gms status` names.
+      - { alertname: GmsDegraded, eval_time: 14m, exp_alerts: [] }
+      - { alertname: GmsNoSpareSeed, eval_time: 14m, exp_alerts: [] }
+
+  - name: no scrape sees the failed run
+    interval: 1m
+    input_series:
+      - series: 'gms_job_notices_total{cluster="orders",member="a",role="backup"}'
+        values: 0x3 1x70
+      - series: 'gms_job_failing{cluster="orders",member="a",role="backup"}'
+        values: 0x74
+    alert_rule_test:
+      - { alertname: GmsJobHadFailure, eval_time: 3m, exp_alerts: [] }
+      - alertname: GmsJobHadFailure
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { cluster: orders, role: backup, severity: warning }
+            exp_annotations:
+              summary: backup had a failure in the last hour in cluster orders
+              description: Run `gms why --role backup`.
+      - { alertname: GmsJobHadFailure, eval_time: 70m, exp_alerts: [] }
+
+  - name: a job loses its last host, and then the cluster its majority
+    interval: 10s
+    input_series:
+      - series: 'gms_job_ownerless{cluster="orders",member="a",role="backup"}'
+        values: 1x17 stale
+      - series: 'gms_ready{cluster="orders",member="a"}'
+        values: 1x17 0x30
+    alert_rule_test:
+      - alertname: GmsJobWithoutOwner
+        eval_time: 90s
+        exp_alerts:
+          - exp_labels: { cluster: orders, role: backup, severity: critical }
+            exp_annotations:
+              summary: No host runs backup in cluster orders
+              description: Run `gms why --role backup`.
+      - alertname: GmsNoMajority
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { cluster: orders, severity: critical }
+            exp_annotations:
+              summary: No member of cluster orders may act
+              description: A majority of the seeds is missing. Run `gms status` on a seed that is up, and start the others.
