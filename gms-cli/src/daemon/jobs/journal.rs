@@ -116,7 +116,16 @@ impl Journal {
         let job = Arc::clone(&self.job);
         let (role, since) = (job.spec.name.as_str(), timestamp(progress.from_ms));
         let seen = before.unwrap_or_default();
-        if before.is_some() && seen.version == progress.version && progress.missed > seen.missed {
+        // A skip during a run begins the schedule at its time. A resume or an edit passes another.
+        let passed = progress.passed_ms.filter(|ms| Some(*ms) != seen.passed_ms && *ms != progress.from_ms);
+        if let Some(ms) = passed {
+            warn!(target: TARGET, role, run = "skipped", scheduled_at = %timestamp(ms), "a time was missed, because it still waited when the job was paused or changed");
+        }
+        if passed.is_none()
+            && before.is_some()
+            && seen.version == progress.version
+            && progress.missed > seen.missed
+        {
             // These times have passed during a run.
             let (before, count) =
                 (timestamp(progress.next_ms.unwrap_or(progress.from_ms)), progress.missed - seen.missed);
