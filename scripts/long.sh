@@ -50,17 +50,17 @@ artifacts() {
 
 # The gate plays only a few rounds against a crontab, and none with a release.
 nemesis() {
-    local run=("$target/debug/gms-bench" nemesis --durable-schedules 8 --member-timeout 3s --for 20m)
+    local run=("$target/debug/gms-bench" nemesis --durable-schedules 8 --member-timeout 3s --for 30m)
     wanted "nemesis: over udp" || wanted "nemesis: over quic" || wanted "nemesis: beside a release" || return 0
     is_root || { not_here "nemesis: all" "needs root" && return; }
     compile
     # The summary says what was never drawn, and what was not judged.
     summary() { sed -n '/^Seed /,$s/^/     /p' "$log"; }
-    step 40m "nemesis: over udp" "${run[@]}" --seed 1 && summary
-    step 40m "nemesis: over quic" "${run[@]}" --seed 2 --transport quic && summary
+    step 50m "nemesis: over udp" "${run[@]}" --seed 1 && summary
+    step 50m "nemesis: over quic" "${run[@]}" --seed 2 --transport quic && summary
     wanted "nemesis: beside a release" || return 0
     released 0.1.3 GMS_RELEASED_0_1_3
-    step 40m "nemesis: beside a release" "${run[@]}" --seed 3 --older-gms "$GMS_RELEASED_0_1_3" && summary
+    step 50m "nemesis: beside a release" "${run[@]}" --seed 3 --older-gms "$GMS_RELEASED_0_1_3" && summary
 }
 
 # Simulations have their own clock, so no load can change their result. Optimising them saves more than it costs.

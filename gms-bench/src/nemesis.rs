@@ -192,7 +192,8 @@ fn play_rounds(options: &Options, args: &NemesisArgs, interrupt: Interrupt) -> R
     let ended = each_round(args, |number, progress| {
         let mut round = draw(seed, number);
         round.workload = round.workload.map(|drawn| if args.schedule { drawn.scheduled() } else { drawn });
-        let mut rng = Rng::with_seed(seed.rotate_left(32) ^ number);
+        // Without the fork, the numbers of neighbouring rounds are related.
+        let mut rng = Rng::with_seed(seed.rotate_left(32) ^ number).fork();
         round.workload = round.workload.map(|drawn| drawn.in_languages(&workers.languages, &mut rng));
         nemesis.play(&round)?;
         nemesis.note(&format!("{}, findings: {}", progress(), nemesis.report().findings().len()));

@@ -36,6 +36,8 @@ const WITHOUT_A_FLAG: Duration = Duration::from_secs(15);
 const START_OF_A_JOB: Duration = Duration::from_millis(200);
 /// With a shorter member timeout, a busy machine may end a turn.
 const CALM_TIMEOUT: Duration = Duration::from_secs(3);
+/// Processes read a clock that was set within this time.
+const CLOCK_SETTLES: Duration = Duration::from_secs(2);
 const TICK: Duration = Duration::from_millis(200);
 
 /// A running site and its judge. Dropping it ends all processes.
@@ -103,6 +105,9 @@ impl Outages {
 
         let start = now();
         self.inflict(&round)?;
+        self.calendar.downtimes.push(start..now());
+        let lost = round.lost_directory.into_iter().chain(round.stays_down);
+        self.calendar.lost_hosts.extend(lost.map(|place| (name(place), start..now())));
         self.catch_up("the outage")?;
         self.heal(&round)?;
         self.until_whole()?;
@@ -152,10 +157,19 @@ impl Outages {
     }
 
     /// Hardships alone are no outage, so the calendar excuses nothing for them.
-    fn set_hardships(&self, round: &Round) -> Result<(), Failure> {
+    fn set_hardships(&mut self, round: &Round) -> Result<(), Failure> {
         round.troubles.iter().try_for_each(|(job, trouble)| self.cause_trouble(*job, *trouble))?;
         round.full_disks.iter().try_for_each(|place| self.site.fill_disk(*place))?;
-        round.wrong_clock.map_or(Ok(()), |(place, hours)| self.site.set_clock(place, hours))
+        if let Some(place) = round.slow_clock {
+            self.site.set_clock(place, -self.lag().as_secs_f64())?;
+            self.calendar.slow_clock = Some((name(place), now() + nanos(CLOCK_SETTLES), nanos(self.lag())));
+        }
+        round.wrong_clock.map_or(Ok(()), |(place, hours)| self.site.set_clock(place, f64::from(hours * 3600)))
+    }
+
+    /// How far a slow clock is behind. Status accepts up to T.
+    fn lag(&self) -> Duration {
+        (self.t / 3).min(Duration::from_secs(1))
     }
 
     fn inflict(&mut self, round: &Round) -> Result<(), Failure> {

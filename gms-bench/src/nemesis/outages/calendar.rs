@@ -63,6 +63,14 @@ pub(super) struct Calendar {
     /// Earlier times need not run.
     begins: u64,
     outages: Vec<Span>,
+    /// The part of each outage until its hosts were started again.
+    pub(super) downtimes: Vec<Range<u64>>,
+    /// The hosts that lost their directory or stayed down, each with that downtime.
+    pub(super) lost_hosts: Vec<(String, Range<u64>)>,
+    /// When a host ran the older build.
+    older: Vec<Range<u64>>,
+    /// The host whose clock is a little behind, since when, and by how much.
+    pub(super) slow_clock: Option<(String, u64, u64)>,
     /// Each edition of the crontab, and from when on no run may begin with an older one.
     editions: Vec<(u64, u64)>,
     /// When no run may begin on a host.
@@ -104,6 +112,7 @@ struct Slot {
 #[derive(Debug)]
 struct Attempt {
     number: u32,
+    host: String,
     began: u64,
     last_line: u64,
     hangs: bool,
@@ -136,6 +145,14 @@ impl Calendar {
 
     pub(super) fn add_outage(&mut self, outage: Span) {
         self.outages.push(outage);
+    }
+
+    pub(super) fn begin_older_build(&mut self, at: u64) {
+        self.older.push(at.saturating_sub(self.slack)..u64::MAX);
+    }
+
+    pub(super) fn end_older_build(&mut self, at: u64) {
+        self.older.iter_mut().for_each(|time| time.end = time.end.min(at));
     }
 
     /// All hosts have this edition of the crontab since `at`.
@@ -222,8 +239,11 @@ impl Calendar {
         let at = nanos(Duration::try_from_secs_f64(words.first()?.parse().ok()?).ok()?);
         match words[1..] {
             ["refusal"] => report.count("failed hook"),
-            ["notice", role, time, attempt, outcome, code, count] => {
-                let (time, attempt, count) = (slot_of(time)?, attempt.parse().ok()?, count.parse().ok()?);
+            ["notice", role, time, attempt, outcome, code, count, ref until @ ..] => {
+                let (mut time, attempt, count) = (slot_of(time)?, attempt.parse().ok()?, count.parse().ok()?);
+                if let [until] = until {
+                    time = time.max(self.jobs.get(role)?.timetable.newest_at(slot_of(until)?));
+                }
                 let notice = Notice { at, time, attempt, outcome: outcome.into(), code: code.into(), count };
                 self.jobs.get_mut(role)?.add_notice(notice);
                 report.count(&format!("notice {outcome}"));
@@ -260,13 +280,22 @@ impl Calendar {
         let (job, (token, time, attempt)) = (self.jobs.get_mut(role)?, run);
         let (slot, before) = (job.slots.entry(time).or_default(), job.newest);
         (job.newest, job.began_at, slot.is_manual) = (run, at, is_manual);
-        slot.attempts.push(Attempt { number: attempt, began: at, last_line: at, hangs: false, end: None });
+        slot.attempts.push(Attempt {
+            number: attempt,
+            host: host.into(),
+            began: at,
+            last_line: at,
+            hangs: false,
+            end: None,
+        });
         // A notice of missed times may have named this run before it began.
         job.match_notices();
         let manual_runs = job.slots.values().filter(|slot| slot.is_manual).count();
         let is_outdated = self.editions.iter().any(|(newer, since)| *newer > edition && *since < at);
         let is_drained = self.drains.iter().any(|(drained, time)| drained == host && time.contains(&at));
         let is_late = self.booted + at > time + nanos(START_WITHIN) + self.slack;
+        let slow = self.slow_clock.as_ref().filter(|(slow, since, _)| slow == host && *since < at);
+        let is_early_there = slow.is_some_and(|(_, _, lag)| self.booted + at + PRECISION < time + lag);
         let faults = [
             (token < before.0, "has a smaller token than the run before"),
             (time < before.1, "goes back to an earlier time"),
@@ -280,6 +309,7 @@ impl Calendar {
             (is_drained, "comes from a drained host"),
             (!is_manual && !job.timetable.has(time), "has a time that is not in the schedule"),
             (self.booted + at + PRECISION < time, "began before its time"),
+            (!is_manual && is_early_there, "began before its time by its host's clock"),
             (!is_manual && job.policy.has_start_within && is_late, "began later than start-within allows"),
         ];
         Some(faults.iter().find(|(is_there, _)| *is_there).map_or(Ok(()), |(_, fault)| Err(*fault)))
@@ -304,9 +334,16 @@ impl Calendar {
             Logged::Skipped { scheduled_at } => self.slot(&role, &scheduled_at)?.is_logged_missed = true,
             Logged::Missed { before, count } => {
                 let (job, mut time) = (self.jobs.get_mut(&role)?, slot_of(&before)?);
-                for _ in 0..count {
+                let mut left = count;
+                while left > 0 {
                     time = job.timetable.newest_at(time.checked_sub(1)?);
-                    job.slots.entry(time).or_default().is_logged_missed = true;
+                    let slot = job.slots.entry(time).or_default();
+                    // During an edit, the count may be by either schedule.
+                    if slot.attempt() > 0 && job.timetable.is_optional(job.timetable.after(time), 0) {
+                        break;
+                    }
+                    slot.is_logged_missed = true;
+                    left -= u64::from(!job.timetable.is_optional(time, 0));
                 }
             }
             Logged::Unknown { .. } => {}

@@ -10,8 +10,8 @@ pub(super) const PROGRAM: &str = include_str!("job.sh");
 pub(super) const FAILURE_CODE: &str = "3";
 /// Of those that don't hang.
 pub(super) const LONGEST_RUN: Duration = Duration::from_secs(3);
-/// Longer than two of the shortest periods of eight jobs, so a hang can make a job miss a time.
-const HANG: Duration = Duration::from_secs(24);
+/// Longer than two of the shortest periods of eight jobs and 3 T, so the notice of a missed time is due during a hang.
+const HANG: Duration = Duration::from_secs(32);
 pub(super) const RUN_TIMEOUT: Duration = Duration::from_secs(8);
 /// Also the `finish-timeout`. Each run that doesn't hang can finish in this time.
 pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -10,7 +10,7 @@ if [ "$1" = notice ]; then
         note refusal
         exit 1
     fi
-    note notice "$GMS_JOB $GMS_SCHEDULED_AT $GMS_ATTEMPT $GMS_OUTCOME ${GMS_EXIT_CODE:--} $GMS_COUNT"
+    note notice "$GMS_JOB $GMS_SCHEDULED_AT $GMS_ATTEMPT $GMS_OUTCOME ${GMS_EXIT_CODE:--} $GMS_COUNT $GMS_UNTIL"
     exit
 fi
 [ "$3" != deaf ] || trap '' TERM

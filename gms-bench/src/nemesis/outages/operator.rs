@@ -92,6 +92,7 @@ impl Outages {
         if round.change.is_some_and(|change| change.stale.is_some()) {
             self.roll_out(None)?;
         }
+        self.calendar.slow_clock = None;
         self.site.heal()?;
         if let Some(host) = round.drained() {
             self.calendar.undrain(now());
@@ -143,9 +144,14 @@ impl Outages {
         if std::mem::replace(&mut self.site.versions, versions) == versions {
             return Ok(());
         }
+        self.calendar.begin_older_build(now());
         self.until_confirmed(|this| this.site.limit_wire_version())?;
         self.wait(1.0)?;
-        self.restart(PACKAGED, "a change of version")
+        self.restart(PACKAGED, "a change of version")?;
+        if versions == Versions::default() {
+            self.calendar.end_older_build(now());
+        }
+        Ok(())
     }
 
     pub(super) fn admit_older_member(&mut self) -> Result<(), Failure> {

@@ -9,7 +9,7 @@ pub(super) const ALL: [usize; 3] = [0, 1, 2];
 /// This host always runs `gms run` and `gms cron --at`, as the package does.
 pub(super) const PACKAGED: usize = 0;
 /// All that [`Round::kinds`] can name.
-pub(super) const KINDS: [&str; 30] = [
+pub(super) const KINDS: [&str; 31] = [
     "restart of all hosts",
     "restart of one host",
     "kill of 1 of 3 hosts",
@@ -23,6 +23,7 @@ pub(super) const KINDS: [&str; 30] = [
     "kill of clients alone",
     "full disks",
     "wrong clock",
+    "slow clock",
     "lost directory",
     "host without a directory",
     "different timing flags",
@@ -149,7 +150,9 @@ pub(super) struct Round {
     pub(super) full_disks: Vec<usize>,
     /// A host, and by how many hours its clock is wrong.
     pub(super) wrong_clock: Option<(usize, i32)>,
-    /// How long those two last before the outage. They end with the round.
+    /// This host's clock is behind by too little to count as wrong.
+    pub(super) slow_clock: Option<usize>,
+    /// How long those last before the outage. They end with the round.
     pub(super) pause: f64,
     /// They are spread over that time.
     pub(super) orders: Vec<Order>,
@@ -200,6 +203,7 @@ impl Round {
             ("round", true),
             ("full disks", !self.full_disks.is_empty()),
             ("wrong clock", self.wrong_clock.is_some()),
+            ("slow clock", self.slow_clock.is_some()),
             ("lost directory", self.lost_directory.is_some()),
             ("different timing flags", self.timing.iter().any(Option::is_some)),
             ("host that stays down", self.stays_down.is_some()),
@@ -291,6 +295,8 @@ pub(super) fn draw(seed: u64, number: u64, jobs: usize, has_older: bool) -> Roun
             has_older_member: rng.bool() && has_older,
             has_older_client: rng.bool() && has_older,
         },
+        // Release 0.1.3 starts runs early there.
+        slow_clock: (wrong_clock.is_none() && !has_older).then(|| rng.usize(..3)),
         full_disks,
         wrong_clock,
         pause,
@@ -347,7 +353,8 @@ mod tests {
 
     #[test]
     fn the_rounds_have_just_the_kinds_that_the_report_knows() {
-        let kinds: BTreeSet<String> = (1..=200).flat_map(|number| draw(1, number, 8, true).kinds()).collect();
+        let kinds: BTreeSet<String> =
+            (1..=200).flat_map(|number| draw(1, number, 8, number % 2 == 0).kinds()).collect();
         assert_eq!(kinds, KINDS.into_iter().chain(["round"]).map(String::from).collect());
     }
 

@@ -104,7 +104,7 @@ impl Site {
             journal: journal.map_err(failed)?,
         };
         for place in ALL {
-            site.set_clock(place, 0)?;
+            site.set_clock(place, 0.0)?;
             site.write_crontab(place, "")?;
         }
         Ok(site)
@@ -163,9 +163,9 @@ impl Site {
         Ok(())
     }
 
-    /// Sets a host's clock wrong by so many hours. Its processes notice within a second.
-    pub(super) fn set_clock(&self, place: usize, hours: i32) -> Result<(), Failure> {
-        self.replace(&clock(place), &format!("{:+}\n", hours * 3600))
+    /// Sets a host's clock wrong by so many seconds. Its processes notice within a second.
+    pub(super) fn set_clock(&self, place: usize, seconds: f64) -> Result<(), Failure> {
+        self.replace(&clock(place), &format!("{seconds:+.3}\n"))
     }
 
     pub(super) fn write_crontab(&self, place: usize, last_line: &str) -> Result<(), Failure> {
@@ -288,7 +288,7 @@ impl Site {
     /// Ends all hardships, and boots all hosts.
     pub(super) fn heal(&mut self) -> Result<(), Failure> {
         for place in ALL {
-            self.set_clock(place, 0)?;
+            self.set_clock(place, 0.0)?;
             self.hosts[place].disk.free().map_err(failed)?;
             self.boot(place);
         }

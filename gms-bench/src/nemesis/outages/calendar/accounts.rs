@@ -1,14 +1,13 @@
 //! Says what became of one time, and whether the job's options and the outages allowed that.
 
-use super::{Attempt, Calendar, Cause, End, Job, PRECISION, Slot};
+use super::{Attempt, Calendar, Cause, End, Job, PRECISION, SECOND, Slot};
 use crate::cluster::nanos;
 use crate::nemesis::outages::crontab::{LONGEST_RUN, RETRY_DELAY, START_WITHIN};
 
 // Every excuse has its own line in the report.
-const BEFORE_A_PAUSE: &str = "a time that was due shortly before a pause, and never ran";
-const LOST_IN_AN_EDIT: &str = "a time of both the old and the new schedule, which an edit dropped";
-const REPEATED_AFTER_A_STOP: &str = "a run that ended near a planned stop, and ran again";
-pub(super) const REMOVED: &str = "a time of a job whose line was being removed or put back";
+const OLDER_BUILD: &str = "a known fault of release 0.1.3, while a host ran the older build";
+const MET_SIGTERM: &str = "a run that ended as it got SIGTERM, with no finish-timeout or trust-exit-code";
+pub(super) const REMOVED: &str = "a time that was still open when its line was removed";
 const SHORT_TIMEOUT: &str =
     "a run that was cut short or late without an outage, with a member timeout below 3 s";
 
@@ -50,13 +49,18 @@ impl Calendar {
             let (at, next) = (attempt.last_line, slot.attempts.get(index + 1));
             let causes: Vec<Cause> = self.outages_over(at, at).collect();
             let is_planned = causes.iter().any(|cause| *cause != Cause::Fault);
+            let outlasts_a_stop = (policy.has_finish_timeout || policy.trusts_exit_code) && !attempt.hangs;
             if attempt.end == Some(End::Success) {
                 // Its host may have died before anybody knew of the end.
-                if next.is_some() && causes.is_empty() {
-                    return Err("ran again after it had finished");
-                }
-                if next.is_some() && is_planned {
-                    excuse = Some(REPEATED_AFTER_A_STOP);
+                if next.is_some() && !causes.contains(&Cause::Fault) && !self.was_lost_in_a_stop(attempt) {
+                    // GMS believes no exit code that it reads after its signal.
+                    let met_sigterm =
+                        self.outages.iter().any(|stop| stop.time.start.abs_diff(at) < SECOND / 2);
+                    excuse = Some(if met_sigterm && !outlasts_a_stop {
+                        MET_SIGTERM
+                    } else {
+                        self.unless_older(at, "ran again after it had finished")?
+                    });
                 }
             } else if attempt.has_failed(policy) {
                 let Some(next) = next.filter(|_| !self.may_be_lost(slot, attempt)) else { continue };
@@ -68,8 +72,6 @@ impl Calendar {
                 }
                 failures += 1;
             } else {
-                let outlasts_a_stop =
-                    (policy.has_finish_timeout || policy.trusts_exit_code) && !attempt.hangs;
                 let is_needless = causes.iter().all(|cause| *cause == Cause::StopOfOne && outlasts_a_stop);
                 // A run that nobody speaks of again is a worse fault.
                 if is_needless && (next.is_some() || slot.is_named()) {
@@ -82,6 +84,16 @@ impl Calendar {
             }
         }
         Ok(excuse)
+    }
+
+    /// When all hosts stop, only its own may know how an attempt ended.
+    fn was_lost_in_a_stop(&self, attempt: &Attempt) -> bool {
+        let at = attempt.last_line;
+        self.outages_over(at, at).any(|cause| cause == Cause::StopOfAll)
+            && self
+                .lost_hosts
+                .iter()
+                .any(|(host, down)| *host == attempt.host && down.start <= at + SECOND && at < down.end)
     }
 
     /// Whether an outage may have kept this failure from the cluster.
@@ -128,13 +140,14 @@ impl Calendar {
             return Ok(("edited away", None));
         }
         if !slot.is_named() {
+            let unknown = "is unknown: it never finished";
             return match edit {
+                _ if slot.attempt() == 0 && job.timetable.is_removed(time) => Ok(("removed", None)),
                 _ if self.met_a_removal(job, time, slot) => Ok(("removed", Some(REMOVED))),
-                _ if slot.attempt() > 0 => Err("is unknown: it never finished"),
+                _ if slot.attempt() > 0 => Err(unknown),
                 _ if job.orders.excuse(due, 0) => Ok(("paused", None)),
-                _ if met_a_pause => Ok(("paused", Some(BEFORE_A_PAUSE))),
-                Some(_) => Ok(("edited away", Some(LOST_IN_AN_EDIT))),
-                None => Err("is unknown: it never finished"),
+                None if !met_a_pause => Err(unknown),
+                _ => Ok(("missed", Some(self.unless_older(due, unknown)?))),
             };
         }
         let granted = slot.attempt().max(slot.noticed_attempt);
@@ -166,6 +179,10 @@ impl Calendar {
             slot.attempts.last().map_or(0, |last| (self.booted + last.last_line).saturating_sub(time));
         let wait = self.wait_of(job, time).max(lasted + self.patience());
         job.timetable.edit_at(time, wait).is_some_and(|edit| edit.removes)
+    }
+
+    pub(super) fn unless_older(&self, at: u64, fault: &'static str) -> Result<&'static str, &'static str> {
+        if self.older.iter().any(|time| time.contains(&at)) { Ok(OLDER_BUILD) } else { Err(fault) }
     }
 
     /// With a short member timeout, a busy machine is enough to end a turn.

@@ -6,8 +6,6 @@ use crate::cluster::nanos;
 use crate::nemesis::outages::crontab::{FAILURE_CODE, START_WITHIN};
 use crate::nemesis::report::Verdict;
 
-const BEHIND_A_HANG: &str = "a missed time whose notice waited for the end of a hung run";
-
 /// One call of a hook. The same notice may come twice.
 #[derive(Debug)]
 pub(super) struct Notice {
@@ -43,7 +41,8 @@ impl Job {
                 }
                 if *time == subject || !slot.has_succeeded() {
                     slot.noticed_at.get_or_insert(notice.at);
-                    left -= 1;
+                    // The schedule in force may have lacked this time.
+                    left -= usize::from(slot.attempt() > 0 || !self.timetable.is_optional(*time, 0));
                 }
             }
         }
@@ -65,8 +64,13 @@ impl Calendar {
         } else {
             job.timetable.after(time) - self.booted
         };
-        if slot.attempt() == 0 && overdue_at < ready && ready <= at {
-            return Ok(Verdict::Exempt(BEHIND_A_HANG));
+        // While the hung run writes, its host has the job. But a majority of disks or clocks may need the others.
+        let downtimes = self.downtimes.iter().filter(|down| down.start <= overdue_at + self.slack);
+        let deadline = downtimes.map(|down| down.end).fold(overdue_at, u64::max) + self.slack;
+        let is_in_force =
+            !job.orders.excuse(due, deadline - due) && job.timetable.edit_at(time, deadline - due).is_none();
+        if slot.attempt() == 0 && is_in_force && deadline < ready.min(at) {
+            return self.unless_older(due, "got no notice in time, while a run hung").map(Verdict::Exempt);
         }
         let since = slot.attempts.last().map_or(due, |last| last.last_line);
         Ok(Verdict::Held(at.saturating_sub(since) as f64 / 1e9))
@@ -83,7 +87,7 @@ impl Calendar {
             "missed" => notice.attempt == 0,
             "exited" => notice.code == FAILURE_CODE && attempt.is_some_and(|it| it.end == Some(End::Failure)),
             "timed_out" => attempt.is_some_and(|it| it.has_timed_out(job.policy)),
-            // That is a gap, and two intact directories leave none.
+            // A gap has attempt 0, and two intact directories leave none.
             "interrupted" if notice.attempt == 0 => false,
             // An end may be lost with its host.
             "interrupted" => {

@@ -150,6 +150,7 @@ struct Story<'a> {
     notices: &'a [(u64, u64, &'a str)],
     outage: Option<(u64, u64, Cause)>,
     operate: Option<fn(&mut Calendar)>,
+    is_older: bool,
     until: u64,
 }
 
@@ -169,6 +170,9 @@ impl Story<'_> {
         report.has_calendar = true;
         let set_up = |calendar: &mut Calendar| {
             calendar.job(0).policy = self.policy;
+            if self.is_older {
+                calendar.begin_older_build(0);
+            }
             self.operate.iter().for_each(|operate| operate(calendar));
         };
         let mut calendar = operated(set_up, self.lines, &mut report);
@@ -305,19 +309,57 @@ fn a_new_schedule_holds_after_its_edit() {
 }
 
 #[test]
-fn each_excuse_is_counted() {
+fn only_an_older_build_may_drop_or_repeat_a_time() {
     let story = Story::with(|_| {});
-    Story { operate: Some(|it| it.begin_change(0, 12, false, 0)), until: 12, ..story }
-        .is_excused("a time of both");
-    Story { operate: Some(|it| it.begin_change(0, 6, true, 0)), ..story }
-        .is_excused("a time of a job whose line");
-    Story { operate: Some(|it| it.orders(0).pause(7 * SECOND..8 * SECOND)), ..story }
-        .is_excused("a time that was due shortly");
-    Story { lines: &[&FIRST, &RETRY], outage: Some((7, 9, Cause::StopOfAll)), ..story }
-        .is_excused("a run that ended near");
+    let edited = Story { operate: Some(|it| it.begin_change(0, 12, false, 0)), until: 12, ..story };
+    let paused = Story { operate: Some(|it| it.orders(0).pause(7 * SECOND..8 * SECOND)), ..story };
+    let stopped = Story { lines: &[&FIRST, &RETRY], outage: Some((6, 9, Cause::StopOfAll)), ..story };
     let hung = [FIRST[0], (20, "hang", 6, 7, 1), (20, "end", 6, 7, 1)];
-    Story { lines: &[&hung], notices: &[(21, 12, "0 missed - 1")], until: 12, ..story }
-        .is_excused("a missed time");
+    let late = Story { lines: &[&hung], notices: &[(21, 12, "0 missed - 1")], until: 12, ..story };
+    for (story, fault) in [
+        (edited, "12Z is unknown"),
+        (paused, "06Z is unknown"),
+        (stopped, "ran again"),
+        (late, "no notice in time"),
+    ] {
+        story.breaks(fault);
+        Story { is_older: true, ..story }.is_excused("a known fault");
+    }
+    Story { notices: &[(20, 6, "0 missed - 1")], ..paused }.holds();
+    Story { operate: Some(|it| it.lost_hosts.push(("m1".into(), 6 * SECOND..9 * SECOND))), ..stopped }
+        .holds();
+}
+
+#[test]
+fn a_notice_may_cover_a_span() {
+    let story = Story { outage: Some((5, 18, Cause::Fault)), until: 12, ..Story::with(|_| {}) };
+    Story { notices: &[(20, 6, "0 missed - 2 1970-01-01T00:00:13Z")], ..story }.holds();
+    Story { notices: &[(20, 6, "0 missed - 1 1970-01-01T00:00:11Z")], ..story }.breaks("12Z is unknown");
+}
+
+#[test]
+fn a_run_that_met_sigterm_may_repeat() {
+    let story =
+        Story { lines: &[&FIRST, &RETRY], outage: Some((7, 9, Cause::StopOfAll)), ..Story::with(|_| {}) };
+    story.is_excused("a run that ended as it got SIGTERM");
+    Story { policy: Policy { trusts_exit_code: true, ..story.policy }, ..story }.breaks("ran again");
+}
+
+#[test]
+fn a_removed_line_has_no_times() {
+    let story = Story::with(|_| {});
+    Story { operate: Some(|it| it.begin_change(0, 6, true, 0)), ..story }.holds();
+    Story { operate: Some(|it| it.begin_change(0, 6, true, 7 * SECOND)), ..story }
+        .is_excused("a time that was still open");
+    Story { operate: Some(|it| it.begin_change(0, 6, true, 11 * SECOND)), ..story }.breaks("is unknown");
+}
+
+#[test]
+fn a_run_waits_for_its_hosts_clock() {
+    let slow =
+        Story { operate: Some(|it| it.slow_clock = Some(("m1".into(), 0, SECOND))), ..Story::with(|_| {}) };
+    Story { lines: &[&FIRST], ..slow }.breaks("by its host's clock");
+    Story { lines: &[&[(7, "begin", 6, 7, 1), FIRST[1]]], ..slow }.holds();
 }
 
 #[test]

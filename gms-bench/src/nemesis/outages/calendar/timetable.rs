@@ -25,6 +25,11 @@ impl Timetable {
         edits.max_by_key(|edit| edit.removes)
     }
 
+    /// Whether the line was gone at this time, or so new again that the schedule had not begun.
+    pub(super) fn is_removed(&self, time: u64) -> bool {
+        self.edit_at(time, 0).is_some_and(|edit| edit.removes)
+    }
+
     /// During an edit, the shorter of the two.
     pub(super) fn period_at(&self, time: u64) -> u64 {
         if self.edits.iter().any(|edit| edit.time.contains(&time) && !edit.removes) {
