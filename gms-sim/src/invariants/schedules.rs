@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gms_core::Timestamp;
 use gms_core::member::ClusterId;
 use gms_core::roles::{Outcome, Progress};
+use gms_core::{Timestamp, View};
 
 use crate::client::job::{ATTEMPTS, JOB, SCHEDULES_SINCE, period_ms, through_ms};
 use crate::coverage::{Exemption, Tally};
@@ -18,6 +18,8 @@ use super::schedules_survive::WAITS;
 
 /// Longest time without progress where all is well, in T: a blocked role, a new schedule, a period, and wrong clocks.
 const STALL_MAX: u32 = 8;
+/// How long a gap may last beyond the rest, in T: R, a clock that is ahead, and a heartbeat.
+const GAP_MARGIN: u32 = 3;
 
 /// What a view said about the job.
 #[derive(Debug)]
@@ -43,7 +45,7 @@ pub(super) fn may_go_on(look: Look<'_>) -> Result<(), Exemption> {
 }
 
 /// Whether a majority of the seeds runs with clocks within T/2 of the true time, and so within T of each other.
-pub(super) fn have_right_clocks(look: Look<'_>) -> Result<(), Exemption> {
+fn have_right_clocks(look: Look<'_>) -> Result<(), Exemption> {
     let limit_ms = look.scenario.member_timeout.as_millis() as u64 / 2;
     let is_right = |seed: &&Process| seed.clock.wall_shift_ms().unsigned_abs() <= limit_ms;
     let right = seed_hosts(look).filter(is_right).filter(|it| it.is_running() && it.view().is_some()).count();
@@ -51,6 +53,7 @@ pub(super) fn have_right_clocks(look: Look<'_>) -> Result<(), Exemption> {
 }
 
 /// Exempts the time for which a new cluster may wait for a seed, and that in which too few disks work.
+/// Neither holds unless status names the cause.
 fn have_memos(look: Look<'_>) -> Result<(), Exemption> {
     let views = || look.processes.iter().filter(|it| it.is_up()).filter_map(Process::view);
     let lacks_seed =
@@ -60,7 +63,31 @@ fn have_memos(look: Look<'_>) -> Result<(), Exemption> {
     let may_wait = lacks_seed && look.now < since + time_limit(look, since, WAITS[usize::from(is_durable)]);
     let can_sync =
         seed_hosts(look).filter(|it| look.is_present(it) && !look.truth.disks.fails(it.host)).count();
-    Exemption::AwaitsMemos.when(may_wait || 2 * can_sync <= look.truth.seeds.len())
+    let is_said = |codes: &[&str]| {
+        let present = look.processes.iter().filter(|it| look.is_present(it));
+        present.flat_map(|it| it.health(look.now).problems).any(|it| codes.contains(&it.kind.as_str()))
+    };
+    let lacks_disks = 2 * can_sync <= look.truth.seeds.len();
+    Exemption::AwaitsMemos.when(
+        may_wait && is_said(&["schedules_wait"])
+            || lacks_disks && is_said(&["schedules_not_stored", "seeds_lag"]),
+    )
+}
+
+/// Judges a cluster's first progress, whose proposer has had a lease since `acts_since`.
+pub(super) fn fault_of_gap(
+    look: Look<'_>,
+    tally: &mut Tally,
+    first: &Progress,
+    period_ms: u64,
+    acts_since: Option<Timestamp>,
+) -> Option<&'static str> {
+    let (gap, acts_since) = first.gap.zip(acts_since)?;
+    tally.admit(look.truth.conditions.were_fair_since(acts_since).and_then(|()| have_right_clocks(look)))?;
+    let t = look.scenario.member_timeout;
+    let known = acts_since + t * GAP_MARGIN + look.truth.conditions.loss_allowance(acts_since, t);
+    (gap.until_ms / period_ms > known.as_nanos() / 1_000_000 / period_ms)
+        .then_some("a gap has a time that no older cluster can have run")
 }
 
 /// Compares what views say about the job with what its clients really ran.
@@ -79,6 +106,8 @@ pub(crate) struct SlotsAreCounted {
     majority_ms: u64,
     /// The slots and attempts that clients started.
     started: BTreeSet<(u64, u32)>,
+    /// When each process first had a lease.
+    acts_since: BTreeMap<usize, Timestamp>,
     moved_at: Timestamp,
     next_look: Timestamp,
     tally: Tally,
@@ -97,6 +126,9 @@ impl Observer for SlotsAreCounted {
         if look.truth.clients.iter().all(|client| client.job.is_none()) {
             self.moved_at = look.now;
             return Ok(());
+        }
+        if look.processes[by].may_act(look.now) {
+            self.acts_since.entry(by).or_insert(look.now);
         }
         let result = self.check_runs(look).and_then(|()| self.check_view(look, by));
         result.and_then(|()| self.check_pace(look)).map_err(|text| look.truth.conditions.explain(text))
@@ -132,7 +164,9 @@ impl SlotsAreCounted {
         let is_older = |version| self.newest.get(&cluster).is_none_or(|old| old.progress.version < version);
         if view.wire_version() < SCHEDULES_SINCE && is_older(view.token()) {
             // That drops all marks, and schedules begin anew (sc-5).
-            self.newest.remove(&cluster);
+            if self.newest.remove(&cluster).is_some() {
+                self.tally.exempt(Exemption::OldWire);
+            }
             return Ok(());
         }
         let Some((schedule, new)) = mark.schedule.zip(mark.progress).filter(|(_, new)| is_older(new.version))
@@ -142,6 +176,9 @@ impl SlotsAreCounted {
         self.tally.check();
         self.moved_at = look.now;
         let period = period_ms(&schedule);
+        if let Some(fault) = self.fault_of_beginning(look, view, period, &new) {
+            return Err(format!("{fault}: {new:?}"));
+        }
         let (from_ms, earlier) = match self.newest.remove(&cluster) {
             Some(Seen { schedule: same, progress: old }) if same == schedule => {
                 // The last schedule had a slot due that this one lacks, and no later one runs in its place (sc-15).
@@ -185,6 +222,24 @@ impl SlotsAreCounted {
             return Ok(());
         };
         Err(format!("{fault}: {new:?}"))
+    }
+
+    /// The counts go on from the beginning of a changed schedule or a new cluster, so that must pass no time needlessly.
+    fn fault_of_beginning(
+        &mut self,
+        look: Look<'_>,
+        view: &View,
+        period: u64,
+        new: &Progress,
+    ) -> Option<&'static str> {
+        let Some(old) = self.newest.get(&view.cluster()) else {
+            let acts_since = self.acts_since.get(&look.process_of(&view.coordinator().id)?).copied();
+            return fault_of_gap(look, &mut self.tally, new, period, acts_since);
+        };
+        let old_period = period_ms(&old.schedule);
+        let mut passed = through_ms(&old.progress) / old_period + 1..=new.from_ms / old_period;
+        (old_period != period && passed.any(|slot| (slot * old_period).is_multiple_of(period)))
+            .then_some("a change has dropped a time of both schedules")
     }
 
     fn check_pace(&mut self, look: Look<'_>) -> Result<(), String> {

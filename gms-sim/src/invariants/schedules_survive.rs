@@ -38,6 +38,8 @@ pub(crate) struct SchedulesSurvive {
     clusters: BTreeSet<ClusterId>,
     /// When each cluster began that has come since the newest progress.
     foundings: Vec<Timestamp>,
+    /// Whether a view has lacked memos since the newest progress was made.
+    lacked_memos: bool,
     tally: Tally,
 }
 
@@ -57,6 +59,7 @@ impl Observer for SchedulesSurvive {
         if self.clusters.insert(view.cluster()) {
             self.foundings.push(look.now);
         }
+        self.lacked_memos |= view.wire_version() < MEMOS_SINCE;
         let mark = view.role_mark(JOB).unwrap_or_default();
         let Some((schedule, progress)) = mark.schedule.zip(mark.progress) else { return Ok(()) };
         if self.newest.as_ref().is_none_or(|old| old.progress.version <= progress.version) {
@@ -68,6 +71,9 @@ impl Observer for SchedulesSurvive {
             }
             if old.as_ref().is_none_or(|old| old.cluster != cluster) {
                 self.foundings.clear();
+            }
+            if old.as_ref().is_none_or(|old| old.progress.version < progress.version) {
+                self.lacked_memos = view.wire_version() < MEMOS_SINCE;
             }
             if old.is_some_and(|old| !old.seeds.has_names_of(&new.seeds)) {
                 self.witnesses.clear();
@@ -85,13 +91,9 @@ impl SchedulesSurvive {
     fn judge(&mut self, look: Look<'_>, view: &View, old: &Newest, new: &Newest) -> Result<(), String> {
         let period = period_ms(&new.schedule);
         let lost = (new.progress.from_ms / period).saturating_sub(through_ms(&old.progress) / period);
-        let is_limited =
-            |fault: &Fault| matches!(fault, Fault::LimitWire { version, .. } if *version < MEMOS_SINCE.0);
-        let case = Exemption::OldWire
-            .when(look.scenario.faults.iter().any(|step| is_limited(&step.fault)))
-            .and_then(|_| {
-                Exemption::Churn.when(old.schedule != new.schedule || !old.seeds.has_names_of(&new.seeds))
-            });
+        let case = Exemption::OldWire.when(self.lacked_memos).and_then(|_| {
+            Exemption::Churn.when(old.schedule != new.schedule || !old.seeds.has_names_of(&new.seeds))
+        });
         if self.tally.admit(case).is_none() || lost == 0 {
             return Ok(());
         }
@@ -101,8 +103,12 @@ impl SchedulesSurvive {
         };
         let seeds: BTreeSet<Host> = new.seeds.names().iter().map(seed_host).collect();
         let is_turned_off = |fault: &Fault| matches!(fault, Fault::DurableSchedules { on: false, .. });
-        let is_durable =
-            old.is_durable && !look.scenario.faults.iter().any(|step| is_turned_off(&step.fault));
+        let is_durable = old.is_durable
+            && !look
+                .scenario
+                .faults
+                .iter()
+                .any(|step| look.began + step.at <= look.now && is_turned_off(&step.fault));
         let is_intact = |host: &Host| runs_on(host) || is_durable && look.truth.disks.has_schedules(*host);
         let host_of = |member: &Member| look.process_of(&member.id).map(|index| look.processes[index].host);
         let intact = seeds.iter().filter(|host| is_intact(host)).count();

@@ -89,7 +89,7 @@ fn a_new_schedule_waits_until_clocks_agree() {
     let waiting = run(day(15, faults.clone()));
     assert_eq!(work(&waiting, 0).len(), 0);
     assert_eq!(named(&waiting.world), [("m0".into(), 54), ("m1".into(), -54)]);
-    // The owner has no seat, so it hears of the correction with its next round, up to 12 T later.
+    // The owner has no seat, so it hears of the correction with its next round, up to 2 T later.
     let mended = run(day(33, [faults, vec![jump(15, 1, 0.9)]].concat()));
     assert!(lag(&mended.world) < seconds(6));
 }

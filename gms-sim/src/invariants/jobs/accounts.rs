@@ -4,13 +4,10 @@ use gms_core::roles::{Outcome, Progress};
 
 use crate::client::job::through_ms;
 use crate::coverage::Exemption;
-use crate::invariants::schedules::have_right_clocks;
+use crate::invariants::schedules::fault_of_gap;
 
 use super::history::{Seen, millis};
 use super::{Case, Rule};
-
-/// How long a gap may last beyond the rest, in T: R, a clock that is ahead, and a heartbeat.
-const GAP_MARGIN: u32 = 3;
 
 #[derive(Debug, Default)]
 pub(in crate::invariants) struct NoTimeVanishes;
@@ -28,8 +25,11 @@ impl Rule for NoTimeVanishes {
         {
             return Ok(());
         }
-        let fault =
-            if old.cluster == new.cluster { fault_of_step(&case, old, new) } else { fault_of_gap(case, new) };
+        let fault = if old.cluster == new.cluster {
+            fault_of_step(&case, old, new)
+        } else {
+            fault_of_gap(case.look, case.tally, &new.progress, new.period_ms, new.acts_since)
+        };
         match fault {
             Some(fault) => Err(format!("{fault}: {:?} became {:?}", old.progress, new.progress)),
             None => Ok(()),
@@ -79,13 +79,4 @@ fn fault_of_step(case: &Case<'_>, old: &Seen, new: &Seen) -> Option<&'static str
     } else {
         None
     }
-}
-
-fn fault_of_gap(Case { look, tally, .. }: Case<'_>, new: &Seen) -> Option<&'static str> {
-    let (gap, acts_since) = new.progress.gap.zip(new.acts_since)?;
-    tally.admit(look.truth.conditions.were_fair_since(acts_since).and_then(|()| have_right_clocks(look)))?;
-    let t = look.scenario.member_timeout;
-    let known_ms = millis(acts_since + t * GAP_MARGIN + look.truth.conditions.loss_allowance(acts_since, t));
-    (gap.until_ms / new.period_ms > known_ms / new.period_ms)
-        .then_some("a gap has a time that no older cluster can have run")
 }

@@ -133,12 +133,9 @@ fn can_schedule(look: Look<'_>) -> Result<(), Exemption> {
     Exemption::NoWorker.when(jobs.hosts.values().any(|host| host.entry_loss > ENTRY_LOSS_MAX))?;
     Exemption::NoWorker
         .when(jobs.daemons.keys().any(|number| !look.truth.clients[*number].is_well(look.now)))?;
-    let present = || look.processes.iter().filter(|process| look.is_present(process));
-    let view = present().find_map(Process::view).ok_or(Exemption::Settling)?;
-    Exemption::OldWire.when(view.wire_version() < MEMOS_SINCE)?;
-    let disks =
-        present().filter(|it| view.is_holder(&it.member.id) && it.engine.setup().stores_seeds).count();
-    Exemption::AwaitsMemos.when(view.has_durable_schedules() && 2 * disks <= look.truth.seeds.len())
+    let mut present = look.processes.iter().filter(|process| look.is_present(process));
+    let view = present.find_map(Process::view).ok_or(Exemption::Settling)?;
+    Exemption::OldWire.when(view.wire_version() < MEMOS_SINCE)
 }
 
 /// The line that all workers with this job follow, if none stops and one of them can take it.
