@@ -32,6 +32,7 @@ mod spread;
 mod stopped;
 mod sweep;
 mod upgrades;
+mod verdict;
 
 use std::time::Duration;
 

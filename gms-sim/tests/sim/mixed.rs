@@ -29,7 +29,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 /// The seeds that the environment names, if it names any.
-fn chosen() -> Option<Range<u64>> {
+pub(crate) fn chosen() -> Option<Range<u64>> {
     number("GMS_SIM_SEED").map(|seed| seed..seed + 1).or_else(|| Some(0..number("GMS_SIM_SEEDS")?))
 }
 

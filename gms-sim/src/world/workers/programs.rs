@@ -17,6 +17,20 @@ pub(super) const KILLED: Ended = Ended::Told(137);
 const HANGS_FOR: u32 = 20;
 
 impl World {
+    /// Whether a run of this job has begun after `since` and succeeded, or its service runs after that.
+    #[doc(hidden)]
+    pub fn has_worked_since(&self, job: u8, since: Timestamp) -> bool {
+        let jobs = &self.truth.jobs;
+        let records = jobs.log.iter().filter(|it| it.0 >= since && it.1 == job).map(|it| it.2);
+        let mut runs = records.skip_while(|record| !matches!(record, Record::Started(..)));
+        let serves = jobs.daemons.iter().any(|(number, daemon)| {
+            let mut tasks =
+                daemon.tasks.iter().filter(|(_, it)| it.line.job == job && it.line.every.is_none());
+            tasks.any(|(id, task)| task.program.is_some_and(|it| self.is_active(*number, *id, it.token)))
+        });
+        serves && self.now >= since || runs.any(|it| matches!(it, Record::Ended(Some(Outcome::Exited(0)))))
+    }
+
     pub(super) fn act_for_job(&mut self, number: usize, id: JobId, output: JobOutput) {
         let t = self.scenario.member_timeout;
         match output {

@@ -15,6 +15,7 @@ use gms_core::protocol::planted::{Planted, plant};
 use gms_sim::run;
 
 use crate::sweep::{in_parallel, short_or_full};
+use crate::verdict;
 
 /// Environment variable: how many seeds of the mixed workload the table tries for each fault. The default is 60.
 const SEEDS: &str = "GMS_PLANTED_SEEDS";
@@ -83,7 +84,9 @@ fn each_planted_fault_is_caught_and_without_it_nothing_is() {
 
 #[test]
 fn each_fault_has_a_case_or_is_said_to_be_masked() {
-    let has_case = |fault: &Planted| CASES.iter().any(|case| case.faults == [*fault]);
+    let has_case = |fault: &Planted| {
+        CASES.iter().any(|case| case.faults == [*fault]) || verdict::PLANTED.contains(fault)
+    };
     let wrong: Vec<&Planted> =
         Planted::ALL.iter().filter(|fault| has_case(fault) == MASKED.contains(fault)).collect();
     assert!(wrong.is_empty(), "in neither list of cases.rs, or in both: {wrong:?}");
@@ -99,7 +102,7 @@ fn the_table_shows_faults_and_no_false_alarm() {
     let found = in_parallel(Planted::ALL, |fault| {
         let case = CASES.iter().find(|case| case.faults == [*fault]);
         let script = case.map_or_else(
-            || String::from("masked"),
+            || String::from(if MASKED.contains(fault) { "masked" } else { "days that trust status" }),
             |case| {
                 let found = first_broken(case.faults, case.workload, case.seeds);
                 format!("{}, {}", case.workload.name, describe(found))

@@ -1,0 +1,200 @@
+//! A sound site of unequal hosts, and what can be damaged there.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use fastrand::Rng;
+use gms_sim::network::Host;
+use gms_sim::scenario::{JobLine, Via};
+use gms_sim::{Fault, Scenario, Transport};
+
+use crate::{at, seconds};
+
+pub(super) const T: Duration = seconds(1);
+/// The time between two runs, in T.
+pub(super) const PERIOD: u32 = 4;
+const SYNC: Duration = Duration::from_millis(5);
+const ALL_DAY: Duration = seconds(3_600);
+
+#[derive(Debug)]
+pub(super) struct Site {
+    pub(super) seeds: usize,
+    /// Whether the hosts with a state directory ask for durable schedules.
+    is_durable: bool,
+    hosts: Vec<Machine>,
+    jobs: Vec<Job>,
+}
+
+#[derive(Debug)]
+struct Machine {
+    has_directory: bool,
+    via: Via,
+    priority: i32,
+}
+
+#[derive(Debug)]
+struct Job {
+    is_scheduled: bool,
+    hosts: Vec<Host>,
+}
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(super) enum Damage {
+    PowerCut,
+    /// All processes die, and the kernel tells their peers.
+    Crash,
+    DeadWorker,
+    StoppedWorker,
+    Unhealthy,
+    Drained,
+    HungDisk,
+    /// By so many seconds.
+    WrongClock(f64),
+}
+
+impl Site {
+    pub(super) fn draw(rng: &mut Rng) -> Self {
+        let seeds = [1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5][rng.usize(..12)];
+        let count = seeds + usize::from(seeds < 3 || rng.u8(..4) == 0);
+        let (witness, is_durable) = (rng.bool().then(|| rng.usize(..seeds)), rng.u8(..4) > 0);
+        let machine = |host| Machine {
+            has_directory: rng.u8(..8) < if Some(host) == witness { 2 } else { 7 },
+            via: [Via::Session, Via::Claims, Via::OwnMember][rng.usize(..3)],
+            priority: rng.i32(0..=1),
+        };
+        let hosts = (0..count).map(machine).collect();
+        let job = |number| {
+            let mut hosts: Vec<Host> = (0..count).filter(|host| Some(*host) != witness).collect();
+            rng.shuffle(&mut hosts);
+            hosts.truncate([1, 2, 2, 3][rng.usize(..4)]);
+            Job { is_scheduled: number == 0 || rng.bool(), hosts }
+        };
+        Self { seeds, is_durable, hosts, jobs: (0..2).map(job).collect() }
+    }
+
+    pub(super) fn scenario(&self, seed: u64) -> Scenario {
+        let mut faults = Vec::new();
+        for (job, Job { is_scheduled, hosts }) in self.jobs().zip(&self.jobs) {
+            let mut line = JobLine::default();
+            (line.job, line.health, line.on_failure) = (job, true, *is_scheduled);
+            (line.every, line.lasts) =
+                if *is_scheduled { (Some(T * PERIOD), T) } else { (None, ALL_DAY * 1_000) };
+            for &host in hosts {
+                (line.host, line.priority) = (host, self.hosts[host].priority);
+                faults.push(Fault::Job(line));
+            }
+        }
+        for host in 0..self.hosts() {
+            faults.push(Fault::DurableSchedules { host, on: self.is_durable });
+            faults.extend(self.disk(host, SYNC).into_iter().chain(self.worker(host)));
+        }
+        Scenario {
+            members: self.hosts(),
+            seeds: self.seeds,
+            seed,
+            member_timeout: T,
+            transport: if seed.is_multiple_of(2) { Transport::Udp } else { Transport::Quic },
+            faults: faults.into_iter().map(|fault| at(0, fault)).collect(),
+            ..Scenario::default()
+        }
+    }
+
+    /// What is special about it.
+    pub(super) fn kinds(&self) -> Vec<&'static str> {
+        let bare = || (0..self.seeds).filter(|host| !self.hosts[*host].has_directory);
+        let is_durable = self.is_durable && 2 * bare().count() < self.seeds;
+        let kinds = [
+            ("durable", is_durable),
+            (
+                "durable, with a witness without a directory",
+                is_durable && bare().any(|it| self.is_witness(it)),
+            ),
+            ("a job on one host", !self.jobs_on_one_host().is_empty()),
+        ];
+        kinds.into_iter().filter_map(|(kind, applies)| applies.then_some(kind)).collect()
+    }
+
+    pub(super) const fn hosts(&self) -> usize {
+        self.hosts.len()
+    }
+
+    pub(super) const fn jobs(&self) -> Range<u8> {
+        0..self.jobs.len() as u8
+    }
+
+    pub(super) fn is_scheduled(&self, job: u8) -> bool {
+        self.jobs[usize::from(job)].is_scheduled
+    }
+
+    pub(super) fn is_witness(&self, host: Host) -> bool {
+        !self.jobs.iter().any(|job| job.hosts.contains(&host))
+    }
+
+    pub(super) fn jobs_on_one_host(&self) -> BTreeMap<String, String> {
+        let lonely = self.jobs.iter().enumerate().filter(|(_, job)| job.hosts.len() == 1);
+        lonely.map(|(number, job)| (format!("job-{number}"), format!("m{}", job.hosts[0]))).collect()
+    }
+
+    /// Whether this damage leaves a host that can run the job.
+    pub(super) fn has_host(&self, job: u8, damage: &[(Host, Damage)]) -> bool {
+        let unfit =
+            || damage.iter().filter(|(_, it)| !matches!(it, Damage::HungDisk | Damage::WrongClock(_)));
+        self.jobs[usize::from(job)].hosts.iter().any(|host| unfit().all(|(other, _)| other != host))
+    }
+
+    pub(super) fn draw_damage(&self, rng: &mut Rng) -> (Host, Damage) {
+        let hosts = &self.jobs[rng.usize(..self.jobs.len())].hosts;
+        let (worker, any) = (hosts[rng.usize(..hosts.len())], rng.usize(..self.hosts()));
+        match rng.u8(..10) {
+            0 => (any, Damage::PowerCut),
+            1 => (any, Damage::HungDisk),
+            // Half of the clocks can't be told from the other half.
+            2 if self.seeds > 2 => (self.seeds - 1, Damage::WrongClock([-600.0, 900.0][rng.usize(..2)])),
+            3 => (worker, Damage::Drained),
+            4 => (worker, Damage::Unhealthy),
+            5 | 6 => (worker, Damage::StoppedWorker),
+            _ => (worker, Damage::DeadWorker),
+        }
+    }
+
+    pub(super) fn cause(&self, host: Host, damage: Damage) -> Vec<Fault> {
+        match damage {
+            Damage::PowerCut => [vec![Fault::Down { host }], self.cause(host, Damage::Crash)].concat(),
+            Damage::Crash => vec![Fault::Crash { host }, Fault::KillClients { host, proof: false }],
+            Damage::DeadWorker => vec![Fault::KillClients { host, proof: true }],
+            Damage::StoppedWorker => vec![Fault::StopWorker { host }],
+            Damage::Unhealthy => vec![Fault::FailHealth { host, span: ALL_DAY }],
+            Damage::Drained => vec![Fault::Drain { host, on: true }],
+            Damage::HungDisk => Vec::from_iter(self.disk(host, ALL_DAY)),
+            Damage::WrongClock(seconds) => vec![Fault::JumpWallClock { host, seconds }],
+        }
+    }
+
+    pub(super) fn repair(&self, host: Host, damage: Damage) -> Vec<Fault> {
+        match damage {
+            Damage::PowerCut | Damage::Crash => {
+                [Fault::Up { host }, Fault::Start { host }].into_iter().chain(self.worker(host)).collect()
+            }
+            Damage::DeadWorker | Damage::StoppedWorker => Vec::from_iter(self.worker(host)),
+            Damage::Unhealthy => vec![Fault::FailHealth { host, span: Duration::ZERO }],
+            Damage::Drained => vec![Fault::Drain { host, on: false }],
+            Damage::HungDisk => {
+                self.disk(host, SYNC).into_iter().chain([Fault::Restart { host, elsewhere: false }]).collect()
+            }
+            Damage::WrongClock(seconds) => self.cause(host, Damage::WrongClock(-seconds)),
+        }
+    }
+
+    fn disk(&self, host: Host, sync: Duration) -> Option<Fault> {
+        self.hosts[host].has_directory.then_some(Fault::StateDir { host, sync })
+    }
+
+    fn worker(&self, host: Host) -> Option<Fault> {
+        (!self.is_witness(host)).then(|| Fault::StartWorker {
+            host,
+            via: self.hosts[host].via,
+            fallback: None,
+        })
+    }
+}
