@@ -76,6 +76,8 @@ impl Outages {
         let wall = Duration::from_micros(gms_core::clock::unix_us());
         let mut calendar = Calendar::new(policies, nanos(wall).saturating_sub(now()), nanos(t * 3));
         calendar.is_hurried = t < CALM_TIMEOUT;
+        // Status accepts up to T.
+        calendar.lag = nanos(t.min(CALM_TIMEOUT) / 3);
         let limit = t * CATCHING_UP + WITHOUT_A_FLAG + START_OF_A_JOB * jobs.into() + crontab::LONGEST_RUN;
         let mut this = Self { site, calendar, report, stalls: Stalls::watch()?, t, limit, noted_findings: 0 };
         this.until_whole()?;
@@ -161,15 +163,10 @@ impl Outages {
         round.troubles.iter().try_for_each(|(job, trouble)| self.cause_trouble(*job, *trouble))?;
         round.full_disks.iter().try_for_each(|place| self.site.fill_disk(*place))?;
         if let Some(place) = round.slow_clock {
-            self.site.set_clock(place, -self.lag().as_secs_f64())?;
-            self.calendar.slow_clock = Some((name(place), now() + nanos(CLOCK_SETTLES), nanos(self.lag())));
+            self.site.set_clock(place, -(self.calendar.lag as f64) / 1e9)?;
+            self.calendar.slow_clock = Some((name(place), now() + nanos(CLOCK_SETTLES)));
         }
         round.wrong_clock.map_or(Ok(()), |(place, hours)| self.site.set_clock(place, f64::from(hours * 3600)))
-    }
-
-    /// How far a slow clock is behind. Status accepts up to T.
-    fn lag(&self) -> Duration {
-        (self.t / 3).min(Duration::from_secs(1))
     }
 
     fn inflict(&mut self, round: &Round) -> Result<(), Failure> {

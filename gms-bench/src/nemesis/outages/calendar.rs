@@ -69,8 +69,10 @@ pub(super) struct Calendar {
     pub(super) lost_hosts: Vec<(String, Range<u64>)>,
     /// When a host ran the older build.
     older: Vec<Range<u64>>,
-    /// The host whose clock is a little behind, since when, and by how much.
-    pub(super) slow_clock: Option<(String, u64, u64)>,
+    /// The host whose clock is a little behind, and since when.
+    pub(super) slow_clock: Option<(String, u64)>,
+    /// How far such a clock is behind.
+    pub(super) lag: u64,
     /// Each edition of the crontab, and from when on no run may begin with an older one.
     editions: Vec<(u64, u64)>,
     /// When no run may begin on a host.
@@ -294,8 +296,8 @@ impl Calendar {
         let is_outdated = self.editions.iter().any(|(newer, since)| *newer > edition && *since < at);
         let is_drained = self.drains.iter().any(|(drained, time)| drained == host && time.contains(&at));
         let is_late = self.booted + at > time + nanos(START_WITHIN) + self.slack;
-        let slow = self.slow_clock.as_ref().filter(|(slow, since, _)| slow == host && *since < at);
-        let is_early_there = slow.is_some_and(|(_, _, lag)| self.booted + at + PRECISION < time + lag);
+        let is_slow = self.slow_clock.as_ref().is_some_and(|(slow, since)| slow == host && *since < at);
+        let is_early_there = is_slow && self.booted + at + PRECISION < time + self.lag;
         let faults = [
             (token < before.0, "has a smaller token than the run before"),
             (time < before.1, "goes back to an earlier time"),

@@ -67,7 +67,9 @@ impl Calendar {
                 if failures >= policy.retries {
                     return Err("was retried more often than its job allows");
                 }
-                if next.began + PRECISION < at + (nanos(RETRY_DELAY) << failures) {
+                // While a host is down, a slow clock gives the cluster's time, which then steps forward.
+                let step = if causes.is_empty() { 0 } else { self.lag };
+                if next.began + step + PRECISION < at + (nanos(RETRY_DELAY) << failures) {
                     return Err("was retried before its delay was over");
                 }
                 failures += 1;

@@ -356,8 +356,10 @@ fn a_removed_line_has_no_times() {
 
 #[test]
 fn a_run_waits_for_its_hosts_clock() {
-    let slow =
-        Story { operate: Some(|it| it.slow_clock = Some(("m1".into(), 0, SECOND))), ..Story::with(|_| {}) };
+    let slow = Story {
+        operate: Some(|it| (it.slow_clock, it.lag) = (Some(("m1".into(), 0)), SECOND)),
+        ..Story::with(|_| {})
+    };
     Story { lines: &[&FIRST], ..slow }.breaks("by its host's clock");
     Story { lines: &[&[(7, "begin", 6, 7, 1), FIRST[1]]], ..slow }.holds();
 }
