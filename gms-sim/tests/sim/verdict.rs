@@ -53,7 +53,9 @@ fn a_false_promise_is_caught() {
         (0..100).find(|seed| play(*seed).is_err_and(|failure| failure.contains(BROKEN_WORD)))
     });
     eprintln!("first seeds for {PLANTED:?}: {found:?}");
-    assert!(found.iter().all(Option::is_some));
+    for seed in found {
+        assert_eq!(play(seed.expect("a day finds each fault")).err(), None, "nothing is planted");
+    }
 }
 
 /// Returns what the day has tried, or else what went wrong.
@@ -151,6 +153,9 @@ impl Day {
         // A service that was stopped on purpose is forgotten.
         if health.health == Grade::Healthy && dead.iter().any(|job| self.site.is_scheduled(*job)) {
             return Err(format!("no host can run one of the jobs {dead:?}, but {}", describe(&health)));
+        }
+        if health.health == Grade::Healthy && self.site.has_lost_a_last_standby(&self.damage) {
+            return Err(format!("a job has lost its last standby, but {}", describe(&health)));
         }
         self.rng.shuffle(&mut up);
         if self.rng.u8(..4) > 0 {

@@ -35,7 +35,7 @@ pub(super) struct Policy {
 }
 
 impl Policy {
-    /// Any eight jobs in a row have each option, and one job without any.
+    /// Any eight jobs in a row have each option. The first eight have a hook, so that no log can speak for them.
     pub(super) fn draw(seed: u64, job: usize) -> Self {
         let mut rng = Rng::with_seed(!seed.rotate_left(32) ^ job as u64).fork();
         let sure = (seed.wrapping_add(job as u64) % 8) as usize;
@@ -48,7 +48,7 @@ impl Policy {
             has_no_retry,
             has_finish_timeout,
             trusts_exit_code,
-            has_hook: sure < 7,
+            has_hook: sure < 7 || job < 8,
         }
     }
 

@@ -119,7 +119,7 @@ impl Journal {
         // A skip during a run begins the schedule at its time. A resume or an edit passes another.
         let passed = progress.passed_ms.filter(|ms| Some(*ms) != seen.passed_ms && *ms != progress.from_ms);
         if let Some(ms) = passed {
-            warn!(target: TARGET, role, run = "skipped", scheduled_at = %timestamp(ms), "a time was missed, because it still waited when the job was paused or changed");
+            warn!(target: TARGET, role, run = "skipped", scheduled_at = %timestamp(ms), "a time was missed");
         }
         if passed.is_none()
             && before.is_some()

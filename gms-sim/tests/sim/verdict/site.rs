@@ -143,6 +143,12 @@ impl Site {
         self.jobs[usize::from(job)].hosts.iter().any(|host| unfit().all(|(other, _)| other != host))
     }
 
+    pub(super) fn has_lost_a_last_standby(&self, damage: &[(Host, Damage)]) -> bool {
+        let ends = [Damage::PowerCut, Damage::DeadWorker, Damage::StoppedWorker];
+        let is_left = |host: &&Host| ends.iter().all(|end| !damage.contains(&(**host, *end)));
+        self.jobs.iter().any(|job| job.hosts.len() > 1 && job.hosts.iter().filter(is_left).count() == 1)
+    }
+
     pub(super) fn draw_damage(&self, rng: &mut Rng) -> (Host, Damage) {
         let hosts = &self.jobs[rng.usize(..self.jobs.len())].hosts;
         let (worker, any) = (hosts[rng.usize(..hosts.len())], rng.usize(..self.hosts()));

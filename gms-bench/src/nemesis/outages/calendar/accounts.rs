@@ -7,6 +7,9 @@ use crate::nemesis::outages::crontab::{LONGEST_RUN, RETRY_DELAY, START_WITHIN};
 // Every excuse has its own line in the report.
 const OLDER_BUILD: &str = "a known fault of release 0.1.3, while a host ran the older build";
 const MET_SIGTERM: &str = "a run that ended as it got SIGTERM, with no finish-timeout or trust-exit-code";
+const LOST_WITH_ITS_HOST: &str =
+    "a run that ended as all hosts stopped, whose host lost its directory or stayed down";
+const TIME_STEPPED: &str = "a retry during an outage that was early by less than a slow clock's error";
 pub(super) const REMOVED: &str = "a time that was still open when its line was removed";
 const SHORT_TIMEOUT: &str =
     "a run that was cut short or late without an outage, with a member timeout below 3 s";
@@ -52,12 +55,14 @@ impl Calendar {
             let outlasts_a_stop = (policy.has_finish_timeout || policy.trusts_exit_code) && !attempt.hangs;
             if attempt.end == Some(End::Success) {
                 // Its host may have died before anybody knew of the end.
-                if next.is_some() && !causes.contains(&Cause::Fault) && !self.was_lost_in_a_stop(attempt) {
+                if next.is_some() && !causes.contains(&Cause::Fault) {
                     // GMS believes no exit code that it reads after its signal.
                     let met_sigterm =
                         self.outages.iter().any(|stop| stop.time.start.abs_diff(at) < SECOND / 2);
                     excuse = Some(if met_sigterm && !outlasts_a_stop {
                         MET_SIGTERM
+                    } else if self.was_lost_in_a_stop(attempt) {
+                        LOST_WITH_ITS_HOST
                     } else {
                         self.unless_older(at, "ran again after it had finished")?
                     });
@@ -69,8 +74,10 @@ impl Calendar {
                 }
                 // While a host is down, a slow clock gives the cluster's time, which then steps forward.
                 let step = if causes.is_empty() { 0 } else { self.lag };
-                if next.began + step + PRECISION < at + (nanos(RETRY_DELAY) << failures) {
-                    return Err("was retried before its delay was over");
+                match (at + (nanos(RETRY_DELAY) << failures)).saturating_sub(next.began + PRECISION) {
+                    0 => {}
+                    early if early <= step => excuse = Some(TIME_STEPPED),
+                    _ => return Err("was retried before its delay was over"),
                 }
                 failures += 1;
             } else {

@@ -268,7 +268,7 @@ fn only_an_outage_cuts_a_run_short() {
     Story { operate: Some(|it| it.is_hurried = true), ..cut }.is_excused("a run that was cut short");
     let stopped = Story { outage: Some((6, 9, Cause::StopOfOne)), ..cut };
     stopped.breaks("cut short needlessly");
-    Story { policy: Policy::default(), ..stopped }.holds();
+    Story { policy: Policy::default(), ..stopped }.is_excused("a run that ended as all hosts stopped");
 }
 
 #[test]
