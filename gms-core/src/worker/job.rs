@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::calls::{Answer, Call, Obstacle};
+use super::calls::{Answer, Call, Obstacle, Reason};
 use super::candidate::Candidate;
 use super::claim::{Claim, Lease};
 use super::context::{Context, Sent};
@@ -236,8 +236,11 @@ fn reason_to_stop(kind: &JobKind, claim: &Claim, lease: Lease, is_unfit: bool) -
     Some(Event::Stopping(match (kind, &claim.lost) {
         // Its finish says so.
         (JobKind::Lock(_), _) => return None,
+        (_, Some(lost)) if lost.reason == Reason::Lapsed => {
+            "its member has restarted, or got no renewal in time".into()
+        }
         (_, Some(lost)) => {
-            format!("its member has stopped, restarted or ended the claim ({})", lost.sentence)
+            format!("its member has stopped or ended the claim ({})", lost.sentence)
         }
         _ if lease.is_over => "its turn was not renewed".into(),
         _ if is_unfit => "this host is unhealthy".into(),

@@ -82,9 +82,9 @@ impl Pump {
         }
         let Some(sentence) = sentence(event, self.has_program) else { return };
         let tone = event_tone(event);
-        // Most turns end as planned.
-        let is_trouble = matches!(tone, Tone::Warn | Tone::Bad)
-            && !matches!(event.kind, EventKind::RoleLost(_) | EventKind::LeaseEnded { .. });
+        // A lease also ends at a planned stop.
+        let is_trouble =
+            matches!(tone, Tone::Warn | Tone::Bad) && !matches!(event.kind, EventKind::LeaseEnded { .. });
         let at = event.at.parse().unwrap_or_else(|_| jiff::Timestamp::now());
         let paint = Paint(if self.has_program { output::colour_of_log() } else { output::colour() });
         let line = logging::line(at, if is_trouble { "WARN" } else { "INFO" }, &sentence, tone, paint);
@@ -101,7 +101,7 @@ impl Pump {
     }
 }
 
-/// What people need to know of an event. A process with jobs logs its own turns and runs itself.
+/// What people need to know of an event. A process with jobs logs its own runs itself.
 fn sentence(event: &Event, has_program: bool) -> Option<String> {
     let mut kind = event.kind.clone();
     let is_news = match &mut kind {
@@ -113,7 +113,8 @@ fn sentence(event: &Event, has_program: bool) -> Option<String> {
             });
             !changes.is_routine()
         }
-        EventKind::RoleAcquired(_) | EventKind::RoleLost(_) | EventKind::HandoverAsked(_) => !has_program,
+        // The views say where each job went, and why.
+        EventKind::RoleAcquired(_) | EventKind::RoleLost(_) | EventKind::HandoverAsked(_) => false,
         _ => true,
     };
     is_news.then(|| kind.sentence())
