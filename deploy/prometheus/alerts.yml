@@ -44,7 +44,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.role }} may have lost a run in cluster {{ $labels.cluster }}"
-          description: Most seeds lost their memory. Run `gms roles run {{ $labels.role }}` or `gms roles ack {{ $labels.role }}`.
+          description: Most seeds lost their memory. Run `gms jobs run {{ $labels.role }}` or `gms jobs ack {{ $labels.role }}`.
 
       - alert: GmsJobForgotItsRuns
         # Without any memo, the cluster can't know of a gap. Only Prometheus remembers that the job had a past.
@@ -70,7 +70,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.role }} has not succeeded for a day in cluster {{ $labels.cluster }}"
-          description: Run `gms roles logs {{ $labels.role }}`.
+          description: Run `gms jobs logs {{ $labels.role }}`.
 
       - alert: GmsJobSlow
         expr: >
@@ -79,7 +79,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A run of {{ $labels.role }} takes much longer than usual in cluster {{ $labels.cluster }}
-          description: It may hang. `gms roles` shows its host, and --run-timeout would end it.
+          description: It may hang. `gms jobs` shows its host, and --run-timeout would end it.
 
       - alert: GmsJobPaused
         expr: max by (cluster, role) (gms_job_paused) > 0
@@ -87,7 +87,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.role }} has been paused for a day in cluster {{ $labels.cluster }}"
-          description: Run `gms roles resume {{ $labels.role }}`, or retire the job.
+          description: Run `gms jobs resume {{ $labels.role }}`, or retire the job.
 
   - name: gms
     rules:

@@ -33,7 +33,7 @@ tests:
           - exp_labels: { cluster: orders, role: backup, severity: warning }
             exp_annotations:
               summary: backup has not succeeded for a day in cluster orders
-              description: Run `gms roles logs backup`.
+              description: Run `gms jobs logs backup`.
 
   - name: a pause is forgotten
     interval: 5m
@@ -50,4 +50,4 @@ tests:
           - exp_labels: { cluster: orders, role: backup, severity: warning }
             exp_annotations:
               summary: backup has been paused for a day in cluster orders
-              description: Run `gms roles resume backup`, or retire the job.
+              description: Run `gms jobs resume backup`, or retire the job.

@@ -179,7 +179,7 @@ tests:
           - exp_labels: { cluster: orders, role: backup, severity: critical }
             exp_annotations:
               summary: backup may have lost a run in cluster orders
-              description: Most seeds lost their memory. Run `gms roles run backup` or `gms roles ack backup`.
+              description: Most seeds lost their memory. Run `gms jobs run backup` or `gms jobs ack backup`.
 
   - name: a lost past is told from a resumed job and a new one
     interval: 1m
@@ -223,7 +223,7 @@ tests:
           - exp_labels: { cluster: orders, role: backup, severity: warning }
             exp_annotations:
               summary: A run of backup takes much longer than usual in cluster orders
-              description: It may hang. `gms roles` shows its host, and --run-timeout would end it.
+              description: It may hang. `gms jobs` shows its host, and --run-timeout would end it.
 
   - name: frequent views are quiet until a member falls behind
     interval: 10s

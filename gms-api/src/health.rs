@@ -171,7 +171,7 @@ fn job_problems(roles: &Roles) -> Vec<Warning> {
         let more = if lonely.len() > NAMED_MAX { " and others" } else { "" };
         let named = lonely[..lonely.len().min(NAMED_MAX)].join(", ");
         let what = format!("{} jobs have lost their last standby: {named}{more}.", lonely.len());
-        let next = "start them on another host, or accept that with gms roles forget-standbys --all";
+        let next = "start them on another host, or accept that with gms jobs forget-standbys --all";
         problems.push(Warning::new("standby_lost", what, next));
     }
     problems.sort_by_key(|it| (it.kind != "job_ownerless", it.kind == "job_starting"));

@@ -1,4 +1,4 @@
-//! `gms roles logs`: the last runs of a job, and their output.
+//! `gms jobs logs`: the last runs of a job, and their output.
 
 mod follow;
 

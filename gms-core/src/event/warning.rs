@@ -123,7 +123,7 @@ impl Warning {
                 "synchronise the clocks, with chrony for example; runs may wait unless most seeds agree"
             }
             Self::ScheduleInFuture { .. } => {
-                "if the seeds' clocks are right now, go on from the present with `gms roles resume NAME`"
+                "if the seeds' clocks are right now, go on from the present with `gms jobs resume NAME`"
             }
             Self::ReloadRefused(_) => {
                 "mend the file before the next restart; the member reads it again by itself"

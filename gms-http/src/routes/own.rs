@@ -71,7 +71,7 @@ pub(super) async fn limit_wire_version(call: Call<LimitRequest>) -> Result<Limit
         if !paused.is_empty() {
             let detail = format!(
                 "a lower wire version has no pauses, so these jobs would run again: {}; first resume them with \
-                 gms roles resume, or stop them on all hosts and forget them",
+                 gms jobs resume, or stop them on all hosts and forget them",
                 paused.join(", ")
             );
             return Err(Problem::new(StatusCode::CONFLICT, detail).with_code("paused_jobs"));

@@ -99,7 +99,7 @@ impl RunKeeper {
             return Ok(Some(owner));
         }
         answers.retain(Result::is_err);
-        // `gms roles forget` drops the mark, and so frees the name although its runs are kept.
+        // `gms jobs forget` drops the mark, and so frees the name although its runs are kept.
         let has_run =
             |mark: &RoleMark| mark.progress.is_some_and(|it| it.last.is_some() || it.running.is_some());
         let ran = view.role_marks().find(|(job, mark)| key(job) == key(name) && has_run(mark));
@@ -193,7 +193,7 @@ fn foreign(name: &str, owner: &Party) -> Problem {
     };
     let detail = format!(
         "{name} is the job of {owner}: choose another name, or {next}; to give the job to another user, stop it \
-         on all hosts and run gms roles forget"
+         on all hosts and run gms jobs forget"
     );
     Problem::new(StatusCode::FORBIDDEN, detail).with_code("foreign_job")
 }

@@ -67,10 +67,8 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>) -> Vec<Warning> {
         );
     }
     if job.candidacies.is_empty() {
-        let next = format!(
-            "start gms cron, or run gms roles forget {}",
-            words::argument(&format!("crontab:{name}"))
-        );
+        let next =
+            format!("start gms cron, or run gms jobs forget {}", words::argument(&format!("crontab:{name}")));
         add("job_ownerless", format!("No host runs the crontab {name:?}."), &next);
     }
     found

@@ -67,7 +67,7 @@ impl Problems {
                     job.mark.as_ref().and_then(|it| Some(words::reason(it.cause?, it.last_owner.as_ref()?)));
                 ownerless(
                     &format!("{}no candidate is left", last.map(|last| last + ", and ").unwrap_or_default()),
-                    &format!("start it again, or retire it with gms roles forget {argument}"),
+                    &format!("start it again, or retire it with gms jobs forget {argument}"),
                 )
             }
             JobState::Suspended => warning(
@@ -88,7 +88,7 @@ impl Problems {
         let Self { name, argument, list, .. } = self;
         if view.has_lost_standbys(role) {
             let next =
-                format!("start it on another host, or accept that with gms roles forget-standbys {argument}");
+                format!("start it on another host, or accept that with gms jobs forget-standbys {argument}");
             list.push(warning("standby_lost", &format!("{name} has lost its last standby"), &next));
         }
         let unhealthy = hosts(job, is_unhealthy);
@@ -115,7 +115,7 @@ impl Problems {
     /// What has gone wrong, until a good run or an acknowledgement.
     fn past(&mut self, progress: Progress) {
         let Self { name, argument, why, list } = self;
-        let mend = format!("gms roles run {argument}, or accept it with gms roles ack {argument}");
+        let mend = format!("gms jobs run {argument}, or accept it with gms jobs ack {argument}");
         if let Some(gap) = progress.gap {
             list.push(warning("schedule_gap", &words::gap(name, gap), &format!("catch up with {mend}")));
         }
@@ -137,7 +137,7 @@ impl Problems {
             }
             Some((run, outcome)) => {
                 let what = format!("{name} failed {} ({})", words::run(run), words::outcome(outcome));
-                list.push(warning("job_failing", &what, &format!("gms roles logs {argument}; then {mend}")));
+                list.push(warning("job_failing", &what, &format!("gms jobs logs {argument}; then {mend}")));
             }
             None => {}
         }
@@ -145,7 +145,7 @@ impl Problems {
 
     fn schedule(&mut self, job: &JobStatus<'_>, progress: Progress, now_ms: u64, patience: u64) {
         let Self { name, argument, why, list } = self;
-        let accept = format!("{why}; then wait for the next run, or accept it with gms roles ack {argument}");
+        let accept = format!("{why}; then wait for the next run, or accept it with gms jobs ack {argument}");
         let newest = progress.running.or_else(|| Some(progress.last?.0));
         let reached_ms = newest.map_or(0, |run| run.slot_ms).max(progress.from_ms);
         let is_overdue = |due: &u64| due.saturating_add(patience) < now_ms && progress.paused_ms.is_none();
@@ -158,7 +158,7 @@ impl Problems {
             list.push(warning(
                 "schedule_ahead",
                 &what,
-                &format!("correct the clocks, then gms roles resume {argument}"),
+                &format!("correct the clocks, then gms jobs resume {argument}"),
             ));
         } else if let Some(due) = progress.next_ms.filter(is_overdue) {
             let busy = if job.state == JobState::Running { ": the one before is still running" } else { "" };

@@ -1,4 +1,4 @@
-//! `gms roles forget-standbys`: accepts that jobs have one host.
+//! `gms jobs forget-standbys`: accepts that jobs have one host.
 
 use gms_api::Job;
 use gms_api::client::Client;

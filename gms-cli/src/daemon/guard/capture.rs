@@ -101,7 +101,7 @@ impl Capture {
             (Arc::new(Shared { pipes, read: Mutex::default() }), oneshot::channel());
         let (theirs, passes_on) = (Arc::clone(&shared), STUCK.load(SeqCst) < STUCK_MAX);
         if !passes_on {
-            tracing::warn!("nobody reads the output of gms, so this run's is only kept for gms roles logs");
+            tracing::warn!("nobody reads the output of gms, so this run's is only kept for gms jobs logs");
         }
         std::thread::Builder::new().name("gms-output".into()).stack_size(STACK_BYTES).spawn(move || {
             theirs.relay(passes_on, vec![labels; theirs.pipes.0.len()]);

@@ -164,7 +164,7 @@ impl Journal {
         }
         match (seen.paused_ms, progress.paused_ms) {
             (old, Some(ms)) if old != Some(ms) => {
-                info!(target: TARGET, role, run = "paused", since = %timestamp(ms), "the job is paused until gms roles resume");
+                info!(target: TARGET, role, run = "paused", since = %timestamp(ms), "the job is paused until gms jobs resume");
             }
             (Some(_), None) => info!(target: TARGET, role, run = "resumed", "the job is resumed"),
             _ => {}

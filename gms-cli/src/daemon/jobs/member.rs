@@ -45,7 +45,7 @@ impl Member {
                 // A member of 0.1.2 keeps no runs.
                 Err(error) if matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 404) => {
                 }
-                Err(error) => tracing::warn!(role, %error, "gms roles logs may lack this run"),
+                Err(error) => tracing::warn!(role, %error, "gms jobs logs may lack this run"),
             },
         }
     }
