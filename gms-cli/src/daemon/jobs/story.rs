@@ -44,15 +44,19 @@ pub(super) fn ended(role: &str, run: &PastRun) {
 /// Tells what the cluster has decided during this `turn`.
 pub(super) fn went_on(role: &str, turn: Token, before: &Progress, now: &Progress) {
     let ended = now.last_result().filter(|last| Some(*last) != before.last_result());
-    if let count @ 1.. = now.missed.saturating_sub(before.missed) {
+    let passed_ms = now.passed_ms.filter(|ms| Some(*ms) != before.passed_ms);
+    // The journal names a time that a resume or an edit has passed.
+    if let count @ 1.. = now.missed.saturating_sub(before.missed)
+        && passed_ms.is_none_or(|ms| ms == now.from_ms)
+    {
         let times = if count == 1 { "1 time was".into() } else { format!("{count} times were") };
-        let passed_ms = now.passed_ms.filter(|ms| Some(*ms) != before.passed_ms);
         let which = match (ended, passed_ms, now.running) {
             (Some((run, Outcome::Missed)), ..) => {
                 format!("up to {}, because --start-within had passed", timestamp(run.slot_ms))
             }
-            (_, Some(ms), _) => format!("up to {}", timestamp(ms)),
-            (Some((run, _)), _, None) | (_, _, Some(run)) => format!("before {}", timestamp(run.slot_ms)),
+            (Some((run, _)), None, None) | (_, None, Some(run)) => {
+                format!("before {}", timestamp(run.slot_ms))
+            }
             _ => format!("up to {}", timestamp(now.from_ms)),
         };
         complain(role, &format!("{times} missed {which}"));
