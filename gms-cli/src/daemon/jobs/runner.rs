@@ -66,7 +66,7 @@ impl Runner {
                 Some(Command::Start(order)) => last = Some(Box::pin(self.run(*order)).await),
                 Some(Command::Record(end, took_ms)) => {
                     Box::pin(self.record(
-                        last.take().expect("a run is recorded after its end"),
+                        *last.take().expect("a run is recorded after its end"),
                         end,
                         took_ms,
                     ))
@@ -118,8 +118,8 @@ impl Runner {
         Box::new(Finished { start, member, transcript, ended })
     }
 
-    async fn record(&mut self, finished: Box<Finished>, end: RunEnd, took_ms: Option<u32>) {
-        let Finished { start, member, transcript, ended } = *finished;
+    async fn record(&mut self, finished: Finished, end: RunEnd, took_ms: Option<u32>) {
+        let Finished { start, member, transcript, ended } = finished;
         let (role, scheduled) =
             (&self.job.spec.name, self.job.scheduled().expect("only its runs are recorded"));
         let Some(capture) = self.standby.capture.take() else { return };
