@@ -254,8 +254,12 @@ fn judge(
     at: Timestamp,
 ) -> Option<(RunEnd, Option<i32>)> {
     let cut_short = if cx.is_stopped() { RunEnd::Stopped } else { RunEnd::Interrupted };
+    // A program that has died of a signal has not finished its work.
+    let says_done = |code: i32| code == 0 || code < 128 && spec.success_codes.contains(&code);
     Some(match ended {
-        Ended::ByItself(0) | Ended::Told(0) if spec.trusts_exit_code && !has_killed_work => {
+        Ended::ByItself(code) | Ended::Told(code)
+            if spec.trusts_exit_code && says_done(code) && !has_killed_work =>
+        {
             (RunEnd::Finished(Outcome::Exited(0)), Some(0))
         }
         Ended::ByItself(code) => {

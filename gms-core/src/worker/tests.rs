@@ -264,9 +264,10 @@ fn killed_work_is_no_success() {
         (Ended::ByItself(1), false, RunEnd::Finished(Outcome::Exited(0))),
         (Ended::ByItself(2), true, RunEnd::Finished(Outcome::Exited(2))),
         (Ended::Told(0), true, RunEnd::Interrupted),
-        (Ended::Told(1), false, RunEnd::Interrupted),
+        (Ended::Told(1), false, RunEnd::Finished(Outcome::Exited(0))),
+        (Ended::Told(143), false, RunEnd::Interrupted),
     ] {
-        let spec = ScheduleSpec { trusts_exit_code: true, success_codes: vec![1], ..hourly() };
+        let spec = ScheduleSpec { trusts_exit_code: true, success_codes: vec![1, 143], ..hourly() };
         let mut bench = Bench::running(JobKind::Scheduled(spec), Some(granted()));
         if has_killed_work {
             bench.tell(JobInput::Daemonized);

@@ -21,11 +21,16 @@ pub(super) async fn stop(call: Call<StopRequest>) -> Result<Ordered, Problem> {
     let meant = if call.body.is_empty() { None } else { call.body(advice)?.slot_ms };
     let Call { app, name, .. } = call;
     let slot_ms = open_slot(&app, &name, meant).await?;
-    check_owner(&app, &name, slot_ms).await?;
+    let silent = check_owner(&app, &name, slot_ms).await?;
     let progress = app.control.order(name.clone(), Order::Stop { slot_ms }).await?;
     let result = progress.last_result().map(|(run, outcome)| (run.slot_ms, outcome));
     if progress.stop_ms != Some(slot_ms) && result != Some((slot_ms, Outcome::Cancelled)) {
         return Err(no_run(format!("the run of {} has just ended by itself", label(&name))));
+    }
+    if let Some(host) = silent {
+        let detail =
+            format!("the run won't be repeated, but may still be going, because {host} does not answer");
+        return Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, detail).with_code("host_unreachable"));
     }
     let mut answer = Ordered::default();
     (answer.role, answer.slot_ms) = (name, Some(slot_ms));
@@ -49,29 +54,29 @@ async fn open_slot(app: &App, name: &str, meant: Option<u64>) -> Result<u64, Pro
 }
 
 /// An owner that shows its run to its member also obeys a stop. Any other would go on.
-async fn check_owner(app: &App, name: &str, slot_ms: u64) -> Result<(), Problem> {
+///
+/// Returns that member if it is silent. The run itself may have brought it down, and must not move on to the next.
+async fn check_owner(app: &App, name: &str, slot_ms: u64) -> Result<Option<String>, Problem> {
     let deadline = Instant::now() + SHOWS_WITHIN;
     loop {
         let all = app.runs.list(name).await?;
         let Some(run) = all.running.filter(|run| run.slot_ms == slot_ms && run.id.is_empty()) else {
-            return Ok(());
+            return Ok(None);
         };
         if Instant::now() < deadline {
             sleep(LOOK_AGAIN).await;
             continue;
         }
-        let (name, host) = (label(name), &run.member);
-        let (code, why) = if all.silent.contains(host) {
-            ("host_unreachable", "that member does not answer: see gms status, and try again")
-        } else {
-            (
-                "old_owner",
-                "its owner takes no stops, or has not begun yet: upgrade gms there, or end the program by hand",
-            )
-        };
-        return Err(
-            Problem::new(StatusCode::CONFLICT, format!("{name} runs on {host}, but {why}")).with_code(code)
+        if all.silent.contains(&run.member) {
+            return Ok(Some(run.member));
+        }
+        let detail = format!(
+            "{} runs on {}, but its owner takes no stops, or has not begun yet: upgrade gms there, or end the \
+             program by hand",
+            label(name),
+            run.member
         );
+        return Err(Problem::new(StatusCode::CONFLICT, detail).with_code("old_owner"));
     }
 }
 

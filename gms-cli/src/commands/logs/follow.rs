@@ -1,6 +1,6 @@
 //! `--follow`: prints the runs of a job as they go on, from whichever host has them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Error, ErrorKind};
@@ -30,7 +30,8 @@ struct Follower<'a> {
     args: &'a LogsArgs,
     /// The runs before this one are too old to print.
     first: Option<Key>,
-    done: BTreeSet<Key>,
+    /// The runs whose end is printed, and whether their host told it. One that was cut off may still do so.
+    done: BTreeMap<Key, bool>,
     /// How far it has printed the runs that have not ended.
     offsets: BTreeMap<Key, u64>,
     is_within_line: bool,
@@ -122,7 +123,8 @@ impl Follower<'_> {
         }
         for run in wanted(self.args, all).rev() {
             let is_hidden = run.is_running() && run.id.is_empty();
-            if Some(run.key()) < self.first || self.done.contains(&run.key()) || is_hidden {
+            let is_done = self.done.get(&run.key()).is_some_and(|was_told| *was_told || run.id.is_empty());
+            if Some(run.key()) < self.first || is_done || is_hidden {
                 continue;
             }
             if self.args.list || run.id.is_empty() {
@@ -147,7 +149,7 @@ impl Follower<'_> {
         let known = if run.is_running() {
             self.offsets.insert(run.key(), piece.next_offset())
         } else {
-            self.done.insert(run.key());
+            self.done.insert(run.key(), !run.id.is_empty());
             self.offsets.remove(&run.key())
         };
         if self.done.len() > DONE_MAX {

@@ -43,7 +43,13 @@ pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
     })?;
     let took = result.duration_ms.map(|ms| format!(" after {}", words::took(ms)));
     let (code, how) = match (result.exit_code, result.outcome.as_str()) {
-        (_, "killed") => (NO_RESULT, "left work in the background, which gms killed".into()),
+        (_, "killed") => {
+            // Scripts rely on getting the program's code, as from `gms lead --exit`.
+            output::warn(&format!(
+                "{name} left work in the background, which gms killed: the run has failed"
+            ));
+            return Ok(Code::Success);
+        }
         (Some(0), _) => {
             output::one_line(&format!("{name} succeeded{}", took.unwrap_or_default()))?;
             return Ok(Code::Success);

@@ -193,7 +193,7 @@ impl Journal {
                 warn!(target: TARGET, role, run = "skipped", %scheduled_at, routine = Empty, "a time was missed, because --start-within had passed");
             }
             Outcome::Interrupted | Outcome::Cancelled => {
-                warn!(target: TARGET, role, run = "interrupted", %scheduled_at, attempt, token, manual, routine = Empty, "a run was interrupted, and won't be repeated");
+                warn!(target: TARGET, role, run = "interrupted", %scheduled_at, attempt, token, manual, outcome, routine = Empty, "a run was interrupted, and won't be repeated");
             }
             Outcome::Exited(0) => {
                 info!(target: TARGET, role, run = "finished", %scheduled_at, attempt, token, manual, outcome, code, routine = Empty, "a run succeeded");

@@ -132,7 +132,7 @@ impl Runner {
             RunEnd::Stopped => ("stopped".into(), None),
             RunEnd::Interrupted => ("interrupted".into(), None),
         };
-        if let Ended::ByItself(code @ 1..) = ended {
+        if let Ended::ByItself(code @ 1..) | Ended::Told(code @ 1..) = ended {
             past.success_code = past.has_succeeded().then_some(code);
         }
         member.keep(role, &mut kept, start.member_timeout / 2).await;

@@ -100,7 +100,7 @@ fn killed_work_is_reported() {
     both_ways(|host, lead| {
         let _job =
             start(host, &format!("{} --stop-timeout 10ms --retries 3 {HOOK}", lead("b")), "sleep 1000 &");
-        host.expect("gms roles run x --wait", 75, "left work in the background");
+        host.expect("gms roles run x --wait", 0, "left work in the background");
         host.wait_for("notices", "killed 0\n");
         host.expect("gms status", 1, "wait-for-background");
         host.expect(
