@@ -72,7 +72,8 @@ fn program(command: &str) -> String {
             |word: &str| word.starts_with(|c: char| c == '-' || c.is_ascii_digit()) || word.contains('=');
         let programs = words.into_iter().filter(|word| match std::mem::replace(&mut before, word) {
             "" => true,
-            before => !(is_sudo && before == "-u") && !is_option(word) && !word.ends_with(".lock"),
+            "-u" if is_sudo => false,
+            _ => !is_option(word) && !word.ends_with(".lock"),
         });
         let file = programs.filter_map(|word| word.rsplit('/').next()).find(|file| !is_starter(file));
         file.filter(|file| !is_among(PREPARATIONS, file))

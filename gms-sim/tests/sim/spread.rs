@@ -18,20 +18,20 @@ fn ends(seed: u64, priorities: [i32; 3], faults: &str) -> Vec<(usize, Option<Cau
             text,
             "{{ at = '0s', do = 'job', host = {host}, job = {job}, priority = {priority}, {line} }},"
         )
-        .unwrap();
+        .expect("a string takes any text");
     }
     let start =
         |at, hosts| format!("{{ at = '{at}', do = 'start-worker', hosts = '{hosts}', via = '{via}' }},");
     let text = format!("{text}{}{}{faults}]", start("0s", "0"), start("3s", "1-2"));
     let world = run(Scenario::from_toml(&text).expect("a valid scenario")).world;
-    let view = world.up().find_map(|process| process.view()).unwrap();
+    let view = world.up().find_map(|process| process.view()).expect("a view");
     let end = |n| {
         let job = view.job(&format!("job-{n}"));
-        let (progress, owner) = (job.progress().unwrap(), job.owner.unwrap().id);
+        let (progress, owner) = (job.progress().expect("a schedule"), job.owner.expect("an owner").id);
         assert!(progress.finished > 3 && progress.missed + progress.interrupted == 0, "{job:?}");
-        let mark = job.mark.unwrap();
+        let mark = job.mark.expect("a mark");
         assert!(mark.since_ms < progress.from_ms + 40_000, "it still moves: {mark:?}");
-        (world.up().position(|process| process.member().id == owner).unwrap(), mark.cause)
+        (world.up().position(|process| process.member().id == owner).expect("the owner is up"), mark.cause)
     };
     (0..9).map(end).collect()
 }
