@@ -26,7 +26,8 @@ fn deployments_by_restart_leave_nothing_behind() {
             site.restart_cron(n);
         }
         site.wait_jobs(|jobs| jobs.keys().copied().eq(&names) && jobs.values().all(|job| is_ready(job)));
-        let ran = if rounds < 100 { &names[..2] } else { &names[..] };
+        // Each run takes several views. Eight in a round still fill the stores before the middle.
+        let ran = &names[..if rounds < 100 { 2 } else { 8 }];
         ran.iter().for_each(|name| site.order(name, "run"));
         site.wait_jobs(|jobs| ran.iter().all(|name| jobs[name.as_str()]["job"]["last_result"] == "ok"));
         sizes.push(site.sizes());
@@ -98,7 +99,8 @@ fn a_mistake_among_many_jobs_shows_in_status() {
     fs::write(dir.path().join("app"), lines + "0 25 * * * true\n").unwrap();
     let _cron = cron(dir.path(), &member);
     member.wait_answer("GET /v1/roles", |all| {
-        all["roles"][70].is_object() && all.to_string().contains("line 71")
+        (0..=70_usize).all(|n| all["roles"][n]["candidates"][0].is_string())
+            && all.to_string().contains("line 71")
     });
 }
 
