@@ -156,6 +156,11 @@ impl Schedules {
         (self.token, self.vote.is_none(), self.vote, !self.is_distrusted())
     }
 
+    /// Whether a later cluster has left it than `other`.
+    pub(crate) const fn succeeds(&self, other: &Self) -> bool {
+        self.token.0.saturating_sub(other.token.0) > TOKEN_HEADROOM
+    }
+
     pub(crate) const fn is_from_seat(&self) -> bool {
         self.seat.is_some()
     }

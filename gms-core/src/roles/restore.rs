@@ -160,7 +160,7 @@ impl Restorer {
         // Another release needs a majority to run a job. The memo of a seed that was down meanwhile is just as stale.
         //= docs/protocol.md#sc-9
         let trusted = memos.iter().filter(|memo| memo.is_from_seat() && !memo.is_distrusted()).count();
-        let is_stale = memos.iter().any(|memo| memo.is_distrusted())
+        let is_stale = memos.iter().any(|memo| memo.is_distrusted() && !memos[0].succeeds(memo))
             && !quorum::is_majority(trusted, facts.view.seats());
         let jobs = merge(&memos).into_iter().map(|(role, mut mark)| {
             if is_stale {
