@@ -340,8 +340,17 @@ impl Turns {
     /// Keeps a result while the member is in no view. Its next view tells whether that still counts.
     //= docs/protocol.md#sc-17
     pub(crate) fn keep_result(&mut self, role: &str, entry: Entry) {
+        let is_held = self.held(role).is_some_and(|(turn, _)| turn == entry.turn);
+        // Nothing shows yet whether another turn is real, so its result displaces none.
+        let gives_way = |known: Entry| {
+            if known.turn == entry.turn {
+                !entry.is_outdated_by(known)
+            } else {
+                is_held || !known.action.is_result()
+            }
+        };
         let known = &mut self.update(role).entry;
-        if entry.action.is_result() && known.is_none_or(|known| !entry.is_outdated_by(known)) {
+        if entry.action.is_result() && known.is_none_or(gives_way) {
             *known = Some(entry);
         }
     }

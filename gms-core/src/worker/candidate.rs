@@ -108,13 +108,14 @@ impl Candidate {
             return false;
         }
         let t = cx.members.iter().map(|member| member.member_timeout).max().unwrap_or_default();
-        let until = *self.delivers_since.get_or_insert(cx.now) + t * 5 / 4;
-        if self.refusal.is_some() || cx.is_stopped_twice || cx.is_due(until) {
+        let since = *self.delivers_since.get_or_insert(cx.now);
+        if self.refusal.is_some() || cx.is_stopped_twice || cx.is_due(since + t * 5 / 4) {
             cx.log(Event::ResultLost);
             (self.outbox, self.lost_turn) = (Outbox::default(), None);
             return false;
         }
-        self.outbox.is_urgent = true;
+        // Only a member with a majority can pass it on before the next owner starts.
+        (self.outbox.is_last, self.outbox.is_urgent) = (true, cx.is_due(since + t / 4));
         true
     }
 

@@ -19,7 +19,9 @@ pub(super) struct Outbox {
     deliveries: u32,
     /// The claim that took it last, unless its member turned out to have lost that claim.
     taken_by: Option<ClaimId>,
-    /// Whether the job ends, so that any member will do.
+    /// Whether the job ends, so that one delivery is enough.
+    pub(super) is_last: bool,
+    /// Whether even a member that is cut off will do.
     pub(super) is_urgent: bool,
     has_failed: bool,
     again_at: Timestamp,
@@ -80,7 +82,7 @@ impl Outbox {
     pub(super) fn start_over(&mut self) {
         planted!(ResultsAreSentOnce => self.is_result = false);
         self.withdraw();
-        if !self.is_urgent || self.has_only_copy() {
+        if !self.is_last || self.has_only_copy() {
             (self.deliveries, self.again_at) = (0, Timestamp::ZERO);
         }
     }

@@ -226,7 +226,10 @@ fn a_stopping_job_delivers_its_result_elsewhere() {
     for proposal in [fails(Reason::Unavailable), Ok(Answer::Done)] {
         let mut bench = stopping_with_result(proposal);
         let cut_off = Status { obstacle: fails(Reason::Unavailable).err(), ..status(None) };
-        answer!(bench, Call::Open(..), fails(Reason::Unavailable));
+        answer!(bench, Call::Open(..), Ok(Answer::Status(cut_off.clone())));
+        assert!(!asks!(bench, Call::Propose(..)), "the next member may have a majority");
+        answer!(bench, Call::Close(_), Ok(Answer::Done));
+        bench.pass(T / 4);
         answer!(bench, Call::Open(..), Ok(Answer::Status(cut_off)));
         answer!(bench, Call::Propose(_, Entry { action: Action::End(_), .. }), Ok(Answer::Done));
         answer!(bench, Call::Close(_), Ok(Answer::Done));
