@@ -155,10 +155,15 @@ impl Problems {
                 "{name} runs nothing until {}, because a clock was or is wrong",
                 words::time(reached_ms)
             );
+            let twice = if progress.paused_ms.is_some() {
+                " twice, because the first only ends its pause"
+            } else {
+                ""
+            };
             list.push(warning(
                 "schedule_ahead",
                 &what,
-                &format!("correct the clocks, then gms jobs resume {argument}"),
+                &format!("correct the clocks, then gms jobs resume {argument}{twice}"),
             ));
         } else if let Some(due) = progress.next_ms.filter(is_overdue) {
             let busy = if job.state == JobState::Running { ": the one before is still running" } else { "" };
@@ -173,8 +178,8 @@ impl Problems {
             .is_some_and(|ms| ms.max(reached_ms).saturating_add(patience.max(REQUEST_PATIENCE_MS)) < now_ms)
         {
             let what = format!("{name} has not started the run that an operator asked for");
-            let next = "upgrade the gms lead that owns it, or move the job: clients before 0.1.3 ignore such requests";
-            list.push(warning("run_overdue", &what, next));
+            let next = "clients before 0.1.3 ignore such requests, so upgrade such an owner or move the job";
+            list.push(warning("run_overdue", &what, &format!("{why}; {next}")));
         // An older proposer passes the field on unread, so a later run may not have cleared it.
         } else if let Some(slot_ms) =
             progress.passed_ms.filter(|ms| newest.is_none_or(|run| run.slot_ms < *ms))

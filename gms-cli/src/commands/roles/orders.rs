@@ -16,6 +16,8 @@ use crate::{output, remote};
 const PERIOD: Duration = Duration::from_millis(100);
 /// How long `--wait` bears with a member that is restarting or cut off.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// How long an owner gets to start a run, even if the job was overdue before.
+const START_PATIENCE: Duration = Duration::from_secs(5);
 /// `EX_TEMPFAIL`, as from `gms lock`.
 const NO_RESULT: Code = Code::OfProgram(75);
 /// As from `timeout`.
@@ -106,14 +108,20 @@ pub(super) fn failure(error: Error) -> Failure {
 
 /// Waits until an idle owner has started the run. Nothing else tells an old client, which ignores the request.
 fn confirm_start(member: &Blocking, role: &str) -> Result<(), Failure> {
-    let until = clock::now() + SILENCE_MAX;
-    while clock::now() < until
-        && let Ok(Role { owner: Some(_), job: Some(job), .. }) =
-            member.ask(async |client| client.role(role).await)
+    let asked_at = clock::now();
+    while let Ok(Role { owner: Some(_), job: Some(job), .. }) =
+        member.ask(async |client| client.role(role).await)
         && is_unserved(&job)
     {
-        if let Some(why) = why_unserved(&job) {
+        let waited = clock::now().since(asked_at);
+        if waited >= START_PATIENCE
+            && let Some(why) = why_unserved(&job)
+        {
             return Err(Failure::fault(why));
+        }
+        if waited >= SILENCE_MAX {
+            output::complain("the run has not started yet: see gms status");
+            break;
         }
         std::thread::sleep(PERIOD);
     }
