@@ -269,6 +269,12 @@ impl Notice {
         Self { number, slot_ms, attempt, outcome, count, until_ms: None }
     }
 
+    /// Returns whether it only warns that a run holds this time up. The worker makes such notices, and no progress has them.
+    #[doc(hidden)]
+    pub const fn is_overdue(&self) -> bool {
+        self.count == 0
+    }
+
     /// Returns whether it reports a [`Gap`].
     pub const fn is_gap(&self) -> bool {
         self.attempt == 0 && matches!(self.outcome, Outcome::Interrupted)

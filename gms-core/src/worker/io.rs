@@ -97,7 +97,7 @@ pub enum JobOutput {
     /// Have the run's member keep its output. The turn lasts until then, because the next owner may fetch it.
     Record(Run, RunEnd),
     /// Run the hook for this notice. The member at this place can find the run's output. The number is 0 if the
-    /// cluster is too old to hold notices.
+    /// cluster is too old to hold notices, or if the time is only overdue.
     Notify(Notice, usize),
     /// Kill that hook, and don't report its end. The next owner repeats the notice.
     CancelNotice,

@@ -21,9 +21,9 @@ pub(super) struct Notices {
 }
 
 impl Notices {
-    /// Takes a notice that the cluster is too old to hold.
-    pub(super) fn queue(&mut self, notice: Notice) {
-        self.current.get_or_insert(notice);
+    /// Takes a notice that the cluster does not hold, unless it has one already. Returns whether it did.
+    pub(super) fn queue(&mut self, notice: Notice) -> bool {
+        *self.current.get_or_insert(notice) == notice
     }
 
     /// Takes the oldest notice, unless it has one already, and starts the hook if it is time.
@@ -48,13 +48,13 @@ impl Notices {
         if !std::mem::take(&mut self.is_busy) {
             return None;
         }
-        let number = self.current.expect("a hook runs for a notice").number;
+        let notice @ Notice { number, .. } = self.current.expect("a hook runs for a notice");
         self.tries += 1;
         planted!(FailedNoticeIsDropped => return std::mem::take(self).current.map(|_| number));
         match result {
             Ok(()) => cx.log(Event::NoticeSent),
-            // Only this turn knows of a notice without a number, and it is about to end.
-            Err(why) if self.tries < TRIES_MAX && number > 0 => {
+            // Only this turn knows of a failure without a number, and it is about to end.
+            Err(why) if self.tries < TRIES_MAX && (number > 0 || notice.is_overdue()) => {
                 cx.log(Event::NoticeFailed(why));
                 self.again_at = cx.now + FIRST_PAUSE * (1 << (self.tries - 1));
                 return None;

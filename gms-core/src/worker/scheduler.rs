@@ -19,6 +19,8 @@ const SIGNAL_LAG: Duration = Duration::from_millis(200);
 const SIGNAL_CODES: [i32; 2] = [130, 143];
 /// The exit code after an operator's stop: that of SIGTERM, even if the program has given up with 0.
 const CANCELLED: i32 = 143;
+/// Member timeouts after which a time is overdue, as in status.
+const OVERDUE_TIMEOUTS: u32 = 3;
 /// The driver prepares a run so long before its time.
 const STANDBY_MS: u64 = 3_000;
 /// The rules of a time zone may change during a long wait.
@@ -34,6 +36,8 @@ pub(super) struct Scheduler {
     started_at: Timestamp,
     /// Whether the driver has cut short what that run left in the background.
     pub(super) has_killed_work: bool,
+    /// The newest run of which the hook has heard that it holds a time up.
+    warned_of: Option<Run>,
     next: Next,
     /// Whether a run was cut short, and needs another turn.
     is_cut_short: bool,
@@ -64,6 +68,7 @@ impl Scheduler {
             run: Run::default(),
             started_at: now,
             has_killed_work: false,
+            warned_of: None,
             next: Next::Wait,
             is_cut_short: false,
             is_finishing: false,
@@ -95,6 +100,7 @@ impl Scheduler {
             }
             // A run may take days or hang, and no notice must wait for its end.
             self.skip_lost_slots(cx, &mut job);
+            self.warn_of_overdue_slot(cx, &job);
             self.notify(cx, &job);
         }
         // A result is sent until the turn ends, and at least once.
@@ -113,6 +119,26 @@ impl Scheduler {
         let oldest =
             || self.planner.counted_notice(|progress, ms| job.spec.calendar.slot_after(progress, ms));
         self.notices.advance(cx, job.claim.member, oldest);
+    }
+
+    /// Otherwise the hook of a daily job would hear of a hang only a day after the next time.
+    //= docs/protocol.md#sc-14
+    fn warn_of_overdue_slot(&mut self, cx: &mut Context, job: &Parts<'_>) {
+        if !job.spec.has_notices || self.warned_of == Some(self.run) {
+            return;
+        }
+        let Some(Progress { next_ms: Some(slot_ms), paused_ms: None, has_orders: true, .. }) =
+            job.claim.progress()
+        else {
+            return;
+        };
+        let (member, patience) = (job.claim.member, job.claim.member_timeout() * OVERDUE_TIMEOUTS);
+        let overdue_ms = slot_ms.saturating_add(patience.as_millis() as u64);
+        if cx.now_ms(member) < overdue_ms {
+            cx.alarm = Some((member, cx.alarm.map_or(overdue_ms, |(_, ms)| ms.min(overdue_ms))));
+        } else if self.notices.queue(Notice::new(0, slot_ms, 0, Outcome::Missed, 0)) {
+            self.warned_of = Some(self.run);
+        }
     }
 
     fn skip_lost_slots(&mut self, cx: &mut Context, job: &mut Parts<'_>) {

@@ -296,6 +296,23 @@ fn a_notice_is_repeated_until_its_hook_succeeds() {
     assert_eq!(bench.take(), []);
 }
 
+//= docs/protocol.md#sc-14
+#[test]
+fn a_hung_run_reports_an_overdue_time_once() {
+    let mut bench = Bench::new(Members::Own);
+    let kind = JobKind::Scheduled(ScheduleSpec { has_notices: true, ..hourly() });
+    bench.open(JOB, kind, status(Some(turn(None, Some(granted())))));
+    bench.pass(Duration::from_millis(HOUR_MS - 1) + T * 3);
+    assert!(matches!(bench.take()[..], [JobOutput::Start(_)]));
+    for result in [Err("failed".into()), Ok(())] {
+        bench.pass(Duration::from_secs(1));
+        assert_eq!(bench.take(), [JobOutput::Notify(Notice::new(0, HOUR_MS, 0, Outcome::Missed, 0), 0)]);
+        bench.tell(JobInput::Notified(result));
+    }
+    bench.pass(T * 100);
+    assert_eq!(bench.take(), []);
+}
+
 #[test]
 fn an_edited_job_waits_for_the_run_of_its_old_version() {
     let mut bench = Bench::running(JobKind::Scheduled(hourly()), Some(granted()));

@@ -10,6 +10,8 @@ if [ "$1" = notice ]; then
         note refusal
         exit 1
     fi
+    # An overdue time must still succeed or get another notice.
+    [ "$GMS_OUTCOME" != overdue ] || exit 0
     note notice "$GMS_JOB $GMS_SCHEDULED_AT $GMS_ATTEMPT $GMS_OUTCOME ${GMS_EXIT_CODE:--} $GMS_COUNT $GMS_UNTIL"
     exit
 fi

@@ -30,6 +30,11 @@ pub(super) async fn deliver(
         kept = member.fetch(&role, notice.slot_ms, notice.attempt).await;
     }
     let RunOutput { run, output, .. } = kept.unwrap_or_default();
+    let outcome = match notice.outcome {
+        _ if notice.is_gap() => "gap",
+        _ if notice.is_overdue() => "overdue",
+        outcome => outcome.code(),
+    };
     let variables = [
         // With this one and without `GMS_ROLE`, the guard does not take the command for a part of the program.
         ("GMS_EVENT", "run_failed".into()),
@@ -37,7 +42,7 @@ pub(super) async fn deliver(
         ("GMS_SCHEDULED_AT", timestamp(notice.slot_ms).to_string()),
         ("GMS_ATTEMPT", notice.attempt.to_string()),
         ("GMS_UNTIL", notice.until_ms.map(|ms| timestamp(ms).to_string()).unwrap_or_default()),
-        ("GMS_OUTCOME", if notice.is_gap() { "gap" } else { notice.outcome.code() }.into()),
+        ("GMS_OUTCOME", outcome.into()),
         ("GMS_EXIT_CODE", notice.outcome.exit_code().map(|code| code.to_string()).unwrap_or_default()),
         ("GMS_COUNT", notice.count.to_string()),
         ("GMS_RAN_ON", run.member),

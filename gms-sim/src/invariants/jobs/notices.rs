@@ -39,6 +39,10 @@ impl Rule for FailuresAreReported {
 
     fn record(&mut self, case: Case<'_>, at: Timestamp, record: Record) -> Result<(), String> {
         let Record::Notified(notice) = record else { return Ok(()) };
+        // Such a time must still run or be reported as missed.
+        if notice.is_overdue() {
+            return Ok(());
+        }
         let earlier = self.delivered.iter().rfind(|(_, known)| *known == notice);
         // The next owner repeats a notice if the last one was lost before it could say so.
         if earlier.is_some_and(|(first, _)| case.tally.admit(case.history.calm_at(*first)).is_some()) {
