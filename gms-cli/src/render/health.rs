@@ -88,7 +88,8 @@ pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
         out.push_str(&advice("No other host can run them now.", "start, undrain or repair a standby", paint));
     }
     if !outage.has_member {
-        let next = "if a member runs on that host under another name, ask for that name too";
+        let next =
+            "the members that its clients use count as lost seeds; if one runs there, ask for its name";
         out.push_str(&advice(&format!("Note: No running member is called {host}."), next, paint));
     }
     out

@@ -105,12 +105,16 @@ impl<'a> Failover<'a> {
         let holder = seat.and_then(|seat| view.holders().nth(seat)?);
         let host = Host::named(view, holder.map_or(name, |it| &it.name));
         let jobs = view.job_names();
-        let has_clients = || jobs.iter().any(|job| places(view, job).any(|(place, _)| host.carries(place)));
-        if seat.is_none() && host.member.is_none() && !has_clients() {
+        // A member may run on the host of its clients under another name, so their seats don't count either.
+        let all = jobs.iter().filter(|_| host.member.is_none()).flat_map(|job| places(view, job));
+        let serving: BTreeSet<MemberId> =
+            all.filter(|(place, _)| host.carries(*place)).map(|(place, _)| place.member.id).collect();
+        if seat.is_none() && host.member.is_none() && serving.is_empty() {
             return None;
         }
         let is_lost = |seeds: &[&Member]| {
-            seeds.iter().filter(|seed| !host.runs(seed)).count() < self.status.quorum.seeds_needed
+            let left = seeds.iter().filter(|seed| !host.runs(seed) && !serving.contains(&seed.id));
+            left.count() < self.status.quorum.seeds_needed
         };
         let lost = self.majorities(view).find(|(_, seeds)| is_lost(seeds)).map(|(majority, _)| majority);
         let mut outage = Outage { lost, has_member: host.member.is_some(), ..Outage::default() };
@@ -198,11 +202,18 @@ impl View {
         self.has(Feature::Memos) && all.next().is_some_and(|first| all.any(|other| !first.is_beside(other)))
     }
 
-    /// Whether a job that had two hosts is left with one candidate.
+    /// Whether a job that had two hosts is left with one.
     #[doc(hidden)]
     pub fn has_lost_standbys(&self, role: &str) -> bool {
         planted!(StandbysUncounted => return false);
-        self.job_state(role).is_some_and(|mark| mark.had_standby) && places(self, role).take(2).count() == 1
+        // Clients of one member that don't name their hosts may run on several.
+        let are_named = || places(self, role).all(|(place, said)| said.label.as_deref() == Some(place.host));
+        self.job_state(role).is_some_and(|mark| mark.had_standby)
+            && match places(self, role).take(2).count() {
+                0 => false,
+                1 => true,
+                _ => !self.has_standby(role) && are_named(),
+            }
     }
 }
 

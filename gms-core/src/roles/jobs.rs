@@ -90,6 +90,14 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange>
         if new.is_none_or(|new| new.version != old.version) {
             let quit = old.jobs().filter(|role| new.is_none_or(|new| new.job_place(role).is_none()));
             quit.for_each(|role| all.entry(role).or_default().quitters.push(old.id));
+            // One of its clients may go while it still asks for the others.
+            //= docs/protocol.md#ro-17
+            for (_, role, request) in view.requests().named(old) {
+                let has_several = request.candidates.as_ref().is_some_and(|clients| clients.len() > 1);
+                if has_several && view.job_state(role).is_some_and(|mark| !mark.had_standby) {
+                    all.entry(role).or_default();
+                }
+            }
         }
     }
     let next = Next { facts, change, records, requests, moves };

@@ -169,9 +169,9 @@ impl Problems {
             let busy = if job.state == JobState::Running { ": the one before is still running" } else { "" };
             let what = format!("{name} has not started its run of {}{busy}", words::time(due));
             let next = if busy.is_empty() {
-                "then repair what keeps it waiting"
+                String::from("then repair what keeps it waiting")
             } else {
-                "then let that run end, or stop it"
+                format!("then let that run end, or end it with gms jobs stop {argument}")
             };
             list.push(warning("run_overdue", &what, &format!("{why}; {next}")));
         } else if request_waits_since(job, &progress)

@@ -1,6 +1,7 @@
 //! Hosts that are patched, lost and retired.
 
 use std::fs;
+use std::io::Write as _;
 
 use gms_core::Gms;
 use gms_core::roles::Report;
@@ -8,7 +9,7 @@ use rustix::process::Signal;
 
 use super::{follow, wait};
 use crate::jobs::{expect, host, seed};
-use crate::support::{Guard, Member, cluster, free_addr, gms, run};
+use crate::support::{Guard, Member, build, cluster, finish, free_addr, gms, run};
 
 /// Waits until status has this text and no problem. On a busy machine, datagrams that are read late count as lost.
 #[track_caller]
@@ -80,6 +81,34 @@ fn a_service_is_left_on_one_host() {
     wait(at, "it is healthy", |_, metrics| {
         metrics.contains("\ngms_healthy 1") && metrics.contains("\ngms_jobs_on_one_host 1")
     });
+}
+
+#[test]
+//= docs/protocol.md#ro-17
+fn clients_of_one_member_count_by_their_hosts() {
+    // On loopback, the names of hosts don't count.
+    let in_namespaces = |script: &str| {
+        let script = format!("ip link set lo up; ip addr add 10.0.0.1/32 dev lo; hostname h0\n{script}");
+        let mut command = build("unshare", &["-rnupf", "--mount-proc", "--kill-child", "sh", "-ec", &script]);
+        command.arg(gms(&[]).get_program());
+        command
+    };
+    if !in_namespaces("").output().is_ok_and(|output| output.status.success()) {
+        drop(writeln!(std::io::stderr(), "skipped: needs `unshare`, `ip` and user namespaces"));
+        return;
+    }
+    let script = r#"export GMS_AT=127.0.0.1:7781
+        says() { until "$0" $1 2>&1 | grep -q "$2"; do sleep 0.1; done; }
+        lead() { unshare -u sh -c 'hostname $1; exec "$0" lead web --at $GMS_AT -- sleep 300' "$0" $1 & }
+        "$0" run --name m --bind 10.0.0.1:7790 --insecure --http $GMS_AT &
+        says status healthy
+        lead h1; says status '1 running'
+        lead h1; lead h2; says 'roles --json' 'h2 via m'
+        kill $!; says status 'web has lost its last standby'
+        "$0" status --without h1"#;
+    let output = finish(&mut in_namespaces(script));
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.code() == Some(2) && said.contains("the cluster would stop"), "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
