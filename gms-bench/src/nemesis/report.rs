@@ -232,10 +232,7 @@ impl fmt::Display for Report {
         if self.has_calendar {
             let worst = format!("; longest wait {:.1} s", self.notices.worst);
             self.notices.write(f, "A hook hears of each failure, and of nothing else", &worst)?;
-            writeln!(
-                f,
-                "Not judged: gms status, the effect of ack, move and priority, a start by its own host's clock"
-            )?;
+            writeln!(f, "Not judged: gms status, the effect of ack, move and priority")?;
             writeln!(f, "Not tried: mail, users, time zones, and an outage while a host has no directory")?;
         } else if self.has_schedule {
             writeln!(f, "Not judged with a schedule: how soon an owner comes, and whether it is disturbed")?;

@@ -268,7 +268,7 @@ fn only_an_outage_cuts_a_run_short() {
     Story { operate: Some(|it| it.is_hurried = true), ..cut }.is_excused("a run that was cut short");
     let stopped = Story { outage: Some((6, 9, Cause::StopOfOne)), ..cut };
     stopped.breaks("cut short needlessly");
-    Story { policy: Policy::default(), ..stopped }.is_excused("a run that ended as all hosts stopped");
+    Story { policy: Policy::default(), ..stopped }.holds();
 }
 
 #[test]
@@ -327,7 +327,7 @@ fn only_an_older_build_may_drop_or_repeat_a_time() {
     }
     Story { notices: &[(20, 6, "0 missed - 1")], ..paused }.holds();
     Story { operate: Some(|it| it.lost_hosts.push(("m1".into(), 6 * SECOND..9 * SECOND))), ..stopped }
-        .holds();
+        .is_excused("a run that ended as all hosts stopped");
 }
 
 #[test]
