@@ -68,7 +68,7 @@ fn another_host_follows_a_failed_run() {
             "{} --schedule '@every 1s' --priority {priority} -- {program}",
             host.lead_as_member(name)
         ));
-        host.wait_for("log", "runs the program");
+        host.wait_for("log", "this host has the job");
         job
     });
     host.wait_for("hosts", "b\nc\nc\n");
