@@ -55,7 +55,8 @@ impl Expression {
             "@daily" | "@midnight" => "0 0 * * *",
             "@hourly" => "0 * * * *",
             other if other.starts_with('@') => {
-                return Err("write @hourly, @daily, @weekly, @monthly, @yearly or \"@every 10s\"".into());
+                let known = "@hourly, @daily, @weekly, @monthly, @yearly or \"@every 10s\"";
+                return Err(format!("write {known} in place of {other:?}"));
             }
             fields => fields,
         })

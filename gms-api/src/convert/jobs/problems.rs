@@ -67,7 +67,9 @@ impl Problems {
                     job.mark.as_ref().and_then(|it| Some(words::reason(it.cause?, it.last_owner.as_ref()?)));
                 ownerless(
                     &format!("{}no candidate is left", last.map(|last| last + ", and ").unwrap_or_default()),
-                    &format!("start it again, or retire it with gms jobs forget {argument}"),
+                    &format!(
+                        "start it again or correct its line, or retire it with gms jobs forget {argument}"
+                    ),
                 )
             }
             JobState::Suspended => warning(
@@ -184,8 +186,13 @@ impl Problems {
         } else if let Some(slot_ms) =
             progress.passed_ms.filter(|ms| newest.is_none_or(|run| run.slot_ms < *ms))
         {
-            let busy = if job.state == JobState::Running { ": an earlier one is still running" } else { "" };
-            list.push(warning("runs_missed", &format!("{}{busy}", words::passed(name, slot_ms)), &accept));
+            let (busy, next) = if job.state == JobState::Running {
+                let stop = format!("{accept}; if the run hangs, first end it with gms jobs stop {argument}");
+                (": an earlier one is still running", stop)
+            } else {
+                ("", accept)
+            };
+            list.push(warning("runs_missed", &format!("{}{busy}", words::passed(name, slot_ms)), &next));
         } else if let Some(run) = newest.filter(|run| run.missed > 0 && !progress.is_acknowledged) {
             list.push(warning("runs_missed", &words::missed(name, run), &accept));
         }
