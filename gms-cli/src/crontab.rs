@@ -73,7 +73,12 @@ impl Entry {
     /// Whether its times depend on [`Format::zone`].
     pub(crate) fn has_default_zone(&self) -> bool {
         matches!(self.schedule.expression, Expression::Cron(..))
-            && self.variables.get("CRON_TZ").is_none_or(String::is_empty)
+            && self.variable("CRON_TZ").is_none_or(str::is_empty)
+    }
+
+    /// The value that the lines above the job give this variable.
+    pub(crate) fn variable(&self, name: &str) -> Option<&str> {
+        self.variables.get(name).map(String::as_str)
     }
 }
 

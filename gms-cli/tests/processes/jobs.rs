@@ -151,7 +151,9 @@ async fn late_missed_and_failed_runs_are_reported() {
 
     timeout(DEADLINE, start_run(&turn, &mut planner, &slots)).await.unwrap();
     expect_metric(&at, r#"gms_job_failing{role="backup"} 1"#).await;
-    expect(&at, "roles stop backup", 1, "its owner takes no stops");
+    // A mounted router takes no commands without a secret.
+    let local = gms_http::serve(&gms, gms.events(), "127.0.0.1:0", gms_http::Options::new()).unwrap();
+    expect(&local.local_addr().to_string(), "roles stop backup", 1, "its owner takes no stops");
     turn.propose(planner.finish(Outcome::Exited(0)).unwrap());
     expect(&at, "status", 0, "1 scheduled");
     expect(&at, "history --all", 0, "Z: ok");

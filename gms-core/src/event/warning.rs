@@ -163,11 +163,9 @@ impl fmt::Display for Warning {
             ),
             Self::SharedSeedName(shared) => shared.fmt(f),
             Self::StuckHandover { role, owner, to, waited } => {
-                write!(f, "{owner} has not handed {} over for {} s, so ", label(role), waited.as_secs())?;
-                match to {
-                    Some(to) => write!(f, "the move to {to} is stuck"),
-                    None => f.write_str("its drain is stuck"),
-                }
+                let (role, waited) = (label(role), waited.as_secs());
+                let what = to.as_ref().map_or_else(|| "its drain".into(), |to| format!("the move to {to}"));
+                write!(f, "{owner} has not handed {role} over for {waited} s, so {what} is stuck")
             }
             Self::WrongClock { member, ahead_ms } => {
                 let by = rounded(Duration::from_millis(ahead_ms.unsigned_abs()));
@@ -189,11 +187,8 @@ impl fmt::Display for Warning {
                 write!(f, "the last reload was refused: {why}; the certificates in use stay")
             }
             Self::SeedsLag(seeds) => {
-                write!(
-                    f,
-                    "the schedules are not stored at {}, so runs depend on the other seeds",
-                    names(seeds)
-                )
+                let seeds = names(seeds);
+                write!(f, "the schedules are not stored at {seeds}, so runs depend on the other seeds")
             }
             Self::CertificateExpiring { member, left } => {
                 write!(f, "the certificate of {member} expires in {}", rounded(*left))
@@ -209,22 +204,18 @@ impl fmt::Display for Warning {
             Self::MemoNotStored(why) => {
                 write!(f, "the cluster's timing, tokens and schedules can't be stored ({why})")
             }
-            Self::TimingNotStored(timeout) => {
-                write!(
-                    f,
-                    "this seed has only adopted the member timeout of {timeout:?}, and would forget it in a restart"
-                )
-            }
+            Self::TimingNotStored(timeout) => write!(
+                f,
+                "this seed has only adopted the member timeout of {timeout:?}, and would forget it in a restart"
+            ),
             Self::SchedulesWait(seeds) => {
                 write!(f, "scheduled runs wait to learn from {} which times have run", names(seeds))
             }
-            Self::SchedulesNotStored(seeds) => {
-                write!(
-                    f,
-                    "scheduled runs wait, because a majority of the seeds must store them, and {} did not",
-                    names(seeds)
-                )
-            }
+            Self::SchedulesNotStored(seeds) => write!(
+                f,
+                "scheduled runs wait, because a majority of the seeds must store them, and {} did not",
+                names(seeds)
+            ),
             Self::UnusedSeeds(seeds) => {
                 write!(f, "--join names seeds that the cluster does not have ({})", names(seeds))
             }

@@ -69,7 +69,7 @@ fn everything_fits_a_terminal_of_80_by_24() {
 degraded: cluster orders, view 7, 3 members, coordinator a
 3 of 3 seeds in contact, 2 needed; asked a at 127.0.0.1:7780
 b may have failed: it is being checked, after 216 ms of silence.
-→ gms why b
+→ wait for the result, which gms why b explains
 
 > ROLE    OWNER           SINCE  STATE  RESTARTS  LAST RESULT  NEXT RUN
   backup  b (moves to a)  -      owned  -         -            -

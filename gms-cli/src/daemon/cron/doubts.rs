@@ -18,7 +18,7 @@ pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
     let (command, masked) = (&task.entry.command, shell::masked(&task.entry.command));
     let commands: Vec<_> = shell::commands(&masked).collect();
     let runs = |program| commands.iter().any(|words| words[0] == program);
-    let shell = Path::new(task.entry.variables.get("SHELL").map_or("/bin/sh", String::as_str));
+    let shell = Path::new(task.entry.variable("SHELL").unwrap_or("/bin/sh"));
     let is_dash = shell.canonicalize().is_ok_and(|shell| shell.ends_with("dash"));
     let needs_bash = ["source", "[[", "pushd", "shopt"].into_iter().any(runs)
         || ["<(", ">(", "<<<", "|&", ">& /", ">&/"].iter().any(|sign| masked.contains(sign))
@@ -53,7 +53,7 @@ pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
 
 /// About the job's folder and first program. Only `--check` looks, because their file system may hang.
 pub(super) fn of_files(task: &Task) -> Option<String> {
-    if task.entry.variables.get("HOME").is_some_and(|home| !Path::new(home).is_dir()) {
+    if task.entry.variable("HOME").is_some_and(|home| !Path::new(home).is_dir()) {
         return Some("its HOME is no folder on this host, so it starts in /: correct HOME".into());
     }
     let masked = shell::masked(&task.entry.command);

@@ -175,7 +175,7 @@ impl Loader<'_> {
         }
         let known = self.accounts.entry(entry.user.clone());
         let account = known.or_insert_with(|| account(entry.user.as_deref(), args)).clone()?;
-        let shell = entry.variables.get("SHELL").map(Path::new);
+        let shell = entry.variable("SHELL").map(Path::new);
         shell.map_or(Ok(()), executable::check).map_err(|why| format!("its SHELL {why}"))?;
         let (sendmail, keeps_environment) = (args.sendmail.clone(), args.keep_env);
         let task = Arc::new(Task { file: path.into(), entry, account, sendmail, keeps_environment });

@@ -105,7 +105,7 @@ impl Task {
 
     /// Whether somebody has set up mail for it. If not, a host without `sendmail` is no fault.
     pub(crate) fn asks_for_mail(&self) -> bool {
-        let to = self.entry.variables.get("MAILTO");
+        let to = self.entry.variable("MAILTO");
         to.map_or_else(|| self.sendmail != Path::new(CronArgs::SENDMAIL), |to| !to.is_empty())
     }
 
