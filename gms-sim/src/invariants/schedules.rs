@@ -152,14 +152,18 @@ impl SlotsAreCounted {
         Ok(())
     }
 
-    fn check_view(&mut self, look: Look<'_>, by: usize) -> Result<(), String> {
+    fn read_clocks(&mut self, look: Look<'_>, by: usize) {
         let process = &look.processes[by];
         self.wall_ms = self.wall_ms.max(process.clock.unix_us(look.now) / 1_000);
         let mut clocks: Vec<u64> = seed_hosts(look).map(|it| it.clock.unix_us(look.now) / 1_000).collect();
         clocks.sort_unstable();
         let reached = clocks.iter().rev().nth(look.truth.seeds.len() / 2);
         self.majority_ms = self.majority_ms.max(reached.copied().unwrap_or(self.wall_ms));
-        let Some(view) = process.view() else { return Ok(()) };
+    }
+
+    fn check_view(&mut self, look: Look<'_>, by: usize) -> Result<(), String> {
+        self.read_clocks(look, by);
+        let Some(view) = look.processes[by].view() else { return Ok(()) };
         let (cluster, mark) = (view.cluster(), view.role_mark(JOB).unwrap_or_default());
         let is_older = |version| self.newest.get(&cluster).is_none_or(|old| old.progress.version < version);
         if view.wire_version() < SCHEDULES_SINCE && is_older(view.token()) {
