@@ -22,9 +22,22 @@ pub async fn flood(kind: &impl Kind) {
             }
         })
     };
-    works(&three, &two).await;
-    in_time(flooding).await.unwrap();
-    works(&three, &two).await;
+    let serving = async {
+        works(&three, &two).await;
+        in_time(flooding).await.unwrap();
+        works(&three, &two).await;
+    };
+    // A full socket drops datagrams, whichever peer has sent them.
+    let repeating = async {
+        loop {
+            tokio::time::sleep(LONG / 6).await;
+            three.send(&mut vec![datagram(addr(&two), "works")]).await.unwrap();
+        }
+    };
+    tokio::select! {
+        () = serving => {}
+        () = repeating => {}
+    }
 }
 
 /// Closing ends every pending call, and every later one fails; the address is free again.
