@@ -203,6 +203,10 @@ impl Drop for Tree {
         if let Roots::OneOfMany(outer, _) = self.roots {
             known().retain(|_, its| *its != outer);
         }
+        if !matches!(self.roots, Roots::All) {
+            // The guardian that made the cgroup may have been killed before it could remove it.
+            drop(Cgroup::for_killing());
+        }
     }
 }
 
