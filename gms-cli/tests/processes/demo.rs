@@ -18,7 +18,7 @@ fn run(args: &[&str]) -> Output {
 }
 
 fn report(args: &[&str]) -> Value {
-    let output = run(&[&["demo", "--json"], args].concat());
+    let output = run(&[&["demo", "--json", "--member-timeout", "2s"], args].concat());
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{said}");
     serde_json::from_slice(&output.stdout).unwrap()

@@ -47,7 +47,8 @@ fn an_opening_may_renew_its_own_offers() {
 
 #[test]
 fn one_request_renews_hundreds_of_shards() {
-    let host = Host::start();
+    // An offer lasts T/2, and a debug build is slow with this many.
+    let host = Host::with_timeout(std::time::Duration::from_secs(6));
     let (_, mut claim) = open(&host, &json!({ "shards": "mail", "count": 300 }));
     while claim["turns"][299]["valid_for_ms"].is_null() {
         std::thread::sleep(std::time::Duration::from_millis(5));
