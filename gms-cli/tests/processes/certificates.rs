@@ -194,8 +194,11 @@ fn expired_certificates_show_until_each_is_renewed() {
     follow(at, "certificate_expiring", "renew its files", || issue(1, day()));
 
     (0..3).for_each(|n| issue(n, Validity::for_next(Duration::from_secs(15))));
+    let issued = std::time::SystemTime::now();
     assert!(expect(at, "status", 1, "the certificate of m2 has expired").contains("none may fail"));
     expect(at, "status --without m2", 2, "valid certificates");
+    // A handshake counts whole seconds, so it accepts a certificate for a moment after status has reported its end.
+    crate::lead::wait_until("no handshake works", || issued.elapsed().is_ok_and(|age| age.as_secs() > 15));
     drop(third);
     let restarted = start(2);
     follow(&restarted.http, "seed_misfit", "renew what has expired", || {
