@@ -45,7 +45,7 @@ type Config<const LIMIT: usize> = Configuration<LittleEndian, Varint, Limit<LIMI
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EncodeError {
-    /// It would be larger than its channel carries.
+    /// The message would be larger than its channel carries.
     #[error("{name} is larger than {limit} bytes: send less in one message")]
     TooLarge {
         /// The message's name.

@@ -326,11 +326,12 @@ fn within<V: PartialOrd + Copy>(
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "snake_case")]
 pub enum CrashDetection {
-    /// They do, where two members were refused: deaths are seen in milliseconds.
+    /// A member counts as dead once it has refused connections from two members. This detects a crash in
+    /// milliseconds.
     #[default]
     Fast,
-    /// They don't, for networks in which a firewall refuses in a host's name: only silence, and another incarnation at
-    /// the address, count.
+    /// Only silence, or another incarnation at the address, shows that a member is dead. Use this where a
+    /// firewall refuses connections on a host's behalf.
     Strict,
 }
 

@@ -32,7 +32,7 @@ pub enum Misfit {
     /// The peer uses another transport.
     #[error("speaks another transport")]
     Transport,
-    /// It belongs to a cluster of another name.
+    /// The peer belongs to a cluster of another name.
     #[error("belongs to a cluster of another name")]
     Cluster,
     /// One of the two refuses the other's certificate, or lacks one.
@@ -136,21 +136,22 @@ impl ExclusionCause {
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
 pub enum StopReason {
-    /// It left: a view without it was decided.
+    /// The member left: a view without it was decided.
     Left,
-    /// It asked to leave, and no view without it came within the leave timeout.
+    /// The member asked to leave, and no view without it came within the leave timeout.
     LeaveTimedOut,
-    /// It could not join.
+    /// The member could not join.
     JoinFailed(JoinFailure),
-    /// It is out of the view; see the event before.
+    /// The cluster removed the member from the view. The preceding event has the details.
     Excluded,
-    /// It gave its view up, because that could decide nothing any more or the cluster went on without it.
+    /// The member gave up its view, because that view could make no more decisions or the cluster had moved
+    /// on.
     LetGo,
-    /// It was told to stop at once, or its own loop died.
+    /// The member was told to stop at once, or its own loop died.
     Aborted,
-    /// Its transport failed, in the transport's words.
+    /// The transport failed with this message.
     TransportFailed(String),
-    /// It refused to join, because a seed's name leads both to it and elsewhere.
+    /// The member refused to join, because a seed's name leads both to it and elsewhere.
     SharedSeedName(SharedSeedName),
 }
 
@@ -159,23 +160,23 @@ pub enum StopReason {
 pub enum SeedAnswer {
     /// The seed did not answer.
     NoAnswer,
-    /// Its stream was refused: nobody listens there.
+    /// The seed refused the connection: nothing listens at its address.
     Refused,
-    /// Its name does not resolve.
+    /// The seed's name does not resolve.
     Unresolved,
-    /// It is this process.
+    /// The seed is this process.
     ThisProcess,
-    /// Its name leads to this process and to another one in turn.
+    /// The seed's name leads to this process and to another one in turn.
     TwoProcesses,
-    /// It is a process that is in no cluster yet.
+    /// The seed is a process that is in no cluster yet.
     NotInCluster,
-    /// It is in a cluster that has lost its majority.
+    /// The seed is in a cluster that has lost its majority.
     Isolated,
-    /// It is in a cluster with other seeds.
+    /// The seed is in a cluster with other seeds.
     OtherSeeds(String),
-    /// It named a coordinator.
+    /// The seed named a coordinator.
     Coordinator(SocketAddr),
-    /// It belongs to a cluster of another name.
+    /// The seed belongs to a cluster of another name.
     OtherCluster(String),
     /// The process at the seed's address is incompatible with this member.
     Misfit(Misfit),
@@ -223,7 +224,7 @@ pub enum Event {
         by: Subject,
         /// Why the member is suspected.
         reason: Reason,
-        /// How long the accuser had not heard it.
+        /// How long the accuser had not heard from the suspect.
         silent_for: Duration,
     },
     /// This member looks at a suspect for the last time.
@@ -273,7 +274,7 @@ pub enum Event {
     },
     /// A new incarnation is in, after an exclusion.
     Rejoined {
-        /// The view that contains it.
+        /// The view that contains this member.
         view: Arc<View>,
     },
     /// This process stood still.
@@ -287,12 +288,12 @@ pub enum Event {
     LinkRecovered(LinkReport),
     /// The member may act for the cluster from now on, until its lease ends.
     LeaseStarted {
-        /// The token of the view in which it started.
+        /// The token of the view in which the lease started.
         token: Token,
     },
     /// The member may no longer act for the cluster.
     LeaseEnded {
-        /// The token with which it started.
+        /// The token with which the lease started.
         token: Token,
     },
     /// The member owns a role from now on, until the turn ends.
@@ -365,7 +366,7 @@ pub enum Event {
     TakeoverWaits {
         /// The former owner.
         member: Subject,
-        /// The member before it in the ring. Only the watcher knows how its connection ended.
+        /// The member before the former owner in the ring. Only the watcher knows how its connection ended.
         watcher: Subject,
         /// The condition that failed, as far as this member knows.
         why: NoProof,

@@ -23,11 +23,12 @@ pub enum Reason {
     Silent,
     /// Another incarnation answered at its address.
     Replaced,
-    /// A user asked for it.
+    /// A user asked for the check.
     Requested,
-    /// It was silent while another member was being checked.
+    /// The suspect was silent while another member was being checked.
     SilentBesideAnother,
-    /// It is before the checker in office and silent, so that the checker has to look for itself.
+    /// The suspect is silent and precedes the checker in the order of coordinators, so the checker must check
+    /// it directly.
     InOffice,
     /// A fresh connection to its address was refused, and the accuser has no proof of death.
     Refused,
@@ -107,7 +108,7 @@ impl fmt::Display for ProbeOutcome {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::Display)]
 #[strum(serialize_all = "snake_case")]
 pub enum Verdict {
-    /// It answered somebody first-hand.
+    /// The suspect answered somebody first-hand.
     Alive,
     /// Proof that its process is gone.
     Gone,
@@ -133,7 +134,7 @@ pub struct Accusation {
 pub enum Finding {
     /// Contact, or an answer on its own connection, since it was asked.
     Alive,
-    /// Its connection was refused.
+    /// The suspect's address refused the connection.
     Refused,
     /// Another incarnation answered.
     Other(MemberId),
@@ -177,13 +178,13 @@ pub struct Evidence {
     pub silent_for: Duration,
     /// How long the final check took.
     pub check_took: Duration,
-    /// Heartbeat requests sent during it.
+    /// The number of heartbeat requests sent during the check.
     pub requests_sent: u8,
     /// What the fresh connection brought, or `None` if it was still pending.
     pub probe: Option<ProbeOutcome>,
     /// What the verifiers found.
     pub verifiers: Vec<VerifierReport>,
-    /// The verdict.
+    /// The check's conclusion about the suspect.
     pub verdict: Verdict,
     /// Members that granted a fence; empty where none was needed.
     pub fenced_by: Vec<MemberId>,

@@ -279,7 +279,7 @@ pub enum SendFailure {
     /// The peer is incompatible with this member.
     #[error("{0}")]
     Misfit(Misfit),
-    /// It failed on this side: no file descriptor, no local address, forbidden.
+    /// The attempt failed on this side: no file descriptor, no local address, forbidden.
     #[error("failed locally")]
     Local,
 }
@@ -289,9 +289,10 @@ pub enum SendFailure {
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
 pub enum DropCause {
-    /// It carries another cluster's id, or none where one is needed.
+    /// The message carries another cluster's id, or none where one is needed.
     OtherCluster,
-    /// It is meant for another member, or for an earlier run of this process, or speaks in this member's own name.
+    /// The message is meant for another member, or for an earlier run of this process, or speaks in this
+    /// member's own name.
     OtherRecipient,
     /// A datagram that was overtaken by a newer one of its sender, or came twice.
     OldNumber,

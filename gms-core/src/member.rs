@@ -33,7 +33,7 @@ pub const EXTENSIONS_MAX: usize = 8;
 /// and TCP with `gms-udp`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct Endpoint {
-    /// Address of datagrams.
+    /// The address at which the member receives datagrams.
     pub addr: SocketAddr,
     /// Address of streams and of the final check's fresh connection.
     pub check_addr: SocketAddr,
@@ -80,13 +80,13 @@ pub struct Member {
     pub tags: Vec<(String, String)>,
     /// Whether it gives its roles to others and takes no more, because it is about to leave.
     pub drains: bool,
-    /// The roles that it wants, at most [`MEMBER_ROLES_MAX`](crate::roles::MEMBER_ROLES_MAX).
+    /// The roles that the member wants, at most [`MEMBER_ROLES_MAX`](crate::roles::MEMBER_ROLES_MAX).
     pub roles: Vec<RoleWish>,
     /// How often the record has changed since the process began. An old record that arrives late is known by it.
     pub version: u32,
     /// The build that it runs, at most [`BUILD_BYTES_MAX`] bytes.
     pub build: String,
-    /// The wire versions that it speaks.
+    /// The wire versions that the member supports.
     pub wire: WireVersions,
     /// Fields that later builds add, by number, at most [`EXTENSIONS_MAX`]. This build passes them on.
     //= docs/protocol.md#wr-8

@@ -243,7 +243,8 @@ impl Heritage {
 }
 
 impl View {
-    /// Whether the cluster is new, and still collects the schedules of the one before. Until then, no schedule has an owner.
+    /// Returns whether this new cluster is still collecting the schedules of the previous one. No scheduled
+    /// job has an owner until it is done.
     pub fn is_restoring_schedules(&self) -> bool {
         self.has(Feature::Memos)
             && !self.has_own_schedules()

@@ -9,11 +9,11 @@
 pub enum WatchEnd {
     /// The other end said goodbye: it closes in order, nobody died.
     Goodbye,
-    /// It closed or was reset without a goodbye.
+    /// The connection closed or was reset without a goodbye.
     Broken,
-    /// It could not be opened: ECONNREFUSED, and nothing else.
+    /// The connection could not be opened: ECONNREFUSED, and nothing else.
     Refused,
-    /// It could not be opened for another reason: no answer, no way, no descriptor.
+    /// The connection could not be opened for another reason: no answer, no way, no descriptor.
     Failed,
 }
 
@@ -52,7 +52,7 @@ pub enum NoProof {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct WatchReport {
-    /// How it ended.
+    /// How the watch connection ended.
     pub end: WatchEnd,
     /// `Ok` if the process has died for certain.
     pub proof: Result<(), NoProof>,

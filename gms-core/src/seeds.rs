@@ -12,7 +12,7 @@ pub use answers::{RecoveryRefusal, SeedChangeRefusal, SeedProgress};
 
 /// The port of a seed that names none.
 pub const DEFAULT_PORT: u16 = 7790;
-/// Most seeds. More voters make every decision slower and survive nothing that nine do not.
+/// The maximum number of seeds. More voters would slow every decision down.
 pub const SEEDS_MAX: usize = 9;
 /// Longest name of a seed with its port, in bytes: a list of nine fits one datagram.
 pub const SEED_BYTES_MAX: usize = 96;
@@ -63,12 +63,12 @@ impl SeedName {
         &self.0
     }
 
-    /// Its address, if the name is one.
+    /// Returns the socket address, if the name is an IP address with a port.
     pub fn address(&self) -> Option<std::net::SocketAddr> {
         self.0.parse().ok()
     }
 
-    /// Host and port.
+    /// Splits the name into its host and its port.
     pub fn host_and_port(&self) -> (&str, u16) {
         let (host, port) = self.0.rsplit_once(':').unwrap_or((&self.0, ""));
         (host, port.parse().unwrap_or(DEFAULT_PORT))

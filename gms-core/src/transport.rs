@@ -96,7 +96,8 @@ pub enum ProbeReply {
     TimedOut,
     /// The network says that there is no way (EHOSTUNREACH, ENETUNREACH).
     Unreachable,
-    /// It failed on this side (EMFILE, ENFILE, EADDRNOTAVAIL, EPERM, EACCES, ENOBUFS, or a connection to itself).
+    /// The attempt failed on this side (EMFILE, ENFILE, EADDRNOTAVAIL, EPERM, EACCES, ENOBUFS, or a
+    /// connection to itself).
     LocalFault,
     /// More or other bytes than a framed answer.
     Garbage,
@@ -362,13 +363,13 @@ impl fmt::Debug for Watch<'_> {
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
 pub enum DropReason {
-    /// It can't be opened: it was forged, damaged, or meant for an earlier run of this process.
+    /// The message can't be opened: it was forged, damaged, or meant for an earlier run of this process.
     Forged,
     /// The message is a replay of an earlier one.
     Replayed,
-    /// Its sender uses another key or certificate, or none.
+    /// The message's sender uses another key or certificate, or none.
     OtherKey,
-    /// Its sender speaks another transport.
+    /// The message's sender speaks another transport.
     OtherTransport,
     /// No member sends this.
     Malformed,
@@ -385,7 +386,7 @@ pub enum DropReason {
 }
 
 impl DropReason {
-    /// All of them, in order.
+    /// All variants, in the order of their declaration.
     pub const ALL: &[Self] = <Self as strum::VariantArray>::VARIANTS;
 
     /// The reason's name in counters.

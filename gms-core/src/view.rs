@@ -94,7 +94,7 @@ pub struct DigestTag(pub [u8; 8]);
 pub struct ViewMember {
     /// Id and attributes. The views that contain it share one record.
     pub member: Arc<Member>,
-    /// Number of the first view that contains it.
+    /// Number of the first view that contains the member.
     pub joined_in: ViewId,
 }
 
@@ -346,8 +346,8 @@ impl View {
         self.member(id).map_or_else(|| id.to_string()[..8].to_owned(), |m| m.name.clone())
     }
 
-    /// The coordinator succession order: the current coordinator, then the other voters (seat holders),
-    /// oldest first. No other member ever coordinates.
+    /// Returns the members that may coordinate, in order of succession. The coordinator comes first, then the
+    /// other voters (seat holders), oldest first.
     //= docs/protocol.md#st-8
     pub fn office(&self) -> impl Iterator<Item = &Member> {
         self.index.office().map(|place| &*self.members[place].member)

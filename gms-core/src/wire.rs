@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 pub struct WireVersion(pub u8);
 
 impl WireVersion {
-    /// What processes speak that are not in one view. Every build understands it, also those to come.
+    /// The version for messages between processes that share no view. Every past and future release
+    /// understands it.
     //= docs/protocol.md#wr-7
     pub const COMMON: Self = Self(1);
     const V2: Self = Self(2);
@@ -77,12 +78,12 @@ impl fmt::Display for WireVersion {
     }
 }
 
-/// The versions that a member speaks.
+/// The range of wire versions that a member supports.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct WireVersions {
     /// The oldest supported version.
     pub oldest: WireVersion,
-    /// The newest, or the newest that an operator allows.
+    /// The newest supported version, or the limit that an operator has set.
     pub newest: WireVersion,
 }
 
@@ -93,18 +94,18 @@ impl WireVersions {
         Self { oldest: WireVersion(1), newest: WireVersion::V4 }
     }
 
-    /// Whether `version` is one of these.
+    /// Returns whether `version` is in this range.
     pub fn contain(self, version: WireVersion) -> bool {
         (self.oldest..=self.newest).contains(&version)
     }
 
-    /// The versions in both; none if its oldest is newer than its newest.
+    /// Returns the intersection of both ranges, which may be [empty](Self::is_empty).
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         Self { oldest: self.oldest.max(other.oldest), newest: self.newest.min(other.newest) }
     }
 
-    /// Whether there is no version in it.
+    /// Returns whether the range contains no version.
     pub fn is_empty(self) -> bool {
         self.oldest > self.newest
     }

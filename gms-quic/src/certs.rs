@@ -99,8 +99,8 @@ pub fn member(ca: &Pem, cluster: &str, name: &str, validity: Validity) -> Result
     member_with_hosts(ca, cluster, name, &[], validity)
 }
 
-/// The same. Other servers of the member, such as that of its HTTP interface, can use the certificate too: it also bears the host names
-/// and IP addresses at which they are reached.
+/// Issues a member's certificate, like [`member`], that also names these hosts and IP addresses. The member's
+/// other servers, such as its HTTP interface, can then use it too.
 ///
 /// # Errors
 ///

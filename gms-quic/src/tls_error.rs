@@ -56,21 +56,21 @@ pub enum TlsFault {
     /// The file can't be read.
     #[error("can't be read ({0}): name a PEM file that this process may read")]
     Unreadable(String),
-    /// It is a FIFO, a socket or a device.
+    /// The file is a FIFO, a socket or a device.
     #[error("is no plain file: name a PEM file")]
     NotPlain,
-    /// It is larger than any such file.
+    /// The file is too large to hold a key or certificates.
     #[error("is larger than 1 MiB: name a PEM file")]
     TooLarge,
     /// The file holds no PEM certificate.
     #[error("holds no certificate in PEM form (-----BEGIN CERTIFICATE-----): name the file that does")]
     NoCertificate,
-    /// It begins as DER does, the binary form of certificates and keys.
+    /// The file begins as DER does, the binary form of certificates and keys.
     #[error(
         "is not in PEM form, and looks like DER: convert it with `openssl {0} -inform der -in FILE -out NEW`, and name the new file"
     )]
     Der(&'static str),
-    /// It holds certificates, none of which is a CA's.
+    /// The file holds certificates, none of which is a CA's.
     #[error("holds no certificate of a CA: name the file with the one that signed the members'")]
     NoAuthority,
     /// The file holds no unencrypted PEM private key.
@@ -94,7 +94,7 @@ pub enum TlsFault {
         /// The start of the validity period, in RFC 3339 format.
         at: String,
     },
-    /// None of the CAs' certificates has signed it.
+    /// None of the trusted CAs has signed the certificate.
     #[error(
         "its certificate is not signed by a CA in {ca}: name the CA that did sign it, or a certificate of that CA; certificates \
          between the two belong into this file, after the member's",
@@ -115,7 +115,7 @@ pub enum TlsFault {
         "its certificate lacks the extended key usage {0}: members are servers and clients by turns, so make one with both"
     )]
     MissingUse(&'static str),
-    /// It is the certificate of a CA.
+    /// The certificate belongs to a CA instead of a member.
     #[error("its first certificate is a CA's: put the member's there, which the CA has signed")]
     IsAuthority,
     /// The private key is not that of the certificate.

@@ -30,7 +30,7 @@ pub enum Input {
         from: SocketAddr,
         /// The connection on which to reply.
         reply: ReplyHandle,
-        /// When it was read from the connection.
+        /// When the frame was read from the connection.
         received_at: Timestamp,
         /// The decoded frame.
         frame: Frame,
@@ -39,21 +39,21 @@ pub enum Input {
     FrameFailed {
         /// The token of the frame.
         token: FrameToken,
-        /// Why it failed.
+        /// Why the frame was not delivered.
         failure: SendFailure,
     },
     /// A probe ended.
     ProbeDone {
         /// The id of the probe.
         probe: ProbeId,
-        /// How it ended.
+        /// How the probe ended.
         outcome: ProbeOutcome,
     },
     /// A watch connection ended, or could not be opened.
     WatchEnded {
         /// The id of the connection.
         watch: WatchId,
-        /// How it ended.
+        /// How the watch connection ended.
         end: WatchEnd,
     },
     /// The network says that a datagram sent to this address found nobody. A hint: its rate is limited, and anybody
@@ -73,7 +73,7 @@ pub enum Input {
     CheckAsked {
         /// The handle with which to answer the check.
         handle: CheckHandle,
-        /// The question.
+        /// The checker's request.
         request: CheckRequest,
     },
     /// The application or the driver wants something.

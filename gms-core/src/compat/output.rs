@@ -16,7 +16,7 @@ pub enum Output {
     Send {
         /// The destination.
         to: SocketAddr,
-        /// The message.
+        /// The datagram to send.
         datagram: Datagram,
     },
     /// Send a frame; report [`Input::FrameFailed`](crate::protocol::Input::FrameFailed) if it can't be delivered.
@@ -27,13 +27,13 @@ pub enum Output {
         frame: Box<Frame>,
         /// Give up after this time.
         deadline: Duration,
-        /// Names it in the report.
+        /// Identifies the frame when the driver reports a failure.
         token: FrameToken,
     },
     /// Make a fresh connection and put the check's question; report
     /// [`Input::ProbeDone`](crate::protocol::Input::ProbeDone).
     StartProbe {
-        /// Names it in the report.
+        /// Identifies the probe when the driver reports its outcome.
         probe: ProbeId,
         /// Where to and what to ask.
         target: CheckTarget,
@@ -49,9 +49,9 @@ pub enum Output {
     /// [`Input::WatchEnded`](crate::protocol::Input::WatchEnded) when it ends or can't be opened.
     /// For fast takeovers, see [`Node::watched_member`](crate::protocol::Node::watched_member).
     StartWatch {
-        /// Names it in the report.
+        /// Identifies the watch connection when the driver reports its end.
         watch: WatchId,
-        /// The destination.
+        /// The address of the member to watch.
         address: SocketAddr,
     },
     /// The watch connection is not wanted any more: close it; nothing is reported.
@@ -63,10 +63,10 @@ pub enum Output {
     AnswerCheck {
         /// The check to answer.
         handle: CheckHandle,
-        /// The answer.
+        /// The answer to send to the checker.
         answer: CheckAnswer,
     },
-    /// Tell the application.
+    /// Pass this event to the application.
     Event(Event),
     /// A command's result.
     CommandDone {

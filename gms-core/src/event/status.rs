@@ -19,7 +19,7 @@ pub struct Lease {
     pub number: u64,
     /// The token of the view in which it started.
     pub token: Token,
-    /// Until when it is valid without further messages.
+    /// When the lease expires, unless further messages renew it.
     pub until: Timestamp,
 }
 
@@ -29,15 +29,15 @@ pub struct Lease {
 pub enum State {
     /// Not in a cluster yet.
     Joining,
-    /// In a cluster so young that nobody in it may act yet.
+    /// The member's cluster is so new that no member may act yet.
     Resting,
-    /// In a cluster, with a lease to act for it.
+    /// The member is in a cluster, and has a lease to act for it.
     Member,
-    /// In a cluster, without two-way contact to a majority of its seeds.
+    /// The member is in a cluster, but lacks two-way contact with a majority of the seeds.
     Isolated,
-    /// Out of the view.
+    /// The member was removed from the view.
     Excluded,
-    /// Leaving, or left.
+    /// The member is leaving or has left.
     Leaving,
 }
 
@@ -49,7 +49,7 @@ pub enum MemberStatus {
     Alive,
     /// Suspected, here or by an accuser.
     Suspect,
-    /// In a check or a final check.
+    /// A check or a final check of the member is under way.
     Checking,
 }
 
@@ -58,7 +58,7 @@ pub enum MemberStatus {
 pub struct MemberRow {
     /// The member's record.
     pub member: Member,
-    /// First view that contains it.
+    /// The first view that contains the member.
     pub joined_in: ViewId,
     /// The member's health, as the reporting member sees it.
     pub status: MemberStatus,

@@ -84,7 +84,7 @@ pub enum Warning {
     CertificateExpiring {
         /// The member's name.
         member: String,
-        /// How long it is still valid.
+        /// How long the certificate is still valid.
         left: Duration,
     },
     /// A member's certificate has expired.
@@ -96,9 +96,9 @@ pub enum Warning {
     /// The CA of a member's certificate expires soon, or has expired.
     #[non_exhaustive]
     AuthorityExpiring {
-        /// Whom its certificate names.
+        /// The subject of the CA's certificate.
         subject: String,
-        /// How long it is still valid.
+        /// How long the CA's certificate is still valid.
         left: Option<Duration>,
     },
 }

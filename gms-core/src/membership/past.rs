@@ -9,13 +9,13 @@ use crate::view::View;
 /// What a process knows from its earlier incarnations. A process that was just started knows nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Past {
-    /// The largest token that it has seen.
+    /// The largest token that the process has seen.
     pub token: Token,
-    /// The seed list of the cluster that it was in last.
+    /// The seed list of the process's last cluster.
     pub seeds: Option<SeedList>,
-    /// Until when others may still act on a lease of that cluster.
+    /// The time until which other members may still act on a lease of the last cluster.
     pub leases_end: Timestamp,
-    /// The roles that its application wants, and its work on them.
+    /// The roles that the application wants, and its work on them.
     pub turns: Turns,
 }
 

@@ -36,7 +36,8 @@ fn synced(holder: &Member, terms: Terms) -> Token {
 }
 
 impl View {
-    /// Whether its schedules survive a restart of every member. `false` until the cluster has had a schedule.
+    /// Returns whether the cluster's schedules survive a restart of every member. `false` until the cluster
+    /// has had a schedule.
     pub fn has_durable_schedules(&self) -> bool {
         self.terms().is_some_and(|terms| terms.is_durable)
     }

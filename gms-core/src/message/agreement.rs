@@ -44,11 +44,11 @@ pub enum Refusal {
 /// Why a member says that a view is unfinished.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum UnfinishedReason {
-    /// It accepted a change and has seen no install.
+    /// The member accepted a change and has seen no install.
     Accepted,
-    /// It granted a fence long ago.
+    /// The member granted a fence long ago.
     Fenced,
-    /// It is isolated although it hears a majority.
+    /// The member is isolated although it hears a majority.
     Isolated,
 }
 
@@ -57,7 +57,7 @@ pub enum UnfinishedReason {
 pub struct FenceTarget {
     /// The member to fence.
     pub member: MemberId,
-    /// The final check that found it silent.
+    /// The final check that found the member silent.
     pub check: CheckId,
     /// Time since that check began.
     pub age: Duration,
@@ -68,7 +68,7 @@ pub struct FenceTarget {
 pub struct Decided {
     /// The change.
     pub change: Change,
-    /// Digest of the view that it makes.
+    /// Digest of the view that results from the change.
     pub digest: Digest,
 }
 

@@ -28,6 +28,6 @@ pub enum CheckAnswer {
     Sick,
     /// The responder is the target, but belongs to another cluster than the checker.
     Elsewhere,
-    /// It is me, and I am in no view yet: no sign that the view which lists me has reached me.
+    /// The requested incarnation answers, but has not yet received a view that lists it.
     Joining,
 }

@@ -24,11 +24,11 @@ pub struct Datagram {
 /// What a heartbeat answers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Answers {
-    /// Nothing: the periodic one.
+    /// The heartbeat is periodic, and answers nothing.
     Nothing,
-    /// This heartbeat request.
+    /// The heartbeat answers this request.
     Request(RequestId),
-    /// This accusation: it arrived.
+    /// The heartbeat confirms that this accusation arrived.
     Accusation(AccusationId),
 }
 
@@ -39,7 +39,7 @@ pub struct SuspectRequest {
     pub member: MemberId,
     /// Why the member is suspected.
     pub reason: Reason,
-    /// How long the accuser has not heard it.
+    /// How long the accuser has not heard from the accused.
     pub silent_for: Duration,
     /// The incarnation that answered at its address, for [`Reason::Replaced`].
     pub replaced_by: Option<MemberId>,
@@ -69,7 +69,7 @@ pub struct ClusterInfo {
     pub unix_us: u64,
     /// How long others may still act on the lease of the cluster that the sender left last.
     pub lease_left: Duration,
-    /// The cluster that it is in, if any.
+    /// The sender's cluster, if it is in one.
     pub membership: Option<Membership>,
 }
 
@@ -78,7 +78,7 @@ pub struct ClusterInfo {
 pub struct Membership {
     /// The cluster's id.
     pub cluster: ClusterId,
-    /// Its coordinator as the sender sees it.
+    /// The cluster's coordinator as the sender sees it.
     pub coordinator: MemberId,
     /// The coordinator's addresses.
     pub endpoint: Endpoint,
@@ -93,7 +93,7 @@ pub struct Membership {
 pub enum DatagramBody {
     /// Member to its recipients every `heartbeat_interval`; asked member to the asker. Not answered.
     Heartbeat {
-        /// What it answers.
+        /// The request or accusation that the heartbeat answers, if any.
         answers: Answers,
     },
     /// Checker to suspect. That incarnation answers with a heartbeat, if it is healthy.
@@ -102,7 +102,7 @@ pub enum DatagramBody {
         target: MemberId,
         /// The question's id.
         request: RequestId,
-        /// Why it is asked.
+        /// Why the sender asks for a heartbeat.
         reason: Reason,
     },
     /// Accuser to probable coordinators and to the suspects. The coordinator answers with a heartbeat that names
@@ -136,11 +136,11 @@ pub enum DatagramBody {
     },
     /// Joiner to seed, padded to the answer's size. Answered by [`DatagramBody::Coordinator`].
     FindCoordinator {
-        /// The cluster it looks for.
+        /// The name of the cluster that the joiner looks for.
         cluster_name: String,
         /// The joiner.
         asker: MemberId,
-        /// When it asks, on its own clock.
+        /// When the joiner asked, on its own clock.
         asked: Asked,
         /// The joiner's seed list.
         seeds: SeedList,

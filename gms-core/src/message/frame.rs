@@ -26,7 +26,7 @@ pub struct Frame {
 /// Bodies of frames.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::EnumCount, strum::IntoStaticStr)]
 pub enum FrameBody {
-    /// As the datagram of the same name, with the whole list.
+    /// Accuses members, like the datagram of the same name, but with the whole list.
     SuspectMembers {
         /// The accusation's id.
         accusation: AccusationId,
@@ -37,7 +37,7 @@ pub enum FrameBody {
     Fence {
         /// The view whose successor is being decided.
         base: ViewId,
-        /// Digest of that view.
+        /// Digest of the base view.
         base_digest: Digest,
         /// The members to fence.
         members: Vec<FenceTarget>,
@@ -71,23 +71,23 @@ pub enum FrameBody {
         /// The final check named in the request.
         check: CheckId,
     },
-    /// As the datagram of the same name.
+    /// Asks a seed for the coordinator, like the datagram of the same name.
     FindCoordinator {
-        /// The cluster it looks for.
+        /// The name of the cluster that the joiner looks for.
         cluster_name: String,
         /// The joiner.
         asker: MemberId,
-        /// When it asks, on its own clock.
+        /// When the joiner asked, on its own clock.
         asked: Asked,
         /// The joiner's seed list.
         seeds: SeedList,
     },
-    /// As the datagram of the same name.
+    /// Answers a search for the coordinator, like the datagram of the same name.
     Coordinator(ClusterInfo),
     /// Joiner to coordinator. Answered by `Install` or `JoinRefused`, or by `Coordinator` where somebody else is. Also among
     /// processes that are in no cluster: the first of them founds one with those who asked it.
     Join {
-        /// The cluster it wants to be in.
+        /// The name of the cluster to join.
         cluster_name: String,
         /// The joiner's record.
         member: Box<Member>,
@@ -111,7 +111,7 @@ pub enum FrameBody {
         ballot: Ballot,
         /// The view whose successor is to be decided.
         base: ViewId,
-        /// Digest of that view.
+        /// Digest of the base view.
         base_digest: Digest,
     },
     /// Paxos phase 1b, which the literature calls *Promise*: a voter will accept no lower ballot.
@@ -145,7 +145,7 @@ pub enum FrameBody {
     Refused {
         /// The ballot refused.
         ballot: Ballot,
-        /// The base it was for.
+        /// The base view of the refused request.
         base: ViewId,
         /// Why the ballot was refused.
         why: Refusal,
@@ -165,7 +165,7 @@ pub enum FrameBody {
     /// Coordinator to joiner, in place of a view that is too large for it to send to all who join: it is a member. The
     /// joiner asks the giver, by `Join`.
     Admitted {
-        /// The view that contains it.
+        /// The view that contains the joiner.
         view: ViewId,
         /// The member from which the joiner can fetch the view.
         giver: MemberId,

@@ -56,6 +56,6 @@ pub struct Head {
     pub flags: Flags,
     /// Count of datagrams (on streams: of frames) to this recipient, from 1; 0 to strangers.
     pub number: u64,
-    /// What it last received from this recipient.
+    /// What the sender last received from this recipient.
     pub echo: Option<Echo>,
 }

@@ -25,7 +25,7 @@ pub struct Candidacy {
     pub preempts: bool,
     /// The schedule by which it would run the job.
     pub schedule: Option<String>,
-    /// Its newest report.
+    /// The candidate's newest report.
     pub report: Report,
 }
 
@@ -33,11 +33,11 @@ pub struct Candidacy {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Report {
-    /// Why it should not have the role now. An owner that says so is asked to hand over.
+    /// Why the candidate should not have the role now. An owner that says so is asked to hand over.
     pub unfit: Option<Unfit>,
     /// A few words for operators. The member keeps the first 100 bytes.
     pub detail: Option<String>,
-    /// How often it has restarted the program.
+    /// How often the candidate has restarted the program.
     pub restarts: u32,
     /// The program's last exit code.
     pub last_exit: Option<i32>,
@@ -56,9 +56,9 @@ pub struct Report {
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
 pub enum Unfit {
-    /// Its health check fails.
+    /// The candidate's health check fails.
     Unhealthy,
-    /// It waits before it restarts a program that failed.
+    /// The candidate waits before it restarts a program that failed.
     Pausing,
 }
 

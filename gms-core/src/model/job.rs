@@ -12,7 +12,7 @@ use crate::token::Token;
 
 use super::crontab::{Origin, Versions};
 
-/// What the cluster remembers about a role. Locks and shards have no mark.
+/// A role's history in the view: its last owner, its schedule and its runs. Locks and shards have no mark.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 #[doc(alias = "job state")]
@@ -21,11 +21,11 @@ pub struct RoleMark {
     pub since_ms: u64,
     /// The member whose turn ended last.
     pub last_owner: Option<String>,
-    /// Why that turn ended.
+    /// Why the last turn ended.
     pub cause: Option<Cause>,
     /// The schedule of the newest turn.
     pub schedule: Option<String>,
-    /// How far that schedule has come.
+    /// The state of the schedule's runs.
     pub progress: Option<Progress>,
     /// The member that started the newest run.
     #[serde(skip)]
@@ -52,11 +52,12 @@ pub struct RoleMark {
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
 pub enum Cause {
-    /// The owner gave it up without being asked.
+    /// The owner gave the role up without being asked.
     Released,
     /// An operator moved the role.
     Moved,
-    /// A candidate with a higher priority took over, or one with a schedule or a right clock from an owner without.
+    /// A better candidate took over. It has a higher priority, or it has a schedule or a correct clock that
+    /// the owner lacked.
     Preempted,
     /// The member was drained.
     Drained,
@@ -103,7 +104,7 @@ pub(crate) struct JobUpdate {
     pub(crate) order: Option<(u32, Order)>,
 }
 
-/// What an operator wants of a scheduled job, for [`Gms::control_job`](crate::Gms::control_job).
+/// An operator's command for a scheduled job, for [`Gms::control_job`](crate::Gms::control_job).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Order {
@@ -142,18 +143,18 @@ pub(crate) struct Terms {
     pub(crate) since: Token,
 }
 
-/// What the cluster has agreed on about the runs of a scheduled role.
+/// The agreed state of a scheduled job: its open run, last result and next slot. A slot is a scheduled time.
 ///
 /// Each slot after `from_ms`, up to the newest that was started, is running or in exactly one of
 /// the three counts. Manual runs are in none. The counts and runs of an earlier schedule stay. Times are milliseconds since 1970, in UTC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Progress {
-    /// The token of the view that last changed its runs. An [`Entry`] names it.
+    /// The token of the view that last changed the job's runs. An [`Entry`] names it.
     pub version: Token,
     /// No slot up to this time starts anew, because it was missed or left out, or an earlier cluster or schedule may have run it.
     pub from_ms: u64,
-    /// The first slot that is not started yet, once an owner has told it.
+    /// The first slot that is not started yet, once an owner has announced it.
     pub next_ms: Option<u64>,
     /// The run that has no outcome yet. If its turn has ended, it waits for a retry.
     pub running: Option<Run>,
@@ -171,7 +172,7 @@ pub struct Progress {
     /// The same as [`Self::supports_orders`]. It does not say that an order waits.
     #[serde(skip)]
     pub has_orders: bool,
-    /// Since when the job is paused.
+    /// When an operator paused the job, if it is paused.
     #[serde(skip)]
     pub paused_ms: Option<u64>,
     /// When an operator asked for a run that has not started yet.
@@ -186,7 +187,8 @@ pub struct Progress {
     /// Whether an operator has acknowledged the last result.
     #[serde(skip)]
     pub is_acknowledged: bool,
-    /// Takes the place of `last` after a gap or a pause, because owners of release 0.1.2 go on from that.
+    /// The last result from before a gap or a pause. Read it with [`Self::last_result`]. It is kept apart
+    /// from `last`, from which owners of release 0.1.2 continue the schedule.
     #[serde(skip)]
     pub earlier: Option<(Run, Outcome)>,
     /// Why the open run waits, and until when.
@@ -206,13 +208,14 @@ pub struct Progress {
     pub(crate) notices_made: u32,
 }
 
-/// Scheduled times of which a new cluster can't tell whether they ran. They never run.
+/// A span of scheduled times whose results were lost with an earlier cluster. They may have run, so the new
+/// cluster skips them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Gap {
-    /// The first such time.
+    /// The first scheduled time in the gap, in milliseconds since 1970.
     pub from_ms: u64,
-    /// The end of the span.
+    /// The end of the gap, in milliseconds since 1970.
     pub until_ms: u64,
 }
 
@@ -222,12 +225,12 @@ pub struct Gap {
 pub struct Retry {
     /// A time in a [`Progress`], but a delay in an [`Action`]. Read it with [`Self::due_ms`] or [`Self::delay_ms`].
     pub at_ms: u64,
-    /// How the last one ended. It is the run's outcome if a newer slot comes first.
+    /// How the last attempt ended. It is the run's outcome if a newer slot comes first.
     pub outcome: Outcome,
 }
 
 impl Retry {
-    /// Returns a retry with these fields.
+    /// Creates a retry of an attempt that ended with `outcome`. In an [`Action`], `at_ms` is the delay.
     pub const fn new(at_ms: u64, outcome: Outcome) -> Self {
         Self { at_ms, outcome }
     }
@@ -243,19 +246,20 @@ impl Retry {
     }
 }
 
-/// A failure that somebody should hear of.
+/// A report of a failed or missed run. The cluster keeps it until an owner of the job has delivered it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Notice {
-    /// Counts the job's notices, from 1.
+    /// The sequence number among the job's notices, from 1.
     pub number: u32,
     /// The scheduled time. Missed times are this one or lie just before it, unless `until_ms` is set.
     pub slot_ms: u64,
     /// The last attempt, or 0 for missed times and for a gap, whose outcome is `Interrupted`.
     pub attempt: u32,
-    /// What went wrong.
+    /// The outcome to report.
     pub outcome: Outcome,
-    /// How many times it stands for: those that were missed, and those that found the queue full.
+    /// How many scheduled times the notice covers: those that were missed, and those that found the queue
+    /// full.
     pub count: u32,
     /// Set for a gap, and for times that a pause or another schedule has dropped. The notice then covers all times
     /// from `slot_ms` to this one. The cluster reads no schedule, so it counts them as one.
@@ -264,7 +268,7 @@ pub struct Notice {
 }
 
 impl Notice {
-    /// Returns a notice with these fields.
+    /// Creates the notice with this sequence number, about the run scheduled for `slot_ms`.
     pub const fn new(number: u32, slot_ms: u64, attempt: u32, outcome: Outcome, count: u32) -> Self {
         Self { number, slot_ms, attempt, outcome, count, until_ms: None }
     }
@@ -275,7 +279,7 @@ impl Notice {
         self.count == 0
     }
 
-    /// Returns whether it reports a [`Gap`].
+    /// Returns whether the notice reports a [`Gap`].
     pub const fn is_gap(&self) -> bool {
         self.attempt == 0 && matches!(self.outcome, Outcome::Interrupted)
     }
@@ -285,15 +289,16 @@ impl Notice {
 #[derive(Clone, Copy, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Run {
-    /// The scheduled time.
+    /// The scheduled time, in milliseconds since 1970.
     pub slot_ms: u64,
     /// The number of the attempt, from 1.
     pub attempt: u32,
-    /// The turn that may run it.
+    /// The token of the turn that may run this attempt.
     pub turn: Token,
     /// How many slots were missed just before this one.
     pub missed: u32,
-    /// Whether an operator asked for it. Its slot is then the time of asking, or just after the last.
+    /// Whether an operator asked for this run. Its slot is then the time of the request, or just after the
+    /// previous slot.
     #[serde(skip)]
     pub is_manual: bool,
     /// How many earlier attempts failed.
@@ -305,10 +310,10 @@ pub struct Run {
     /// When the cluster granted this attempt, or 0 if that is unknown.
     #[serde(skip)]
     pub started_ms: u64,
-    /// When the cluster learned of its end, or 0.
+    /// When the cluster learned that the attempt had ended, or 0.
     #[serde(skip)]
     pub ended_ms: u64,
-    /// How long the attempt took, if its owner has told that.
+    /// How long the attempt took, if its owner has reported that.
     #[serde(skip)]
     pub took_ms: Option<u32>,
 }
@@ -330,16 +335,16 @@ impl PartialEq for Run {
 pub enum Outcome {
     /// The program ended with this exit code.
     Exited(i32),
-    /// Its owner ended it for taking too long.
+    /// The owner ended the run for taking too long.
     TimedOut,
-    /// Its turn ended first, so nobody knows how far it came.
+    /// The owner's turn ended during the run, so the result is unknown.
     Interrupted,
-    /// It never started, because it was too late.
+    /// The run was too late to start.
     Missed,
     /// The program succeeded with this exit code, but its owner killed work that it had left in the background.
     #[serde(skip)]
     Killed(i32),
-    /// An operator stopped it.
+    /// An operator stopped the run.
     #[serde(skip)]
     Cancelled,
 }
@@ -382,26 +387,28 @@ impl Outcome {
     }
 }
 
-/// An owner's request to move the [`Progress`] one step forward. A [`Planner`](crate::roles::Planner) makes them.
+/// A request by a scheduled job's owner to update the job's [`Progress`], such as to start or end a run. A
+/// [`Planner`](crate::roles::Planner) creates entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Entry {
-    /// The owner's turn.
+    /// The token of the owner's turn.
     pub turn: Token,
-    /// The version that it follows. It does nothing to any other, so repeating it is harmless.
+    /// The [`Progress::version`] that this entry applies to. It has no effect on any other, so repeating it
+    /// is harmless.
     pub after: Token,
-    /// The step.
+    /// The change to make to the progress.
     pub action: Action,
     /// The notices up to this number are delivered.
     #[serde(skip)]
     pub noticed: u32,
-    /// With a result: how long the attempt took.
+    /// How long the attempt took, if the entry reports a result.
     #[serde(skip)]
     pub took_ms: Option<u32>,
 }
 
 impl Entry {
-    /// Returns an entry with these fields.
+    /// Creates an entry in which the owner of `turn` applies `action` to version `after` of the progress.
     pub const fn new(turn: Token, after: Token, action: Action) -> Self {
         Self { turn, after, action, noticed: 0, took_ms: None }
     }
@@ -420,18 +427,18 @@ impl Entry {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Action {
-    /// Tells the next slot.
+    /// Announces the next scheduled time, if there is one.
     Announce(Option<u64>),
     /// Starts a newer slot, or retries one that an earlier turn left running.
     Start {
-        /// The slot.
+        /// The scheduled time to run, in milliseconds since 1970.
         slot_ms: u64,
         /// How many slots lie between the last one that was started and this one.
         missed: u32,
-        /// The slot after it.
+        /// The next scheduled time after `slot_ms`, if there is one.
         next_ms: Option<u64>,
     },
-    /// Ends the run.
+    /// Ends the open run with this outcome.
     End(Outcome),
     /// Starts the run that an operator has asked for.
     Manual {
@@ -440,11 +447,11 @@ pub enum Action {
     },
     /// Counts a slot as missed, because it is too late to start it. The owner's own run goes on.
     Skip {
-        /// The slot.
+        /// The scheduled time to skip, in milliseconds since 1970.
         slot_ms: u64,
         /// How many slots lie between the last one and this one.
         missed: u32,
-        /// The slot after it.
+        /// The next scheduled time after `slot_ms`, if there is one.
         next_ms: Option<u64>,
     },
     /// Ends a failed attempt, and keeps the run open.

@@ -151,7 +151,7 @@ pub enum MoveRefusal {
     /// Nobody owns the role.
     #[error("nobody owns {0:?} at the moment: a candidate gets it as soon as that is safe")]
     NotOwned(String),
-    /// The member owns it.
+    /// The member already owns the role.
     #[error("{member} owns {role:?} already")]
     IsOwner {
         /// The role's name.

@@ -26,7 +26,7 @@ pub struct RoleWish {
     pub role: String,
     /// The newest turn that is over and done with: the application has stopped working on it.
     pub done: Token,
-    /// For a group: what there is to say about its shards.
+    /// The details of the shards, if the wish is for a group.
     pub shards: Option<ShardsWish>,
 }
 

@@ -10,30 +10,30 @@ use crate::token::Token;
 use crate::view::table::Role;
 use crate::view::{Having, View};
 
-/// How a job is doing, in a word.
+/// A one-word summary of a job's condition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
 pub enum JobState {
-    /// It waits for its first owner.
+    /// The job waits for its first owner.
     Starting,
-    /// Its owner works on it.
+    /// The job's owner works on it.
     Running,
-    /// Its owner waits for the next scheduled time.
+    /// The job's owner waits for the next scheduled time.
     Scheduled,
-    /// Its program keeps failing, or its last scheduled run failed.
+    /// The job's program keeps failing, or its last scheduled run failed.
     Failing,
-    /// A signal has stopped its program.
+    /// A signal has stopped the job's program.
     Suspended,
-    /// It is between two owners.
+    /// The job is between two owners.
     Moving,
-    /// It has no owner, because health checks fail.
+    /// The job has no owner, because health checks fail.
     Unhealthy,
-    /// It has no owner, because its candidates are drained.
+    /// The job has no owner, because its candidates are drained.
     Drained,
-    /// It has no owner, and nobody is left to take it.
+    /// The job has no owner, and nobody is left to take it.
     Orphaned,
-    /// It does not run, because an edit has removed it, and only hosts with an older crontab have it.
+    /// The job does not run, because an edit has removed it, and only hosts with an older crontab have it.
     Dropped,
 }
 
@@ -41,30 +41,30 @@ pub enum JobState {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct JobStatus<'a> {
-    /// How it is doing.
+    /// A summary of the job's condition.
     pub state: JobState,
-    /// Its owner.
+    /// The job's owner.
     pub owner: Option<&'a Member>,
-    /// The token of its owner's turn.
+    /// The token of the owner's turn.
     pub token: Option<Token>,
-    /// Its past and its schedule.
+    /// The job's history and schedule.
     pub mark: Option<RoleMark>,
-    /// All who ask for it. Empty for a shard.
+    /// The members that ask for the job, each with its candidacy. Empty for a shard.
     pub candidacies: Vec<(&'a Member, Candidacy)>,
 }
 
 impl JobStatus<'_> {
-    /// How far its schedule has come.
+    /// Returns the state of the job's runs, if it has a schedule.
     pub fn progress(&self) -> Option<Progress> {
         self.mark.as_ref()?.progress
     }
 
-    /// Whether its program needs attention. A scheduled job does so until a run succeeds.
+    /// Returns whether the job's program needs attention. A scheduled job keeps failing until a run succeeds.
     pub fn is_failing(&self) -> bool {
         matches!(self.state, JobState::Failing | JobState::Suspended) || has_failed(self.progress())
     }
 
-    /// How often its present candidates have restarted the program.
+    /// Returns how often the job's present candidates have restarted the program.
     pub fn restarts(&self) -> u64 {
         self.candidacies.iter().map(|(_, it)| u64::from(it.report.restarts)).sum()
     }
@@ -78,7 +78,8 @@ impl Progress {
 }
 
 impl Run {
-    /// Returns how long its last attempt took, by its owner's clock, or else from its grant to its result.
+    /// Returns how long the job's last attempt took, by the owner's clock, or else from its grant to its
+    /// result.
     pub fn duration_ms(&self) -> Option<u64> {
         let seen = self.ended_ms.checked_sub(self.started_ms).filter(|_| self.started_ms > 0);
         self.took_ms.map(u64::from).or(seen)
@@ -86,7 +87,7 @@ impl Run {
 }
 
 impl View {
-    /// The names of all jobs, with those that never had an owner or have lost all candidates.
+    /// Returns the names of all jobs, including those that never had an owner or have lost all candidates.
     pub fn job_names(&self) -> BTreeSet<String> {
         let names = self
             .role_marks()
@@ -103,19 +104,20 @@ impl View {
         names.map(String::from).chain(shards).collect()
     }
 
-    /// Whether a member asks for this role, but not as a lock, or the cluster remembers it.
+    /// Returns whether `role` is a job: a member asks for it other than as a lock, or the cluster remembers
+    /// it.
     pub fn is_job(&self, role: &str) -> bool {
         let asks =
             |record: &Member| record.cover(role).is_some_and(|(place, _)| !record.kind_at(place).is_lock);
         self.records_having(Having::Roles).any(asks) || self.job_state(role).is_some()
     }
 
-    /// The group of which this role is a shard.
+    /// Returns the name of the group, if `role` is a shard.
     pub fn group_of<'a>(&self, role: &'a str) -> Option<&'a str> {
         shard_of(role).map(|(group, _)| group).filter(|group| self.shard_count(group).is_some())
     }
 
-    /// How the job of this name is doing.
+    /// Returns the status of the job `name`.
     pub fn job(&self, name: &str) -> JobStatus<'_> {
         // Shards have no reports, and thousands of them may each have hundreds of candidates.
         let is_shard = self.group_of(name).is_some();

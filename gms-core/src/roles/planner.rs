@@ -38,9 +38,9 @@ pub struct Planner {
 /// What to do next, returned by [`Planner::step`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// Send this entry, and wait until the progress changes. It comes again until then.
+    /// Send this entry, and wait until the progress changes. Until then, the planner returns the entry again.
     Propose(Entry),
-    /// Do the work, and then call [`Planner::finish`]. Each attempt comes once.
+    /// Do the work, and then call [`Planner::finish`]. The planner returns each attempt once.
     Run(Run),
     /// Wait until this time, or until the progress changes. The wall clock may step, so look often.
     Wait(Option<u64>),
@@ -49,7 +49,7 @@ pub enum Step {
 }
 
 impl Planner {
-    /// Returns a planner for the turn with this token, which allows so many attempts at one slot.
+    /// Returns a planner for the turn with this token, which allows up to `attempts` tries at one slot.
     pub fn new(turn: Token, attempts: u32) -> Self {
         let progress = Progress::default();
         Self {
@@ -67,7 +67,8 @@ impl Planner {
         }
     }
 
-    /// Repeats a failed run so many times, unless a newer slot is due. The delay doubles each time, up to an hour.
+    /// Repeats a failed run up to `count` times, unless a newer slot is due. The delay doubles each time, up
+    /// to an hour.
     ///
     /// Like all that follows, this has no effect without [`Progress::supports_orders`].
     #[must_use]

@@ -136,14 +136,14 @@ impl<'a> Ranking<'a> {
 }
 
 impl View {
-    /// The members that would take a role now. [`View::candidacies`] also lists those that are unfit.
+    /// Returns the members that would take a role now. [`View::candidacies`] also lists those that are unfit.
     pub fn candidates<'a>(&'a self, role: &'a str) -> impl Iterator<Item = &'a Member> {
         let count = shard_of(role).and_then(|(group, _)| self.shard_count(group));
         let ranking = Ranking::in_view(self, role);
         self.records().filter(move |m| m.suits(role, count) && ranking.priority(m, role).is_some())
     }
 
-    /// All who ask for a role, including those that [can't get it now](Self::candidates).
+    /// Returns all members that ask for a role, including those that [can't get it now](Self::candidates).
     ///
     /// A member lists up to eight of its clients. The owner lists the one with the turn first.
     pub fn candidacies(&self, role: &str) -> Vec<(&Member, Candidacy)> {
@@ -155,7 +155,7 @@ impl View {
             .collect()
     }
 
-    /// Why a candidate with this schedule, or without one, can't get the role.
+    /// Returns why a candidate with this schedule, or without one, can't get the role.
     pub fn schedule_conflict(&self, role: &str, schedule: Option<&str>) -> Option<ScheduleConflict> {
         if let Some(old) = self.member_without(Feature::Jobs) {
             return schedule.map(|_| ScheduleConflict::OldMember(old.name.clone()));

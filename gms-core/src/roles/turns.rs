@@ -46,7 +46,8 @@ struct Wanted {
     progress: Option<Box<Progress>>,
 }
 
-/// All of them. They outlive the incarnation: an application that still works on a role of the last one takes no new turn.
+/// The roles that a process asks for, and its turns in them. They survive a rejoin, so an application that
+/// still works in an old turn takes no new one.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Turns {
     /// Single roles, and the shards that it has owned.

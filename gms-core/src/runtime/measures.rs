@@ -25,9 +25,10 @@ pub struct Measured {
     pub heartbeat_interval: Histogram,
     /// How long this member's final checks took that found their member alive, gone and silent.
     pub final_checks: Vec<(Verdict, Histogram)>,
-    /// From the last contact with a member to the view without it, where this member checked it.
+    /// The time from the last contact with a member to the view that removes it. Only members that this one
+    /// checked count.
     pub detection: Histogram,
-    /// From a failed final check of this member to the view without the one it checked.
+    /// The time from a failed final check by this member to the view that removes the suspect.
     pub view_agreement: Histogram,
     /// Suspicions that ended without a removal.
     pub false_suspicions: u64,

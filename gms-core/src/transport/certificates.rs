@@ -12,9 +12,9 @@ pub struct Certificate {
     pub fingerprint: String,
     /// The certificate's subject, such as `CN=orders-1`.
     pub subject: String,
-    /// When it expires, or an intermediate certificate that comes with it, if that is sooner.
+    /// When the certificate expires, or an intermediate certificate that comes with it, if that is sooner.
     pub expires_at: SystemTime,
-    /// From when on the member warns of that. By default, it is `expires_at`.
+    /// When the member starts to warn of the expiry. The default is `expires_at`.
     pub renew_at: SystemTime,
     /// The fingerprint of the trusted CA that vouches for it. `None` for a CA.
     pub authority: Option<String>,
@@ -33,7 +33,7 @@ impl Certificate {
 pub struct CertificateStatus {
     /// The certificate that this member shows.
     pub own: Certificate,
-    /// The CAs that it trusts.
+    /// The CAs that the member trusts.
     pub authorities: Vec<Certificate>,
     /// The certificate of each address to which it has a connection.
     pub peers: BTreeMap<SocketAddr, Certificate>,

@@ -40,7 +40,7 @@ pub struct Expelled {
 pub struct Change {
     /// Number of the view whose successor this makes.
     pub base: ViewId,
-    /// Digest of that view.
+    /// Digest of the base view.
     pub base_digest: Digest,
     /// The new view's coordinator: the original proposer, or its successor if the proposer leaves.
     pub coordinator: MemberId,
@@ -332,7 +332,7 @@ pub enum ChangeError {
         /// The view at hand.
         view: ViewId,
     },
-    /// It removes somebody who is no member, or somebody twice.
+    /// The change removes a non-member, or the same member twice.
     #[error("change removes a member that is not in the view, or one twice")]
     Leavers,
     /// A joiner is malformed, or clashes with a member in id, name or address.
@@ -353,7 +353,7 @@ pub enum ChangeError {
     /// Nobody would hold a seat, and so nobody could decide the next view.
     #[error("change leaves nobody who could decide another")]
     NobodyDecides,
-    /// Nobody would be left.
+    /// The change would remove every member.
     #[error("change leaves nobody in the view")]
     Empty,
 }

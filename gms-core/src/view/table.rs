@@ -14,7 +14,7 @@ use super::{Having, View, ViewId};
 pub enum Owner {
     /// The member with this id owns the role.
     Member(MemberId),
-    /// Nobody, and nobody works on it any more.
+    /// The role has no owner, and no former owner still works on it.
     Free,
     /// Nobody, but the last owner may still be at work.
     Blocked,
@@ -56,7 +56,7 @@ pub struct Move {
 }
 
 impl RoleChange {
-    /// A role gets an owner, or loses it.
+    /// Creates a change that sets the owner of `role`.
     pub fn owner(role: impl Into<String>, owner: Owner) -> Self {
         Self { role: role.into(), owner: Some(owner), to: None }
     }

@@ -25,34 +25,34 @@ pub enum DecodeError {
     /// There are more bytes than the channel carries.
     #[error("{0} bytes are more than the channel carries")]
     TooLong(usize),
-    /// They end within a message.
+    /// The input ends in the middle of a message.
     #[error("the bytes end within the message")]
     Truncated,
-    /// A version that this program does not speak.
+    /// This build does not support the message's wire version.
     #[error("this build does not speak wire version {0}")]
     UnknownVersion(u8),
-    /// A kind that this program does not know.
+    /// This build does not know the message's kind.
     #[error("message kind {0} is not known here")]
     UnknownKind(u8),
-    /// A frame's bytes in a datagram, or the other way round.
+    /// A frame arrived as a datagram, or a datagram as a frame.
     #[error("the message belongs to the other channel")]
     OtherChannel,
-    /// Fields hold what no sender writes.
+    /// A field has an invalid value.
     #[error("a field of the message is malformed")]
     Malformed,
-    /// The same message has shorter or other bytes.
+    /// The encoding is not canonical: the encoder would write other bytes for this message.
     #[error("the message is not in its only form")]
     NotCanonical,
     /// Bytes follow the message.
     #[error("{0} bytes follow the message")]
     Trailing(usize),
-    /// Its lists would take too much memory.
+    /// The message's lists would take too much memory.
     #[error("the message would take too much memory")]
     TooMuchMemory,
 }
 
 impl DecodeError {
-    /// The cause as a label for counters.
+    /// Returns a short name of the error, for use as a metric's label.
     pub fn cause(&self) -> &'static str {
         self.into()
     }

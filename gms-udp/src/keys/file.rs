@@ -29,7 +29,7 @@ pub struct KeyError {
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum KeyFault {
-    /// The system says so.
+    /// The file can't be read. The text is the operating system's error.
     #[error("can't be read ({0}): name a readable file, such as `gms keygen` makes")]
     Unreadable(String),
     /// Somebody gave the key itself.
@@ -38,13 +38,13 @@ pub enum KeyFault {
     /// A folder, a pipe, or something else that is no file.
     #[error("not a plain file: name one that `gms keygen` made")]
     NotPlain,
-    /// It is larger than any key file.
+    /// The file is too large to be a key file.
     #[error("larger than 64 KiB: name a file with one key a line")]
     TooLarge,
     /// A line is neither a key nor a comment. The line itself is not shown: it may be a damaged key.
     #[error("line {0} is no key: write one that `gms keygen` printed, or begin a comment with #")]
     Line(usize),
-    /// It has no line with a key.
+    /// The file has no line with a key.
     #[error("no key in it: make one with `gms keygen`")]
     Empty,
     /// More keys than a rotation needs.
