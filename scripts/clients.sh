@@ -135,7 +135,7 @@ if [ "$status" -eq 0 ]; then
 fi
 if have node "Node.js 18"; then
     cp "$root/clients/node/leader.mjs" .
-    example js docs/guide/clients.md >main.mjs
+    example js docs/guide/languages.md >main.mjs
     adapters+=(node)
     examples+=("--example=node=node ${outside@Q}/main.mjs")
 fi

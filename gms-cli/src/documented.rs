@@ -16,7 +16,7 @@ const PAGES: &[&str] = &[
     "SECURITY.md",
     "docs/geode.md",
     "docs/guarantees.md",
-    "docs/guide/clients.md",
+    "docs/guide/languages.md",
     "docs/guide/deploy.md",
     "docs/guide/embedding.md",
     "docs/guide/exactly-one.md",

@@ -298,7 +298,7 @@ fn the_documented_log_targets_are_those_of_the_code() {
             logged.entry(target.unwrap_or(&name).to_owned()).or_default().insert(level.to_owned());
         }
     }
-    let rows = table_after(&read("docs/guide/embedding.md"), "## Logs");
+    let rows = table_after(&read("docs/reference/logs.md"), "# Log targets");
     let cells =
         |cell: &str| cell.split(", ").map(|word| word.trim_matches('`').to_owned()).collect::<Vec<_>>();
     let documented = rows
@@ -307,7 +307,7 @@ fn the_documented_log_targets_are_those_of_the_code() {
             cells(&row[0]).into_iter().map(|target| (target, cells(&row[1]).into_iter().collect()))
         })
         .collect::<BTreeMap<String, BTreeSet<String>>>();
-    assert_eq!(documented, logged, "docs/guide/embedding.md (left) and the code (right)");
+    assert_eq!(documented, logged, "docs/reference/logs.md (left) and the code (right)");
 }
 
 #[test]

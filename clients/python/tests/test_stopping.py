@@ -150,7 +150,7 @@ class Members(Case):
                 self.assertGreater(second.token, first.token)
 
     def test_the_guides_asyncio_example_finishes_its_step_after_a_signal(self):
-        section = (ROOT / "docs/guide/clients.md").read_text().split("### asyncio")[1]
+        section = (ROOT / "docs/guide/languages.md").read_text().split("### asyncio")[1]
         example = section.split("```")[1].removeprefix("python")
         member = self.member()
         for number in (signal.SIGTERM, signal.SIGINT):

@@ -11,7 +11,9 @@ use gms_core::{Event, Gms};
 
 #[test]
 fn the_guide_shows_the_test_that_runs() {
-    assert!(include_str!("../../../docs/guide/testing.md").contains(include_str!("guides/partition.rs")));
+    assert!(
+        include_str!("../../../docs/guide/test-your-app.md").contains(include_str!("guides/partition.rs"))
+    );
 }
 
 #[tokio::test]
