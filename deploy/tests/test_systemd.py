@@ -54,6 +54,7 @@ class Host(Container):
 def commands_of_the_guide() -> list[str]:
     guide = (ROOT / "docs/guide/deploy.md").read_text()
     block = guide.split("as root on each:\n\n```sh\n")[1].split("```")[0]
+    block += guide.split("### A unit for one job\n\n```sh\n")[1].split("```")[0]
     return re.findall(r"[^\n]*<<'EOF'\n.*?\nEOF|[^\n]+", block, re.DOTALL)
 
 

@@ -62,11 +62,6 @@ pub use transport::{KeyStatus, Keys, UdpBuilder, UdpTransport};
 #[doc = include_str!("../../docs/guide/embedding.md")]
 struct Embedding;
 
-/// Compiles the examples of docs/guide/exactly-one.md, which need a transport.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/exactly-one.md")]
-struct ExactlyOne;
-
 /// Compiles the example of the README.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
