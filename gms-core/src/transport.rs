@@ -236,6 +236,14 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
+    /// Has each of the transport's own threads that carry messages call `task` soon. It must not wait for that.
+    ///
+    /// A seed [raises their priority](crate::Builder::raise_seed_priority) this way, so leave out
+    /// threads that the application shares. The default does nothing.
+    fn run_on_threads(&self, task: fn()) {
+        let _ = task;
+    }
+
     /// The certificates in use, or `None` if the transport checks none.
     fn certificate_status(&self) -> Option<CertificateStatus> {
         None
@@ -302,6 +310,10 @@ impl Transport for Box<dyn Transport> {
 
     fn hand_over_io(&self) -> Option<Pin<Box<dyn Future<Output = ()> + Send>>> {
         (**self).hand_over_io()
+    }
+
+    fn run_on_threads(&self, task: fn()) {
+        (**self).run_on_threads(task);
     }
 
     fn certificate_status(&self) -> Option<CertificateStatus> {

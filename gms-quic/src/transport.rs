@@ -381,6 +381,10 @@ impl Transport for QuicTransport {
         let _ = asker.send(answer);
     }
 
+    fn run_on_threads(&self, task: fn()) {
+        self.shared.runtime.spawn(async move { task() });
+    }
+
     fn certificate_status(&self) -> Option<CertificateStatus> {
         self.certificates.status()
     }

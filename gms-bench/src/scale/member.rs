@@ -80,7 +80,8 @@ async fn follow(args: &CrowdMemberArgs) -> Result<(), Box<dyn Error>> {
     let me = args.me.port();
     let timing = TimingOverrides { member_timeout: Some(args.member_timeout), ..TimingOverrides::default() };
     let seeds = args.seeds.iter().map(ToString::to_string);
-    let builder = Gms::builder(CLUSTER).name(me.to_string()).timing(timing).join(seeds);
+    let builder =
+        Gms::builder(CLUSTER).name(me.to_string()).timing(timing).join(seeds).raise_seed_priority(true);
     let (_gms, mut events) = if args.transport == Carrier::Udp {
         let transport = UdpTransport::builder().keys(KeyRing::read(KEY_FILE)?);
         builder.start(transport.bind(&args.me.to_string()).await?).await?

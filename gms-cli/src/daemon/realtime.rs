@@ -3,18 +3,12 @@
 //! Only the threads that keep the lease or stop the program get the priority. The kernel passes neither the priority
 //! nor the lock on to a child process.
 
-use std::sync::{Once, OnceLock};
 use std::time::Duration;
 use std::{fs, io};
 
-use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
-use gms_core::member::MemberId;
-use gms_core::view::View;
 use gms_sentinel::set_realtime_priority;
 use rustix::mm::{MlockAllFlags, mlockall};
-use rustix::process::{
-    Pid, Resource, Rlimit, getpriority_process, getrlimit, setpriority_process, setrlimit,
-};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Above all normal processes, and below the kernel's interrupt threads (50), which deliver the packets.
 ///
@@ -33,17 +27,8 @@ const MEMBER_THREADS: [(&str, Priority); 3] = [
     ("gms-driver", Priority::Protocol),
     ("gms-quic", Priority::Transport),
 ];
-/// Gives a thread 87 times the share of a normal one. A seed needs a tenth of a core while hundreds of members start beside it.
-const SEED_NICE: i32 = -20;
 /// How many milliseconds a new thread may take to name itself.
 const NAMING_MS_MAX: u32 = 1000;
-
-/// What came of it, once the member has asked for a higher priority.
-static RAISED: OnceLock<io::Result<()>> = OnceLock::new();
-
-/// The largest view whose seeds keep a normal priority. A seed that waited until its view was large could starve before
-/// that, and then it would admit no more members.
-const UNFAVOURED_VIEW_MAX: usize = 16;
 
 /// What the system does not allow.
 #[derive(Debug, thiserror::Error)]
@@ -90,52 +75,11 @@ pub(crate) async fn raise_member(has_quic: bool) -> Result<(), Denied> {
                     set_realtime_priority(id, Priority::Guardian as u8)?;
                     set_realtime_priority(id, priority as u8)
                 })
-                .map(|()| _ = RAISED.set(Ok(())))
                 .map_err(Denied::Priority);
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     Err(Denied::Priority(io::Error::other("/proc does not show the member's threads")))
-}
-
-/// Lowers the nice value of the member's threads, the first time that it holds a seat among many members.
-///
-/// A seed works for every member. With an equal share of a busy host it stalls for seconds, and all lose their leases.
-pub(crate) fn favour_seed_of_many(view: &View, me: &MemberId) {
-    static WARNED: Once = Once::new();
-    if view.len() <= UNFAVOURED_VIEW_MAX || !view.is_holder(me) {
-        return;
-    }
-    // A cluster that stays small does well enough without it.
-    if let Err(error) = RAISED.get_or_init(favour_member)
-        && view.len() > AUTO_RECIPIENTS_VIEW_MAX
-    {
-        WARNED.call_once(|| {
-            tracing::warn!(
-                "this seed of a large cluster lacks the highest priority ({error}), so a busy host can cost all members \
-                 their leases: set LimitNICE={SEED_NICE} in the systemd unit, or grant CAP_SYS_NICE"
-            );
-        });
-    }
-}
-
-fn favour_member() -> io::Result<()> {
-    let mut outcome = Ok(());
-    for (id, _) in member_threads()? {
-        let thread = Pid::from_raw(id);
-        // Any other value is the operator's choice.
-        if getpriority_process(thread)? == 0 {
-            // Under a tighter limit, each thread fails, and each must still take what it may.
-            let set = lowest_allowed(|nice| Ok(setpriority_process(thread, nice)?));
-            outcome = outcome.and(set);
-        }
-    }
-    outcome
-}
-
-/// Sets the lowest nice value that the system allows. Fails unless that is [`SEED_NICE`].
-fn lowest_allowed(mut set: impl FnMut(i32) -> io::Result<()>) -> io::Result<()> {
-    set(SEED_NICE).inspect_err(|_| _ = (SEED_NICE + 1..0).any(|nice| set(nice).is_ok()))
 }
 
 fn member_threads() -> io::Result<Vec<(i32, Priority)>> {
@@ -167,55 +111,4 @@ fn lock(flags: MlockAllFlags) -> Result<(), Denied> {
     let all_or_nothing = Rlimit { current: limit.current.map(|_| 0), ..limit };
     let locked = setrlimit(Resource::Memlock, all_or_nothing).and_then(|()| mlockall(flags));
     setrlimit(Resource::Memlock, limit).and(locked).map_err(|error| Denied::Memory(error.into()))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-    use std::thread;
-
-    use gms_core::member::{Endpoint, Member};
-    use gms_core::view::Change;
-
-    use super::*;
-
-    #[test]
-    fn only_a_seed_of_more_than_sixteen_is_favoured() {
-        let alone = gms_api::testing::alone().view.unwrap();
-        let (seed, worker) = (alone.coordinator().id, MemberId::from_bytes([1; 16]));
-        let member = |n| {
-            Member::new(
-                MemberId::from_bytes([n; 16]),
-                format!("n{n}"),
-                Endpoint::single(([127, 0, 1, n], 1).into()),
-            )
-        };
-        let [small, large] = [16, 17].map(|size| {
-            let joined = (1..size).map(member).map(Arc::new).collect();
-            alone.apply(&Change { joined, ..Change::empty(&alone, seed) }).unwrap()
-        });
-        let own = getpriority_process(None).unwrap();
-        let lowest = thread::spawn(|| (-20..0).find(|nice| setpriority_process(None, *nice).is_ok()));
-        let favoured = lowest.join().unwrap().filter(|_| own == 0).unwrap_or(own);
-        let follow = move || {
-            [(&small, seed), (&large, worker), (&large, seed)].map(|(view, me)| {
-                favour_seed_of_many(view, &me);
-                getpriority_process(None).unwrap()
-            })
-        };
-        let values = thread::Builder::new().name("gms-driver".into()).spawn(follow).unwrap().join().unwrap();
-        assert_eq!(values, [own, own, favoured]);
-    }
-
-    #[test]
-    fn a_seed_takes_what_its_limit_allows_and_says_if_that_is_less() {
-        for (limit, is_enough) in [(-20, true), (-10, false), (0, false)] {
-            let mut value = 0;
-            let outcome = lowest_allowed(|nice| {
-                value = Some(nice).filter(|nice| *nice >= limit).ok_or(io::ErrorKind::PermissionDenied)?;
-                Ok(())
-            });
-            assert_eq!((value, outcome.is_ok()), (limit, is_enough));
-        }
-    }
 }

@@ -23,6 +23,13 @@ pub(super) fn start() {
     LazyLock::force(&TIMERS);
 }
 
+/// Has the thread call `task` soon.
+pub(super) fn run(task: fn()) {
+    if let Some(timers) = &*TIMERS {
+        timers.spawn(async move { task() });
+    }
+}
+
 /// Waits for `span`. Uses the caller's timers only if the system gives no thread.
 pub(super) fn sleep(span: Duration) -> Sleep {
     let _timers = TIMERS.as_ref().map(Handle::enter);

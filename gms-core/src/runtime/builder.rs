@@ -48,6 +48,7 @@ pub struct Builder {
     token_file: Option<PathBuf>,
     advertise: Option<Advertise>,
     prefers_ipv4: bool,
+    raises_seed_priority: bool,
     event_capacity: usize,
     trace: Tracer,
 }
@@ -71,6 +72,7 @@ impl Builder {
             token_file: None,
             advertise: None,
             prefers_ipv4: false,
+            raises_seed_priority: false,
             event_capacity: CAPACITY_DEFAULT,
             trace: Tracer::default(),
         }
@@ -218,6 +220,20 @@ impl Builder {
         self
     }
 
+    /// Sets whether a seed raises its threads' priority once its cluster has more than 16 members.
+    /// Defaults to `false`.
+    ///
+    /// Use it if the seeds' hosts can be busy: while the seeds stall, all members lose their leases.
+    /// The threads of GMS and of its transport then keep the nice value -20, unless theirs was not 0.
+    /// The application's threads stay as they are.
+    ///
+    /// This needs Linux, and `CAP_SYS_NICE` or systemd's `LimitNICE=-20`. Under a tighter limit, the
+    /// seed takes what it may, and logs a warning once its cluster has more than 128 members.
+    pub const fn raise_seed_priority(mut self, raise: bool) -> Self {
+        self.raises_seed_priority = raise;
+        self
+    }
+
     /// Sets how far an [`EventStream`] may fall behind before it loses events. Defaults to 1024.
     pub const fn event_capacity(mut self, events: usize) -> Self {
         self.event_capacity = events;
@@ -328,6 +344,7 @@ impl Builder {
         let (mut driver, gms, events) =
             Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)?;
         driver.follows_routes = follows_routes;
+        driver.priority.is_wanted = self.raises_seed_priority;
         driver.state_writer =
             state_dir.map(|dir| dir.start(&configured, gms.parts().1.clone())).transpose()?;
         Ok((driver, gms, events))

@@ -30,6 +30,7 @@ use crate::runtime::errors::StartError;
 use crate::runtime::events::{EventSink, EventStream};
 use crate::runtime::feeding::Watch;
 use crate::runtime::handle::Gms;
+use crate::runtime::priority::SeedPriority;
 use crate::runtime::questions::Questions;
 use crate::runtime::request::{Grant, GrantSender, Listener, Reply, Request, Requests};
 use crate::runtime::resolve::Resolver;
@@ -82,6 +83,7 @@ pub(super) struct Driver {
     watch: Watch,
     warnings: Warnings,
     questions: Questions,
+    pub(super) priority: SeedPriority,
     /// Whether the address was found from the routes, and changes with them.
     pub(super) follows_routes: bool,
     pub(super) state_writer: Option<std::sync::mpsc::Sender<Write>>,
@@ -154,6 +156,7 @@ impl Driver {
             watch: Watch::default(),
             warnings: Warnings::default(),
             questions: Questions::default(),
+            priority: SeedPriority::default(),
             follows_routes: false,
             state_writer: None,
             resolved: Vec::new(),
@@ -427,6 +430,7 @@ impl Driver {
         let is_new = |view: &&Arc<View>| !known.is_some_and(|known| Arc::ptr_eq(&known, view));
         if let Some(view) = view.filter(is_new) {
             self.warnings.handle_view(self.last_now, view);
+            self.priority.handle_view(view, &self.me.id, &*self.transport);
             if let Some(file) = &mut self.token_file {
                 file.store(view.token());
             }

@@ -33,6 +33,7 @@ mod lease;
 mod lock;
 mod measures;
 mod members;
+mod priority;
 mod questions;
 mod request;
 mod resolve;

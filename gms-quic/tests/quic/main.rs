@@ -6,6 +6,8 @@ mod example;
 mod hostile;
 mod identity;
 mod own_certificates;
+#[cfg(target_os = "linux")]
+mod priority;
 mod support;
 mod transport;
 #[cfg(target_os = "linux")]

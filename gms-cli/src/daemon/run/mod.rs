@@ -312,9 +312,6 @@ async fn follow(
             event = events.next_stamped() => match event {
                 Some(event) => {
                     let is_last = matches!(event.event, Event::Stopped { .. });
-                    if let Event::ViewInstalled(change) = &event.event {
-                        realtime::favour_seed_of_many(&change.view, &gms.me().id);
-                    }
                     pump.tell(&event);
                     if is_last {
                         // A further signal has nothing to end.

@@ -61,6 +61,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         // Other members with the default may listen on IPv4 alone.
         .prefer_ipv4(args.bind.is_none())
         .timing(timing(args))
+        .raise_seed_priority(true)
         .access(operators::access(&args.outside))
         .rejoin(!args.member.no_rejoin);
     if let Some(timeout) = args.member.leave_timeout {

@@ -1,0 +1,122 @@
+//! A higher priority for the threads of a seed among many members.
+//!
+//! A seed works for every member. With an equal share of a busy host it stalls for seconds, and all lose their leases.
+
+use std::io;
+
+use crate::member::MemberId;
+use crate::reach;
+use crate::runtime::alarm;
+use crate::transport::Transport;
+use crate::view::View;
+
+/// Gives a thread 87 times the share of a normal one. A seed needs a tenth of a core while hundreds of members start beside it.
+const NICE: i32 = -20;
+
+/// The largest view whose seeds keep a normal priority. A seed that waited until its view was large could starve before
+/// that, and then it would admit no more members.
+const NORMAL_VIEW_MAX: usize = 16;
+
+/// What is left to do about the priority.
+#[derive(Debug, Default)]
+pub(super) struct SeedPriority {
+    pub(super) is_wanted: bool,
+    /// A refusal that is not in the log yet.
+    refusal: Option<io::Error>,
+}
+
+impl SeedPriority {
+    /// Raises the priority the first time that `me` holds a seat among many. Call it on the member's thread.
+    pub(super) fn handle_view(&mut self, view: &View, me: &MemberId, transport: &dyn Transport) {
+        if self.is_wanted && view.len() > NORMAL_VIEW_MAX && view.is_holder(me) {
+            self.is_wanted = false;
+            self.refusal = raise_this_thread().err();
+            // The same limit binds all threads, so one refusal stands for all.
+            let raise = || drop(raise_this_thread());
+            transport.run_on_threads(raise);
+            alarm::run(raise);
+        }
+        // A cluster that stays small does well enough without it.
+        if let Some(error) = self.refusal.take_if(|_| reach::is_large(view))
+            && !is_real_time()
+        {
+            tracing::warn!(
+                target: "gms::warning",
+                "this seed of a large cluster lacks the highest priority ({error}), so a busy host can cost all members \
+                 their leases: set LimitNICE={NICE} in the systemd unit, or grant CAP_SYS_NICE"
+            );
+        }
+    }
+}
+
+fn raise_this_thread() -> io::Result<()> {
+    // Elsewhere the nice value belongs to the whole process.
+    if !cfg!(target_os = "linux") {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    // Any other value is the operator's choice.
+    if rustix::process::getpriority_process(None)? != 0 {
+        return Ok(());
+    }
+    lowest_allowed(|nice| Ok(rustix::process::setpriority_process(None, nice)?))
+}
+
+/// Sets the lowest nice value that the system allows. Fails unless that is [`NICE`].
+fn lowest_allowed(mut set: impl FnMut(i32) -> io::Result<()>) -> io::Result<()> {
+    set(NICE).inspect_err(|_| _ = (NICE + 1..0).any(|nice| set(nice).is_ok()))
+}
+
+/// Whether this thread outranks every nice value. Field 18 of `proc_pid_stat(5)` is negative then.
+fn is_real_time() -> bool {
+    let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap_or_default();
+    stat.rsplit_once(") ").and_then(|(_, rest)| rest.split(' ').nth(15)).is_some_and(|it| it.starts_with('-'))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::thread;
+
+    use rustix::process::{getpriority_process, setpriority_process};
+
+    use super::*;
+    use crate::testing::{addr, id, large_view};
+    use crate::transport::memory::MemoryNetwork;
+
+    #[test]
+    fn only_a_willing_seed_of_many_rises() {
+        if thread::spawn(|| setpriority_process(None, NICE)).join().unwrap().is_err() {
+            return println!("skipped: needs CAP_SYS_NICE");
+        }
+        for (is_wanted, size, me, before, after) in [
+            (true, 17, 0, 0, NICE),
+            (false, 17, 0, 0, 0),
+            (true, 16, 0, 0, 0),
+            (true, 17, 5, 0, 0),
+            (true, 17, 0, 3, 3),
+        ] {
+            let member = thread::spawn(move || {
+                setpriority_process(None, before).unwrap();
+                let transport = MemoryNetwork::new().bind(addr(0));
+                SeedPriority { is_wanted, refusal: None }.handle_view(
+                    &large_view(size, 3, 3),
+                    &id(me),
+                    &transport,
+                );
+                (getpriority_process(None).unwrap(), is_real_time())
+            });
+            assert_eq!(member.join().unwrap(), (after, false));
+        }
+    }
+
+    #[test]
+    fn a_seed_takes_what_its_limit_allows() {
+        for (limit, is_enough) in [(-20, true), (-10, false), (0, false)] {
+            let mut value = 0;
+            let outcome = lowest_allowed(|nice| {
+                value = Some(nice).filter(|nice| *nice >= limit).ok_or(io::ErrorKind::PermissionDenied)?;
+                Ok(())
+            });
+            assert_eq!((value, outcome.is_ok()), (limit, is_enough));
+        }
+    }
+}
