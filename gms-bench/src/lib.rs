@@ -1,5 +1,6 @@
 //! Measurements of GMS: against other membership systems, against the machine's limits, and of its parts.
 //!
+//! - `gms-bench headline` runs those of the following that the manual quotes, and writes their tables.
 //! - `gms-bench compare` ([`compare`]) does the same to clusters of several systems and says how long each took to
 //!   notice, what it costs, and whom it accuses wrongly. Each member is a process; see [`cluster`].
 //! - `gms-bench takeover` ([`takeover`]) takes the job away from members that run `gms lead`, and from other systems.
@@ -28,6 +29,7 @@ pub mod failure;
 mod floating_ip;
 mod flood;
 mod followers;
+mod headline;
 pub mod interrupt;
 pub mod job;
 mod kills;
@@ -76,6 +78,8 @@ struct Cli {
 /// What can be done.
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// The figures that the manual quotes, with a page for each part
+    Headline(headline::HeadlineArgs),
     /// The same faults on the same machine for GMS and for other membership systems
     #[command(after_help = compare::EXAMPLES)]
     Compare(Box<compare::CompareArgs>),
@@ -144,6 +148,7 @@ pub fn main() -> ExitCode {
         Err(error) => error.exit(),
     };
     let result = match cli.command {
+        Command::Headline(args) => headline::command(&args),
         Command::Compare(args) => compare::command(&args),
         Command::Takeover(args) => takeover::command(&args),
         Command::Nemesis(args) => nemesis::command(&args),

@@ -121,13 +121,13 @@ pub(crate) trait Recipe {
 }
 
 /// What a command prints on both streams, if it succeeds.
-fn printed(command: &mut Command) -> Option<String> {
+pub(crate) fn printed(command: &mut Command) -> Option<String> {
     let output = command.stdin(Stdio::null()).output().ok().filter(|output| output.status.success())?;
     Some(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
 /// The first version number that a command prints.
-fn version_of(command: &mut Command) -> Option<String> {
+pub(crate) fn version_of(command: &mut Command) -> Option<String> {
     let text = printed(command)?;
     let mut numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.');
     numbers.find(|number| number.trim_matches('.').contains('.')).map(Into::into)

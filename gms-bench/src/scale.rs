@@ -24,7 +24,7 @@ use crate::system::{Peer, Tools};
 use crate::transport::Carrier;
 use crate::{myself, print, tell};
 use forming::Try;
-use run::Run;
+use run::{Fault, Run};
 
 const EXAMPLES: &str = "Examples:
   gms-bench scale
@@ -52,6 +52,18 @@ pub(crate) struct ScaleArgs {
     /// Another build, whose gms run is measured too
     #[arg(long, value_name = "PATH", value_parser = program)]
     baseline: Option<PathBuf>,
+    /// Measure only how the baseline forms and idles
+    #[arg(long)]
+    idle_baseline: bool,
+    /// What is measured besides the baseline and --peers, separated by commas
+    #[arg(long, value_delimiter = ',', value_enum, default_values = ["bare", "gms", "program"], conflicts_with = "tries")]
+    systems: Vec<Contender>,
+    /// What is done to each cluster, separated by commas
+    #[arg(long, value_delimiter = ',', value_enum, default_values = ["kill", "leave", "lose-host", "kill-coordinator", "kill-tenth"])]
+    faults: Vec<Fault>,
+    /// Let gms run print the evidence of each removal, as older builds always do
+    #[arg(long)]
+    evidence: bool,
     /// Only form clusters of gms run, this many times
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     tries: Option<u8>,
@@ -67,7 +79,7 @@ pub(crate) struct ScaleArgs {
     /// Number of addresses that the members without a vote share
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=200))]
     hosts: u8,
-    /// Number of members to kill one by one, if the cluster has enough
+    /// Number of single kills, and of leaves, if the cluster has enough members
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..))]
     kills: u8,
     /// Member timeout of GMS
@@ -88,7 +100,7 @@ pub(crate) struct ScaleArgs {
 }
 
 /// What is measured at each size.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, strum::Display)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, strum::Display, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 enum Contender {
     /// The limit: one process writes to all others, which sleep in `read`.
@@ -97,11 +109,14 @@ enum Contender {
     /// A small program that embeds the library.
     #[strum(to_string = "GMS")]
     Gms,
+    /// The command `gms run`.
     #[strum(to_string = "gms run")]
     Program,
     #[strum(to_string = "baseline")]
+    #[value(skip)]
     Baseline,
     #[strum(to_string = "foca")]
+    #[value(skip)]
     Foca,
 }
 
@@ -146,7 +161,7 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
     let setup =
         Setup { args: args.clone(), tools, in_lab: obstacle.is_none(), interrupt: Interrupt::on_signals()? };
     let baseline = args.baseline.as_ref().map(|_| Contender::Baseline);
-    let systems = [Contender::Bare, Contender::Gms, Contender::Program].into_iter().chain(baseline);
+    let systems = args.systems.iter().copied().chain(baseline);
     let systems = systems.chain(foca.map(|_| Contender::Foca));
     let sizes: BTreeSet<usize> = args.members.iter().copied().map(usize::from).collect();
     let cases = sizes.into_iter().flat_map(|members| systems.clone().map(move |system| (system, members)));
@@ -176,14 +191,33 @@ fn try_forming(setup: &Setup, cases: &[(Contender, usize)]) -> Result<(), Failur
 
 fn measure(setup: &Setup, cases: impl Iterator<Item = (Contender, usize)>) -> Result<(), Failure> {
     let (args, machine, mut runs) = (&setup.args, Machine::here(), Vec::new());
+    let note = if args.evidence {
+        ""
+    } else {
+        "- `gms run` has `--json --no-evidence`. Builds before 0.1.4 print the evidence anyway.\n"
+    };
+    let markdown = |runs: &[Run]| report::markdown(runs, args.patience) + note;
+    let mut ended = Ok(());
     for (system, members) in cases {
         tell(&format!("{members} members: {system}"));
-        runs.push(Run::measure(setup, system, members)?);
+        match Run::measure(setup, system, members) {
+            Ok(run) => runs.push(run),
+            // The other runs are still worth having.
+            Err(Failure::Fault(why)) => {
+                tell(&why);
+                ended = Err(Failure::fault(format!("{system} has no result with {members} members: {why}")));
+            }
+            Err(failure) => {
+                ended = Err(failure);
+                break;
+            }
+        }
         // After each run, so that an interruption loses only one.
-        let (table, chart) = (report::markdown(&runs, args.patience), report::chart(&runs));
+        let (table, chart) = (markdown(&runs), report::chart(&runs));
         write_out(args, "scale", [("json", json(args, &machine, &runs)), ("md", table), ("svg", chart)])?;
     }
-    print(&report::markdown(&runs, args.patience))?;
+    print(&markdown(&runs))?;
+    ended?;
     match runs.iter().find(|run| run.system.is_ours() && !run.is_sound()) {
         Some(run) => {
             Err(Failure::fault(format!("{} failed with {} members: see the table", run.system, run.members)))
@@ -199,6 +233,7 @@ fn json(args: &ScaleArgs, machine: &Machine, runs: &impl serde::Serialize) -> St
         "transport": args.transport,
         "hosts": args.hosts,
         "member_timeout_s": args.member_timeout.as_secs_f64(),
+        "evidence": args.evidence,
         "busy": args.busy,
         "patience_s": args.patience.as_secs_f64(),
         "runs": runs,

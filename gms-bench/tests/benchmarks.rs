@@ -90,13 +90,14 @@ fn a_crowd_is_measured_beside_a_fan_out() {
         "scale --members=10 --peers=none --kills=1 --member-timeout=2s --idle-for=1s --loopback --out";
     let run = gms_bench(&flags.split(' ').chain(dir.path().to_str()).collect::<Vec<_>>());
     let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
-    assert!(run.status.success() && said.contains("times the bare fan-out"), "{said}\n{complained}");
+    assert!(run.status.success() && said.contains("a kill / the bare fan-out"), "{said}\n{complained}");
     let report: Value =
         serde_json::from_slice(&std::fs::read(dir.path().join("scale.json")).unwrap()).unwrap();
     for (gms, system) in [(&report["runs"][1], "gms"), (&report["runs"][2], "program")] {
         let faults: Vec<&Value> = gms["noticed_s"].as_array().unwrap().iter().map(|pair| &pair[0]).collect();
         assert_eq!(gms["system"], system);
-        assert_eq!(faults, ["kill", "kill_coordinator", "kill_tenth"]);
+        let singles = if system == "program" { &["kill", "leave"][..] } else { &["kill"] };
+        assert_eq!(faults, [singles, &["kill_coordinator", "kill_tenth"]].concat());
         assert!(gms["member"]["private_mib"].as_f64().unwrap() > 0.0, "{gms}");
     }
 }
@@ -186,6 +187,36 @@ fn a_crontab_is_measured_beside_a_baseline() {
 }
 
 #[test]
+#[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
+fn the_headline_goes_on_after_a_failed_part() {
+    let dir = tempfile::tempdir().unwrap();
+    let gms = dir.path().join("gms");
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_gms-bench"), &gms).unwrap();
+    let (gms, out) = (gms.to_str().unwrap(), dir.path().to_str().unwrap());
+    // Of these two parts, only the first runs the broken baseline.
+    let run = gms_bench(&[
+        "headline",
+        "--quick",
+        "--only=leave,quic",
+        "--baseline=/bin/true",
+        "--gms",
+        gms,
+        "--out",
+        out,
+    ]);
+    assert_eq!(run.status.code(), Some(1), "{run:?}");
+    assert!(run.stderr.ends_with(b"--only leave\n"), "{run:?}");
+    for (part, has_failed) in [("leave", true), ("quic", false)] {
+        let page = std::fs::read_to_string(dir.path().join(part).with_extension("md")).unwrap();
+        assert_eq!(page.contains("This run failed"), has_failed, "{page}");
+        for text in [" commit", " with Linux ", "\ngms-bench scale ", "\n| 10 | gms run | "] {
+            assert!(page.contains(text), "{text}: {page}");
+        }
+        assert!(!page.contains(out) && dir.path().join(part).with_extension("json").exists(), "{page}");
+    }
+}
+
+#[test]
 fn bad_usage_ends_with_2_and_says_what_to_do() {
     for (words, hint) in [
         (&["compare", "--members", "10", "--victims", "5"][..], "is not less than half of 10 members"),
@@ -200,6 +231,7 @@ fn bad_usage_ends_with_2_and_says_what_to_do() {
         (&["takeover", "--busy", "2"], "--soak"),
         (&["nemesis", "--gms", "/"], "not an executable file: name a build of gms"),
         (&["nemesis", "--older-gms", "/bin/true"], "--durable-schedules"),
+        (&["headline", "--only", "all"], "heartbeats, takeover, detection"),
         (&["cron", "--runners", "cron"], "add --only due"),
         (&["render", "/nowhere/report.json", "--out", "/tmp"], "/nowhere/report.json is no report"),
     ] {

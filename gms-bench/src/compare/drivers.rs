@@ -1,4 +1,4 @@
-//! The drivers of the other crates: a package of their own, built when they are needed.
+//! Builds programs when they are needed: the drivers of the other crates, and `gms`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,33 +7,48 @@ use super::tell;
 use crate::failure::Failure;
 use crate::system::Peer;
 
+/// Names a folder with drivers that are built already.
+const PREBUILT: &str = "GMS_BENCH_PEERS";
+
 /// Builds what these peers need, and says where it is; `None` where nothing is needed.
 pub(crate) fn build(peers: &[Peer]) -> Result<Option<PathBuf>, Failure> {
     if !peers.iter().any(|peer| *peer != Peer::Serf) {
         return Ok(None);
     }
-    let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("peers/Cargo.toml");
-    let target = target(&manifest);
-    tell("building the members of other systems (gms-bench/peers); the first time takes some minutes");
+    if let Some(dir) = std::env::var_os(PREBUILT) {
+        let failed = |error| Failure::Usage(format!("{PREBUILT}={}: {error}: name a folder", dir.display()));
+        return std::fs::canonicalize(&dir).map(Some).map_err(failed);
+    }
+    // Beside the other targets, so that `cargo clean` takes it too.
+    release("gms-bench/peers", &target().join("peers"), "--peers none").map(Some)
+}
+
+/// Builds `gms` as users do. The one inside this program is larger, and its dependencies have more features.
+pub(crate) fn build_gms() -> Result<PathBuf, Failure> {
+    Ok(release("gms-cli", &target(), "--gms")?.join(crate::GMS))
+}
+
+/// Builds the package in this folder, and returns where its programs are.
+fn release(package: &str, target: &Path, way_out: &str) -> Result<PathBuf, Failure> {
+    tell(&format!("building {package}; the first time takes some minutes"));
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let status = Command::new(cargo)
         .args(["build", "--release", "--locked", "--quiet", "--manifest-path"])
-        .arg(&manifest)
+        .arg(workspace().join(package).join("Cargo.toml"))
         .arg("--target-dir")
-        .arg(&target)
+        .arg(target)
         .status()
         .map_err(|error| Failure::fault(format!("cargo can't be run: {error}")))?;
     if !status.success() {
-        return Err(Failure::fault(
-            "the members of other systems could not be built: see above, or use --peers none",
-        ));
+        return Err(Failure::fault(format!("{package} could not be built: see above, or use {way_out}")));
     }
-    Ok(Some(target.join("release")))
+    Ok(target.join("release"))
 }
 
-/// Beside the other targets, so that `cargo clean` takes it too.
-fn target(manifest: &Path) -> PathBuf {
-    let set = std::env::var_os("CARGO_TARGET_DIR").map(PathBuf::from);
-    let workspace = manifest.ancestors().nth(3).unwrap_or(manifest);
-    set.unwrap_or_else(|| workspace.join("target")).join("peers")
+fn workspace() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("this package is a folder of the workspace")
+}
+
+fn target() -> PathBuf {
+    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace().join("target"), PathBuf::from)
 }

@@ -16,6 +16,7 @@ use std::time::Duration;
 use crate::args::duration;
 use crate::failure::Failure;
 use crate::interrupt::Interrupt;
+use crate::outcome::{Outcome, Run};
 use crate::scenario::Scenario;
 use crate::system::{Peer, Tools};
 use crate::transport::Carrier;
@@ -111,7 +112,16 @@ pub(crate) fn command(args: &CompareArgs) -> Result<(), Failure> {
     if !report.runs.is_empty() {
         write_out(&report, &args.out)?;
     }
-    ran
+    ran?;
+    let has_failed = |run: &&Run| match &run.outcome {
+        Outcome::Failed(_) => true,
+        Outcome::Noticed(noticed) => run.system.is_gms() && noticed.last_s.is_none(),
+        _ => false,
+    };
+    match report.runs.iter().filter(has_failed).count() {
+        0 => Ok(()),
+        failed => Err(Failure::fault(format!("{failed} of the runs failed: see above"))),
+    }
 }
 
 /// `gms-bench render`

@@ -14,6 +14,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, getpriority_process, kill_process, setpriority_process};
 use tempfile::TempDir;
 
 use super::events::Follower;
@@ -68,7 +69,7 @@ pub(super) struct Crowd<'a> {
     /// The wall clock when the boot clock was 0.
     booted: u64,
     pub(super) seen: Vec<Seen>,
-    /// When each victim was killed or cut off, by place.
+    /// When each victim was ended or cut off, by place.
     pub(super) lost_at: BTreeMap<usize, u64>,
 }
 
@@ -142,6 +143,8 @@ impl<'a> Crowd<'a> {
                 .arg("tethered")
                 .args(crowd.net.words_at(crowd.host(place), crowd.words(contender, place)?))
                 .env(TALLIES, "1")
+                // Older builds would refuse the flag.
+                .envs((!setup.args.evidence).then_some(("GMS_NO_EVIDENCE", "1")))
                 .current_dir(crowd.dir.path())
                 .stdin(Stdio::null())
                 .stdout(out.map_err(failed)?)
@@ -198,11 +201,23 @@ impl<'a> Crowd<'a> {
         Used::of(self.members[place].0.id())
     }
 
-    /// Kills these members.
-    pub(super) fn kill(&mut self, victims: &[usize]) -> Result<(), Failure> {
+    /// Sends these members a signal that ends them.
+    pub(super) fn end(&mut self, victims: &[usize], signal: Signal) -> Result<(), Failure> {
+        // The first death wakes all members, which would delay the other signals. Only root can prevent that.
+        let priority = getpriority_process(None).unwrap_or(0);
+        let _ = setpriority_process(None, -20);
         let begun = now();
         self.lost_at.extend(victims.iter().map(|place| (*place, begun)));
-        victims.iter().try_for_each(|place| self.members[*place].0.kill().map_err(failed))
+        let sent = victims.iter().try_for_each(|place| {
+            let member = &mut self.members[*place].0;
+            // The id of a reaped process may be a stranger's.
+            if member.try_wait()?.is_none() {
+                kill_process(Pid::from_child(member), signal)?;
+            }
+            Ok(())
+        });
+        let _ = setpriority_process(None, priority);
+        sent.map_err(failed)
     }
 
     /// Cuts the host of [`LONER`] off.

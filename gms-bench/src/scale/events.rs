@@ -17,7 +17,9 @@ struct Event<'a> {
     me: &'a str,
     coordinator: Option<&'a str>,
     members: Vec<IgnoredAny>,
+    left: Vec<&'a str>,
     crashed: Vec<&'a str>,
+    expelled: Vec<&'a str>,
     gone: Vec<&'a str>,
 }
 
@@ -40,11 +42,10 @@ impl Follower {
         let mut next = Tally { at, me: event.me.parse()?, gone: Vec::new(), ..self.last };
         match event.event {
             "view_installed" => {
-                next.gone = event
-                    .crashed
-                    .iter()
-                    .chain(&event.gone)
-                    .map(|name| name.parse())
+                next.gone = [event.left, event.crashed, event.expelled, event.gone]
+                    .into_iter()
+                    .flatten()
+                    .map(str::parse)
                     .collect::<Result<_, _>>()?;
                 next.size = event.members.len();
                 next.coordinator = event.coordinator.map(str::parse).transpose()?;
@@ -70,13 +71,14 @@ mod tests {
             let line = format!(r#"{{"at":"1970-01-01T00:00:03Z","me":"7","event":{rest}}}"#);
             follower.read(&line, 1_000_000_000).unwrap().cloned()
         };
-        let view =
-            read(r#""view_installed","members":["5","7"],"coordinator":"5","crashed":["6"],"gone":["8"]"#);
+        let view = read(
+            r#""view_installed","members":["5","7"],"coordinator":"5","left":["4"],"crashed":["6"],"gone":["8"]"#,
+        );
         let expected = Tally {
             at: 2_000_000_000,
             me: 7,
             size: 2,
-            gone: vec![6, 8],
+            gone: vec![4, 6, 8],
             coordinator: Some(5),
             isolated: false,
         };

@@ -5,7 +5,6 @@ use std::time::Duration;
 use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
 
 use super::Contender;
-use super::crowd::SEEDS;
 use super::run::{Cost, Fault, Run};
 use crate::compare::bars::{self, Bar, Panel};
 
@@ -13,16 +12,21 @@ use crate::compare::bars::{self, Bar, Panel};
 const ESTIMATED: usize = 10_000;
 
 const TIMES_HEAD: &str = "\
-| members | system | starting all | formed after | a kill (range) | a lost host | coordinator killed | a tenth killed | healthy members removed, isolated |
-| --- | --- | --- | --- | --- | --- | --- | --- | --- |
+| members | system | starting all | formed after | a kill (range) | a leave (range) | a lost host | coordinator killed | a tenth killed | healthy members removed, isolated |
+| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |
 ";
 const COSTS_HEAD: &str = "
 | members | idle | CPU ms/s | packets sent/s | bytes sent/s | private MiB |
 | --- | --- | --- | --- | --- | --- |
 ";
+const RATIOS_HEAD: &str = "
+| members | system | a kill / the bare fan-out | a tenth killed / a kill | a member's idle CPU / the baseline's | a seed's idle CPU / the baseline's |
+| --- | --- | --- | --- | --- | --- |
+";
 const LEGEND: &str = "\
 - \"GMS\" is a small program that embeds the library. In the bare fan-out, one process writes to all others.
-- A dash means that it does not apply, or needs network namespaces.
+- An isolated member has lost its lease for a while.
+- A dash means that it was not measured.
 ";
 
 /// The tables, and what follows from them.
@@ -36,8 +40,9 @@ pub(super) fn markdown(runs: &[Run], patience: Duration) -> String {
         text.extend(seed.map(|cost| cost_row(run.members, &format!("{} seed", run.system), cost)));
     }
     text.extend(estimate(runs).map(|cost| cost_row(ESTIMATED, "GMS seed, **estimated**", cost)));
+    text.push_str(RATIOS_HEAD);
+    text.extend(runs.iter().filter(|run| run.system.is_ours()).map(|run| ratios_row(run, runs)));
     text.push('\n');
-    text.extend(runs.iter().filter(|run| run.system.is_ours()).filter_map(|run| summary(run, runs)));
     if text.contains("not in time") {
         text.push_str(&format!("- \"Not in time\" means not within {}.\n", time(patience.as_secs_f64())));
     }
@@ -52,8 +57,9 @@ fn times_row(run: &Run) -> String {
         None if run.noticed_s.iter().any(|(kind, _)| *kind == fault) => "not in time".into(),
         None => "–".into(),
     };
-    let faults =
-        [Fault::Kill, Fault::LoseHost, Fault::KillCoordinator, Fault::KillTenth].map(noticed).join(" | ");
+    let faults = [Fault::Kill, Fault::Leave, Fault::LoseHost, Fault::KillCoordinator, Fault::KillTenth]
+        .map(noticed)
+        .join(" | ");
     let formed = formed(run);
     let Run { members, system, healthy_removed, healthy_isolated, .. } = run;
     let started = time(run.started_s);
@@ -74,17 +80,22 @@ fn cost_row(members: usize, who: &str, Cost { cpu_ms, packets, bytes, private_mi
     format!("| {members} | {who} | {cpu_ms:.2} | {packets} | {bytes} | {private_mib:.1} |\n")
 }
 
-fn summary(gms: &Run, runs: &[Run]) -> Option<String> {
-    let bare = runs.iter().find(|run| run.system == Contender::Bare && run.members == gms.members)?;
-    let ratio = gms.spread(Fault::Kill)?.median / bare.spread(Fault::Kill)?.median;
-    let heartbeats = gms.seed?.packets.zip(gms.member?.packets).map(|(seed, member)| {
-        let all = seed * SEEDS as f64 + member * (gms.members - SEEDS) as f64;
-        format!(" All heartbeats together are {all:.0} packets a second.")
-    });
-    let (members, system, heartbeats) = (gms.members, gms.system, heartbeats.unwrap_or_default());
-    Some(format!(
-        "- Among {members} of {system}, a kill takes {ratio:.1} times the bare fan-out.{heartbeats}\n"
-    ))
+fn ratios_row(run: &Run, runs: &[Run]) -> String {
+    let beside = |system| runs.iter().find(|other| other.system == system && other.members == run.members);
+    let (bare, baseline) = (beside(Contender::Bare), beside(Contender::Baseline));
+    // The baseline is a `gms run`, which does more than the library.
+    let baseline = if run.system.is_program() { baseline } else { None };
+    let median = |run: &Run, fault| Some(run.spread(fault)?.median);
+    let cpu = |cost: Option<Cost>| Some(cost?.cpu_ms);
+    let pairs = [
+        median(run, Fault::Kill).zip(bare.and_then(|bare| median(bare, Fault::Kill))),
+        median(run, Fault::KillTenth).zip(median(run, Fault::Kill)),
+        cpu(run.member).zip(baseline.and_then(|baseline| cpu(baseline.member))),
+        cpu(run.seed).zip(baseline.and_then(|baseline| cpu(baseline.seed))),
+    ];
+    let cells =
+        pairs.map(|pair| pair.map_or_else(|| "–".into(), |(above, below)| format!("{:.2}", above / below)));
+    format!("| {} | {} | {} |\n", run.members, run.system, cells.join(" | "))
 }
 
 /// Extends the line through the two largest clusters: a seed exchanges one heartbeat with each member.
@@ -141,7 +152,7 @@ mod tests {
     #[test]
     fn one_unnoticed_kill_spoils_the_run() {
         let run = Run { noticed_s: vec![(Fault::Kill, Some(0.1)), (Fault::Kill, None)], ..run(10, 1.0) };
-        assert_eq!(times_row(&run), "| 10 | GMS | 1.0 s | 2.0 s | not in time | – | – | – | 0, 0 |\n");
+        assert_eq!(times_row(&run), "| 10 | GMS | 1.0 s | 2.0 s | not in time | – | – | – | – | 0, 0 |\n");
         assert!(!run.is_sound());
         assert!(markdown(&[run], Duration::from_secs(30)).contains("not within 30.0 s.\n"));
     }
@@ -150,6 +161,18 @@ mod tests {
     fn a_lost_lease_shows_whether_seeds_lost_theirs() {
         let run = Run { healthy_isolated: 4, seeds_isolated: 1, ..run(10, 1.0) };
         assert!(times_row(&run).ends_with("| 0, 4 (seeds: 1) |\n"));
+    }
+
+    #[test]
+    fn ratios_compare_runs_of_one_size() {
+        let noticed_s = vec![(Fault::Kill, Some(0.2)), (Fault::KillTenth, Some(0.5))];
+        let runs = [
+            Run { system: Contender::Program, noticed_s, ..run(100, 3.0) },
+            Run { system: Contender::Bare, noticed_s: vec![(Fault::Kill, Some(0.05))], ..run(100, 0.0) },
+            Run { system: Contender::Baseline, ..run(10, 1.0) },
+            Run { system: Contender::Baseline, ..run(100, 6.0) },
+        ];
+        assert_eq!(ratios_row(&runs[0], &runs), "| 100 | gms run | 4.00 | 2.50 | – | 0.50 |\n");
     }
 
     fn run(members: usize, cpu_ms: f64) -> Run {

@@ -1,7 +1,9 @@
 //! One system at one size: it forms, idles, and loses members.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use rustix::process::Signal;
 use serde::Serialize;
 
 use super::crowd::{Crowd, LONER, SEEDS};
@@ -13,12 +15,15 @@ use crate::stats::Spread;
 
 /// About this many members are sampled for their cost. Reading all would disturb them.
 const SAMPLE: usize = 40;
+/// How long nothing is read after a fault, for each member.
+const QUIET_PER_MEMBER: Duration = Duration::from_micros(1500);
 
 /// What is done to a cluster.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Fault {
     Kill,
+    Leave,
     LoseHost,
     KillCoordinator,
     KillTenth,
@@ -90,7 +95,9 @@ impl Run {
                 crowd.watch(setup.args.member_timeout * 5 / 4)?;
                 run.idle(setup, &mut crowd)?;
             }
-            run.inflict_faults(setup, &mut crowd)?;
+            if system != Contender::Baseline || !setup.args.idle_baseline {
+                run.inflict_faults(setup, &mut crowd)?;
+            }
         }
         run.count_harm(&crowd);
         Ok(run)
@@ -137,8 +144,13 @@ impl Run {
         // The last to start are mostly neighbours in the ring, so their watchers die with them.
         let tenth = self.members - self.members / 10;
         let kills = if self.system == Contender::Foca { 1 } else { setup.args.kills.into() };
-        let singles = chance.choose_multiple(LONER + 1..tenth, kills);
-        let mut faults: Vec<_> = singles.into_iter().map(|place| (Fault::Kill, vec![place])).collect();
+        // Only `gms run` leaves at SIGTERM.
+        let leaves = if self.system.is_program() { kills } else { 0 };
+        let mut singles = [vec![Fault::Kill; kills], vec![Fault::Leave; leaves]].concat();
+        singles.retain(|fault| setup.args.faults.contains(fault));
+        let mut places: Vec<_> = (LONER + 1..tenth).map(|place| vec![place]).collect();
+        chance.shuffle(&mut places);
+        let mut faults: Vec<_> = singles.into_iter().zip(places).collect();
         if setup.in_lab && self.system != Contender::Bare {
             faults.push((Fault::LoseHost, vec![LONER]));
         }
@@ -146,10 +158,17 @@ impl Run {
             faults.push((Fault::KillCoordinator, vec![coordinator]));
             faults.push((Fault::KillTenth, (tenth..self.members).collect()));
         }
+        faults.retain(|(fault, _)| setup.args.faults.contains(fault));
         for (fault, victims) in faults {
             // At a random moment between two heartbeats, when the last fault's traffic is over.
             crowd.watch(interval.mul_f64(0.75 + chance.f64()))?;
-            if fault == Fault::LoseHost { crowd.lose_host() } else { crowd.kill(&victims) }?;
+            match fault {
+                Fault::LoseHost => crowd.lose_host()?,
+                Fault::Leave => crowd.end(&victims, Signal::TERM)?,
+                _ => crowd.end(&victims, Signal::KILL)?,
+            }
+            // Reading the reports while the news spreads would take CPU time from the members.
+            crowd.watch(QUIET_PER_MEMBER.mul_f64(self.members as f64))?;
             let begun = crowd.lost_at[&victims[0]];
             let last = crowd.last(|seen| {
                 let removed_at = |victim| seen.removed_at.get(victim).copied().filter(|at| *at >= begun);
