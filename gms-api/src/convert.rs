@@ -9,6 +9,7 @@ mod events;
 mod health;
 mod jobs;
 mod names;
+mod removals;
 mod replies;
 mod status;
 
@@ -19,6 +20,7 @@ pub use events::{brief_view, event, event_kind, lagged, stamp, started};
 pub use health::{health, outage};
 pub use jobs::{job_changes, open_run, owners, role, roles};
 pub use names::Names;
+pub use removals::Removals;
 pub use replies::{
     accepted, checked, claim, ended_claim, healthy, left, limit_accepted, member_accepted, move_accepted,
     problem, ready, renewal, seeds_step, tags_accepted,

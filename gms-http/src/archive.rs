@@ -13,6 +13,7 @@ mod story;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use gms_api::convert::Removals;
 use gms_api::{Event, EventKind as Kind, History, JobChange, PastCommand, PastView};
 use serde::{Deserialize, Serialize};
 
@@ -61,7 +62,7 @@ pub(crate) struct Archive {
 struct Memory {
     /// When the oldest event happened that was remembered.
     since: String,
-    views: VecDeque<PastView>,
+    views: VecDeque<Arc<KeptView>>,
     own: VecDeque<Arc<Event>>,
     commands: VecDeque<PastCommand>,
     members: BTreeMap<String, Story>,
@@ -72,17 +73,37 @@ struct Memory {
     events: u64,
 }
 
+/// A view, and the evidence that it still lacks.
+#[derive(Debug)]
+struct KeptView {
+    brief: PastView,
+    removals: Removals,
+}
+
+impl KeptView {
+    fn whole(&self) -> PastView {
+        let mut view = self.brief.clone();
+        self.removals.fill(&mut view.changes);
+        view
+    }
+}
+
 /// What is remembered of one member.
 #[derive(Debug, Default)]
 struct Story {
     last: u64,
-    changes: VecDeque<Arc<Event>>,
+    changes: VecDeque<Arc<KeptView>>,
     doubts: VecDeque<Arc<Event>>,
 }
 
 impl Archive {
     /// Remembers an event, if it says something about a member or a view.
     pub(crate) fn remember(&self, event: &Event) {
+        self.remember_with(event, &Removals::default());
+    }
+
+    /// The same for an event that lacks its `removals`.
+    pub(crate) fn remember_with(&self, event: &Event, removals: &Removals) {
         let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
         if let Kind::Joined(view) | Kind::Rejoined(view) = &event.kind {
             memory.entered = Some(view.view);
@@ -97,7 +118,11 @@ impl Archive {
                     // Its first view is new to this member as a whole, but the others were there before it joined.
                     view.changes.joined = vec![view.me.clone()];
                 }
-                Record::View(Box::new(view))
+                let view = KeptView { brief: view, removals: removals.clone() };
+                if self.file.is_some() {
+                    self.write(&Record::View(Box::new(view.whole())));
+                }
+                return memory.take_view(view);
             }
             None if subject(&event.kind).is_some() || is_own(&event.kind) => {
                 Record::Other(Arc::new(event.clone()))
@@ -129,12 +154,16 @@ impl Archive {
     }
 
     fn keep(&self, memory: &mut Memory, record: Record) {
+        self.write(&record);
+        memory.take(record);
+    }
+
+    fn write(&self, record: &Record) {
         if let Some(file) = &self.file
-            && let Ok(line) = serde_json::to_vec(&record)
+            && let Ok(line) = serde_json::to_vec(record)
         {
             file.push(line);
         }
-        memory.take(record);
     }
 
     /// The last `last` views, oldest first.
@@ -143,10 +172,10 @@ impl Archive {
         let skipped = memory.views.len().saturating_sub(last);
         let mut history = History::default();
         history.since.clone_from(&memory.since);
-        history.views.extend(memory.views.iter().skip(skipped).cloned());
+        history.views.extend(memory.views.iter().skip(skipped).map(|view| view.whole()));
         for command in &memory.commands {
             // One that came before all views goes with the first.
-            let place = memory.views.iter().rposition(|view| view.at <= command.at).unwrap_or(0);
+            let place = memory.views.iter().rposition(|view| view.brief.at <= command.at).unwrap_or(0);
             if let Some(view) = place.checked_sub(skipped).and_then(|place| history.views.get_mut(place)) {
                 view.commands.push(command.clone());
             }
@@ -154,11 +183,12 @@ impl Archive {
         history
     }
 
-    /// The views in which members came or went, with the removals that followed each.
+    /// The views in which members came or went, without evidence, and with the commands to remove that followed each.
     pub(crate) fn turnover(&self) -> History {
         let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
         let mut history = History::default();
-        history.views.extend(memory.views.iter().filter(|view| !view.changes.has_same_members()).cloned());
+        let views = memory.views.iter().map(|view| &view.brief);
+        history.views.extend(views.filter(|view| !view.changes.has_same_members()).cloned());
         for command in memory.commands.iter().filter(|it| it.command == "remove") {
             if let Some(view) = history.views.iter_mut().rfind(|view| view.at <= command.at) {
                 view.commands.push(command.clone());
@@ -198,47 +228,58 @@ impl Archive {
 
 impl Memory {
     fn take(&mut self, record: Record) {
-        let event = match record {
-            Record::View(mut view) => {
-                let jobs = &mut view.changes.jobs;
-                jobs.iter().for_each(|change| self.jobs.take(change));
-                if jobs.len() > VIEW_JOBS_MAX {
-                    jobs.sort_by_key(JobChange::is_routine);
-                    view.changes.more_jobs = Some(jobs.drain(VIEW_JOBS_MAX..).len());
-                    jobs.shrink_to_fit();
+        match record {
+            Record::View(view) => self.take_view(KeptView { brief: *view, removals: Removals::default() }),
+            Record::Command { command, .. } => push(&mut self.commands, &command, COMMANDS_MAX),
+            Record::Other(event) => {
+                // A file can also hold a view as `gms run --json` prints it.
+                if let Some(view) = PastView::of(&event) {
+                    return self.take(Record::View(view.into()));
                 }
-                self.keep_view(&view);
-                Arc::new(view.into_event())
+                self.count(&event.at);
+                match subject(&event.kind) {
+                    Some(name) => push(&mut self.story(name).doubts, &event, DOUBTS_MAX),
+                    None => push(&mut self.own, &event, OWN_MAX),
+                }
             }
-            Record::Command { command, .. } => return push(&mut self.commands, &command, COMMANDS_MAX),
-            Record::Other(event) => event,
-        };
-        if self.since.is_empty() {
-            self.since.clone_from(&event.at);
-        }
-        self.events += 1;
-        if let Kind::ViewInstalled { changes, .. } = &event.kind {
-            for name in changes.joined.iter().chain(changes.departed()) {
-                push(&mut self.story(name).changes, &event, CHANGES_MAX);
-            }
-        } else if let Some(name) = subject(&event.kind) {
-            push(&mut self.story(name).doubts, &event, DOUBTS_MAX);
-        } else {
-            push(&mut self.own, &event, OWN_MAX);
         }
     }
 
-    fn keep_view(&mut self, view: &PastView) {
+    fn take_view(&mut self, mut view: KeptView) {
+        let changes = &mut view.brief.changes;
+        changes.jobs.iter().for_each(|change| self.jobs.take(change));
+        if changes.jobs.len() > VIEW_JOBS_MAX {
+            changes.jobs.sort_by_key(JobChange::is_routine);
+            changes.more_jobs = Some(changes.jobs.drain(VIEW_JOBS_MAX..).len());
+            changes.jobs.shrink_to_fit();
+        }
+        self.count(&view.brief.at);
+        let view = Arc::new(view);
+        for name in view.brief.changes.joined.iter().chain(view.brief.changes.departed()) {
+            push(&mut self.story(name).changes, &view, CHANGES_MAX);
+        }
+        self.keep_view(view);
+    }
+
+    /// Notes one more event, which happened `at` that time.
+    fn count(&mut self, at: &str) {
+        if self.since.is_empty() {
+            self.since = at.into();
+        }
+        self.events += 1;
+    }
+
+    fn keep_view(&mut self, view: Arc<KeptView>) {
         if self.views.len() == VIEWS_MAX {
             // Locks and schedules make many views. They must not push out a failure or a move.
             let worth = |place: &usize| {
-                let changes = &self.views[*place].changes;
+                let changes = &self.views[*place].brief.changes;
                 (!changes.has_same_members(), !changes.jobs.iter().all(JobChange::is_routine))
             };
             let dispensable = (0..VIEWS_MAX / 2).min_by_key(worth);
             self.views.remove(dispensable.unwrap_or(0));
         }
-        self.views.push_back(view.clone());
+        self.views.push_back(view);
     }
 
     fn story(&mut self, name: &str) -> &mut Story {

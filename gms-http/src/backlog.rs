@@ -1,9 +1,11 @@
 //! The last events, so that a reader whose connection broke resumes where it broke.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use gms_api::{Event, convert};
+use gms_api::Event;
+use gms_api::convert::{self, Removals};
 use tokio::sync::watch;
 
 /// A bounded queue of events that any number of readers follow.
@@ -27,7 +29,9 @@ struct Ring {
 pub(crate) struct Entry {
     pub(crate) id: u64,
     pub(crate) name: String,
-    pub(crate) json: Arc<str>,
+    /// Without the evidence.
+    json: Arc<str>,
+    removals: Removals,
 }
 
 impl Backlog {
@@ -45,18 +49,18 @@ impl Backlog {
 
     #[cfg(any(test, feature = "fuzzing"))]
     pub(crate) fn push(&self, event: &Event) {
-        self.push_json(event, &json(event));
+        self.push_json(event, &json(event), Removals::default());
     }
 
-    /// Keeps an event, which `json` has written out.
-    pub(crate) fn push_json(&self, event: &Event, json: &str) {
+    /// Keeps an event, which `json` has written out but for its `removals`.
+    pub(crate) fn push_json(&self, event: &Event, json: &str, removals: Removals) {
         let entry = Entry::new(0, event, json);
         self.0.send_modify(|ring| {
             if ring.entries.len() == ring.capacity {
                 ring.entries.pop_front();
             }
             ring.newest += 1;
-            ring.entries.push_back(Entry { id: ring.newest, ..entry });
+            ring.entries.push_back(Entry { id: ring.newest, removals, ..entry });
         });
     }
 
@@ -109,7 +113,12 @@ impl Entry {
         // Pages and chat bots show the sentence, and need not know every event.
         let fields = fields.strip_suffix('}').expect("an event is an object");
         let json = [fields, r#","text":"#, &json(&event.sentence()), "}"].concat();
-        Self { id, name: event.name().into(), json: json.into() }
+        Self { id, name: event.name().into(), json: json.into(), removals: Removals::default() }
+    }
+
+    /// The whole event.
+    pub(crate) fn json(&self) -> Cow<'_, str> {
+        self.removals.fill_json(&self.json)
     }
 }
 
@@ -130,7 +139,7 @@ mod tests {
         let mut seen = Vec::new();
         while let Some(entry) = backlog.after(last).await {
             last = entry.id;
-            seen.push((last, serde_json::from_str::<Event>(&entry.json).unwrap().kind));
+            seen.push((last, serde_json::from_str::<Event>(&entry.json()).unwrap().kind));
         }
         seen
     }

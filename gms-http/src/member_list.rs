@@ -34,7 +34,7 @@ impl MemberList {
 
     /// The JSON of the view's event, which lists no members itself. `None` for other events.
     ///
-    /// An [`Event`] keeps its fields in order through a tree of values. For the evidence of a hundred deaths, that takes milliseconds.
+    /// An [`Event`] keeps its fields in order through a tree of values, which is slow for a thousand names.
     pub(crate) fn complete(&self, event: &Event) -> Option<String> {
         let EventKind::ViewInstalled { view: summary, changes, .. } = &event.kind else { return None };
         let [at, me, coordinator, digest] =
@@ -106,9 +106,8 @@ mod tests {
             assert!(change.view.records().all(|it| names.of(&it.id) == it.name));
             let (view, list) = before.take().unzip();
             let list = MemberList::after(view.as_deref().zip(list), &change);
-            let [brief, whole] =
-                [convert::brief_view(&change, &names).unwrap(), convert::event_kind(&event, &names)]
-                    .map(|kind| convert::event(std::time::UNIX_EPOCH, r#""members":["#, kind));
+            let [brief, whole] = [convert::brief_view(&change), convert::event_kind(&event, &names)]
+                .map(|kind| convert::event(std::time::UNIX_EPOCH, r#""members":["#, kind));
             assert_eq!(list.complete(&brief), Some(json(&whole)));
             assert_eq!(
                 (brief.sentence(), gms_api::PastView::of(&brief)),

@@ -1,14 +1,15 @@
 //! Turns a member's events into those of the API, and keeps them for its readers.
 
+use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
-use gms_api::convert::{self, Names};
+use gms_api::convert::{self, Names, Removals};
 use gms_api::{Event, EventKind, Vitals};
-use gms_core::event::Event as Core;
+use gms_core::event::{Event as Core, ViewChange};
 use gms_core::view::View;
 use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;
@@ -36,6 +37,8 @@ pub struct Recorder {
     view: Option<Arc<View>>,
     /// Its members, if it is large.
     members: Option<MemberList>,
+    /// The evidence of the last event, if that was a view.
+    removals: Removals,
     load: Gauge,
     /// What `answers` gave when this member began to join.
     answers_before: [u64; 2],
@@ -56,6 +59,7 @@ impl Recorder {
             names,
             view: None,
             members: None,
+            removals: Removals::default(),
             load: Gauge::default(),
             answers_before: [0; 2],
         }
@@ -76,11 +80,15 @@ impl Recorder {
 
     /// Converts an event, and adds what this process knows about it.
     ///
-    /// That of a large view lists no members. [`Recorder::record`] returns the JSON that does.
+    /// That of a large view lists no members. [`Recorder::record`] returns the JSON that does. No view has its
+    /// evidence before [`Recorder::with_evidence`].
     pub fn describe(&mut self, stamped: &StampedEvent) -> Event {
         self.names.learn_event(&stamped.event);
-        let brief = self.describe_large_view(&stamped.event);
-        let mut kind = brief.unwrap_or_else(|| convert::event_kind(&stamped.event, &self.names));
+        self.removals = Removals::default();
+        let mut kind = match &stamped.event {
+            Core::ViewInstalled(change) => self.describe_view(change),
+            other => convert::event_kind(other, &self.names),
+        };
         if matches!(kind, EventKind::Excluded { .. }) {
             self.answers_before = answers(&self.gms);
         }
@@ -110,12 +118,14 @@ impl Recorder {
         convert::event(stamped.at, &stamped.me, kind)
     }
 
-    fn describe_large_view(&mut self, event: &Core) -> Option<EventKind> {
-        let Core::ViewInstalled(change) = event else { return None };
+    fn describe_view(&mut self, change: &ViewChange) -> EventKind {
         let before = self.view.as_deref().zip(self.members.take());
-        let kind = convert::brief_view(change, &self.names)?;
-        self.members = Some(MemberList::after(before, change));
-        Some(kind)
+        let kind = convert::brief_view(change);
+        if matches!(&kind, EventKind::ViewInstalled { view, .. } if view.members.is_empty()) {
+            self.members = Some(MemberList::after(before, change));
+        }
+        self.removals = Removals::of(change, &self.names);
+        kind
     }
 
     /// Each question to a seed goes by datagram, and only some on a stream too. So this is no accident.
@@ -129,9 +139,14 @@ impl Recorder {
     pub fn record(&self, event: &Event) -> String {
         let json = self.members.as_ref().and_then(|members| members.complete(event));
         let json = json.unwrap_or_else(|| backlog::json(event));
-        self.archive.remember(event);
-        self.backlog.push_json(event, &json);
+        self.archive.remember_with(event, &self.removals);
+        self.backlog.push_json(event, &json, self.removals.clone());
         json
+    }
+
+    /// Adds the field `removals` to the JSON that was recorded last, if that event has any.
+    pub fn with_evidence<'a>(&self, json: &'a str) -> Cow<'a, str> {
+        self.removals.fill_json(json)
     }
 
     /// Ends the readers' streams, and waits for the history file.

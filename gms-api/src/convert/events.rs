@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use gms_core::event::{
-    ContactReport, Event as Core, ExclusionCause, LinkReport, QuorumReport, SeedAnswer, StopReason, Subject,
-    ViewChange, advice,
+    ContactReport, Event as Core, ExclusionCause, LinkReport, QuorumReport, Removed, SeedAnswer, StopReason,
+    Subject, ViewChange, advice,
 };
 use gms_core::evidence::{self, Verdict};
 use gms_core::member::Member;
@@ -56,7 +56,8 @@ pub fn event_kind(event: &Core, names: &Names) -> Kind {
         Core::Joined { view } => Kind::Joined(summary(view)),
         Core::Rejoined { view } => Kind::Rejoined(summary(view)),
         Core::ViewInstalled(change) => {
-            Kind::ViewInstalled { view: summary(&change.view), changes: changes(change, names) }
+            let changes = changes(change, removals(&change.crashed, names));
+            Kind::ViewInstalled { view: summary(&change.view), changes }
         }
         Core::Excluded { view, cause } => excluded(view.0, cause, names),
         Core::QuorumLost(report) => Kind::QuorumLost(quorum(report)),
@@ -134,12 +135,13 @@ fn summary(view: &View) -> ViewSummary {
     ViewSummary { members, unlisted: 0, ..brief_summary(view) }
 }
 
-/// Converts a new view, but only counts its members if no sentence would name them. The caller adds them to the JSON.
+/// Converts a new view without its evidence, and only counts its members if no sentence would name them. The caller
+/// adds both to the JSON.
 #[doc(hidden)]
-pub fn brief_view(change: &ViewChange, names: &Names) -> Option<Kind> {
+pub fn brief_view(change: &ViewChange) -> Kind {
     let view = &change.view;
-    (view.len() > NAMED_MAX)
-        .then(|| Kind::ViewInstalled { view: brief_summary(view), changes: changes(change, names) })
+    let view = if view.len() > NAMED_MAX { brief_summary(view) } else { summary(view) };
+    Kind::ViewInstalled { view, changes: changes(change, Vec::new()) }
 }
 
 fn brief_summary(view: &View) -> ViewSummary {
@@ -153,17 +155,22 @@ fn brief_summary(view: &View) -> ViewSummary {
     }
 }
 
-fn changes(change: &ViewChange, names: &Names) -> Changes {
-    let (crashed, expelled) = (change.crashed.iter(), change.expelled.iter());
+pub(super) fn removals(crashed: &[Removed], names: &Names) -> Vec<Removal> {
+    crashed
+        .iter()
+        .map(|it| Removal { member: name(&it.member), evidence: evidence(&it.evidence, names) })
+        .collect()
+}
+
+fn changes(change: &ViewChange, removals: Vec<Removal>) -> Changes {
+    let expelled = change.expelled.iter();
     Changes {
         joined: change.joined.iter().map(name).collect(),
         left: change.left.iter().map(name).collect(),
-        crashed: crashed.clone().map(|it| name(&it.member)).collect(),
+        crashed: change.crashed.iter().map(|it| name(&it.member)).collect(),
         expelled: expelled.clone().map(|it| name(&it.member)).collect(),
         gone: change.gone.iter().map(name).collect(),
-        removals: crashed
-            .map(|it| Removal { member: name(&it.member), evidence: evidence(&it.evidence, names) })
-            .collect(),
+        removals,
         expulsions: expelled
             .map(|it| Expulsion { member: name(&it.member), reason: it.reason.clone(), by: it.by.clone() })
             .collect(),

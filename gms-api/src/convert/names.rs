@@ -47,6 +47,15 @@ impl Names {
         self.view = Some((view.cluster(), view.number()));
     }
 
+    /// The names of these members alone.
+    pub(super) fn subset<'a>(&self, ids: impl Iterator<Item = &'a MemberId>) -> Self {
+        let mut known = BTreeMap::new();
+        for id in ids {
+            known.entry(id.short()).or_insert_with(|| self.of(id));
+        }
+        Self { known, view: None }
+    }
+
     fn is_full(&self, view: &View) -> bool {
         self.known.len() > view.len() + FORMER_MAX
     }

@@ -251,6 +251,11 @@ pub(crate) struct OutsideArgs {
     /// Print events as JSON, one per line
     #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new(), help_heading = None)]
     pub(crate) json: bool,
+    /// Leave the field `removals` out of the events for `--json` and `--on-event`
+    ///
+    /// It takes about 1 kB for each member that failed. `gms why` and the HTTP interface still have it.
+    #[arg(long, env = "GMS_NO_EVIDENCE", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) no_evidence: bool,
     /// Log level: off, error, warn, info, debug or trace
     ///
     /// The log goes to stderr. A part of the program can have its own level: `info,gms::quic=debug`.

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::support::{DEADLINE, Member, cluster, coordinator, seeds};
+use crate::support::{DEADLINE, Member, cluster, cluster_with, coordinator, seeds};
 
 #[test]
 fn a_killed_member_is_removed_from_the_survivors_view_with_evidence() {
@@ -15,6 +15,23 @@ fn a_killed_member_is_removed_from_the_survivors_view_with_evidence() {
         assert_eq!(view["removals"][0]["member"], "m3");
         assert!(view["removals"][0]["evidence"]["sentence"].is_string(), "{view}");
         assert_eq!(view["members"].as_array().unwrap().len(), 2);
+    }
+}
+
+#[test]
+fn evidence_that_is_not_printed_can_still_be_asked_for() {
+    let mut members = cluster_with(3, &["--no-evidence"]);
+    members[2].signal(Signal::KILL);
+    for member in &mut members[..2] {
+        assert_eq!(member.wait_gone("crashed", "m3").get("removals"), None);
+        let (_, history) = member.http("GET /v1/history?events=100", "");
+        for list in ["views", "events"] {
+            let view = history[list].as_array().unwrap().iter().find(|it| it["crashed"][0] == "m3").unwrap();
+            let checker = &view["removals"][0]["evidence"]["checker"];
+            assert!(checker == "m1" || checker == "m2", "{view}");
+        }
+        let (_, story) = member.http("GET /v1/explain/m3", "");
+        assert!(story["summary"].as_str().unwrap().starts_with("m3 was removed because"), "{story}");
     }
 }
 

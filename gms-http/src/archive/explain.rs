@@ -73,9 +73,10 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
 /// The events about a member, oldest first. The member asked knows more of itself than others tell of it.
 fn events_about(memory: &Memory, name: &str, me: &str) -> Vec<Arc<Event>> {
     let story = memory.members.get(name);
-    let told = story.into_iter().flat_map(|story| story.changes.iter().chain(&story.doubts));
+    let views = story.iter().flat_map(|story| &story.changes).map(|view| Arc::new(view.whole().into_event()));
+    let doubts = story.iter().flat_map(|story| &story.doubts);
     let own = memory.own.iter().filter(|_| name == me);
-    let mut events: Vec<_> = told.chain(own).cloned().collect();
+    let mut events: Vec<_> = views.chain(doubts.chain(own).cloned()).collect();
     events.sort_by_key(|event| time(event));
     events
 }

@@ -34,7 +34,7 @@ pub(super) async fn follow(call: Call, readers: Arc<Semaphore>) -> Result<impl I
     let position = resume.is_none().then(|| Event::default().id(last.to_string()));
     let events = stream::unfold((call.app, last, held), |(app, last, held)| async move {
         let entry = app.backlog.after(last).await?;
-        let event = Event::default().id(entry.id.to_string()).event(&entry.name).data(&entry.json);
+        let event = Event::default().id(entry.id.to_string()).event(&entry.name).data(entry.json());
         Some((event, (app, entry.id, held)))
     });
     let stream = stream::iter(position).chain(events).map(Ok::<_, Infallible>);

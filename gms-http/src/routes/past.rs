@@ -43,6 +43,7 @@ pub(super) async fn history(call: Call<HistoryQuery>) -> Result<History, Problem
     let query = call.query("ask for ?views=20 or ?events=50")?;
     let mut history = call.app.archive.views(query.views.unwrap_or(usize::MAX));
     let events = call.app.backlog.last(query.events);
-    history.events = events.iter().filter_map(|it| serde_json::from_slice(it.json.as_bytes()).ok()).collect();
+    history.events =
+        events.iter().filter_map(|it| serde_json::from_slice(it.json().as_bytes()).ok()).collect();
     Ok(history)
 }

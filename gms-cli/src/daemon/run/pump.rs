@@ -23,6 +23,7 @@ const QUEUE_LINES: usize = 1024;
 /// Where events go.
 pub(super) struct Pump {
     json: bool,
+    no_evidence: bool,
     has_program: bool,
     stdout: LineSink,
     recorder: Recorder,
@@ -52,6 +53,7 @@ impl Pump {
         })?;
         let mut pump = Self {
             json: args.json,
+            no_evidence: args.no_evidence,
             has_program,
             stdout,
             recorder,
@@ -73,7 +75,10 @@ impl Pump {
     }
 
     fn print(&mut self, event: &Event, json: &str) {
-        let json = || gms_text::escape(json).into_owned();
+        let json = || {
+            let json = if self.no_evidence { json.into() } else { self.recorder.with_evidence(json) };
+            gms_text::escape(&json).into_owned()
+        };
         if let Some(on_event) = &mut self.on_event {
             on_event.push(json());
         }
