@@ -58,7 +58,10 @@ impl Contacts {
     pub(crate) fn install_next(&mut self, view: &View, change: &Change, now: Timestamp) {
         let mut gone: Vec<usize> = change.removed().filter_map(|id| self.place_of(id.short())).collect();
         gone.sort_unstable();
-        let out = gone.iter().rev().map(|place| self.records.remove(*place));
+        // In one pass: each removal of its own would move all later records.
+        let span = gone.first().zip(gone.last()).map_or(0..0, |(first, last)| *first..last + 1);
+        let mut is_gone = span.clone().map(|place| gone.binary_search(&place).is_ok());
+        let out = self.records.extract_if(span, |_| is_gone.next() == Some(true));
         let out = out.map(|record| (record.id(), record)).collect();
         if let Some(places) = &mut self.expected {
             let kept = places.iter().filter_map(|place| Some(place - gone.binary_search(place).err()?));

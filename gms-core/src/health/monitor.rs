@@ -26,6 +26,7 @@ use crate::io::{CommandResult, CommandToken, ProbeId};
 use crate::member::MemberId;
 use crate::message::{AccusationId, Answers, CheckId, DatagramBody, Flags, RequestId, SuspectRequest};
 use crate::outbox::Outbox;
+use crate::reach;
 use crate::time::Timestamp;
 use crate::timer::{Earliest, WakeReason};
 
@@ -347,9 +348,12 @@ impl Health {
     /// The latest moment until which a running final check or the sounding out is likely to show that a member is gone.
     //= docs/protocol.md#vw-1
     pub(crate) fn proof_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
-        final_checks::proof_expected_until(facts, &self.peers)
-            .max(self.answers_expected_until(facts))
-            .max(self.reports_expected_until(facts))
+        let further = if reach::is_large(&facts.view) {
+            self.reports_expected_until(facts)
+        } else {
+            self.answers_expected_until(facts)
+        };
+        final_checks::proof_expected_until(facts, &self.peers).max(further)
     }
 
     /// Whether this member suspects `id` or holds a verdict against it.

@@ -111,10 +111,20 @@ impl Signs {
         let peer = peers.of_mut(member);
         let is_looking = self.is_looking_at(&member);
         // The limit is for signs that anybody can forge.
-        if !is_looking && (facts.now >= peer.look_from || self.proof(&member).is_ok()) {
+        if !is_looking && self.has_room() && (facts.now >= peer.look_from || self.proof(&member).is_ok()) {
             peer.look_from = facts.now + facts.timing().heartbeat_interval;
             self.connect(facts, Look { member, resets: 0 }, out);
         }
+    }
+
+    /// Whether one more look can begin.
+    fn has_room(&self) -> bool {
+        self.looks.len() < LOOKS_MAX
+    }
+
+    /// Whether any look is under way.
+    pub(super) fn is_looking(&self) -> bool {
+        !self.looks.is_empty()
     }
 
     /// Whether a look at `member` is under way.
@@ -124,7 +134,7 @@ impl Signs {
 
     /// Makes the connection of a look.
     pub(super) fn connect(&mut self, facts: &Facts, look: Look, out: &mut Outbox) {
-        if self.looks.len() >= LOOKS_MAX || self.is_looking_at(&look.member) {
+        if !self.has_room() || self.is_looking_at(&look.member) {
             return;
         }
         let Some(target) = check_target(facts, &look.member) else { return };

@@ -15,7 +15,8 @@ use crate::message::{CheckId, DatagramBody};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
-/// Most verifications at once: more than a checker asks of one member where losses are not of half the cluster.
+/// Most verifications at once, unless the view has more members. The seeds are the only verifiers of members that die
+/// with their neighbours.
 const VERIFICATIONS_MAX: usize = 64;
 
 #[derive(Debug)]
@@ -59,7 +60,7 @@ impl Verifications {
             return;
         }
         self.end(is_same, out);
-        if self.running.len() == VERIFICATIONS_MAX {
+        if self.running.len() >= VERIFICATIONS_MAX.max(facts.view.len()) {
             return;
         }
         let inquiry = Inquiry::new(facts, rng, suspect, Reason::Silent);

@@ -1,8 +1,9 @@
 //! Views of more than 128 members, whose seeds must not be buried by the others.
 
 use std::ops::Range;
+use std::time::Duration;
 
-use gms_sim::network::Host;
+use gms_sim::network::{Host, Link, StreamMode};
 use gms_sim::{Fault, Scenario, World};
 
 use crate::cluster::{Cluster as _, REMOVAL, T, begin, clear_log, formed, plain, told};
@@ -85,6 +86,49 @@ fn many_deaths_at_once_wait_for_no_silence() {
     let victims = (5..MEMBERS).step_by(10);
     world.each(victims.clone(), |host| Fault::Crash { host });
     world.wait(T / 10, |world| world.is_whole(MEMBERS - victims.len()));
+}
+
+/// The hosts without a seat, in the order of the ring.
+fn ring(world: &World) -> Vec<Host> {
+    let mut hosts: Vec<Host> = (SEEDS.end..MEMBERS).collect();
+    hosts.sort_by_key(|host| world.view(0).place(&world.id(*host)));
+    hosts
+}
+
+#[test]
+//= docs/protocol.md#lv-12
+fn a_hundred_dead_neighbours_leave_in_one_view() {
+    let delay = Duration::from_millis(1);
+    let network = Link { delay_min: delay, delay_mean: delay, ..Link::default() };
+    let mut world = begin(Scenario { network, ..plain(5, MEMBERS, 3) });
+    world.pass(T);
+    let (victims, before) = (ring(&world).into_iter().skip(10).take(100), world.view(0).number());
+    world.each(victims, |host| Fault::Crash { host });
+    // One after the other, they would take two round trips each.
+    world.wait(delay * 60, |world| world.is_whole(MEMBERS - 100));
+    assert_eq!(world.view(0).number(), before + 1);
+}
+
+/// The checker also probes those between the dead. Some live, some are stopped for a moment, and some refuse connections.
+#[test]
+//= docs/protocol.md#lv-12
+fn the_living_among_dead_neighbours_stay() {
+    for seed in 0..short_or_full(1, 12) {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let network = Link { duplicate: 0.05, reorder: 0.1, ..Link::default() };
+        let mut world = begin(Scenario { network, ..plain(seed, MEMBERS, 3) });
+        world.pass(T);
+        let (living, dead): (Vec<_>, Vec<_>) = ring(&world).into_iter().partition(|_| rng.u8(..5) == 0);
+        let stopped = || living.iter().copied().step_by(3);
+        world.each(stopped(), |host| Fault::Stop { host });
+        let refusing = living.iter().copied().skip(1).step_by(3);
+        world.each(refusing, |host| Fault::Streams { host, mode: StreamMode::Refuse });
+        world.each(dead, |host| Fault::Crash { host });
+        world.pass(T / 4);
+        world.each(stopped(), |host| Fault::Continue { host });
+        world.inflict(Fault::Heal);
+        world.wait(T * 2, |world| world.is_whole(SEEDS.len() + living.len()));
+    }
 }
 
 /// Seeds and others stall and die in turn. Each death must be found in time, and no invariant may break.

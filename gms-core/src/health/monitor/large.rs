@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::config::{AUTO_PREDECESSORS, CrashDetection};
+use crate::config::AUTO_PREDECESSORS;
 use crate::evidence::Evidence;
 use crate::facts::Facts;
+use crate::health::verdict::PROOF_MAX;
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody};
 use crate::outbox::Outbox;
@@ -12,6 +13,7 @@ use crate::time::Timestamp;
 use crate::{reach, ring};
 
 use super::Health;
+use super::signs::{ANSWER_MAX, is_fast};
 
 /// How long a removal waits for other watchers to report, beside four round trips.
 const REPORTS_MAX: Duration = Duration::from_millis(2);
@@ -20,9 +22,16 @@ impl Health {
     /// Until when a removal waits for further deaths in a large view, where no answers rule them out.
     //= docs/protocol.md#fd-33
     pub(super) fn reports_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
-        let died_at = self.last_death_at.filter(|_| reach::is_large(&facts.view))?;
+        let died_at = self.last_death_at?;
+        let is_one_of_many =
+            self.sounded_out_at.is_some_and(|at| died_at < at + facts.timing().heartbeat_interval);
+        let wait = match (is_one_of_many, self.signs.is_looking()) {
+            (false, _) => REPORTS_MAX,
+            (true, false) => ANSWER_MAX,
+            (true, true) => PROOF_MAX,
+        };
         let rtts = facts.view.office().filter_map(|seed| facts.contacts.get(&seed.id)?.link().rtt());
-        Some(died_at + (rtts.max().unwrap_or_default() * 4 + REPORTS_MAX).min(facts.timing().check_timeout))
+        Some(died_at + (rtts.max().unwrap_or_default() * 4 + wait).min(facts.timing().check_timeout))
     }
 
     /// Looks for members that died together with `dead`.
@@ -33,16 +42,51 @@ impl Health {
             .last_death_at
             .replace(facts.now)
             .is_none_or(|at| facts.now.since(at) >= timing.heartbeat_interval);
-        let spares_others =
-            is_lone && reach::is_large(&facts.view) && timing.crash_detection == CrashDetection::Fast;
-        let Some(place) = facts.view.place(dead).filter(|_| spares_others) else {
+        let (true, Some(place)) = (reach::is_large(&facts.view) && is_fast(facts), facts.view.place(dead))
+        else {
             return self.sound_out(facts, out);
         };
+        if !is_lone {
+            self.look_along_ring(facts, place, out);
+            return self.sound_out(facts, out);
+        }
         // Waking everybody would double the cost of one death. Members elsewhere in the ring still have their watchers.
         let next = ring::after(facts.view.len(), place).take(AUTO_PREDECESSORS.into());
         for id in next.map(|place| facts.contacts.at(place).id()).filter(|id| !facts.is_me(id)) {
             out.datagram(id, DatagramBody::Heartbeat { answers: Answers::Nothing });
         }
+    }
+
+    /// Probes the members after a row of dead neighbours that ends at `place`. Their watcher finds them only one by one,
+    /// and a host answers only a few datagrams a second with an error.
+    //= docs/protocol.md#lv-12
+    fn look_along_ring(&mut self, facts: &Facts, place: usize, out: &mut Outbox) {
+        let len = facts.view.len();
+        if !self.is_in_doubt(&facts.contacts.at((place + len - 1) % len).id()) {
+            return;
+        }
+        let mut left = AUTO_PREDECESSORS;
+        for id in ring::after(len, place).map(|place| facts.contacts.at(place).id()) {
+            if self.is_in_doubt(&id) {
+                continue;
+            }
+            // A member that has just passed a look ends the row: it watches the next one itself.
+            let has_passed = facts.now < self.peers.of(&id).look_from;
+            if left == 0 || has_passed || !self.may_accuse(facts, &id) {
+                return;
+            }
+            self.signs.look(facts, &mut self.peers, id, out);
+            left -= 1;
+        }
+    }
+
+    /// Whether this member takes `id` for dead, or is finding out.
+    fn is_in_doubt(&self, id: &MemberId) -> bool {
+        let peer = self.peers.of(id);
+        peer.is_suspect()
+            || peer.final_check.is_some()
+            || peer.repeated_look.is_some()
+            || self.signs.is_looking_at(id)
     }
 }
 
@@ -77,6 +121,21 @@ mod tests {
         test.finds_nobody_at(4);
         test.probe_brings(ProbeOutcome::Refused);
         assert_eq!(test.lines_with("heartbeat to").len(), 127);
+    }
+
+    //= docs/protocol.md#lv-12
+    #[test]
+    fn only_dead_neighbours_make_the_checker_probe_the_next() {
+        for (second, probed) in [(4, &[4, 5, 6, 7][..]), (9, &[9])] {
+            let mut test = Fixture::in_view(large_view(130, 3, 3), 0);
+            test.finds_nobody_at(3);
+            test.probe_brings(ProbeOutcome::Refused);
+            test.finds_nobody_at(second);
+            test.lines();
+            test.probe_brings(ProbeOutcome::Refused);
+            let expected: Vec<_> = probed.iter().map(|n| format!("0 connect m{n}")).collect();
+            assert_eq!(test.lines_with("connect"), expected);
+        }
     }
 
     #[test]

@@ -19,7 +19,7 @@ use crate::wire::Feature;
 use super::Health;
 
 /// How long a removal waits for members that are sounded out, beside four round trips.
-const ANSWER_MAX: Duration = Duration::from_millis(10);
+pub(super) const ANSWER_MAX: Duration = Duration::from_millis(10);
 
 impl Health {
     /// A watch connection ended, or could not be opened.
@@ -177,6 +177,6 @@ impl Health {
     }
 }
 
-fn is_fast(facts: &Facts) -> bool {
+pub(super) fn is_fast(facts: &Facts) -> bool {
     facts.timing().crash_detection == CrashDetection::Fast
 }
