@@ -55,19 +55,21 @@ nemesis() {
     is_root || { not_here "nemesis: all" "needs root" && return; }
     compile
     # The summary says what was never drawn, and what was not judged.
-    summary() { sed -n '/^Seed /,$s/^/     /p' "$log"; }
-    step 50m "nemesis: over udp" "${run[@]}" --seed 1 && summary
-    step 50m "nemesis: over quic" "${run[@]}" --seed 2 --transport quic && summary
-    wanted "nemesis: beside a release" || return 0
-    released 0.1.3 GMS_RELEASED_0_1_3
-    step 50m "nemesis: beside a release" "${run[@]}" --seed 3 --older-gms "$GMS_RELEASED_0_1_3" && summary
+    play() { step 50m "nemesis: $1" "${run[@]}" "${@:2}" && sed -n '/^Seed /,$s/^/     /p' "$log"; }
+    if wanted "nemesis: beside a release"; then
+        released 0.1.3 GMS_RELEASED_0_1_3
+        beside play "beside a release" --seed 3 --older-gms "$GMS_RELEASED_0_1_3"
+    fi
+    beside play "over udp" --seed 1
+    beside play "over quic" --seed 2 --transport quic
+    together
 }
 
 # Simulations have their own clock, so no load can change their result. Optimising them saves more than it costs.
 sweeps() {
     local sweep=(env GMS_SWEEP=full "RUST_TEST_THREADS=$(nproc)" "CARGO_TARGET_DIR=$target/sweeps"
         cargo test -p gms-sim --test sim --profile sweeps --locked)
-    step 70m "sweeps: simulations" "${sweep[@]}"
+    step 180m "sweeps: simulations" "${sweep[@]}"
     step 120m "sweeps: planted faults" "${sweep[@]}" planted -- --ignored --nocapture
 }
 
@@ -111,5 +113,10 @@ builds() {
 
 step 5m "fetch dependencies" cargo fetch --locked
 install_packages
-for part in $PARTS; do "$part"; done
+# These only compute, in a target folder of their own, while the other parts mostly wait.
+compute() { sweeps; models; true; }
+humbly compute &
+computing=$!
+for part in $PARTS; do [[ $part =~ sweeps|models ]] || "$part"; done
+wait "$computing" || exit 1
 conclude
