@@ -283,7 +283,7 @@ impl Memory {
     }
 
     fn story(&mut self, name: &str) -> &mut Story {
-        if !self.members.contains_key(name) && self.members.len() >= MEMBERS_MAX {
+        if self.members.len() >= MEMBERS_MAX && !self.members.contains_key(name) {
             let oldest = self.members.iter().min_by_key(|(_, story)| story.last);
             if let Some(oldest) = oldest.map(|(name, _)| name.clone()) {
                 self.members.remove(&oldest);

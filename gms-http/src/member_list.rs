@@ -27,7 +27,7 @@ impl MemberList {
         };
         let mut places: Vec<usize> = change.departed().filter_map(|member| old.place(&member.id)).collect();
         places.sort_unstable();
-        places.into_iter().rev().for_each(|place| list.remove(place));
+        list.remove(&places);
         change.joined.iter().for_each(|member| list.push(&member.name));
         list
     }
@@ -54,9 +54,14 @@ impl MemberList {
         self.json.push_str(&name);
     }
 
-    fn remove(&mut self, place: usize) {
-        let start: usize = self.lengths[..place].iter().sum();
-        self.json.drain(start..start + self.lengths.remove(place));
+    /// Removes the names at `places`, which are sorted. It adds up each length only once.
+    fn remove(&mut self, places: &[usize]) {
+        let (mut start, mut counted_from) = (self.json.len(), self.lengths.len());
+        for &place in places.iter().rev() {
+            start -= self.lengths[place..counted_from].iter().sum::<usize>();
+            counted_from = place;
+            self.json.drain(start..start + self.lengths.remove(place));
+        }
     }
 }
 
