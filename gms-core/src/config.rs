@@ -204,7 +204,9 @@ impl TimingOverrides {
 
 /// A timing value that a joiner set otherwise than the cluster has it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
-#[error("{knob} is {cluster} in this cluster, not {joiner}: leave it out, or set it to the cluster's value")]
+#[error(
+    "{knob} is {cluster} at the seed that was asked, but {joiner} at the joiner: give all members the same value"
+)]
 pub struct TimingConflict {
     /// The knob's name as a flag.
     pub knob: String,
@@ -415,11 +417,17 @@ mod tests {
         let cluster = Timing::from_member_timeout(Duration::from_secs(1));
         let other = TimingOverrides { member_timeout: Some(Duration::from_secs(2)), ..Default::default() };
         let conflict = other.conflict(&cluster).unwrap().to_string();
-        assert!(conflict.starts_with("member-timeout is 1s in this cluster, not 2s"), "{conflict}");
+        assert!(
+            conflict.starts_with("member-timeout is 1s at the seed that was asked, but 2s"),
+            "{conflict}"
+        );
         let number = HeartbeatRecipients::Predecessors(3);
         let other = TimingOverrides { heartbeat_recipients: Some(number), ..Default::default() };
         let conflict = other.conflict(&cluster).unwrap().to_string();
-        assert!(conflict.starts_with("heartbeat-recipients is auto in this cluster, not 3"), "{conflict}");
+        assert!(
+            conflict.starts_with("heartbeat-recipients is auto at the seed that was asked, but 3"),
+            "{conflict}"
+        );
     }
 
     #[test]

@@ -363,7 +363,7 @@ Exit codes:
 
 /// Arguments of `gms doctor`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = DOCTOR_EXAMPLES)]
+#[command(after_help = DOCTOR_EXAMPLES, after_long_help = DOCTOR_EXAMPLES)]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]
     pub(crate) run: RunArgs,

@@ -210,7 +210,7 @@ fn a_joiner_of_another_cluster_or_timing_is_told_both_values() {
     let seed = &members[0].addr;
     let (code, said) = refused(&["--name", "x", "--join", seed, "--member-timeout", "2s"]);
     assert_eq!(code, 3, "{said}");
-    assert!(said.contains("member-timeout is 1s in this cluster, not 2s"), "{said}");
+    assert!(said.contains("member-timeout is 1s at the seed that was asked, but 2s"), "{said}");
     let (code, said) = refused(&[
         "--name",
         "x",
