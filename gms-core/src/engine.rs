@@ -256,6 +256,11 @@ impl Engine {
         })
     }
 
+    /// See [`Node::begin_batch`].
+    pub const fn begin_batch(&mut self) {
+        self.node.begin_batch();
+    }
+
     /// Takes one input, also between two incarnations. `now` must not be before that of an earlier call.
     pub fn handle(&mut self, now: Timestamp, input: Input) {
         match &input {

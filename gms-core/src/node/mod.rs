@@ -56,6 +56,8 @@ pub struct Node {
     /// The id of the last message that was sent in pieces.
     last_in_pieces: u64,
     next: Option<(Timestamp, WakeReason)>,
+    /// See [`Node::begin_batch`].
+    is_in_batch: bool,
 }
 
 #[derive(Debug)]
@@ -113,6 +115,7 @@ impl Node {
             outputs: VecDeque::new(),
             outputs_of_a_round: 0,
             last_in_pieces: 0,
+            is_in_batch: false,
         })
     }
 
@@ -202,12 +205,20 @@ impl Node {
         }
     }
 
+    /// Announces several inputs and then a timeout, all at one time. Only that timeout works out the next deadline.
+    /// Until then, the node asks to be woken at once.
+    #[doc(hidden)]
+    pub const fn begin_batch(&mut self) {
+        self.is_in_batch = true;
+    }
+
     /// Takes one input. `now` must not be before that of an earlier call.
     pub(crate) fn step(&mut self, now: Timestamp, input: Input) {
         if let Input::Update(update) = input {
             return self.update(now, update);
         }
         self.begin(now);
+        self.is_in_batch &= !matches!(input, Input::Timeout);
         match (input, &mut self.phase) {
             // Turns outlive the incarnation, so the next one has to know.
             (Input::Command(Command::Role { role, wish }), _) => self.handle_role_command(&role, wish),
@@ -306,7 +317,11 @@ impl Node {
         self.next = match &mut self.phase {
             Phase::Joining(joining) => joining.poll_timeout(),
             Phase::InView(member) => {
-                let next = member.poll_timeout();
+                let next = if self.is_in_batch {
+                    Some((self.now, WakeReason::Drain))
+                } else {
+                    member.poll_timeout()
+                };
                 // What is overdue already is planned for now: only lateness from here on is a pause.
                 member.plan_next(next.map(|(at, _)| at.max(self.now)));
                 next

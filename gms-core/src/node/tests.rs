@@ -1,3 +1,4 @@
+mod batches;
 mod deltas;
 mod leases;
 mod sharing;

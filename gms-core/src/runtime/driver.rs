@@ -192,8 +192,9 @@ impl Driver {
     }
 
     async fn iterate(&mut self, nap: &mut Nap) -> Result<(), TransportError> {
-        let planned = self.deadline().max(clock::now());
-        if !self.wait(nap, planned).await? {
+        let before = clock::now();
+        let planned = self.deadline().max(before);
+        if planned == before || !self.wait(nap, planned).await? {
             // Frames, probes and perhaps the sockets are tasks: they get their turn even if work never ends.
             tokio::task::yield_now().await;
         }
@@ -205,6 +206,7 @@ impl Driver {
         self.engine.handle(now, Input::Update(Update::WallClock(clock::unix_us())));
         self.engine
             .handle(now, Input::Update(Update::StaggerHeartbeats(!self.transport.watch_shows_crashes())));
+        self.engine.begin_batch();
         self.take_incoming(now);
         self.take_reports(now);
         self.take_requests(now);
@@ -230,9 +232,6 @@ impl Driver {
 
     /// Waits until something arrives or `until` is there. Returns whether it slept until the transport brought something.
     async fn wait(&mut self, nap: &mut Nap, until: Timestamp) -> Result<bool, TransportError> {
-        if until <= clock::now() {
-            return Ok(false);
-        }
         let Self { transport, effects, resolver, requests, incoming, reports, asked, .. } = self;
         let (mut receive, mut polls) = (transport.receive(incoming), 0);
         let receive = poll_fn(|context| {

@@ -1,0 +1,23 @@
+//! Several inputs at one time.
+
+use super::*;
+
+#[test]
+fn a_batch_changes_no_output_or_deadline() {
+    let [(mut single, view), (mut batched, _)] = [0, 0].map(member_of_three);
+    let drain = |node: &mut Node| std::iter::from_fn(|| node.poll_output()).collect::<Vec<_>>();
+    // Before a deadline, after one, and after a pause.
+    for (number, now) in [(1, at(1_010)), (2, at(1_250)), (3, at(2_500))] {
+        batched.begin_batch();
+        for node in [&mut single, &mut batched] {
+            node.handle_input(now, heartbeat(1, 0, &view, number));
+            node.handle_input(now, heartbeat(2, 0, &view, number));
+        }
+        assert_eq!(drain(&mut batched), drain(&mut single));
+        assert_eq!(batched.poll_timeout(), Some((now, WakeReason::Drain)));
+        single.handle_timeout(now);
+        batched.handle_timeout(now);
+        assert_eq!(drain(&mut batched), drain(&mut single));
+        assert_eq!(batched.poll_timeout(), single.poll_timeout());
+    }
+}
