@@ -55,6 +55,7 @@ impl ErrorReader {
 }
 
 /// The address in the system's form, if it is one of IPv4 or IPv6.
+#[inline] // Saves a copy of 128 bytes for each datagram.
 pub fn socket_addr(addr: SockaddrStorage) -> Option<SocketAddr> {
     if let Some(v4) = addr.as_sockaddr_in() {
         return Some(SocketAddrV4::from(*v4).into());

@@ -1,18 +1,19 @@
-//! Reading and sending datagrams: to the last one that the kernel has, without ever waiting.
+//! Reading and sending datagrams: in batches, to the last one that the kernel has, without ever waiting.
 
 use std::io;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::PoisonError;
 
 use bytes::BytesMut;
-use gms_core::clock;
 use gms_core::member::canonical;
 use gms_core::transport::{DATAGRAM_BYTES_MAX, DropReason, Incoming, Misfit, Outgoing};
+use gms_core::{Timestamp, clock};
 use gms_net::answers::Answers;
+use gms_net::batch::{self, BATCH};
 use gms_net::strangers;
 use mio::net::UdpSocket;
 
-use crate::counters::Counters;
 use crate::crypto::datagrams::{Cause, Opened, WIRE_BYTES_MAX};
 #[cfg(target_os = "linux")]
 use crate::limits::ERRORS_PER_TURN;
@@ -29,27 +30,17 @@ const CHUNK_BYTES: usize = 4096;
 /// The receiving half of the datagram socket.
 #[derive(Debug)]
 pub(crate) struct DatagramReader {
-    buffer: Box<[u8]>,
-    /// The unused rest of the current chunk.
-    chunk: BytesMut,
-    /// To processes that speak QUIC.
-    answers: Answers,
-    #[cfg(target_os = "linux")]
-    overflows: crate::overflow::OverflowReader,
+    batch: batch::Reader,
+    opener: Opener,
     #[cfg(target_os = "linux")]
     errors: crate::error_queue::ErrorReader,
 }
 
 impl DatagramReader {
     pub(crate) fn new(socket: &UdpSocket, limits: &Limits) -> Self {
-        #[cfg(not(target_os = "linux"))]
-        let _ = socket;
         Self {
-            buffer: vec![0; BUFFER_BYTES].into_boxed_slice(),
-            chunk: BytesMut::new(),
-            answers: Answers::new(limits.answers_per_second),
-            #[cfg(target_os = "linux")]
-            overflows: crate::overflow::OverflowReader::new(socket),
+            batch: batch::Reader::new(socket, BUFFER_BYTES),
+            opener: Opener { chunk: BytesMut::new(), answers: Answers::new(limits.answers_per_second) },
             #[cfg(target_os = "linux")]
             errors: crate::error_queue::ErrorReader::new(
                 socket,
@@ -62,9 +53,19 @@ impl DatagramReader {
     pub(crate) fn read(&mut self, turn: &mut Turn, shared: &Shared) -> bool {
         let socket = shared.udp.read().unwrap_or_else(PoisonError::into_inner);
         let Some(socket) = socket.as_ref() else { return false };
-        for read in 0..DATAGRAMS_PER_TURN {
-            match self.read_one(read == 0, socket, &shared.counters) {
-                Ok((length, from)) => self.take(length, from, turn, shared, socket),
+        for _ in 0..DATAGRAMS_PER_TURN / BATCH {
+            match self.batch.read(socket) {
+                Ok(has_more) => {
+                    let received_at = clock::now();
+                    #[cfg(target_os = "linux")]
+                    shared.counters.receive_overflows.add(self.batch.take_overflows());
+                    for (from, bytes) in self.batch.datagrams() {
+                        self.opener.take(received_at, from, bytes, turn, shared, socket);
+                    }
+                    if !has_more {
+                        return false;
+                    }
+                }
                 Err(e) => match e.kind() {
                     io::ErrorKind::WouldBlock => return false,
                     io::ErrorKind::Interrupted
@@ -108,29 +109,25 @@ impl DatagramReader {
     pub(crate) const fn read_errors(&mut self, _turn: &mut Turn, _shared: &Shared) -> bool {
         false
     }
+}
 
-    /// The first of a turn also brings the kernel's count of lost ones; that costs more than a plain read.
-    fn read_one(
-        &mut self,
-        first: bool,
-        socket: &UdpSocket,
-        counters: &Counters,
-    ) -> io::Result<(usize, SocketAddr)> {
-        #[cfg(target_os = "linux")]
-        if first {
-            return self.overflows.read(socket, &mut self.buffer, counters);
-        }
-        #[cfg(not(target_os = "linux"))]
-        let _ = (first, counters);
-        socket.recv_from(&mut self.buffer)
-    }
+/// Turns the bytes of a datagram into an arrival, an answer or a drop.
+#[derive(Debug)]
+struct Opener {
+    /// The unused rest of the current chunk.
+    chunk: BytesMut,
+    /// To processes that speak QUIC.
+    answers: Answers,
+}
 
+impl Opener {
     //= docs/protocol.md#fd-1
     //= docs/protocol.md#wr-5
     fn take(
         &mut self,
-        length: usize,
+        received_at: Timestamp,
         from: SocketAddr,
+        received: &mut [u8],
         turn: &mut Turn,
         shared: &Shared,
         socket: &UdpSocket,
@@ -140,12 +137,10 @@ impl DatagramReader {
             counters.datagrams_dropped.add(1);
             counters.dropped.add(reason);
         };
-        let received = &mut self.buffer[..length];
         if strangers::is_from_quic(received) {
             drop(DropReason::OtherTransport);
             return shared.misfits().note_datagram(canonical(from), Misfit::Transport);
         }
-        let received_at = clock::now();
         if let Some(answer) = strangers::answer_to_quic(received) {
             drop(DropReason::OtherTransport);
             if self.answers.take(received_at) {
@@ -155,7 +150,7 @@ impl DatagramReader {
             return;
         }
         counters.datagrams_received.add(1);
-        counters.datagram_bytes_received.add(length);
+        counters.datagram_bytes_received.add(received.len());
         let from = canonical(from);
         let opened = shared.datagram_crypto().open(received_at, from, received);
         let answer = |to, bytes: &[u8]| {
@@ -189,29 +184,35 @@ impl DatagramReader {
     }
 }
 
-/// Hands `batch` to the kernel, counts what it does not take, and empties it. `None` when the socket is closed.
+/// One batch as it goes on the wire. The transport keeps it for its memory.
+#[derive(Debug, Default)]
+pub(crate) struct Sealed {
+    bytes: Vec<u8>,
+    places: Vec<(SocketAddr, Range<usize>)>,
+}
+
+/// Hands `outgoing` to the kernel, counts what it does not take, and empties it. `None` when the socket is closed.
 //= docs/protocol.md#fd-6
-pub(crate) fn send(shared: &Shared, batch: &mut Vec<Outgoing>) -> Option<()> {
+pub(crate) fn send(shared: &Shared, outgoing: &mut Vec<Outgoing>) -> Option<()> {
     let socket = shared.udp.read().unwrap_or_else(PoisonError::into_inner);
     let socket = socket.as_ref()?;
-    let (mut sent, mut bytes, mut unsent) = (0, 0, 0);
-    let mut buffer = Vec::new();
-    for Outgoing { to, bytes: message } in batch.drain(..) {
-        if message.len() > DATAGRAM_BYTES_MAX {
-            unsent += 1;
-            continue;
+    let Sealed { bytes, places } = &mut *shared.sealed.lock().unwrap_or_else(PoisonError::into_inner);
+    for messages in outgoing.chunks(BATCH) {
+        bytes.clear();
+        places.clear();
+        let mut crypto = shared.datagram_crypto();
+        for message in messages.iter().filter(|message| message.bytes.len() <= DATAGRAM_BYTES_MAX) {
+            let start = bytes.len();
+            crypto.seal(canonical(message.to), &message.bytes, bytes);
+            places.push((socket::for_socket(message.to, shared.mapped), start..bytes.len()));
         }
-        let sealed = shared.datagram_crypto().seal(canonical(to), &message, &mut buffer);
-        let to = socket::for_socket(to, shared.mapped);
-        if socket::send_past_errors(|| socket.send_to(sealed, to)).is_ok() {
-            sent += 1;
-            bytes += sealed.len();
-        } else {
-            unsent += 1;
-        }
+        drop(crypto);
+        let (sent, sent_bytes) =
+            batch::send(socket, places.len(), |n| (places[n].0, &bytes[places[n].1.clone()]));
+        shared.counters.datagrams_sent.add(sent);
+        shared.counters.datagram_bytes_sent.add(sent_bytes);
+        shared.counters.datagrams_unsent.add(messages.len() - sent);
     }
-    shared.counters.datagrams_sent.add(sent);
-    shared.counters.datagram_bytes_sent.add(bytes);
-    shared.counters.datagrams_unsent.add(unsent);
+    outgoing.clear();
     Some(())
 }

@@ -160,14 +160,8 @@ impl EventLoop {
 
     /// One round of bounded work; says whether connections that were held back can go on.
     fn take_turn(&mut self) -> bool {
-        self.turn.room = self.shared.inbox.room();
+        self.read_datagrams();
         self.turn.budget = STREAM_BYTES_PER_TURN;
-        if self.datagrams_left {
-            self.datagrams_left = self.datagrams.read(&mut self.turn, &self.shared);
-        }
-        if self.errors_left {
-            self.errors_left = self.datagrams.read_errors(&mut self.turn, &self.shared);
-        }
         let now = clock::now();
         self.turn.now = now;
         if self.streams.has_held() && self.turn.room.for_both() {
@@ -187,6 +181,17 @@ impl EventLoop {
             }
         }
         self.shared.inbox.deliver(&mut self.turn.arrived, self.streams.has_held())
+    }
+
+    /// The first part of a turn.
+    fn read_datagrams(&mut self) {
+        self.turn.room = self.shared.inbox.room();
+        if self.datagrams_left {
+            self.datagrams_left = self.datagrams.read(&mut self.turn, &self.shared);
+        }
+        if self.errors_left {
+            self.errors_left = self.datagrams.read_errors(&mut self.turn, &self.shared);
+        }
     }
 
     fn accept(&mut self, now: Timestamp) {

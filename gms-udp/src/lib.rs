@@ -39,8 +39,6 @@ mod keys;
 mod limits;
 mod misfits;
 mod outbox;
-#[cfg(target_os = "linux")]
-mod overflow;
 mod role;
 mod shared;
 mod socket;

@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 use crate::counters::Counters;
 use crate::crypto::datagrams::{DatagramCrypto, Salt};
 use crate::crypto::random;
+use crate::datagrams::Sealed;
 use crate::inbox::Inbox;
 use crate::keys::{Protection, SharedRing};
 use crate::limits::{COMMAND_BYTES_MAX, COMMANDS_MAX, Limits};
@@ -84,6 +85,7 @@ pub(crate) struct Shared {
     pub(crate) udp: RwLock<Option<UdpSocket>>,
     /// IPv4 travels mapped over the datagram socket.
     pub(crate) mapped: bool,
+    pub(crate) sealed: Mutex<Sealed>,
     commands: Mutex<Commands>,
     waker: Waker,
     closing: AtomicBool,
@@ -91,7 +93,7 @@ pub(crate) struct Shared {
     pub(crate) ended: Ended,
     ids: AtomicU64,
     misfits: Mutex<Misfits>,
-    /// Locked for one datagram at a time, which takes less than a microsecond.
+    /// Locked for at most one batch, and never while the kernel sends or receives.
     datagram_crypto: Mutex<DatagramCrypto>,
     reports: Reports,
 }
@@ -117,6 +119,7 @@ impl Shared {
             responder: Responder::new(sharing),
             udp: RwLock::new(Some(udp)),
             mapped,
+            sealed: Mutex::default(),
             commands: Mutex::default(),
             waker,
             closing: AtomicBool::new(false),

@@ -42,6 +42,9 @@ const _: () = assert!(CHALLENGE_BYTES <= SEAL_BYTES, "no answer is longer than w
 /// Addresses and senders remembered: a view of a thousand several times over.
 const PEERS_MAX: usize = 4096;
 
+/// Its hash is fast and seeded, but not cryptographic. [`PEERS_MAX`] bounds what collisions can cost.
+type Table<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
+
 /// Makes the keys of one run of a transport differ from those of all others. Of a million runs under one cluster key, two draw the same
 /// salt with a probability of 1 to 37 million. These two would use the same key and nonce for different datagrams.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -111,10 +114,10 @@ pub(crate) struct DatagramCrypto {
     salt: Salt,
     /// Number of the last datagram that was sealed with this salt.
     sealed: u32,
-    peers: HashMap<SocketAddr, Peer>,
+    peers: Table<SocketAddr, Peer>,
     /// By fingerprint and salt, as they stand in a datagram's head. Never forgotten while the salt lasts: what they sent
     /// could be replayed.
-    senders: HashMap<[u8; 10], Sender>,
+    senders: Table<[u8; 10], Sender>,
     challenges_per_second: u32,
     /// Those to addresses with which this transport never talked.
     challenges_to_strangers: Answers,
@@ -128,8 +131,8 @@ impl DatagramCrypto {
             draw,
             salt: draw(),
             sealed: 0,
-            peers: HashMap::new(),
-            senders: HashMap::new(),
+            peers: Table::default(),
+            senders: Table::default(),
             challenges_per_second,
             challenges_to_strangers: Answers::new(challenges_per_second),
         }
@@ -155,18 +158,15 @@ impl DatagramCrypto {
         heard
     }
 
-    /// The bytes to send for `message`; `buffer` may hold them.
-    pub(crate) fn seal<'a>(
-        &mut self,
-        to: SocketAddr,
-        message: &'a Bytes,
-        buffer: &'a mut Vec<u8>,
-    ) -> &'a [u8] {
-        if self.keys.first().is_none() {
-            return message;
+    /// Appends the bytes to send for `message` to `buffer`, and returns them.
+    pub(crate) fn seal<'a>(&mut self, to: SocketAddr, message: &Bytes, buffer: &'a mut Vec<u8>) -> &'a [u8] {
+        let start = buffer.len();
+        if self.keys.first().is_some() {
+            self.seal_for(to, message, buffer, true);
+        } else {
+            buffer.extend_from_slice(message);
         }
-        self.seal_for(to, message, buffer, true);
-        buffer
+        &buffer[start..]
     }
 
     //= docs/protocol.md#wr-3
@@ -182,17 +182,14 @@ impl DatagramCrypto {
             peer.sealed_since = self.sealed;
             datagram_key(key, self.salt, peer.salt)
         });
-        buffer.clear();
+        let body = buffer.len() + HEAD_BYTES;
         buffer.push(LEAD_SEALED);
         buffer.extend_from_slice(&key.fingerprint().0.to_be_bytes());
         buffer.extend_from_slice(&self.salt.0);
         buffer.extend_from_slice(&self.sealed.to_be_bytes());
         buffer.extend_from_slice(message);
-        let tag = sealer.seal_in_place_separate_tag(
-            nonce(self.sealed.into()),
-            Aad::empty(),
-            &mut buffer[HEAD_BYTES..],
-        );
+        let tag =
+            sealer.seal_in_place_separate_tag(nonce(self.sealed.into()), Aad::empty(), &mut buffer[body..]);
         buffer.extend_from_slice(tag.expect("datagrams are short").as_ref());
         peer.last = may_repeat.then(|| (self.sealed, message.clone()));
     }

@@ -17,7 +17,9 @@ impl Default for Window {
 impl Window {
     /// Takes a number; `false` if it was taken before, or may have been.
     pub(crate) fn take(&mut self, number: u32) -> bool {
-        match self.0.binary_search(&number) {
+        // Nearly all come in order.
+        let found = if number > self.0[WIDTH - 1] { Err(WIDTH) } else { self.0.binary_search(&number) };
+        match found {
             Ok(_) | Err(0) => false,
             Err(place) => {
                 // The smallest one falls out, and those up to the new one move down.

@@ -1,8 +1,10 @@
 //! The loop as a task on a member's thread, so that a packet wakes only that one.
 
+use std::future::poll_fn;
 use std::io;
-use std::os::fd::AsRawFd as _;
+use std::os::fd::{AsRawFd as _, RawFd};
 use std::pin::pin;
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use gms_core::{Timestamp, clock};
@@ -12,6 +14,16 @@ use tokio::time::{Instant, sleep};
 
 use super::EventLoop;
 use crate::limits::TURNS_IN_A_ROW;
+
+const DATAGRAM_OR_ERROR: Interest = Interest::READABLE.add(Interest::ERROR);
+
+#[expect(
+    deprecated,
+    reason = "the loop's descriptors outlive these, and the successor of this call is unsafe"
+)]
+fn register(fd: RawFd, interest: Interest) -> io::Result<AsyncFd<RawFd>> {
+    AsyncFd::with_interest(fd, interest)
+}
 
 impl EventLoop {
     /// Runs until the transport is closed.
@@ -23,15 +35,15 @@ impl EventLoop {
 
     async fn turn_when_ready(&mut self) -> io::Result<()> {
         // The queue of events is readable whenever one of its sockets is ready.
-        #[expect(
-            deprecated,
-            reason = "the queue outlives this AsyncFd, and the successor of this call is unsafe"
-        )]
-        let queue = AsyncFd::with_interest(self.poll.as_raw_fd(), Interest::READABLE)?;
+        let queue = register(self.poll.as_raw_fd(), Interest::READABLE)?;
+        let udp = register(self.take_udp_from_queue()?, DATAGRAM_OR_ERROR)?;
         let (mut alarm, mut alarm_at) = (pin!(sleep(Duration::ZERO)), Timestamp::FAR_FUTURE);
+        let mut needs_turn = true;
         while !self.shared.is_closing() {
-            if self.work_off()? {
+            if needs_turn && self.work_off()? {
                 tokio::task::yield_now().await;
+                // While work never ends, nobody looks at the event that announces errors.
+                self.errors_left = true;
                 continue;
             }
             let (deadline, now) = (self.deadline(), clock::now());
@@ -44,19 +56,38 @@ impl EventLoop {
                 alarm.as_mut().reset(Instant::now() + deadline.since(now));
                 alarm_at = deadline;
             }
+            needs_turn = true;
             tokio::select! {
                 biased;
                 // Cleared before the next turn, so that an event during it is not lost.
-                ready = queue.readable() => ready?.clear_ready(),
+                ready = poll_fn(|context| queue.poll_read_ready(context)) => ready?.clear_ready(),
                 () = &mut alarm, if alarm_at < Timestamp::FAR_FUTURE => alarm_at = Timestamp::FAR_FUTURE,
+                ready = udp.ready(DATAGRAM_OR_ERROR) => {
+                    let mut ready = ready?;
+                    (self.datagrams_left, self.errors_left) = (true, ready.ready().is_error());
+                    ready.clear_ready();
+                    self.read_datagrams();
+                    self.resumes = self.shared.inbox.deliver(&mut self.turn.arrived, self.streams.has_held());
+                    needs_turn = self.has_work();
+                }
             }
         }
         Ok(())
     }
 
+    /// The runtime polls the datagram socket itself, so that a heartbeat passes one queue of events instead of two.
+    fn take_udp_from_queue(&self) -> io::Result<RawFd> {
+        let mut socket = self.shared.udp.write().unwrap_or_else(PoisonError::into_inner);
+        let socket = socket.as_mut().expect("only the end of the loop closes the socket");
+        self.poll.registry().deregister(socket)?;
+        Ok(socket.as_raw_fd())
+    }
+
     /// Takes turns without waiting. Returns whether work is left.
     fn work_off(&mut self) -> io::Result<bool> {
         for _ in 0..TURNS_IN_A_ROW {
+            // A datagram that came before a frame, or before the end of a connection, is read before it.
+            self.datagrams_left = true;
             self.wait_and_turn(Some(Duration::ZERO))?;
             if !self.has_work() {
                 return Ok(false);

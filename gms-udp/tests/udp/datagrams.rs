@@ -155,3 +155,26 @@ async fn giving_up_on_receiving_loses_nothing() {
     let numbers: Vec<u8> = arrived.iter().map(|i| bytes(i)[0]).collect();
     assert_eq!(numbers, (0..20).collect::<Vec<_>>());
 }
+
+/// Its loop runs on the test's thread, as on that of a member.
+#[cfg(target_os = "linux")]
+//= docs/protocol.md#fd-30
+#[tokio::test]
+async fn a_members_thread_reads_backlogs_and_errors() {
+    // Dropping it in a failed test would wait for this very thread.
+    let transport = std::mem::ManuallyDrop::new(open().await);
+    tokio::spawn(transport.hand_over_io().unwrap());
+    // A connected socket refuses everybody else.
+    let refuser = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let (me, dead) = (addr(&*transport), refuser.local_addr().unwrap());
+    refuser.connect(dead).unwrap();
+    for (datagrams, errors) in [(1, 0), (0, 1), (32, 0), (300, 0), (0, 70), (33, 3), (1, 0)] {
+        let mut batch =
+            [vec![datagram(me, "sent"); datagrams], vec![datagram(dead, "lost"); errors]].concat();
+        transport.send(&mut batch).await.unwrap();
+        let arrived = receive(&*transport, datagrams + errors).await;
+        let refused = arrived.iter().filter(|it| **it == Incoming::Unreachable { to: dead }).count();
+        assert_eq!((arrived.len() - refused, refused), (datagrams, errors));
+    }
+    transport.close().await;
+}

@@ -1,0 +1,121 @@
+//! Many datagrams in one system call: `recvmmsg` and `sendmmsg` on Linux, and a loop elsewhere.
+
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::{AsFd, BorrowedFd};
+
+use rustix::net::{SendFlags, sendto};
+
+use crate::socket::send_past_errors;
+
+#[cfg(target_os = "linux")]
+mod linux;
+
+/// Most datagrams in one system call. Each needs a buffer, and more would save at most 3 % of the calls.
+pub const BATCH: usize = 32;
+
+/// Reads the datagrams of one socket, which must not block.
+#[derive(Debug)]
+pub struct Reader {
+    /// A slot of `slot_bytes` for each datagram of a batch.
+    buffer: Box<[u8]>,
+    slot_bytes: usize,
+    /// The source and length of each datagram in the last batch.
+    arrived: Vec<(Option<SocketAddr>, usize)>,
+    #[cfg(target_os = "linux")]
+    kernel: linux::Receiver,
+}
+
+impl Reader {
+    /// Creates a reader for `socket` that cuts datagrams to `slot_bytes`.
+    pub fn new(socket: &impl AsFd, slot_bytes: usize) -> Self {
+        #[cfg(not(target_os = "linux"))]
+        let _ = socket;
+        Self {
+            buffer: vec![0; BATCH * slot_bytes].into_boxed_slice(),
+            slot_bytes,
+            arrived: Vec::with_capacity(BATCH),
+            #[cfg(target_os = "linux")]
+            kernel: linux::Receiver::new(socket.as_fd()),
+        }
+    }
+
+    /// Reads the next batch. Returns whether to read again before waiting for the socket's next event.
+    ///
+    /// # Errors
+    ///
+    /// `WouldBlock` if no datagram waits, or the operating system's error. The batch is then empty.
+    pub fn read(&mut self, socket: &impl AsFd) -> io::Result<bool> {
+        self.arrived.clear();
+        #[cfg(target_os = "linux")]
+        {
+            let slots = self.buffer.chunks_exact_mut(self.slot_bytes);
+            self.kernel.read(socket.as_fd(), slots, &mut self.arrived)?;
+            // An ICMP error also cuts a batch short, but it raises an event of its own.
+            Ok(self.arrived.len() == BATCH)
+        }
+        #[cfg(not(target_os = "linux"))]
+        self.read_one_by_one(socket.as_fd())
+    }
+
+    #[cfg(any(test, not(target_os = "linux")))]
+    fn read_one_by_one(&mut self, socket: BorrowedFd<'_>) -> io::Result<bool> {
+        for slot in self.buffer.chunks_exact_mut(self.slot_bytes) {
+            match rustix::net::recvfrom(socket, slot, rustix::net::RecvFlags::empty()) {
+                Ok((length, _, from)) => self.arrived.push((from.and_then(|it| it.try_into().ok()), length)),
+                Err(error) if self.arrived.is_empty() => return Err(error.into()),
+                Err(error) => return Ok(error != rustix::io::Errno::WOULDBLOCK),
+            }
+        }
+        Ok(true)
+    }
+
+    /// The source and bytes of each datagram in the last batch.
+    pub fn datagrams(&mut self) -> impl Iterator<Item = (SocketAddr, &mut [u8])> {
+        let slots = self.arrived.iter().zip(self.buffer.chunks_exact_mut(self.slot_bytes));
+        // Nobody could answer a datagram without a source.
+        slots.filter_map(|(&(from, length), slot)| Some((from?, &mut slot[..length])))
+    }
+
+    /// How many datagrams the kernel has reported as lost since the last call. It reports them with later datagrams.
+    #[cfg(target_os = "linux")]
+    pub fn take_overflows(&mut self) -> usize {
+        std::mem::take(&mut self.kernel.overflows)
+    }
+}
+
+/// Sends `count` datagrams in order, and skips each that the kernel refuses. `datagram` gives the destination and bytes
+/// for an index. Returns how many datagrams and bytes the kernel took.
+pub fn send<'a>(
+    socket: &impl AsFd,
+    count: usize,
+    datagram: impl Fn(usize) -> (SocketAddr, &'a [u8]),
+) -> (usize, usize) {
+    let (mut next, mut sent, mut bytes) = (0, 0, 0);
+    while next < count {
+        // The kernel stops at an error, and reports it only for the first datagram of a call.
+        let taken = send_past_errors(|| send_some(socket.as_fd(), (next..count).map(&datagram))).unwrap_or(0);
+        sent += taken;
+        bytes += (next..next + taken).map(|index| datagram(index).1.len()).sum::<usize>();
+        next += taken.max(1);
+    }
+    (sent, bytes)
+}
+
+/// Makes one system call, and returns how many datagrams it took.
+fn send_some<'a>(
+    socket: BorrowedFd<'_>,
+    mut datagrams: impl ExactSizeIterator<Item = (SocketAddr, &'a [u8])>,
+) -> io::Result<usize> {
+    // A single datagram is cheaper without headers.
+    #[cfg(target_os = "linux")]
+    if datagrams.len() > 1 {
+        return linux::send(socket, datagrams);
+    }
+    let Some((to, bytes)) = datagrams.next() else { return Ok(0) };
+    sendto(socket, bytes, SendFlags::empty(), &to)?;
+    Ok(1)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,103 @@
+//! The system calls for batches. Only nix has `recvmmsg`, and only rustix has a `sendmmsg` that needs no heap.
+
+use std::cell::RefCell;
+use std::io::{self, IoSlice, IoSliceMut};
+use std::net::SocketAddr;
+use std::os::fd::{AsRawFd as _, BorrowedFd};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use arrayvec::ArrayVec;
+use nix::sys::socket::{
+    ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg, setsockopt, sockopt,
+};
+use rustix::net::addr::SocketAddrArg as _;
+use rustix::net::{MMsgHdr, SendAncillaryBuffer, SendFlags, sendmmsg};
+
+use super::BATCH;
+use crate::error_queue::socket_addr;
+
+thread_local! {
+    /// The id of the receiver that last read on this thread, and its headers. They can't move between threads as it does.
+    ///
+    /// The kernel shrinks a header's room for the address and for control messages to what it wrote, and nix does not
+    /// restore that. So headers fit only the socket that has used them.
+    static HEADERS: RefCell<Option<(u64, MultiHeaders<SockaddrStorage>)>> = const { RefCell::new(None) };
+}
+
+/// Reads datagrams together with the count of those that did not fit into the receive buffer (`SO_RXQ_OVFL`).
+#[derive(Debug)]
+pub(super) struct Receiver {
+    id: u64,
+    /// The kernel's count as last seen. It wraps.
+    seen: u32,
+    /// By how much that count has grown.
+    pub(super) overflows: usize,
+}
+
+impl Receiver {
+    pub(super) fn new(socket: BorrowedFd<'_>) -> Self {
+        static IDS: AtomicU64 = AtomicU64::new(0);
+        if let Err(error) = setsockopt(&socket, sockopt::RxqOvfl, &1) {
+            tracing::debug!(%error, "the kernel does not tell how many datagrams it drops");
+        }
+        Self { id: IDS.fetch_add(1, Ordering::Relaxed), seen: 0, overflows: 0 }
+    }
+
+    /// Reads a datagram into each slot while there are any, and appends their sources and lengths to `arrived`.
+    pub(super) fn read<'a>(
+        &mut self,
+        socket: BorrowedFd<'_>,
+        slots: impl Iterator<Item = &'a mut [u8]>,
+        arrived: &mut Vec<(Option<SocketAddr>, usize)>,
+    ) -> io::Result<()> {
+        HEADERS.with_borrow_mut(|kept| {
+            kept.take_if(|(id, _)| *id != self.id);
+            let (_, headers) = kept.get_or_insert_with(|| {
+                (self.id, MultiHeaders::preallocate(BATCH, Some(nix::cmsg_space!(u32))))
+            });
+            let mut slots = slots.map(IoSliceMut::new);
+            let mut slices: [_; BATCH] = std::array::from_fn(|_| [slots.next().expect("each has a slot")]);
+            let mut lacks_room = false;
+            for message in recvmmsg(socket.as_raw_fd(), headers, &mut slices, MsgFlags::empty(), None)? {
+                arrived.push((message.address.and_then(socket_addr), message.bytes));
+                match message.cmsgs() {
+                    Ok(controls) => controls.for_each(|control| self.count(&control)),
+                    Err(_) => lacks_room = true,
+                }
+            }
+            // No datagram has a count until the first loss, and each has one after it. So this happens once, and the
+            // next datagram makes up for it.
+            if lacks_room {
+                *kept = None;
+            }
+            Ok(())
+        })
+    }
+
+    fn count(&mut self, control: &ControlMessageOwned) {
+        // Two processors can queue their datagrams out of order, so the count may step back.
+        if let ControlMessageOwned::RxqOvfl(count) = *control
+            && let Ok(more) = usize::try_from(count.wrapping_sub(self.seen).cast_signed())
+        {
+            self.overflows += more;
+            self.seen = count;
+        }
+    }
+}
+
+/// Sends up to a batch of datagrams, and returns how many the kernel took.
+#[inline(never)] // A single datagram would pay for the pages of this stack frame.
+pub(super) fn send<'a>(
+    socket: BorrowedFd<'_>,
+    datagrams: impl Iterator<Item = (SocketAddr, &'a [u8])>,
+) -> io::Result<usize> {
+    let mut parts = ArrayVec::<_, BATCH>::new();
+    let mut headers = ArrayVec::<_, BATCH>::new();
+    for (to, bytes) in datagrams.take(BATCH) {
+        parts.push((to.as_any(), [IoSlice::new(bytes)], SendAncillaryBuffer::default()));
+    }
+    for (to, bytes, control) in &mut parts {
+        headers.push(MMsgHdr::new_with_addr(to, bytes, control));
+    }
+    Ok(sendmmsg(socket, &mut headers, SendFlags::empty())?)
+}
