@@ -1,7 +1,8 @@
 //! `gms-bench limits`: what the machine can do at most, and GMS's share of it.
 //!
-//! Each measurement is a pair, made one right after the other: a bare loop over the same system calls and sizes (over QUIC
-//! quinn alone), and GMS's own path. Shares are taken within pairs, since a machine's speed drifts.
+//! Each measurement is a pair, made one right after the other: a bare loop with one system call for each datagram (over QUIC
+//! quinn alone), and GMS's own path. That loop is the baseline. Over UDP, a bare loop with batches runs beside each pair, and
+//! is the limit. Shares are taken within pairs, since a machine's speed drifts.
 
 mod cipher;
 mod codec;
@@ -23,7 +24,7 @@ use crate::print;
 
 pub use load::Load;
 pub use receive::Receiver;
-pub use report::{LimitsReport, Rate};
+pub use report::{Batched, LimitsReport, Rate};
 pub use send::Sender;
 
 /// One way of heartbeats.
@@ -108,23 +109,30 @@ fn measure_pair(
     report: &mut LimitsReport,
 ) -> Result<(), Failure> {
     let wants = |way| args.only.is_none_or(|only| only == way);
+    let batched = &mut report.batched;
     let kinds = [
-        (false, &mut report.received, &mut report.sent),
-        (true, &mut report.received_with_key, &mut report.sent_with_key),
+        (false, (&mut report.received, &mut batched.received), (&mut report.sent, &mut batched.sent)),
+        (
+            true,
+            (&mut report.received_with_key, &mut batched.received_with_key),
+            (&mut report.sent_with_key, &mut batched.sent_with_key),
+        ),
     ];
-    for (has_key, received, sent) in kinds {
+    for (has_key, (received, received_limit), (sent, sent_limit)) in kinds {
         (receiver.has_key, sender.has_key) = (has_key, has_key);
         interrupt.check()?;
         if wants(Way::Received) {
             bar.set_message("receiving");
             let pair = both(receiver, bare_first, |r| r.bare(args.time), |r| r.through_a_member(args.time))?;
             received.push(pair);
+            received_limit.push(receiver.batched(args.time)?);
         }
         interrupt.check()?;
         if wants(Way::Sent) {
             bar.set_message("sending");
             let pair = both(sender, bare_first, |s| s.bare(args.time), |s| s.through_a_member(args.time))?;
             sent.push(pair);
+            sent_limit.push(sender.batched(args.time)?);
         }
     }
     interrupt.check()?;

@@ -10,6 +10,7 @@ use gms_core::clock;
 use gms_core::protocol::codec::decode_datagram;
 use gms_core::protocol::input::Input;
 use gms_core::transport::{Incoming, Transport as _};
+use gms_net::batch;
 use gms_udp::UdpTransport;
 use mio::{Events, Interest, Poll, Token};
 
@@ -102,13 +103,32 @@ impl Receiver {
     ///
     /// The socket fails.
     pub fn bare(&mut self, time: Duration) -> Result<Rate, Failure> {
+        let mut buffer = vec![0; DATAGRAM_BYTES];
+        self.read_and_forget(time, reader()?, |socket, opener| read_some(socket, &mut buffer, opener))
+    }
+
+    /// The same loop with one system call for each batch.
+    pub(super) fn batched(&self, time: Duration) -> Result<Rate, Failure> {
         let (socket, address) = reader()?;
+        let mut batch = batch::Reader::new(&socket, DATAGRAM_BYTES);
+        self.read_and_forget(time, (socket, address), |socket, opener| {
+            batch.read(socket)?;
+            let opens = |bytes: &mut [u8]| opener.is_none_or(|opener| opener.open(bytes).is_some());
+            Ok(batch.datagrams().map(|(_, bytes)| u64::from(opens(bytes))).sum())
+        })
+    }
+
+    fn read_and_forget(
+        &self,
+        time: Duration,
+        (socket, address): (UdpSocket, SocketAddr),
+        mut read_some: impl FnMut(&mio::net::UdpSocket, Option<&Cipher>) -> io::Result<u64>,
+    ) -> Result<Rate, Failure> {
         socket.set_nonblocking(true).map_err(failed)?;
         let mut socket = mio::net::UdpSocket::from_std(socket);
         let mut poll = Poll::new().map_err(failed)?;
         poll.registry().register(&mut socket, Token(0), Interest::READABLE).map_err(failed)?;
         let mut events = Events::with_capacity(16);
-        let mut buffer = vec![0; DATAGRAM_BYTES];
         let cipher = || self.has_key.then(|| Cipher::new(self.senders.len() + 1, [1; 8]));
         let opener = cipher();
         let (_stage, load, _) = self.under_load(address, cipher())?;
@@ -121,7 +141,7 @@ impl Receiver {
                     polled => polled.map_err(failed)?,
                 }
                 // The clock is read once in a while, not for each.
-                while let Ok(read) = read_some(&socket, &mut buffer, opener.as_ref()) {
+                while let Ok(read) = read_some(&socket, opener.as_ref()) {
                     count += read;
                     load.taken(read);
                     if now() >= end {
@@ -212,6 +232,7 @@ impl Member {
             let stage = &mut self.stage;
             stage.now = stage.now.max(clock::now());
             let before = count;
+            stage.node.begin_batch();
             for arrival in self.arrived.drain(..) {
                 let Incoming::Datagram { from, received_at, bytes } = arrival else { continue };
                 let datagram = decode_datagram(&bytes).map_err(failed)?;
@@ -220,15 +241,12 @@ impl Member {
                 count += 1;
             }
             self.load.taken(count - before);
-            if stage.node.poll_timeout().is_some_and(|(at, _)| at <= stage.now) {
-                stage.node.handle_timeout(stage.now);
-            }
-            let heard = &self.heard;
+            stage.node.handle_timeout(stage.now);
             // What it sends is not sent here; the played members hear it all the same.
-            stage.drain(|_, datagram| {
-                let number = datagram.head.number;
-                heard.iter().for_each(|place| place.store(number, Ordering::Relaxed));
-            });
+            let mut number = 0;
+            if stage.drain(|_, datagram| number = datagram.head.number) > 0 {
+                self.heard.iter().for_each(|place| place.store(number, Ordering::Relaxed));
+            }
         }
         Ok(count)
     }

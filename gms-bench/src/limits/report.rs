@@ -14,7 +14,7 @@ const HEARTBEAT_BYTES_MAX: usize = 48;
 /// Least share of the bare loop, in percent.
 const RECEIVED_MIN: f64 = 60.0;
 const SENT_MIN: f64 = 80.0;
-const WITH_KEY_MIN: f64 = 90.0;
+const WITH_KEY_MIN: f64 = 100.0;
 /// Least share of what quinn alone carries, in percent.
 const QUIC_MIN: f64 = 80.0;
 
@@ -41,6 +41,15 @@ impl Rate {
     }
 }
 
+/// The bare loop with batches: one rate beside each pair of the same name.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct Batched {
+    pub(super) received: Vec<Rate>,
+    pub(super) sent: Vec<Rate>,
+    pub(super) received_with_key: Vec<Rate>,
+    pub(super) sent_with_key: Vec<Rate>,
+}
+
 /// All pairs: the bare loop, then GMS.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct LimitsReport {
@@ -61,6 +70,9 @@ pub struct LimitsReport {
     /// From one endpoint to another over QUIC: through quinn alone, then through gms-quic.
     #[serde(default)]
     pub quic: Vec<(Rate, Rate)>,
+    /// The limit.
+    #[serde(default)]
+    pub batched: Batched,
     /// Nanoseconds to encode a heartbeat and decode it.
     pub codec_ns: Vec<f64>,
     /// Bytes of the largest heartbeat.
@@ -89,17 +101,33 @@ impl LimitsReport {
         let mut text = format!(
             "# Heartbeats against bare sockets, {} peers\n\n\
              At most {} are under way to the one socket that receives. Over QUIC there are {} peers.\n\n\
-             | what | bare loop, per second | GMS, per second | share: median (smallest to largest) | CPU each, bare / GMS | demanded | held |\n\
-             | --- | --- | --- | --- | --- | --- | --- |\n",
+             | what | bare loop, per second | batched loop, per second | GMS, per second | share of the bare loop: median (smallest to largest) | share of the batched loop | CPU each, bare / GMS | demanded | held |\n\
+             | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n",
             self.peers, self.window, QUIC_PEERS,
         );
-        text.push_str(&row("received, decoded and recorded", &self.received, RECEIVED_MIN));
-        text.push_str(&row("encoded and sent to distinct peers", &self.sent, SENT_MIN));
-        text.push_str(&row("received with a key", &self.received_with_key, WITH_KEY_MIN));
-        text.push_str(&row("sent with a key", &self.sent_with_key, WITH_KEY_MIN));
+        text.push_str(&row(
+            "received, decoded and recorded",
+            &self.received,
+            &self.batched.received,
+            RECEIVED_MIN,
+        ));
+        text.push_str(&row("encoded and sent to distinct peers", &self.sent, &self.batched.sent, SENT_MIN));
+        text.push_str(&row(
+            "received with a key",
+            &self.received_with_key,
+            &self.batched.received_with_key,
+            WITH_KEY_MIN,
+        ));
+        text.push_str(&row(
+            "sent with a key",
+            &self.sent_with_key,
+            &self.batched.sent_with_key,
+            WITH_KEY_MIN,
+        ));
         text.push_str(&row(
             "over QUIC: encoded, sent, received, decoded; beside quinn",
             &self.quic,
+            &[],
             QUIC_MIN,
         ));
         if let Some(spread) = Spread::of(self.codec_ns.iter().copied()) {
@@ -120,7 +148,7 @@ impl LimitsReport {
     }
 }
 
-fn row(what: &str, pairs: &[(Rate, Rate)], least: f64) -> String {
+fn row(what: &str, pairs: &[(Rate, Rate)], batched: &[Rate], least: f64) -> String {
     let median = |of: fn(&(Rate, Rate)) -> f64| Spread::of(pairs.iter().map(of)).map_or(0.0, |s| s.median);
     let shares = pairs.iter().map(|(bare, own)| own.per_second() / bare.per_second() * 100.0);
     let interval =
@@ -128,8 +156,15 @@ fn row(what: &str, pairs: &[(Rate, Rate)], least: f64) -> String {
     let (Some(shares), interval) = (Spread::of(shares), interval.unwrap_or_default()) else {
         return String::new();
     };
+    let cell = |spread: Option<Spread>, unit| {
+        spread.map_or_else(|| "–".into(), |it| format!("{:.0}{unit}", it.median))
+    };
+    let limit = cell(Spread::of(batched.iter().map(Rate::per_second)), "");
+    let of_limit =
+        pairs.iter().zip(batched).map(|((_, own), limit)| own.per_second() / limit.per_second() * 100.0);
+    let of_limit = cell(Spread::of(of_limit), " %");
     format!(
-        "| {what} | {:.0} | {:.0} | {:.0} % ({:.0} to {:.0}, {} pairs{interval}) | {:.0} / {:.0} ns | at least {least} % | {} |\n",
+        "| {what} | {:.0} | {limit} | {:.0} | {:.0} % ({:.0} to {:.0}, {} pairs{interval}) | {of_limit} | {:.0} / {:.0} ns | at least {least} % | {} |\n",
         median(|pair| pair.0.per_second()),
         median(|pair| pair.1.per_second()),
         shares.median,
@@ -155,17 +190,18 @@ mod tests {
             received: vec![(rate(1000), rate(500)), (rate(2000), rate(1400)), (rate(400), rate(200))],
             sent: vec![(rate(100), rate(90))],
             quic: vec![(rate(200), rate(180))],
+            batched: Batched { received: vec![rate(2000), rate(2800), rate(500)], ..Batched::default() },
             codec_ns: vec![120.4, 160.0, 100.0],
             heartbeat_bytes: 49,
             ..LimitsReport::default()
         };
         let expected = "# Heartbeats against bare sockets, 3 peers\n\n\
             At most 4096 are under way to the one socket that receives. Over QUIC there are 8 peers.\n\n\
-            | what | bare loop, per second | GMS, per second | share: median (smallest to largest) | CPU each, bare / GMS | demanded | held |\n\
-            | --- | --- | --- | --- | --- | --- | --- |\n\
-            | received, decoded and recorded | 500 | 250 | 50 % (50 to 70, 3 pairs) | 1000000 / 2000000 ns | at least 60 % | **no** |\n\
-            | encoded and sent to distinct peers | 50 | 45 | 90 % (90 to 90, 1 pairs) | 10000000 / 11111111 ns | at least 80 % | yes |\n\
-            | over QUIC: encoded, sent, received, decoded; beside quinn | 100 | 90 | 90 % (90 to 90, 1 pairs) | 5000000 / 5555556 ns | at least 80 % | yes |\n\
+            | what | bare loop, per second | batched loop, per second | GMS, per second | share of the bare loop: median (smallest to largest) | share of the batched loop | CPU each, bare / GMS | demanded | held |\n\
+            | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n\
+            | received, decoded and recorded | 500 | 1000 | 250 | 50 % (50 to 70, 3 pairs) | 40 % | 1000000 / 2000000 ns | at least 60 % | **no** |\n\
+            | encoded and sent to distinct peers | 50 | – | 45 | 90 % (90 to 90, 1 pairs) | – | 10000000 / 11111111 ns | at least 80 % | yes |\n\
+            | over QUIC: encoded, sent, received, decoded; beside quinn | 100 | – | 90 | 90 % (90 to 90, 1 pairs) | – | 5000000 / 5555556 ns | at least 80 % | yes |\n\
             \n| what | measured | demanded | held |\n| --- | --- | --- | --- |\n\
             | a heartbeat encoded and decoded | 120 ns (100 to 160) | less than 150 ns | yes |\n\
             | largest heartbeat, not sealed | 49 bytes | at most 48 bytes | **no** |\n";

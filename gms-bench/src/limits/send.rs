@@ -7,6 +7,7 @@ use bytes::Bytes;
 use gms_core::Timestamp;
 use gms_core::protocol::codec::encode_datagram;
 use gms_core::transport::{Outgoing, Transport as _};
+use gms_net::batch::{self, BATCH};
 use gms_udp::UdpTransport;
 
 use super::cipher::{self, Cipher};
@@ -63,6 +64,48 @@ impl Sender {
     ///
     /// The socket fails.
     pub fn bare(&mut self, time: Duration) -> Result<Rate, Failure> {
+        let mut sealed = Vec::new();
+        self.repeat(time, |socket, plain, mut cipher| {
+            for (peer, address) in self.addresses.iter().enumerate() {
+                let mut bytes = plain;
+                if let Some(cipher) = &mut cipher {
+                    sealed.clear();
+                    cipher.seal(peer, plain, &mut sealed);
+                    bytes = &sealed;
+                }
+                socket.send_to(bytes, *address).map_err(failed)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// The same loop with one system call for each batch.
+    pub(super) fn batched(&self, time: Duration) -> Result<Rate, Failure> {
+        let mut bytes = Vec::new();
+        self.repeat(time, |socket, plain, mut cipher| {
+            for (first, to) in (0..).step_by(BATCH).zip(self.addresses.chunks(BATCH)) {
+                bytes.clear();
+                for peer in first..first + to.len() {
+                    match &mut cipher {
+                        Some(cipher) => cipher.seal(peer, plain, &mut bytes),
+                        None => bytes.extend_from_slice(plain),
+                    }
+                }
+                let each = bytes.len() / to.len();
+                if batch::send(socket, to.len(), |n| (to[n], &bytes[n * each..][..each])).0 < to.len() {
+                    return Err(failed("the kernel did not take all datagrams"));
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Times `round`, which sends the heartbeat to all.
+    fn repeat(
+        &self,
+        time: Duration,
+        mut round: impl FnMut(&mio::net::UdpSocket, &[u8], Option<&mut Cipher>) -> Result<(), Failure>,
+    ) -> Result<Rate, Failure> {
         let (socket, _) = load::socket()?;
         socket2::SockRef::from(&socket).set_send_buffer_size(BUFFER_BYTES).map_err(failed)?;
         socket.set_nonblocking(true).map_err(failed)?;
@@ -71,18 +114,11 @@ impl Sender {
         encode_datagram(&heartbeat(&self.stage.view, 0, FIRST_NUMBER, FIRST_NUMBER), &mut bytes)
             .map_err(failed)?;
         let mut cipher = self.has_key.then(|| Cipher::new(self.addresses.len(), [1; 8]));
-        let plain = bytes.clone();
         let mut rate = Rate { datagrams: 0, seconds: 0.0, cpu_seconds: 0.0 };
         let end = now() + nanos(time);
         while now() < end {
             let (begun, cpu) = (now(), thread_cpu());
-            for (peer, address) in self.addresses.iter().enumerate() {
-                if let Some(cipher) = &mut cipher {
-                    bytes.clear();
-                    cipher.seal(peer, &plain, &mut bytes);
-                }
-                socket.send_to(&bytes, *address).map_err(failed)?;
-            }
+            round(&socket, &bytes, cipher.as_mut())?;
             add(&mut rate, self.addresses.len(), begun, cpu);
         }
         Ok(rate)
