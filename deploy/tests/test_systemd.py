@@ -218,6 +218,7 @@ class Package(Systemd):
         runs = self.until(lambda: re.findall(r"report for \d\S+Z", "".join(it.log() for it in self.hosts)))
         self.assertEqual(len(runs), len(set(runs)))
 
+        self.check_crontab_of_the_guide(third)
         self.check_restarts(second)
         self.check_upgrade(second)
         self.check_leave(third)
@@ -229,6 +230,14 @@ class Package(Systemd):
         for command in commands:
             self.assertFalse(host.can("systemctl is-active gms || systemctl is-enabled gms"))
             host.sh(re.sub(r"10\.0\.0\.(\d)", lambda found: self.addresses[int(found[1]) - 1], command))
+
+    def check_crontab_of_the_guide(self, host: Host) -> None:
+        guide = (ROOT / "docs/guide/deploy.md").read_text()
+        host.sh(guide.split("the same [crontab](cron.md):\n\n```sh\n")[1].split("```")[0])
+        [job] = self.until(lambda: set(re.findall(r"^echo\S*", host.sh("gms jobs || :"), re.MULTILINE)))
+        self.until(host.can, f"gms jobs run {job} --wait")
+        self.until(host.can, "journalctl -u gms-cron | grep 'report for [0-9]'")
+        host.sh("systemctl disable --now gms-cron")
 
     def expect_whole_cluster(self) -> None:
         for host in self.hosts:
