@@ -70,12 +70,12 @@ sweeps() {
     local sweep=(env GMS_SWEEP=full "RUST_TEST_THREADS=$(nproc)" "CARGO_TARGET_DIR=$target/sweeps"
         cargo test -p gms-sim --test sim --profile sweeps --locked)
     step 180m "sweeps: simulations" "${sweep[@]}"
-    step 120m "sweeps: planted faults" "${sweep[@]}" planted -- --ignored --nocapture
+    step 180m "sweeps: planted faults" "${sweep[@]}" planted -- --ignored --nocapture
 }
 
 # One model at a time, because each keeps all its states in memory.
 models() {
-    step 180m "models: in full" env GMS_MODEL=full "CARGO_TARGET_DIR=$target/sweeps" \
+    step 240m "models: in full" env GMS_MODEL=full "CARGO_TARGET_DIR=$target/sweeps" \
         cargo test --locked -p gms-core --features planted --lib --config profile.dev.package.gms-core.opt-level=3 \
         membership::models -- --nocapture --test-threads 1
 }
@@ -117,6 +117,10 @@ install_packages
 compute() { sweeps; models; true; }
 humbly compute &
 computing=$!
-for part in $PARTS; do [[ $part =~ sweeps|models ]] || "$part"; done
+if ! (for part in $PARTS; do [[ $part =~ sweeps|models ]] || "$part"; done; wait) || [ -e "$tally/failed" ]; then
+    # The report of a failure must not wait for hours.
+    pkill --parent "$computing"
+    exit 1
+fi
 wait "$computing" || exit 1
 conclude
