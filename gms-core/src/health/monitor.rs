@@ -40,6 +40,8 @@ pub(crate) struct Health {
     peers: Peers,
     /// When a refused connection last began a final check.
     last_death_at: Option<Timestamp>,
+    /// The same for the first of the deaths that wait for the next view.
+    first_death_at: Option<Timestamp>,
     suspicions: Suspicions,
     verifications: Verifications,
     signs: Signs,
@@ -59,6 +61,7 @@ impl Health {
             rng: Rng::with_seed(seed),
             peers: Peers::default(),
             last_death_at: None,
+            first_death_at: None,
             suspicions: Suspicions::default(),
             verifications: Verifications::default(),
             signs: Signs::default(),
@@ -250,6 +253,7 @@ impl Health {
 
     /// Another view is in place, and the contacts are those of its members.
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts, out: &mut Outbox) {
+        self.first_death_at = None;
         let dropped = self.peers.handle_view_installed(&facts.view);
         self.suspicions.drop_empty_rounds(&self.peers);
         self.verifications.handle_view_installed(facts, out);

@@ -109,6 +109,19 @@ fn a_hundred_dead_neighbours_leave_in_one_view() {
     assert_eq!(world.view(0).number(), before + 1);
 }
 
+#[test]
+//= docs/protocol.md#fd-33
+fn further_deaths_hold_a_removal_up_only_briefly() {
+    let mut world = formed(6, MEMBERS, 3);
+    world.pass(T);
+    let victims: Vec<Host> = ring(&world).into_iter().step_by(2).take(25).collect();
+    for &host in &victims {
+        world.inflict(Fault::Crash { host });
+        world.pass(Duration::from_millis(8));
+    }
+    assert!(victims[..10].iter().all(|host| !world.view(0).contains(&world.id(*host))));
+}
+
 /// The checker also probes those between the dead. Some live, some are stopped for a moment, and some refuse connections.
 #[test]
 //= docs/protocol.md#lv-12

@@ -31,7 +31,9 @@ impl Health {
             (true, true) => PROOF_MAX,
         };
         let rtts = facts.view.office().filter_map(|seed| facts.contacts.get(&seed.id)?.link().rtt());
-        Some(died_at + (rtts.max().unwrap_or_default() * 4 + wait).min(facts.timing().check_timeout))
+        // Deaths that go on and on must not hold up the first one's takeover.
+        let limit = self.first_death_at? + facts.timing().check_timeout / 4;
+        Some(limit.min(died_at + rtts.max().unwrap_or_default() * 4 + wait))
     }
 
     /// Looks for members that died together with `dead`.
@@ -42,6 +44,9 @@ impl Health {
             .last_death_at
             .replace(facts.now)
             .is_none_or(|at| facts.now.since(at) >= timing.heartbeat_interval);
+        if is_lone || self.first_death_at.is_none() {
+            self.first_death_at = Some(facts.now);
+        }
         let (true, Some(place)) = (reach::is_large(&facts.view) && is_fast(facts), facts.view.place(dead))
         else {
             return self.sound_out(facts, out);
