@@ -32,7 +32,6 @@ struct Crontab<'a> {
     files: Vec<(&'a Files, OnceCell<bool>)>,
     /// Whether some host reports no version, as one of release 0.1.3.
     has_silent_host: bool,
-    has_jobs: bool,
 }
 
 struct Next<'a> {
@@ -156,13 +155,11 @@ impl Next<'_> {
                 let state = state.map(|(class, mark)| (class, RoleMark { origin: after, ..mark.clone() }));
                 self.changes.insert(role.clone(), state);
             }
-            if let Some(origin) = after
+            if !stays
+                && let Some(origin) = after
                 && let Some(crontab) = self.crontabs.get_mut(&origin.crontab)
             {
-                crontab.has_jobs |= stays;
-                if !stays {
-                    crontab.versions.note_dropped(origin.version, &crontab.live);
-                }
+                crontab.versions.note_dropped(origin.version, &crontab.live);
             }
         }
     }
@@ -201,12 +198,14 @@ impl Next<'_> {
         })
     }
 
-    /// Keeps the versions in the mark of each crontab's role. They outlast its hosts while any job depends on them.
+    /// Keeps the versions in the mark of each crontab's role. They outlast its hosts and jobs, because a host
+    /// that the cluster has forgotten would return as a new one, and roll later edits back.
+    //= docs/protocol.md#sc-20
     fn write_versions(&mut self, now_ms: u64) {
-        for Crontab { role, versions, has_jobs, .. } in std::mem::take(&mut self.crontabs).into_values() {
+        for Crontab { role, versions, .. } in std::mem::take(&mut self.crontabs).into_values() {
             let (state, is_asked) = (self.state(role), self.asked.contains_key(role));
             let was_asked = self.view.records_having(Having::Roles).any(|m| m.job_place(role).is_some());
-            let is_kept = is_asked || was_asked && (has_jobs || versions.has_stale_host());
+            let is_kept = is_asked || was_asked;
             let class = if is_asked { Class::Job } else { Class::Orphan };
             let is_written = state.is_some_and(|(old, mark)| {
                 old == Class::Schedule || old == class && mark.versions.as_deref() == Some(&versions)
@@ -222,6 +221,14 @@ impl Next<'_> {
 }
 
 impl View {
+    /// Whether this mark only holds the versions of a crontab that has no job left.
+    pub(super) fn is_empty_crontab(&self, role: &str, mark: &RoleMark) -> bool {
+        mark.versions.is_some() && {
+            let crontab = key_hash(role);
+            self.remembered_jobs().filter_map(|job| job.mark.as_ref()?.origin).all(|it| it.crontab != crontab)
+        }
+    }
+
     /// Whether a candidate's crontab is from before an edit that dropped a job.
     pub(super) fn is_stale(&self, record: &Member, role: &str, said: &Candidacy) -> bool {
         let line =

@@ -91,6 +91,8 @@ impl View {
     pub fn job_names(&self) -> BTreeSet<String> {
         let names = self
             .role_marks()
+            // Nobody needs to hear that no host runs an empty crontab.
+            .filter(|(name, mark)| !self.is_empty_crontab(name, mark))
             .map(|(name, _)| name)
             .chain(self.records_having(Having::Roles).flat_map(Member::jobs));
         let wishes = self

@@ -169,10 +169,6 @@ impl Versions {
         self.find(id).is_some_and(|version| version.is_stale)
     }
 
-    pub(crate) fn has_stale_host(&self) -> bool {
-        self.hosts.iter().any(|host| self.is_stale(host.base))
-    }
-
     /// How many versions are newer.
     pub(crate) fn place(&self, id: u32) -> Option<usize> {
         self.list.iter().position(|version| version.id == id)

@@ -87,6 +87,30 @@ fn a_host_stays_stale_through_many_deployments() {
 }
 
 #[test]
+//= docs/protocol.md#sc-20
+fn an_empty_crontab_keeps_its_history() {
+    let mut site = Site::with(0);
+    (0..3).for_each(|n| site.stop(n));
+    site.load(0, folder(0));
+    site.load(0, folder(0b1));
+    site.stop(0);
+    // This host has missed the edit.
+    site.load(1, folder(0));
+    assert_eq!(site.known(), 0b1);
+}
+
+#[test]
+fn a_stopped_crontab_is_listed_only_with_jobs() {
+    for (jobs, is_listed) in [(0, false), (0b1, true)] {
+        let mut site = Site::with(0b11);
+        (0..3).for_each(|n| site.load(n, folder(jobs)));
+        assert!(site.test.facts.view.job_names().contains(ROLE));
+        (0..3).for_each(|n| site.stop(n));
+        assert_eq!(site.test.facts.view.job_names().contains(ROLE), is_listed);
+    }
+}
+
+#[test]
 fn unrelated_files_with_one_name_keep_running() {
     let mut site = Site::new();
     site.load(0, folder(0b01));
@@ -107,6 +131,7 @@ fn random_edits_neither_lose_nor_revive_a_job() {
         // Few jobs make many rollbacks.
         let (mut rng, mut wanted) = (fastrand::Rng::with_seed(seed), 0x33);
         let (mut site, mut disks, mut is_up) = (Site::with(wanted), [folder(wanted); 3], [true; 3]);
+        site.story.insert_str(0, &format!("seed {seed}"));
         for _ in 0..25 {
             let (n, before) = (rng.usize(..3), site.known());
             let mut hosts = vec![n];
