@@ -60,7 +60,7 @@ impl Client {
     /// Creates a client for `HOST:PORT` or `unix:PATH`, without connecting yet.
     ///
     /// The address may begin with `http://` or `https://`, and end with the path at which a program
-    /// has mounted the API. HTTPS needs [`with_ca`](Self::with_ca).
+    /// has mounted the API. HTTPS needs [`with_ca`](Self::with_ca). For a [`SocketAddr`], use `Client::from`.
     ///
     /// Separate several addresses by commas or spaces. Requests about the cluster try them in order,
     /// and begin with the one that answered last. Requests about one member, such as
@@ -195,6 +195,13 @@ impl Client {
     }
 }
 
+impl From<SocketAddr> for Client {
+    /// Creates a client for plain HTTP at this address, without connecting yet.
+    fn from(address: SocketAddr) -> Self {
+        Self::new(&address.to_string())
+    }
+}
+
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The secret must not reach a log.
@@ -240,7 +247,14 @@ fn escape(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::escape;
+    use super::{Client, SocketAddr, escape};
+
+    #[test]
+    fn a_client_takes_a_socket_address() {
+        for text in ["127.0.0.1:7780", "[::1]:7780"] {
+            assert_eq!(Client::from(text.parse::<SocketAddr>().unwrap()).endpoint.address(), text);
+        }
+    }
 
     #[test]
     fn names_are_escaped_for_paths() {

@@ -1,5 +1,6 @@
 //! What a candidate can say about a role besides its name.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::candidacy::{Candidate, Report};
@@ -56,6 +57,12 @@ impl RoleOptions {
     pub fn address(mut self, address: impl Into<String>) -> Self {
         self.address = Some(address.into());
         self
+    }
+
+    /// Publishes a [`SocketAddr`] with each turn, like [`address`](Self::address).
+    #[must_use]
+    pub fn socket_addr(self, addr: SocketAddr) -> Self {
+        self.address(addr.to_string())
     }
 
     /// Sets the priority, which is 0 by default. A free role goes to the fit candidate with the highest.

@@ -131,6 +131,11 @@ impl Builder {
         self
     }
 
+    /// Names this member's entry of the seed list like [`seat`](Self::seat), as a [`SocketAddr`].
+    pub fn seat_addr(self, addr: SocketAddr) -> Self {
+        self.seat(addr.to_string())
+    }
+
     /// Stores the largest known fencing token in this file.
     ///
     /// Use it if all members may restart with their clocks set back, as on hosts without a battery

@@ -56,10 +56,11 @@ async fn the_address_follows_the_turn() {
         claim.close().await;
         assert_eq!(claim.renew(turn).await, Err(ClaimError::Closed));
     }
-    let mut shards = m0.shards_with("s", 2, RoleOptions::new().address("c:3")).unwrap();
+    let mut shards =
+        m0.shards_with("s", 2, RoleOptions::new().socket_addr(([10, 0, 0, 3], 3).into())).unwrap();
     let (_, turn) = soon(shards.next()).await.unwrap().unwrap();
     assert_eq!(m0.active_turn(turn.role()).await, Some(turn.token()));
-    until(&m2, |view| ["s/0", "s/1"].map(|role| view.role_address(role)) == [Some("c:3"); 2]).await;
+    until(&m2, |view| ["s/0", "s/1"].map(|role| view.role_address(role)) == [Some("10.0.0.3:3"); 2]).await;
 }
 
 #[tokio::test]

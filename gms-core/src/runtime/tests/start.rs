@@ -39,6 +39,8 @@ async fn a_malformed_seed_is_named() {
     let error = refused(Gms::builder("c").join((0..10).map(|n| format!("s{n}")))).await;
     assert!(error.starts_with("10 seeds are too many"), "{error}");
     let error = refused(Gms::builder("c").seat("0.0.0.0:1")).await;
+    let by_address = refused(Gms::builder("c").seat_addr(([0, 0, 0, 0], 1).into())).await;
+    assert_eq!(by_address, error);
     assert!(error.starts_with("seed \"0.0.0.0:1\" is an address that nobody can send to"), "{error}");
 }
 
