@@ -1,5 +1,7 @@
 //! The client protocol, with which other programs take roles, locks and shards through a member.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -40,7 +42,7 @@ pub struct ClaimRequest {
 }
 
 /// A client's place in the queue, and its turns.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Claim {
     /// Names the claim at this member.
@@ -59,7 +61,7 @@ pub struct Claim {
 }
 
 /// A turn that a member offers or has lent to a client.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ClientTurn {
     /// The role, lock or shard.
@@ -111,7 +113,7 @@ pub struct TurnsRequest {
 }
 
 /// Renews all claims of a session, and waits for news of any.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RenewalRequest {
@@ -131,7 +133,7 @@ pub struct RenewalRequest {
 }
 
 /// A claim, and the turns that its session renews from now on.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ClaimTurns {
     /// The id of the claim.
@@ -149,7 +151,7 @@ impl ClaimTurns {
 }
 
 /// What has changed in a session since its last answer.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Renewal {
     /// Names the session at this member.
@@ -170,7 +172,7 @@ pub struct Renewal {
 }
 
 /// A claim that has ended, with the error that a request for it would get.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct EndedClaim {
     /// The id of the claim.
@@ -219,7 +221,7 @@ pub struct ReleaseRequest {
 }
 
 /// A turn whose work has stopped for good.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct StoppedTurn {
     /// The role, lock or shard.
@@ -265,4 +267,50 @@ pub struct ProofRequest {
 pub struct Proof {
     /// What to send as `proof` in claims.
     pub id: String,
+}
+
+/// Implements `Debug` without the fields after `hides`. A new field does not compile until it is in one list.
+macro_rules! redacted_debug {
+    ($($name:ident { $($shown:ident),+ } hides { $($hidden:ident),+ })+) => {$(
+        impl fmt::Debug for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                let Self { $($shown,)+ $($hidden: _,)+ } = self;
+                f.debug_struct(stringify!($name))$(.field(stringify!($shown), $shown))+.finish_non_exhaustive()
+            }
+        }
+    )+};
+}
+
+// With a secret, or the id of a claim or session, a reader of the log could release a turn whose work still runs.
+redacted_debug! {
+    Claim { version, renew_within_ms, obstacle, obstacle_detail, turns } hides { id }
+    ClientTurn { role, token, shard, valid_for_ms, handover_asked, progress, cluster_time_ms } hides { secret }
+    RenewalRequest { after, claims, wait_ms } hides { session, forget }
+    ClaimTurns { turns } hides { id }
+    Renewal { version, renew_within_ms, valid_for_ms, cluster_time_ms, claims, ended } hides { session }
+    EndedClaim { status, code, detail } hides { id }
+    StoppedTurn { role, token } hides { secret }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn debug_prints_nothing_that_releases_a_turn() {
+        let turns = json!([{ "role": "backup", "token": 7, "handover_asked": false, "secret": "sesame" }]);
+        let claims = json!([{ "id": "sesame", "version": 1, "renew_within_ms": 1, "turns": turns }]);
+        let ended = json!([{ "id": "sesame", "status": 410, "code": "expired", "detail": "" }]);
+        let request = json!({ "session": "sesame", "claims": claims, "forget": ["sesame"] });
+        let answer = json!({ "session": "sesame", "version": 1, "renew_within_ms": 1, "claims": claims, "ended": ended });
+        for text in [
+            format!("{:?}", from_value::<RenewalRequest>(request).unwrap()),
+            format!("{:?}", from_value::<Renewal>(answer).unwrap()),
+            format!("{:?}", from_value::<ReleaseRequest>(json!({ "turns": turns })).unwrap()),
+        ] {
+            assert!(text.contains("backup") && !text.contains("sesame"), "{text}");
+        }
+    }
 }

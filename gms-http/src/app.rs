@@ -114,7 +114,8 @@ impl Access {
 }
 
 /// Who may write.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq)]
+#[cfg_attr(test, derive(Debug))]
 pub(crate) enum Writes {
     /// Every program that reaches the listener.
     Anyone,

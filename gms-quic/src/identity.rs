@@ -42,7 +42,6 @@ pub struct TlsFiles {
 }
 
 /// What an [`Identity`] stands for, read and looked at.
-#[derive(Debug)]
 pub(crate) struct Material {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,

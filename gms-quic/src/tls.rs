@@ -61,7 +61,6 @@ impl Tls {
 
 /// Keys that a process started again at the same address has, too: by them it knows the connections of the one before,
 /// and tells the other side at once that they are over.
-#[derive(Debug)]
 pub(crate) struct Keys {
     reset: [u8; 32],
     ids: u64,

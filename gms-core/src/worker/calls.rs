@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::clients::{ClaimError, ClaimId, ClaimState};
+use crate::clients::{ClaimError, ClaimId, ClaimState, TurnSecret};
 use crate::roles::{Entry, Progress, Report};
 use crate::token::Token;
 
@@ -45,7 +45,7 @@ pub enum Call {
     /// Ends a claim, and fails like a release. It is the last call for each claim that was opened.
     Close(ClaimId),
     /// Gives a turn up whose claim is lost: the role, the token and the turn's secret.
-    ReleaseBySecret(String, Token, String),
+    ReleaseBySecret(String, Token, TurnSecret),
     /// Has the cluster forget the job with this name.
     Forget(String),
 }
@@ -112,7 +112,7 @@ pub struct TurnStatus {
     /// The time by which the schedule is due.
     pub cluster_time_ms: Option<u64>,
     /// What lets the holder release the turn at any member.
-    pub secret: Option<String>,
+    pub secret: Option<TurnSecret>,
 }
 
 /// Why a call has failed, or why a job has no turn.
@@ -183,7 +183,7 @@ impl From<ClaimState> for Status {
             handover_asked: turn.handover_asked,
             progress: turn.progress,
             cluster_time_ms: turn.cluster_time_ms,
-            secret: turn.secret.map(|secret| secret.to_hex()),
+            secret: turn.secret,
         });
         Self {
             version: state.version,

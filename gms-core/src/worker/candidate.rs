@@ -9,7 +9,7 @@ use super::context::{Context, Sent};
 use super::io::Event;
 use super::outbox::Outbox;
 use super::spec::JobSpec;
-use crate::clients::ClaimId;
+use crate::clients::{ClaimId, TurnSecret};
 use crate::roles::{Report, Unfit};
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -48,7 +48,7 @@ pub(super) struct Candidate {
 #[derive(Debug)]
 struct LostTurn {
     token: Token,
-    secret: String,
+    secret: TurnSecret,
     member_timeout: Duration,
     since: Timestamp,
     first_member: usize,
@@ -228,7 +228,7 @@ impl Candidate {
             turn.again_at = cx.now + round_pause(spec) / 2;
         }
         self.is_releasing = true;
-        let call = Call::ReleaseBySecret(spec.name.clone(), turn.token, turn.secret.clone());
+        let call = Call::ReleaseBySecret(spec.name.clone(), turn.token, turn.secret);
         cx.call(member, turn.member_timeout / 8, call);
     }
 

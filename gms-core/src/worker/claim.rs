@@ -8,7 +8,7 @@ use super::calls::{Answer, Call, Obstacle, Reason, Status, TurnStatus};
 use super::context::{Context, Reading, Sent};
 use super::outbox::Outbox;
 use super::session::{renewal_interval, retry_pause};
-use crate::clients::{ClaimError, ClaimId, TurnDeadline};
+use crate::clients::{ClaimError, ClaimId, TurnDeadline, TurnSecret};
 use crate::roles::{Progress, Report};
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -30,7 +30,7 @@ pub(super) struct Claim {
     pub(super) released: Token,
     is_releasing: bool,
     /// The newest turn that came with a secret.
-    pub(super) secret: Option<(Token, String)>,
+    pub(super) secret: Option<(Token, TurnSecret)>,
     /// Why it is of no further use.
     pub(super) lost: Option<Obstacle>,
     /// The turn that had time when the session last showed this claim.
@@ -154,7 +154,7 @@ impl Claim {
             self.status = status;
         }
         if let Some(TurnStatus { token, secret: Some(secret), .. }) = self.offer() {
-            self.secret = Some((*token, secret.clone()));
+            self.secret = Some((*token, *secret));
         }
         if let Some((token, time)) = given {
             self.extend(cx.now, sent, token, time);

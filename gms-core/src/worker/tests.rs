@@ -110,7 +110,13 @@ fn status(turn: Option<TurnStatus>) -> Status {
 }
 
 fn turn(valid_for: Option<Duration>, progress: Option<Progress>) -> TurnStatus {
-    TurnStatus { token: TURN, valid_for, progress, secret: Some("secret".into()), ..TurnStatus::default() }
+    TurnStatus {
+        token: TURN,
+        valid_for,
+        progress,
+        secret: Some(crate::clients::TurnSecret([7; 16])),
+        ..TurnStatus::default()
+    }
 }
 
 fn fails(reason: Reason) -> Result<Answer, Obstacle> {

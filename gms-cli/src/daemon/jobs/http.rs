@@ -210,9 +210,10 @@ impl Remote {
                     answer => answer.map(drop),
                 }
             }
-            Call::ReleaseBySecret(role, token, secret) => {
-                client.release_by_secret(vec![StoppedTurn::new(role, token.0, secret)]).await.map(drop)
-            }
+            Call::ReleaseBySecret(role, token, secret) => client
+                .release_by_secret(vec![StoppedTurn::new(role, token.0, secret.to_hex())])
+                .await
+                .map(drop),
             Call::Forget(role) => client.forget_role(&role).await.map(drop),
         };
         done.map(|()| Answer::Done).map_err(obstacle)

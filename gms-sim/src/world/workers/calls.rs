@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gms_core::clients::{self, ClaimId, ClaimRequest, ClaimState, SessionId, StoppedTurn, TurnSecret};
+use gms_core::clients::{self, ClaimId, ClaimRequest, ClaimState, SessionId, StoppedTurn};
 use gms_core::engine::{ClaimCall, ClaimRelease};
 use gms_core::wire::WireVersions;
 use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request, Status};
@@ -184,7 +184,6 @@ impl World {
                 engine.release_claim(claim(id), ClaimRelease::Closed);
             }
             Call::ReleaseBySecret(role, token, secret) => {
-                let secret = TurnSecret::from_hex(&secret).expect("a member has made it");
                 engine.release_by_secret(now, vec![StoppedTurn::new(role, token, secret)]);
                 self.draws.note(Situation::ReleaseBySecret);
             }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use gms_api::client::{Error, ErrorKind};
 use gms_api::{Claim, Released, Report};
+use gms_core::clients::TurnSecret;
 use gms_core::worker::{Answer, Obstacle, Reason, Status, TurnStatus};
 use gms_core::{ClaimError, Token};
 
@@ -26,7 +27,7 @@ pub(super) fn status(claim: Claim) -> Status {
         handover_asked: turn.handover_asked,
         progress: turn.progress.map(Into::into),
         cluster_time_ms: turn.cluster_time_ms,
-        secret: turn.secret,
+        secret: turn.secret.as_deref().and_then(TurnSecret::from_hex),
     });
     // All pauses follow from it, so none may be zero, whatever the server says.
     let member_timeout = Duration::from_millis(claim.renew_within_ms.max(1)) * 4;
