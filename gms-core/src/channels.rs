@@ -77,8 +77,8 @@ impl Channels {
     //= docs/protocol.md#wr-14
     pub(crate) fn doubts_datagrams(&self, facts: &Facts, place: usize) -> bool {
         let (view, record) = (&facts.view, facts.contacts.at(place));
-        // Heartbeats that cross leave the echo two intervals old, and a round trip more.
-        let patience = facts.timing().short_silence() + facts.timing().heartbeat_interval / 2;
+        // Heartbeats that cross leave the echo two periods old, and a round trip more.
+        let patience = record.period(facts.timing()) * 2 + facts.timing().heartbeat_interval / 2;
         let is_unreached = || self.0.get(&record.id()).is_some_and(|trouble| trouble.unreached.is_some());
         (record.is_expected() && facts.now.since(record.unechoed_since()) > patience || is_unreached())
             && view.has(Feature::Notes)

@@ -347,7 +347,7 @@ pub const AUTO_PREDECESSORS: u16 = 3;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum HeartbeatRecipients {
     /// All members in views up to [`AUTO_RECIPIENTS_VIEW_MAX`]; in larger ones the seeds and [`AUTO_PREDECESSORS`] members
-    /// before it in the ring.
+    /// before it in the ring. Beyond 32 members, those that neither vote nor are neighbours may exchange only every third one.
     #[default]
     Auto,
     /// All members, whatever the view's size.

@@ -127,7 +127,7 @@ impl Facts {
 
     /// Whether `id` was heard so lately that nothing is wrong with the link.
     pub(crate) fn is_heard_lately(&self, id: &MemberId) -> bool {
-        self.contacts.get(id).is_some_and(|r| r.silence(self.now) <= self.timing().short_silence())
+        self.contacts.get(id).is_some_and(|r| r.silence(self.now) <= r.short_silence(self.timing()))
     }
 
     /// Whether `id` was seen to hold the installed view.

@@ -30,7 +30,7 @@ impl WireVersion {
         self >= match feature {
             ProofOfDeath | FramesInDatagrams | Clients | Requests | Jobs | LargeRecords => Self::V2,
             Notes | Memos => Self::V3,
-            Crontabs | Deltas | Stops | Segments | HoldersWord => Self::V4,
+            Crontabs | Deltas | Stops | Segments | HoldersWord | DistantMembers => Self::V4,
         }
     }
 }
@@ -64,6 +64,8 @@ pub(crate) enum Feature {
     Segments,
     /// Any member takes a client's word that its turn has stopped.
     HoldersWord,
+    /// Members expect fewer heartbeats from those that are far away in the ring.
+    DistantMembers,
 }
 
 impl Default for WireVersion {

@@ -181,6 +181,12 @@ impl Process {
         self.engine.node()
     }
 
+    /// The member's account of itself at the world's `now`.
+    #[doc(hidden)]
+    pub fn status(&self, now: Timestamp) -> gms_core::event::Status {
+        self.node().status(self.clock.local(now))
+    }
+
     /// What `gms status` says there at the world's `now`.
     #[doc(hidden)]
     pub fn health(&self, now: Timestamp) -> gms_api::Health {

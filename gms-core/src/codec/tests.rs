@@ -84,14 +84,16 @@ fn messages() -> String {
 }
 
 #[test]
-fn a_heartbeat_has_at_most_48_bytes() {
+fn a_heartbeat_has_at_most_77_bytes() {
     let mut head = head();
     head.view = ViewId(65_535);
     head.accepted = None;
     head.number = u64::from(u32::MAX);
     head.echo = Some(Echo { number: u64::from(u32::MAX), age_us: u32::MAX });
-    let bytes = encoded_datagram(&heartbeat(head, Answers::Nothing));
-    assert!(bytes.len() <= 48, "{} bytes", bytes.len());
+    assert_eq!(encoded_datagram(&heartbeat(head, Answers::Nothing)).len(), 46, "a periodic one");
+    let echo = Some(Echo { number: u64::MAX, age_us: u32::MAX });
+    let longest = Head { view: ViewId(u64::MAX), number: u64::MAX, echo, ..self::head() };
+    assert_eq!(encoded_datagram(&heartbeat(longest, Answers::Request(RequestId(u64::MAX)))).len(), 77);
 }
 
 #[test]

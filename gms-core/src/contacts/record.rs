@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use crate::config::Timing;
 use crate::member::MemberId;
 use crate::message::{Answers, Echo, Flags, Head};
+use crate::reach::DISTANT_ROUNDS;
 use crate::time::Timestamp;
 use crate::view::ViewId;
 
@@ -44,10 +46,12 @@ static NOTHING: Exchange = Exchange::new(0);
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     id: MemberId,
-    /// When it came into the installed view here, or began to send heartbeats here.
+    /// When it came into the installed view here, or began to send heartbeats here, or to send all of them.
     since: Timestamp,
     /// Whether it sends its heartbeats here: else nothing follows from its silence.
     expected: bool,
+    /// Whether it may leave this member out of most rounds.
+    is_distant: bool,
     /// Last contact, moved by own pauses; begins at `since`.
     last_contact: Timestamp,
     /// See [`Exchange::new`].
@@ -58,7 +62,15 @@ pub(crate) struct Record {
 impl Record {
     /// A record that begins at `now`. What is sent to the member has numbers above `numbered`.
     pub(crate) const fn new(id: MemberId, now: Timestamp, numbered: u64) -> Self {
-        Self { id, since: now, expected: true, last_contact: now, numbered, exchange: None }
+        Self {
+            id,
+            since: now,
+            expected: true,
+            is_distant: false,
+            last_contact: now,
+            numbered,
+            exchange: None,
+        }
     }
 
     /// The same for a member that comes in again. What was read of it `before` is no news now.
@@ -123,6 +135,30 @@ impl Record {
         }
         self.expected = expected;
         begins
+    }
+
+    /// Whether the two members may leave each other out of most rounds of heartbeats.
+    pub(crate) const fn is_distant(&self) -> bool {
+        self.is_distant
+    }
+
+    pub(crate) const fn set_distant(&mut self, is_distant: bool, now: Timestamp) {
+        if self.is_distant && !is_distant {
+            // Its echoes are old for a good reason. Otherwise all members would doubt UDP, and connect to each other.
+            self.since = now;
+        }
+        self.is_distant = is_distant;
+    }
+
+    /// The longest time between two of its heartbeats.
+    //= docs/protocol.md#lv-13
+    pub(crate) fn period(&self, timing: &Timing) -> Duration {
+        timing.heartbeat_interval * if self.is_distant { DISTANT_ROUNDS } else { 1 }
+    }
+
+    /// The silence after which its heartbeat is a whole interval late.
+    pub(crate) fn short_silence(&self, timing: &Timing) -> Duration {
+        self.period(timing) + timing.heartbeat_interval
     }
 
     /// Whether there was contact within `span`, not moved by anything; counts one that just joined as in contact.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::config::Timing;
 use crate::contacts::{Contact, Record};
+use crate::facts::Facts;
 use crate::health::peers::{Clearing, Peers};
 use crate::member::MemberId;
 use crate::time::Timestamp;
@@ -54,11 +55,13 @@ impl Peers {
 
     /// Takes a contact into account: when it has lasted for T, patience is back to T. Returns `None` while nothing
     /// changes, else whether a bad link works again.
-    pub(super) fn handle_contact(&mut self, contact: &Contact, timing: &Timing) -> Option<bool> {
+    pub(super) fn handle_contact(&mut self, facts: &Facts, contact: &Contact) -> Option<bool> {
         let entry = &mut self.known(&contact.from)?.clearing;
         let clearing = entry.as_mut()?;
+        let timing = facts.timing();
+        let gap_max = facts.contacts.get(&contact.from)?.short_silence(timing);
         let begin = match clearing.contact {
-            Some((begin, end)) if contact.at.since(end) <= timing.short_silence() => begin,
+            Some((begin, end)) if contact.at.since(end) <= gap_max => begin,
             _ => contact.at,
         };
         clearing.contact = Some((begin, contact.at));
@@ -66,5 +69,29 @@ impl Peers {
             return None;
         }
         entry.take().map(|clearing| clearing.is_degraded)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::testing::Fixture;
+    use crate::testing::id;
+
+    //= docs/protocol.md#lv-13
+    #[test]
+    fn every_third_heartbeat_redeems_only_distant_members() {
+        for is_distant in [false, true] {
+            let (mut test, mut peers) = (Fixture::new(5, 0), Peers::default());
+            let now = test.now;
+            test.contacts.at_mut(3).set_distant(is_distant, now);
+            peers.clear(id(3), now, false);
+            for _ in 0..3 {
+                test.pass(600, &[1, 2, 4]);
+                let contact = test.hears(3);
+                peers.handle_contact(&test, &contact);
+            }
+            assert_eq!(peers.is_doubtful(&id(3)), !is_distant);
+        }
     }
 }

@@ -10,6 +10,9 @@ use crate::roles::Owner;
 use crate::time::Timestamp;
 use crate::view::Change;
 
+/// The members of a large view send in this many groups. Each group is then small enough for a seed's socket.
+const GROUPS: u32 = 50;
+
 /// The own heartbeats.
 #[derive(Debug)]
 pub(crate) struct Heartbeats {
@@ -21,17 +24,30 @@ pub(crate) struct Heartbeats {
     recipients: Option<Vec<usize>>,
     /// Who has had the next one already, as an answer.
     answered: BTreeSet<MemberId>,
+    /// Whether the view has distant members.
+    has_distant: bool,
+    /// Rounds since the last that went to distant members too; `None` if the next one has news for them.
+    rounds_skipped: Option<u32>,
 }
 
 impl Heartbeats {
     /// Those of a member that has just come into a view.
     pub(crate) const fn new(now: Timestamp, takes_turns: bool) -> Self {
-        Self { at: now, takes_turns, turns_begin: takes_turns, recipients: None, answered: BTreeSet::new() }
+        Self {
+            at: now,
+            takes_turns,
+            turns_begin: takes_turns,
+            recipients: None,
+            answered: BTreeSet::new(),
+            has_distant: false,
+            rounds_skipped: None,
+        }
     }
 
     /// The next ones go out at once.
     pub(crate) fn hurry(&mut self, now: Timestamp) {
         self.at = now;
+        self.rounds_skipped = None;
         self.answered.clear();
     }
 
@@ -51,6 +67,12 @@ impl Heartbeats {
     /// Those that this round leaves out.
     pub(crate) fn take_answered(&mut self) -> BTreeSet<MemberId> {
         std::mem::take(&mut self.answered)
+    }
+
+    /// Whether this round leaves distant members out. Where members take turns, each heartbeat also looks for a dead process.
+    //= docs/protocol.md#lv-13
+    pub(crate) fn skips_distant(&self) -> bool {
+        self.rounds_skipped.is_some_and(|rounds| rounds > 0) && !self.takes_turns
     }
 
     /// Turns begin after the next heartbeats. Members get back in step with the next view.
@@ -75,6 +97,8 @@ impl Heartbeats {
         let are_due = self.at <= facts.now;
         if are_due {
             self.at = facts.now + self.next_after(facts);
+            self.rounds_skipped =
+                Some(self.rounds_skipped.map_or(0, |rounds| (rounds + 1) % reach::DISTANT_ROUNDS));
         }
         are_due
     }
@@ -84,6 +108,13 @@ impl Heartbeats {
     //= docs/protocol.md#fd-4
     fn next_after(&mut self, facts: &Facts) -> Duration {
         let interval = facts.timing().heartbeat_interval;
+        //= docs/protocol.md#lv-14
+        if facts.is_one_of_many() && !self.takes_turns {
+            let step_us =
+                u64::try_from((interval / GROUPS).as_micros()).expect("an interval lasts minutes at most");
+            // Rounding down keeps heartbeats in time, whatever the wall clock does.
+            return interval - Duration::from_micros(facts.clock.unix_us(facts.now + interval) % step_us);
+        }
         if !std::mem::take(&mut self.turns_begin) {
             return interval;
         }
@@ -100,6 +131,15 @@ impl Heartbeats {
         let me = facts.view.place(&facts.me.id).expect("a member installs only views that contain it");
         self.recipients = reach::recipients(&facts.view, me);
         facts.contacts.expect(reach::senders(&facts.view, me), facts.now);
+        let had_distant = std::mem::replace(&mut self.has_distant, reach::has_distant_members(&facts.view));
+        if had_distant || self.has_distant {
+            for place in 0..facts.view.len() {
+                facts
+                    .contacts
+                    .at_mut(place)
+                    .set_distant(reach::are_distant(&facts.view, me, place), facts.now);
+            }
+        }
     }
 
     /// Plans when to show others the view that was just installed. Joiners and leavers wait for that; where some are only lost,
@@ -111,9 +151,13 @@ impl Heartbeats {
         }
         let only_losses = decided
             .is_some_and(|change| change.joined.is_empty() && change.left.is_empty() && !change.is_empty());
+        let is_bystander = reach::has_distant_members(&facts.view)
+            && !facts.view.is_holder(&facts.me.id)
+            && decided.is_some_and(|change| !change.is_empty() && !is_awaited(facts, change));
         self.turns_begin = self.takes_turns;
+        self.rounds_skipped = None;
         self.answered.clear();
-        self.at = if only_losses {
+        self.at = if only_losses || is_bystander {
             self.at.min(facts.now + facts.timing().heartbeat_interval / 10)
         } else {
             facts.now
@@ -121,7 +165,7 @@ impl Heartbeats {
     }
 }
 
-/// Whether somebody waits for this member to show a large view. Joiners don't: a holder answers their first heartbeat.
+/// Whether somebody waits for this member to show a view of many. Joiners don't: a holder answers their first heartbeat.
 //= docs/protocol.md#lv-8
 fn is_awaited(facts: &Facts, change: &Change) -> bool {
     let me = facts.me.id;
@@ -132,7 +176,37 @@ fn is_awaited(facts: &Facts, change: &Change) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{id, large_view, member};
+    use crate::testing::{id, large_view, member, timing, view_with};
+    use crate::time::WallClock;
+
+    //= docs/protocol.md#fd-4
+    #[test]
+    fn bystanders_show_a_leave_a_little_later() {
+        for (size, me, next) in [(32, 5, 0), (33, 1, 0), (33, 5, 20)] {
+            let facts = Facts::of(view_with(size, 3, timing()), me);
+            let mut heartbeats = Heartbeats::new(facts.now, false);
+            assert!(heartbeats.are_due(&facts));
+            heartbeats.show_view(
+                &facts,
+                Some(&Change { left: vec![id(201)], ..Change::empty(&facts.view, id(0)) }),
+            );
+            assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next));
+        }
+    }
+
+    //= docs/protocol.md#lv-14
+    #[test]
+    fn a_large_view_sends_in_groups() {
+        for (size, me, takes_turns, next) in
+            [(129, 5, false, 197), (129, 1, false, 200), (129, 128, true, 200), (32, 5, false, 200)]
+        {
+            let mut facts = Facts::of(large_view(size, 3, 3), me);
+            facts.clock = WallClock::new(1_003_000, facts.now);
+            let mut heartbeats = Heartbeats::new(facts.now, takes_turns);
+            assert!(heartbeats.are_due(&facts));
+            assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next));
+        }
+    }
 
     //= docs/protocol.md#lv-8
     #[test]

@@ -89,7 +89,7 @@ impl Health {
         if let Some(peer) = self.peers.known(&contact.from) {
             peer.check = None;
         }
-        if let Some(is_recovered) = self.peers.handle_contact(&contact, facts.timing()) {
+        if let Some(is_recovered) = self.peers.handle_contact(facts, &contact) {
             if is_recovered && !self.peers.of(&contact.from).is_link_degraded {
                 out.event(Event::LinkRecovered(link_report(facts, &contact.from)));
             }

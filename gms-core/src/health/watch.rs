@@ -117,7 +117,7 @@ fn begin_beside(facts: &Facts, peers: &mut Peers, first: usize, rng: &mut Rng, o
     let is_suspect = |place: usize| peers.is_suspect(&facts.contacts.at(place).id());
     let is_expected = |place: usize| facts.contacts.at(place).is_expected();
     let is_silent = |place| {
-        let is_quiet = silence(facts, peers, place) > facts.timing().short_silence();
+        let is_quiet = silence(facts, peers, place) > facts.contacts.at(place).short_silence(facts.timing());
         is_suspect(place) || is_expected(place) && is_quiet
     };
     let run: Vec<usize> = if is_expected(first) {

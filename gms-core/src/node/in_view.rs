@@ -72,7 +72,7 @@ pub(super) struct InView {
     pub(super) admission: Admission,
     shedding: Shedding,
     roles: RoleTracker,
-    /// When this member last saw somebody join.
+    /// When this member last saw somebody join, or a distant member name a seat.
     last_join: Timestamp,
     /// When it last saw a seat get a new holder.
     last_seated: Timestamp,

@@ -122,13 +122,20 @@ impl Node {
             if m.member.id == self.me.id || answered.contains(&m.member.id) {
                 continue;
             }
+            let is_doubted = member.channels.doubts_datagrams(&member.facts, place);
+            //= docs/protocol.md#lv-13
+            if member.heartbeats.skips_distant()
+                && member.facts.contacts.at(place).is_distant()
+                && !is_doubted
+            {
+                continue;
+            }
             head.recipient = m.member.id.short();
             head.echo = member.take_echo(place);
             head.number = member.facts.contacts.at_mut(place).next_number(self.now);
             let body = DatagramBody::Heartbeat { answers: Answers::Nothing };
             let datagram = Datagram { head: head.clone(), body };
-            let copy =
-                member.channels.doubts_datagrams(&member.facts, place).then(|| Box::new(datagram.clone()));
+            let copy = is_doubted.then(|| Box::new(datagram.clone()));
             self.outputs.push_back(Output::Send { to: m.member.endpoint.addr, datagram });
             let (to, deadline) = (m.member.endpoint.check_addr, view.timing().member_timeout);
             self.outputs.extend(copy.map(|datagram| Output::SendDatagramOnStream { to, datagram, deadline }));

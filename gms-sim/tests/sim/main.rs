@@ -7,6 +7,7 @@ mod cluster;
 mod coverage;
 mod cuts;
 mod deltas;
+mod distant;
 mod files;
 mod founding;
 mod jobs;

@@ -9,8 +9,8 @@ use crate::membership::leaving::Departures;
 use crate::membership::plan::Agenda;
 use crate::message::{Asked, Decided, FrameBody, Head, Installation};
 use crate::outbox::Outbox;
-use crate::roles;
-use crate::view::{Change, View, ViewId};
+use crate::view::{Change, Having, View, ViewId};
+use crate::{reach, roles};
 
 use super::{End, InView};
 
@@ -167,6 +167,11 @@ impl InView {
         }
         if self.facts.view.holders().flatten().any(|holder| !old.is_holder(&holder.id)) {
             self.last_seated = self.facts.now;
+        }
+        let had_no_seat = |m: &Member| old.member(&m.id).is_some_and(|before| before.seat.is_none());
+        //= docs/protocol.md#st-15
+        if reach::has_distant_members(old) && self.facts.view.records_having(Having::Seat).any(had_no_seat) {
+            self.last_join = self.facts.now;
         }
         if is_new_seat || is_new_list {
             self.agreement.delay_fence_votes(&self.facts);

@@ -60,9 +60,10 @@ async function refresh() {
 }
 
 // A member that is cut off can't judge others. It knows only how long they have been silent.
+// Distant members are silent for 0.6 member timeouts even when all is well.
 function distrust(members) {
   for (const member of members) {
-    member.status = member.silent_for_ms > view.timing.member_timeout_ms / 2 ? "silent" : "unknown";
+    member.status = member.silent_for_ms > view.timing.member_timeout_ms * 0.65 ? "silent" : "unknown";
   }
 }
 
