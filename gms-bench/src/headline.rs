@@ -61,14 +61,14 @@ const PARTS: [Part; 9] = [
     Part {
         name: "detection",
         title: "Detection beside gossip libraries",
-        command: "compare --scenarios crash,host-loss",
+        command: "compare --strict --scenarios crash,host-loss",
         full: "--repeats 3 --settle 3s",
         quick: QUICK_COMPARE,
     },
     Part {
         name: "cost",
         title: "An idle member beside gossip libraries",
-        command: "compare --scenarios idle",
+        command: "compare --strict --scenarios idle",
         full: "--repeats 1 --settle 3s --idle-for 10s",
         quick: QUICK_COMPARE,
     },
@@ -83,7 +83,7 @@ const PARTS: [Part; 9] = [
         name: "leave",
         title: "A leave over QUIC",
         command: "scale --peers none --transport quic --systems program --faults leave",
-        full: "--members 50 --idle-for 2s",
+        full: "--members 50 --idle-for 3s",
         quick: QUICK_SCALE,
     },
     Part {

@@ -85,8 +85,8 @@ pub(crate) struct ScaleArgs {
     /// Member timeout of GMS
     #[arg(long, default_value = "5s", value_parser = duration)]
     member_timeout: Duration,
-    /// How long idle clusters are watched
-    #[arg(long, default_value = "5s", value_parser = duration)]
+    /// How long idle clusters are watched. Heartbeats repeat after three intervals, so use a multiple of that
+    #[arg(long, default_value = "6s", value_parser = duration)]
     idle_for: Duration,
     /// How long a cluster may take to form, or to notice a fault
     #[arg(long, default_value = "30s", value_parser = duration)]

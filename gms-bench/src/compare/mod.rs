@@ -82,6 +82,9 @@ pub(crate) struct CompareArgs {
     /// One repetition, short waits: shows that everything works, not more
     #[arg(long)]
     pub(crate) quick: bool,
+    /// End with 1 if a run has no result, or if GMS missed a victim
+    #[arg(long)]
+    pub(crate) strict: bool,
 }
 
 /// `gms-bench render`
@@ -119,8 +122,8 @@ pub(crate) fn command(args: &CompareArgs) -> Result<(), Failure> {
         _ => false,
     };
     match report.runs.iter().filter(has_failed).count() {
-        0 => Ok(()),
-        failed => Err(Failure::fault(format!("{failed} of the runs failed: see above"))),
+        failed @ 1.. if args.strict => Err(Failure::fault(format!("{failed} of the runs failed: see above"))),
+        _ => Ok(()),
     }
 }
 
