@@ -25,6 +25,8 @@ mod tracker;
 mod turns;
 
 pub use crate::model::candidacy::{Candidacy, Report, Unfit};
+#[doc(hidden)]
+pub use crate::model::job::AnyOrder;
 pub use crate::model::job::{
     Action, Cause, Entry, Gap, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
 };

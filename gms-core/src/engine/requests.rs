@@ -10,7 +10,7 @@ use crate::io::{Command, CommandError, ForgetError, Input, MoveError, OrderError
 use crate::member::MemberId;
 use crate::membership::seed_plan::Target;
 use crate::model::options::RoleOptions;
-use crate::roles::{Entry, Order, Progress, Report};
+use crate::roles::{AnyOrder, Entry, Progress, Report};
 use crate::seeds::SeedProgress;
 use crate::seeds::{SeedChange, SeedName};
 use crate::time::Timestamp;
@@ -148,7 +148,7 @@ impl Engine {
     }
 
     /// Passes an operator's order for a scheduled job on. Its [answer](Self::poll_order) comes within T.
-    pub fn order(&mut self, now: Timestamp, role: &str, order: Order) -> Result<OrderId, OrderError> {
+    pub fn order(&mut self, now: Timestamp, role: &str, order: AnyOrder) -> Result<OrderId, OrderError> {
         // A view may just have taken the last order, which must not wait for this one.
         self.orders.advance(now, &self.node);
         self.can_command(&self.record.id)?;
@@ -160,14 +160,14 @@ impl Engine {
             .job_state(role)
             .and_then(|mark| mark.progress)
             .ok_or_else(|| OrderError::NoSchedule(role.to_owned()))?;
-        if let (Order::Stop { .. }, Some(old)) = (order, view.member_without(Feature::Stops)) {
+        if let (AnyOrder::Stop { .. }, Some(old)) = (order, view.member_without(Feature::Stops)) {
             return Err(OrderError::NoStops(old.name.clone()));
         }
         // The run would wait until the clocks have caught up.
-        if order == Order::Run && self.node.is_ahead(&progress) {
+        if order == AnyOrder::Run && self.node.is_ahead(&progress) {
             return Err(OrderError::Ahead);
         }
-        let goes_back = order == Order::Resume && progress.paused_ms.is_none();
+        let goes_back = order == AnyOrder::Resume && progress.paused_ms.is_none();
         if !self.node.turns_mut().order(role, order) {
             return Err(OrderError::Busy);
         }

@@ -101,7 +101,7 @@ pub(crate) struct JobUpdate {
     pub(crate) forgets_standbys: bool,
     /// An operator's order, with a number that tells it from the member's last.
     #[serde(skip)]
-    pub(crate) order: Option<(u32, Order)>,
+    pub(crate) order: Option<(u32, AnyOrder)>,
 }
 
 /// An operator's command for a scheduled job, for [`Gms::control_job`](crate::Gms::control_job).
@@ -117,11 +117,36 @@ pub enum Order {
     Resume,
     /// The last failure and the gap need no attention any more.
     Acknowledge,
+}
+
+/// An [`Order`], or a stop. Programs may cast an `Order` to an integer, so none of its variants can have a field.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum AnyOrder {
+    Run,
+    Pause,
+    Resume,
+    Acknowledge,
     /// Ends the open run without a further attempt. Its owner sees that in [`Progress::is_stopping`].
     Stop {
         /// The run's slot. The order does nothing to any other run.
         slot_ms: u64,
     },
+}
+
+// Stops compiling if a variant gets a field.
+const _: () = assert!(Order::Acknowledge as u8 == 3);
+
+impl From<Order> for AnyOrder {
+    fn from(order: Order) -> Self {
+        match order {
+            Order::Run => Self::Run,
+            Order::Pause => Self::Pause,
+            Order::Resume => Self::Resume,
+            Order::Acknowledge => Self::Acknowledge,
+        }
+    }
 }
 
 /// The limit that a remembered job counts towards.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, is_name};
-use crate::model::job::{Cause, Class, JobUpdate, Order, Progress, RoleMark};
+use crate::model::job::{AnyOrder, Cause, Class, JobUpdate, Progress, RoleMark};
 use crate::model::request::ROLES_MAX;
 use crate::time::Timestamp;
 use crate::token::Token;
@@ -202,7 +202,7 @@ impl Next<'_> {
             let known = view.requests().of(member).updates.get(role).and_then(|known| known.order);
             if let Some((_, order)) = update.order.filter(|_| update.order != known && progress.has_orders) {
                 let mut now_ms = clock_ms(self.facts);
-                if order == Order::Resume && self.facts.schedules_begin_ms().is_none() {
+                if order == AnyOrder::Resume && self.facts.schedules_begin_ms().is_none() {
                     // The clock may be what is wrong, and going back would repeat runs.
                     now_ms = now_ms.max(progress.through_ms()).max(progress.from_ms);
                 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::event::{Event, Lease};
 use crate::member::{Member, MemberId};
 use crate::model::candidacy::{Candidacy, Report};
-use crate::model::job::{Cause, Entry, JobUpdate, Order, Progress};
+use crate::model::job::{AnyOrder, Cause, Entry, JobUpdate, Progress};
 use crate::model::options::RoleOptions;
 use crate::model::request::{Kind, shard_names, shard_of};
 use crate::model::secret::TurnKey;
@@ -299,7 +299,7 @@ impl Turns {
     }
 
     /// Passes an order on, unless one for this role is still on its way. Returns whether it did.
-    pub(crate) fn order(&mut self, role: &str, order: Order) -> bool {
+    pub(crate) fn order(&mut self, role: &str, order: AnyOrder) -> bool {
         let is_free = !self.has_order(role);
         if is_free {
             self.orders = self.orders.wrapping_add(1);

@@ -17,7 +17,7 @@ use crate::io::{Command, Update};
 use crate::member::MemberId;
 use crate::membership::seed_plan::Target;
 use crate::message::NoteBody;
-use crate::roles::{Order, Progress};
+use crate::roles::{AnyOrder, Progress};
 use crate::runtime::feeding::Feeding;
 use crate::runtime::lease::Lease;
 use crate::runtime::questions::Inbox;
@@ -80,7 +80,7 @@ pub(super) enum Request {
     },
     Order {
         role: String,
-        order: Order,
+        order: AnyOrder,
         reply: Reply<Result<Progress, OrderError>>,
     },
     /// The permit travels along, so that a caller which gives up makes no room in the queue.

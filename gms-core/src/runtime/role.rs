@@ -14,7 +14,9 @@ use crate::clients::{ClaimError, ClaimRequest};
 use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError};
 use crate::event::StopReason;
 use crate::member::MemberId;
-use crate::roles::{Order, Progress, ROLES_MAX, Report, RoleOptions, appearance, is_role_name, shard_of};
+use crate::roles::{
+    AnyOrder, Order, Progress, ROLES_MAX, Report, RoleOptions, appearance, is_role_name, shard_of,
+};
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
 use crate::runtime::handle::Gms;
@@ -174,7 +176,13 @@ impl Gms {
     /// Fails if the role has no schedule, or the cluster uses a wire version below 3. Also fails if the cluster
     /// has not decided within the member timeout, though it may still do so.
     pub async fn control_job(&self, role: impl Into<String>, order: Order) -> Result<Progress, OrderError> {
-        let (role, (_, requests)) = (role.into(), self.parts());
+        self.give_order(role.into(), order.into()).await
+    }
+
+    /// Like [`control_job`](Self::control_job), and can also stop a run. Only for `gms-http`.
+    #[doc(hidden)]
+    pub async fn give_order(&self, role: String, order: AnyOrder) -> Result<Progress, OrderError> {
+        let (_, requests) = self.parts();
         let patience = self.view().ok_or(CommandError::NotNow)?.timing().member_timeout;
         tokio::select! {
             answer = requests.ask(|reply| Request::Order { role, order, reply }) => answer?,

@@ -13,7 +13,7 @@ use crate::memo::{Memo, Summary};
 use crate::message::{ChangeRequest, Frame, FrameBody, Head, Message, Note, NoteBody};
 use crate::model::candidacy::{Candidacy, Report, Unfit};
 use crate::model::job::{
-    Action, Cause, Class, Entry, Gap, JobUpdate, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
+    Action, AnyOrder, Cause, Class, Entry, Gap, JobUpdate, Notice, Outcome, Progress, Retry, RoleMark, Run,
     Terms,
 };
 use crate::model::request::{Kind, Requests, RoleRequest, RoleWish};
@@ -181,7 +181,7 @@ fn updates() -> Vec<Example> {
         entry: Some(Entry { noticed: 6, ..Entry::new(Token(4), Token(5), action) }),
         ..JobUpdate::default()
     });
-    let orders = [Order::Run, Order::Pause, Order::Resume, Order::Acknowledge]
+    let orders = [AnyOrder::Run, AnyOrder::Pause, AnyOrder::Resume, AnyOrder::Acknowledge]
         .map(|order| JobUpdate { order: Some((7, order)), ..JobUpdate::default() });
     let ends = [
         JobUpdate { ended: Some((Token(8), Cause::ClientLost)), is_orphaned: true, ..JobUpdate::default() },

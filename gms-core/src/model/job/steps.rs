@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::token::Token;
 
-use super::{Action, Entry, Gap, Notice, Order, Outcome, Progress, Retry, Run};
+use super::{Action, AnyOrder, Entry, Gap, Notice, Outcome, Progress, Retry, Run};
 
 impl Progress {
-    /// Returns whether the cluster takes an [`Order`] and every [`Action`], as it does from wire version 3. Below that,
+    /// Returns whether the cluster takes an [`Order`](super::Order) and every [`Action`], as it does from wire version 3. Below that,
     /// the fields from `paused_ms` on are empty.
     pub const fn supports_orders(&self) -> bool {
         self.has_orders
@@ -290,18 +290,18 @@ impl Progress {
     //= docs/protocol.md#sc-10
     pub(crate) fn obey(
         &mut self,
-        order: Order,
+        order: AnyOrder,
         (revision, now_ms): (Token, u64),
         turn: Option<Token>,
         t: Duration,
     ) {
         let before = *self;
         match order {
-            Order::Run => self.requested_ms = self.requested_ms.or(Some(now_ms)),
-            Order::Stop { slot_ms } => self.stop(slot_ms, revision, turn),
-            Order::Pause => self.paused_ms = self.paused_ms.or(Some(now_ms)),
-            Order::Acknowledge => (self.is_acknowledged, self.gap, self.passed_ms) = (true, None, None),
-            Order::Resume => self.resume((revision, now_ms), turn, t),
+            AnyOrder::Run => self.requested_ms = self.requested_ms.or(Some(now_ms)),
+            AnyOrder::Stop { slot_ms } => self.stop(slot_ms, revision, turn),
+            AnyOrder::Pause => self.paused_ms = self.paused_ms.or(Some(now_ms)),
+            AnyOrder::Acknowledge => (self.is_acknowledged, self.gap, self.passed_ms) = (true, None, None),
+            AnyOrder::Resume => self.resume((revision, now_ms), turn, t),
         }
         if *self != before {
             self.revision = revision;

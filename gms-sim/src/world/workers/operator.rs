@@ -115,7 +115,7 @@ impl World {
             }
         };
         if let Some(order) = order {
-            let id = engine.order(now, &role, order).map_err(|error| error.to_string())?;
+            let id = engine.order(now, &role, order.into()).map_err(|error| error.to_string())?;
             self.truth.jobs.orders.insert((host, id), (job, order, self.now));
             self.truth.jobs.log.push((self.now, job, Record::Ordered(order)));
         }

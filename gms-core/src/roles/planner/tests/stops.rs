@@ -30,7 +30,7 @@ impl World {
             0 if self.stopped.is_none() => {
                 let (before, turn) = (self.progress, Some(self.planner.turn));
                 self.progress.obey(
-                    Order::Stop { slot_ms: SLOT },
+                    AnyOrder::Stop { slot_ms: SLOT },
                     (next, self.now),
                     turn,
                     Duration::from_secs(1),
