@@ -185,7 +185,8 @@ async fn a_reader_that_never_reads_holds_nobody() {
         assert_eq!(timeout(LONG, member.gms.leave()).await, Ok(StopReason::Left));
     }
     let status = m0.gms.status().await.expect("its loop runs");
-    assert_eq!(status.state, State::Resting);
+    // On a slow machine, the rest after the founding is over by now.
+    assert!(matches!(status.state, State::Resting | State::Member), "{:?}", status.state);
     assert!(matches!(m0.events.next().await, Some(Event::Lagged(missed)) if missed >= 5));
 }
 
