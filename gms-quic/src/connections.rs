@@ -1,5 +1,6 @@
 //! The connections that stay open: made when there is something to send, and what goes over them.
 
+use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,11 +10,11 @@ use gms_core::member::canonical;
 use gms_core::transport::{DATAGRAM_BYTES_MAX, Outgoing, SendFailure};
 use gms_core::{Timestamp, clock};
 use quinn::SendDatagramError;
-use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::sync::{SemaphorePermit, oneshot};
+use tokio::time::{sleep, timeout};
 
 use crate::end::{self, LinkEnd};
-use crate::limits::LARGE_DATAGRAMS_MAX;
+use crate::limits::{LARGE_DATAGRAMS_MAX, TURN_DIAL_WAITS, TURN_WAIT_MAX, URGENT_BATCH_MAX};
 use crate::link::Link;
 use crate::outbox::Queued;
 use crate::peers::{Dial, Item, Offered, Peers};
@@ -32,9 +33,10 @@ pub(crate) fn send(shared: &Arc<Shared>, batch: &mut Vec<Outgoing>) -> Option<()
     let now = clock::now();
     let mut peers = shared.peers();
     let (mut sent, mut bytes, mut unsent) = (0, 0, 0);
+    let is_urgent = batch.len() <= URGENT_BATCH_MAX;
     for datagram in batch.drain(..) {
         let length = datagram.bytes.len();
-        let (to, item) = (canonical(datagram.to), Item::Datagram(datagram.bytes));
+        let (to, item) = (canonical(datagram.to), Item::Datagram { bytes: datagram.bytes, is_urgent });
         if length <= DATAGRAM_BYTES_MAX && offer(shared, &mut peers, now, to, item) {
             sent += 1;
             bytes += length;
@@ -80,7 +82,7 @@ pub(crate) async fn link_to(shared: &Arc<Shared>, to: SocketAddr) -> Result<Arc<
 /// taken. `peers` stays locked meanwhile, which keeps frames to one address in order.
 fn offer(shared: &Arc<Shared>, peers: &mut Peers, now: Timestamp, to: SocketAddr, item: Item) -> bool {
     match peers.offer(now, to, item) {
-        Offered::Linked(link, Item::Datagram(bytes)) => return send_datagram(shared, &link, bytes),
+        Offered::Linked(link, Item::Datagram { bytes, .. }) => return send_datagram(shared, &link, bytes),
         Offered::Linked(link, Item::Frame(frame)) => queue(shared, &link, frame),
         // It may have stopped waiting.
         Offered::Linked(link, Item::Watcher(watcher)) => drop(watcher.send(Ok(link))),
@@ -121,16 +123,51 @@ fn queue(shared: &Arc<Shared>, link: &Arc<Link>, frame: Queued) {
     }
 }
 
+/// Waits until `attempt` has the turn, needs none, or is given up.
+///
+/// When many members join at once, each pair needs a handshake. All at once, those would hold up views and heartbeats.
+//= docs/protocol.md#wr-6
+async fn take_turn<'a>(
+    shared: &'a Shared,
+    to: SocketAddr,
+    attempt: &Arc<Dial>,
+) -> Option<SemaphorePermit<'a>> {
+    let turn = async {
+        let turn = shared.dial_turn.acquire().await;
+        if shared.peers().is_dialling(to, attempt) {
+            sleep(shared.limits.dial_wait).await;
+        }
+        turn.ok()
+    };
+    tokio::select! {
+        biased;
+        _ = attempt.skips_queue.wait() => None,
+        turn = turn => turn,
+        () = sleep(TURN_WAIT_MAX) => {
+            let lost = shared.peers().give_up(to, attempt).fail(SendFailure::TimedOut);
+            shared.counters.datagrams_unsent.add(lost);
+            None
+        }
+    }
+}
+
 /// Makes a connection to `to` and serves it until it ends. Does nothing if the peer was faster.
 async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     // In a new view all members have something to send to each other at the same time. Of each two,
     // the one with the lower address makes the connection.
     if shared.own.is_some_and(|own| own > to) {
         let _ = timeout(shared.limits.dial_wait, attempt.hurry.notified()).await;
-        if !shared.peers().is_dialling(to, &attempt) {
-            return;
-        }
     }
+    let turn = take_turn(&shared, to, &attempt).await;
+    if !shared.peers().is_dialling(to, &attempt) {
+        return;
+    }
+    // The turn lasts for the handshake, so that busy hosts slow down. But a lost peer must not keep it.
+    let pass_turn = async {
+        sleep(shared.limits.dial_wait * TURN_DIAL_WAITS).await;
+        drop(turn);
+        pending().await
+    };
     let tls = shared.tls();
     let made = async {
         let connecting = shared.connect(to)?;
@@ -148,6 +185,7 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
                 Err(_) => Err(SendFailure::TimedOut),
             },
             () = attempt.refused.notified() => Err(SendFailure::Refused),
+            never = pass_turn => never,
         }
     };
     match made.await {

@@ -9,6 +9,14 @@ use gms_net::inbox::Room;
 /// one or two; older ones say less than newer ones.
 pub(crate) const WAITING_DATAGRAMS_MAX: usize = 16;
 
+/// The largest batch of datagrams that gets all its connections at once. A larger one is a round of heartbeats.
+pub(crate) const URGENT_BATCH_MAX: usize = 16;
+/// How long the datagrams of such a round wait for their turn to get a connection. A later round asks again,
+/// unless the view has grown so large that it needs none.
+pub(crate) const TURN_WAIT_MAX: Duration = Duration::from_millis(2500);
+/// How many times [`Limits::dial_wait`] a handshake may hold up the next.
+pub(crate) const TURN_DIAL_WAITS: u32 = 5;
+
 /// Datagrams on their way over a stream of their own at once, because they are too large for a packet.
 pub(crate) const LARGE_DATAGRAMS_MAX: usize = 256;
 
@@ -76,6 +84,8 @@ pub struct Limits {
     /// How long a connection for which only datagrams wait is left to the other side to make, at most, where that side has the
     /// lower address; a fiftieth of the member timeout if that is less. Default 100 ms. Too small: in a new view both sides of
     /// each pair dial, and each keeps two connections' memory for a while.
+    ///
+    /// A batch of more than 16 datagrams gets its connections one by one, with this pause before each.
     pub dial_wait: Duration,
     /// Time from the first byte of a frame to its last. Default 10 s.
     pub half_frame: Duration,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use gms_core::Timestamp;
 use gms_core::transport::SendFailure;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, SetOnce, oneshot};
 
 use crate::end::{CloseCode, LinkEnd};
 use crate::limits::{REST_MAX, REST_MIN, RESTING_MAX, WAITING_DATAGRAMS_MAX};
@@ -43,12 +43,14 @@ pub(crate) struct Dial {
     pub(crate) refused: Notify,
     /// There is no time to wait for the other side's connection, or it is there.
     pub(crate) hurry: Notify,
+    /// It does not wait for its turn.
+    pub(crate) skips_queue: SetOnce<()>,
 }
 
 /// Something to be sent to an address.
 #[derive(Debug)]
 pub(crate) enum Item {
-    Datagram(Bytes),
+    Datagram { bytes: Bytes, is_urgent: bool },
     Frame(Queued),
     Watcher(oneshot::Sender<Result<Arc<Link>, SendFailure>>),
 }
@@ -59,6 +61,14 @@ impl Dial {
         if matches!(item, Item::Frame(_)) {
             self.hurry.notify_one();
         }
+        if !matches!(item, Item::Datagram { is_urgent: false, .. }) {
+            self.skip_queue();
+        }
+    }
+
+    fn skip_queue(&self) {
+        // It may be set already.
+        let _ = self.skips_queue.set(());
     }
 }
 
@@ -92,7 +102,7 @@ impl Peers {
                 dial.handle_item(&item);
                 return waiting.add(item);
             }
-            Some(Peer::Resting { until, .. }) if *until > now && matches!(item, Item::Datagram(_)) => {
+            Some(Peer::Resting { until, .. }) if *until > now && matches!(item, Item::Datagram { .. }) => {
                 return Offered::Dropped;
             }
             Some(Peer::Resting { failures, .. }) => *failures,
@@ -100,6 +110,10 @@ impl Peers {
         };
         let dial = Arc::new(Dial::default());
         dial.handle_item(&item);
+        // Lost hosts would fill the queue, and hold up the others each time.
+        if failures > 0 {
+            dial.skip_queue();
+        }
         let mut waiting = Waiting::default();
         let _ = waiting.add(item);
         self.set(to, Peer::Dialling { waiting, dial: Arc::clone(&dial), failures });
@@ -174,6 +188,17 @@ impl Peers {
         waiting
     }
 
+    /// Forgets an attempt that got no turn, unless it has become urgent. Returns what waited for it.
+    pub(crate) fn give_up(&mut self, to: SocketAddr, attempt: &Arc<Dial>) -> Waiting {
+        if self.is_dialling(to, attempt)
+            && !attempt.skips_queue.initialized()
+            && let Some(Peer::Dialling { waiting, .. }) = self.by_addr.remove(&to)
+        {
+            return waiting;
+        }
+        Waiting::default()
+    }
+
     /// The network says that nobody listens there.
     pub(crate) fn refuse(&self, to: SocketAddr) {
         if let Some(Peer::Dialling { dial, .. }) = self.by_addr.get(&to) {
@@ -244,8 +269,10 @@ impl Peers {
 impl Waiting {
     fn add(&mut self, item: Item) -> Offered {
         match item {
-            Item::Datagram(_) if self.datagrams.len() >= WAITING_DATAGRAMS_MAX => return Offered::Dropped,
-            Item::Datagram(bytes) => self.datagrams.push(bytes),
+            Item::Datagram { .. } if self.datagrams.len() >= WAITING_DATAGRAMS_MAX => {
+                return Offered::Dropped;
+            }
+            Item::Datagram { bytes, .. } => self.datagrams.push(bytes),
             Item::Frame(frame) => self.frames.push(frame),
             Item::Watcher(watcher) => self.watchers.push(watcher),
         }

@@ -14,7 +14,7 @@ use gms_net::socket::for_socket;
 use gms_net::watch::{Responder, Sharing};
 use quinn::{Connecting, Endpoint};
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, Semaphore, oneshot};
 
 use crate::end::CloseCode;
 use crate::gate::Gate;
@@ -37,6 +37,8 @@ pub(crate) struct Shared {
     pub(crate) runtime: Handle,
     /// A new connection stays open.
     pub(crate) linked: Notify,
+    /// The turn to make a connection that is not urgent.
+    pub(crate) dial_turn: Semaphore,
     /// The log says already that TCP does not get through.
     pub(crate) tcp_is_missed: AtomicBool,
     /// Connections whose other end does not answer over TCP.
@@ -80,6 +82,7 @@ impl Shared {
             inbox: Inbox::new(limits.room()),
             runtime,
             linked: Notify::new(),
+            dial_turn: Semaphore::new(1),
             tcp_is_missed: AtomicBool::new(false),
             links_without_tcp: AtomicUsize::new(0),
             mapped,
