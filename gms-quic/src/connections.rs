@@ -14,7 +14,7 @@ use tokio::sync::{SemaphorePermit, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::end::{self, LinkEnd};
-use crate::limits::{LARGE_DATAGRAMS_MAX, TURN_DIAL_WAITS, TURN_WAIT_MAX, URGENT_BATCH_MAX};
+use crate::limits::{LARGE_DATAGRAMS_MAX, PACED_BATCH, TURN_DIAL_WAITS, TURN_WAIT_MAX};
 use crate::link::Link;
 use crate::outbox::Queued;
 use crate::peers::{Dial, Item, Offered, Peers};
@@ -33,7 +33,7 @@ pub(crate) fn send(shared: &Arc<Shared>, batch: &mut Vec<Outgoing>) -> Option<()
     let now = clock::now();
     let mut peers = shared.peers();
     let (mut sent, mut bytes, mut unsent) = (0, 0, 0);
-    let is_urgent = batch.len() <= URGENT_BATCH_MAX;
+    let is_urgent = !PACED_BATCH.contains(&batch.len());
     for datagram in batch.drain(..) {
         let length = datagram.bytes.len();
         let (to, item) = (canonical(datagram.to), Item::Datagram { bytes: datagram.bytes, is_urgent });

@@ -1,7 +1,9 @@
 //! Every bound that keeps a peer, known or not, from taking more than its share.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
 pub use gms_net::CHECK_BYTES_MAX;
 use gms_net::inbox::Room;
 
@@ -9,8 +11,9 @@ use gms_net::inbox::Room;
 /// one or two; older ones say less than newer ones.
 pub(crate) const WAITING_DATAGRAMS_MAX: usize = 16;
 
-/// The largest batch of datagrams that gets all its connections at once. A larger one is a round of heartbeats.
-pub(crate) const URGENT_BATCH_MAX: usize = 16;
+/// A batch of this many datagrams is a round that every member sends, so it gets its connections in turn. By default, only
+/// seeds send larger ones, and leases depend on those.
+pub(crate) const PACED_BATCH: RangeInclusive<usize> = 17..=AUTO_RECIPIENTS_VIEW_MAX;
 /// How long the datagrams of such a round wait for their turn to get a connection. A later round asks again,
 /// unless the view has grown so large that it needs none.
 pub(crate) const TURN_WAIT_MAX: Duration = Duration::from_millis(2500);
@@ -85,7 +88,7 @@ pub struct Limits {
     /// lower address; a fiftieth of the member timeout if that is less. Default 100 ms. Too small: in a new view both sides of
     /// each pair dial, and each keeps two connections' memory for a while.
     ///
-    /// A batch of more than 16 datagrams gets its connections one by one, with this pause before each.
+    /// A batch of 17 to 128 datagrams gets its connections one by one, with this pause before each.
     pub dial_wait: Duration,
     /// Time from the first byte of a frame to its last. Default 10 s.
     pub half_frame: Duration,

@@ -257,7 +257,7 @@ async fn a_round_gives_up_without_a_turn() {
     let peer = open().await;
     let (one, _lost) = behind_a_lost_host(&peer, LONG * 2).await;
     in_time(async {
-        while one.stats().datagrams_unsent + peer.stats().connections_accepted == 0 {
+        while one.stats().datagrams_unsent < 17 && peer.stats().connections_accepted == 0 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     })
