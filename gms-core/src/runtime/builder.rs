@@ -230,7 +230,8 @@ impl Builder {
     ///
     /// Use it if the seeds' hosts can be busy: while the seeds stall, all members lose their leases.
     /// The threads of GMS and of its transport then keep the nice value -20, unless theirs was not 0.
-    /// The application's threads stay as they are.
+    /// The application's threads stay as they are. A thread or process that a trace sink or log
+    /// subscriber starts from one of ours inherits the value.
     ///
     /// This needs Linux, and `CAP_SYS_NICE` or systemd's `LimitNICE=-20`. Under a tighter limit, the
     /// seed takes what it may, and logs a warning once its cluster has more than 128 members.
