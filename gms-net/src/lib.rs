@@ -2,12 +2,13 @@
 //!
 //! `gms-udp` and `gms-quic` do not know each other. Both hand arrivals to one reader ([`inbox`]), count ([`counters`]), say when they have ended ([`ended`]),
 //! bound what strangers may take ([`admission`], [`answers`]), count what they drop by cause ([`drops`]), cut streams into frames ([`frames`]), open datagram sockets
-//! ([`socket`], [`batch`]), read what errors say about a peer ([`fault`], and on Linux [`error_queue`]), and recognise each other's
+//! ([`socket`]), read what errors say about a peer ([`fault`], and on Linux [`error_queue`]), and recognise each other's
 //! members ([`strangers`]). Both prove deaths in the same way ([`watch`]). Not meant for others:
 //! it changes as these two need it.
 
 pub mod admission;
 pub mod answers;
+#[doc(hidden)]
 pub mod batch;
 pub mod counters;
 pub mod drops;

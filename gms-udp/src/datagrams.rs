@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::ops::Range;
 use std::sync::PoisonError;
 
 use bytes::BytesMut;
@@ -18,7 +17,7 @@ use crate::crypto::datagrams::{Cause, Opened, WIRE_BYTES_MAX};
 #[cfg(target_os = "linux")]
 use crate::limits::ERRORS_PER_TURN;
 use crate::limits::{DATAGRAMS_PER_TURN, Limits};
-use crate::shared::Shared;
+use crate::shared::{Sealed, Shared};
 use crate::socket;
 use crate::turn::Turn;
 
@@ -182,13 +181,6 @@ impl Opener {
             }
         }
     }
-}
-
-/// One batch as it goes on the wire. The transport keeps it for its memory.
-#[derive(Debug, Default)]
-pub(crate) struct Sealed {
-    bytes: Vec<u8>,
-    places: Vec<(SocketAddr, Range<usize>)>,
 }
 
 /// Hands `outgoing` to the kernel, counts what it does not take, and empties it. `None` when the socket is closed.

@@ -2,6 +2,7 @@
 
 use std::mem;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
@@ -18,7 +19,6 @@ use tokio::sync::oneshot;
 use crate::counters::Counters;
 use crate::crypto::datagrams::{DatagramCrypto, Salt};
 use crate::crypto::random;
-use crate::datagrams::Sealed;
 use crate::inbox::Inbox;
 use crate::keys::{Protection, SharedRing};
 use crate::limits::{COMMAND_BYTES_MAX, COMMANDS_MAX, Limits};
@@ -72,6 +72,13 @@ struct Commands {
     queue: Vec<Command>,
     bytes: usize,
     closed: bool,
+}
+
+/// One batch of datagrams as it goes on the wire. The transport keeps it for its memory.
+#[derive(Debug, Default)]
+pub(crate) struct Sealed {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) places: Vec<(SocketAddr, Range<usize>)>,
 }
 
 /// Shared by the loop and every caller.

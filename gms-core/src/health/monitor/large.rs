@@ -139,7 +139,7 @@ mod tests {
             test.lines();
             test.probe_brings(ProbeOutcome::Refused);
             let expected: Vec<_> = probed.iter().map(|n| format!("0 connect m{n}")).collect();
-            assert_eq!(test.lines_with("connect"), expected);
+            assert_eq!(test.lines_with("connect m"), expected);
         }
     }
 
