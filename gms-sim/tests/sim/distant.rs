@@ -22,7 +22,7 @@ fn all_told(name: &str) -> usize {
 /// The host of the member at a place in the ring.
 fn host_at(world: &World, place: usize) -> Host {
     let id = world.view(0).members()[place].member.id;
-    (0..MEMBERS).find(|host| world.id(*host) == id).unwrap()
+    (0..MEMBERS).find(|host| world.id(*host) == id).expect("each member has a host")
 }
 
 /// The longest silence that a member's status shows during `span`, in begun heartbeat intervals.
