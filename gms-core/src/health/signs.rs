@@ -122,11 +122,6 @@ impl Signs {
         self.looks.len() < LOOKS_MAX
     }
 
-    /// Whether any look is under way.
-    pub(super) fn is_looking(&self) -> bool {
-        !self.looks.is_empty()
-    }
-
     /// Whether a look at `member` is under way.
     pub(super) fn is_looking_at(&self, member: &MemberId) -> bool {
         self.looks.values().any(|look| look.member == *member)

@@ -5,7 +5,6 @@ use std::time::Duration;
 use crate::config::AUTO_PREDECESSORS;
 use crate::evidence::Evidence;
 use crate::facts::Facts;
-use crate::health::verdict::PROOF_MAX;
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody};
 use crate::outbox::Outbox;
@@ -13,10 +12,12 @@ use crate::time::Timestamp;
 use crate::{reach, ring};
 
 use super::Health;
-use super::signs::{ANSWER_MAX, is_fast};
+use super::signs::is_fast;
 
 /// How long a removal waits for other watchers to report, beside four round trips.
 const REPORTS_MAX: Duration = Duration::from_millis(2);
+/// The same after a further death, for each member of the view: the more there are, the more a second view would cost.
+const REPORTS_PER_MEMBER: Duration = Duration::from_micros(100);
 
 impl Health {
     /// Until when a removal waits for further deaths in a large view, where no answers rule them out.
@@ -25,14 +26,10 @@ impl Health {
         let died_at = self.last_death_at?;
         let is_one_of_many =
             self.sounded_out_at.is_some_and(|at| died_at < at + facts.timing().heartbeat_interval);
-        let wait = match (is_one_of_many, self.signs.is_looking()) {
-            (false, _) => REPORTS_MAX,
-            (true, false) => ANSWER_MAX,
-            (true, true) => PROOF_MAX,
-        };
+        let wait = if is_one_of_many { REPORTS_PER_MEMBER * facts.view.len() as u32 } else { REPORTS_MAX };
         let rtts = facts.view.office().filter_map(|seed| facts.contacts.get(&seed.id)?.link().rtt());
         // Deaths that go on and on must not hold up the first one's takeover.
-        let limit = self.first_death_at? + facts.timing().check_timeout / 4;
+        let limit = self.first_death_at? + facts.timing().check_timeout / 2;
         Some(limit.min(died_at + rtts.max().unwrap_or_default() * 4 + wait))
     }
 

@@ -19,7 +19,7 @@ use crate::wire::Feature;
 use super::Health;
 
 /// How long a removal waits for members that are sounded out, beside four round trips.
-pub(super) const ANSWER_MAX: Duration = Duration::from_millis(10);
+const ANSWER_MAX: Duration = Duration::from_millis(10);
 
 impl Health {
     /// A watch connection ended, or could not be opened.
