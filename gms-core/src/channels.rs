@@ -77,8 +77,13 @@ impl Channels {
     //= docs/protocol.md#wr-14
     pub(crate) fn doubts_datagrams(&self, facts: &Facts, place: usize) -> bool {
         let (view, record) = (&facts.view, facts.contacts.at(place));
-        // Heartbeats that cross leave the echo two periods old, and a round trip more.
-        let patience = record.period(facts.timing()) * 2 + facts.timing().heartbeat_interval / 2;
+        let patience = if record.is_distant() && record.contact_unmoved().is_none() {
+            // A transport may connect to new members one by one, and copies would force all of those handshakes at once.
+            facts.timing().member_timeout * 10
+        } else {
+            // Heartbeats that cross leave the echo two periods old, and a round trip more.
+            record.period(facts.timing()) * 2 + facts.timing().heartbeat_interval / 2
+        };
         let is_unreached = || self.0.get(&record.id()).is_some_and(|trouble| trouble.unreached.is_some());
         (record.is_expected() && facts.now.since(record.unechoed_since()) > patience || is_unreached())
             && view.has(Feature::Notes)

@@ -154,6 +154,11 @@ impl Heartbeats {
         let is_bystander = reach::has_distant_members(&facts.view)
             && !facts.view.is_holder(&facts.me.id)
             && decided.is_some_and(|change| !change.is_empty() && !is_awaited(facts, change));
+        // A round from everybody after each of many joins would overload a cluster that forms.
+        //= docs/protocol.md#lv-13
+        if is_bystander && !self.takes_turns && decided.is_some_and(only_adds_bystanders) {
+            return;
+        }
         self.turns_begin = self.takes_turns;
         self.rounds_skipped = None;
         self.answered.clear();
@@ -163,6 +168,12 @@ impl Heartbeats {
             facts.now
         };
     }
+}
+
+/// Whether `change` only lets members without a seat in. Then no two members stop being distant.
+fn only_adds_bystanders(change: &Change) -> bool {
+    change.joined.iter().all(|joiner| joiner.seat.is_none())
+        && Change { joined: Vec::new(), ..change.clone() }.is_empty()
 }
 
 /// Whether somebody waits for this member to show a view of many. Joiners don't: a holder answers their first heartbeat.

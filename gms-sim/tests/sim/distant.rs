@@ -47,6 +47,39 @@ fn distant_members_get_every_third_heartbeat() {
 }
 
 #[test]
+//= docs/protocol.md#lv-13
+fn a_join_causes_no_round_from_everybody() {
+    let mut world = formed(6, MEMBERS, 3);
+    let before = world.metrics().datagrams;
+    for host in MEMBERS..MEMBERS + 10 {
+        world.inflict(Fault::Start { host });
+        world.pass(INTERVAL / 4);
+    }
+    world.wait(INTERVAL, |world| world.is_whole(MEMBERS + 10));
+    let sent = world.metrics().datagrams - before;
+    assert!(sent < 7 * (MEMBERS * MEMBERS) as u64, "{sent} datagrams for ten joins");
+    assert_eq!(longest_silence(&mut world, MEMBERS + 5, T), 3);
+    assert_eq!(all_told("Isolated") + all_told("MemberSuspected"), 0);
+}
+
+#[test]
+//= docs/protocol.md#lv-13
+fn a_joiner_gets_time_to_connect_to_distant_members() {
+    let mut world = formed(7, MEMBERS, 3);
+    let distant = host_at(&world, 15);
+    world.inflict(Fault::Start { host: MEMBERS });
+    for (from, to) in [(distant, MEMBERS), (MEMBERS, distant)] {
+        world.inflict(Fault::Link { from, to, link: Link { mtu: Some(28), ..Link::default() } });
+    }
+    world.pass(T);
+    let frames = world.metrics().frames;
+    world.pass(T * 3);
+    assert_eq!(world.metrics().frames, frames);
+    world.wait(T * 9, |world| world.on(distant).node().channel_warnings().len() == 1);
+    assert!(world.is_whole(MEMBERS + 1));
+}
+
+#[test]
 fn members_that_take_turns_skip_nobody() {
     let mut world = begin(Scenario { transport: Transport::Quic, ..plain(1, MEMBERS, 3) });
     assert_eq!(longest_silence(&mut world, 20, T), 1);
