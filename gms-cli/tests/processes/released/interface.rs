@@ -54,6 +54,9 @@ fn start(seeds: &[String], verb: &str, name: &str, bind: &str, more: &str) -> Me
 impl Tour {
     fn read(&mut self) {
         until("an owner", || self.a.http("GET /v1/roles/job", "").1, |role| role["state"] == "owned");
+        // If the others founded the cluster without `a`, it has nothing to tell of `b` before this.
+        self.ask("check b", 0);
+        until("a story", || self.a.http("GET /v1/explain/b", "").1, |why| why["story"][0].is_object());
         for route in
             "view members/b seeds roles roles/job explain/b history?views=9 sd keys config".split(' ')
         {
@@ -67,7 +70,6 @@ impl Tour {
         {
             self.ask(&format!("{line} --json"), 0);
         }
-        self.ask("check b", 0);
         self.ask("check z", 1);
         self.ask("wait --members 9 --timeout 100ms", 1);
         self.ask("view --no-such-flag", 2);
