@@ -115,9 +115,15 @@ step 5m "fetch dependencies" cargo fetch --locked
 install_packages
 # These only compute, in a target folder of their own, while the other parts mostly wait.
 compute() { sweeps; models; true; }
+# A subshell lacks the trap that lets steps beside a failed one end, and take their namespaces down.
+others() (
+    trap wait EXIT
+    for part in $PARTS; do [[ $part =~ sweeps|models ]] || "$part"; done
+    true
+)
 humbly compute &
 computing=$!
-if ! (for part in $PARTS; do [[ $part =~ sweeps|models ]] || "$part"; done; wait) || [ -e "$tally/failed" ]; then
+if ! others || [ -e "$tally/failed" ]; then
     # The report of a failure must not wait for hours.
     pkill --parent "$computing"
     exit 1
