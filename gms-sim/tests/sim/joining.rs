@@ -143,6 +143,24 @@ fn half_the_cluster_leaves_then_the_rest() {
 }
 
 #[test]
+//= docs/protocol.md#vw-14
+fn seeds_that_leave_together_let_each_other_go() {
+    for (size, seed) in [3, 4, 5].into_iter().flat_map(|size| (0..60).map(move |seed| (size, seed))) {
+        let mut world = formed(seed, size, size);
+        let mut hosts: Vec<Host> = (0..size).collect();
+        let mut random = fastrand::Rng::with_seed(seed);
+        random.shuffle(&mut hosts);
+        for host in hosts {
+            world.inflict(Fault::Leave { host });
+            world.pass(Duration::from_micros(random.u64(..1500)));
+        }
+        world.pass(T * 9 / 10);
+        let reasons: Vec<_> = (0..size).map(stop_reason).collect();
+        assert_eq!(reasons, vec![Some(StopReason::Left); size], "seed {seed}");
+    }
+}
+
+#[test]
 //= docs/protocol.md#st-2
 fn a_seed_that_is_needed_leaves_at_once() {
     let mut world = formed(3, 4, 3);

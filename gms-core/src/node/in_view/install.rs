@@ -271,6 +271,8 @@ impl InView {
             if !change.left.is_empty() {
                 self.leaving.await_departures(departures);
                 self.handle_installed(me, next.id(), out);
+                // If this view has stopped the proposer too, nobody is left to tell the leavers later.
+                self.stop_if_needed(out);
             }
         } else {
             self.tell_decision(&old, &next, &decided, out);
