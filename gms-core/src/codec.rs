@@ -281,7 +281,11 @@ impl Writer for Appender<'_> {
         if self.out.len() + bytes.len() > self.end {
             return Err(bincode::error::EncodeError::UnexpectedEnd);
         }
-        self.out.extend_from_slice(bytes);
+        match bytes {
+            // serde writes an id byte by byte, and a call of `memcpy` for each is slow.
+            [byte] => self.out.push(*byte),
+            _ => self.out.extend_from_slice(bytes),
+        }
         Ok(())
     }
 }
@@ -293,7 +297,12 @@ struct Matcher<'a> {
 
 impl Writer for Matcher<'_> {
     fn write(&mut self, bytes: &[u8]) -> Result<(), bincode::error::EncodeError> {
-        match self.rest.strip_prefix(bytes) {
+        let rest = match (bytes, self.rest) {
+            // As in `Appender`, single bytes are the common case.
+            ([byte], [first, rest @ ..]) if byte == first => Some(rest),
+            _ => self.rest.strip_prefix(bytes),
+        };
+        match rest {
             Some(rest) => {
                 self.rest = rest;
                 Ok(())

@@ -1,5 +1,6 @@
 //! How members and clusters are told apart: names, ids and addresses.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::net::SocketAddr;
 
@@ -14,7 +15,7 @@ pub fn is_name(text: &str) -> bool {
 }
 
 /// One incarnation of a process: a random 128-bit id drawn at start. A restart is a new member.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MemberId([u8; 16]);
 
 impl MemberId {
@@ -36,7 +37,7 @@ impl MemberId {
 }
 
 /// The first 8 bytes of a [`MemberId`].
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct ShortId(pub [u8; 8]);
 
 /// Random 128-bit number drawn when a cluster is founded.
@@ -70,6 +71,25 @@ impl ClusterTag {
     pub const NONE: Self = Self([0; 8]);
 }
 
+/// Orders ids by their bytes. The derived order can call `memcmp`, and ids are the keys of most maps.
+macro_rules! order_as_number {
+    ($($name:ident: $number:ty),*) => {$(
+        impl Ord for $name {
+            #[inline]
+            fn cmp(&self, other: &Self) -> Ordering {
+                <$number>::from_be_bytes(self.0).cmp(&<$number>::from_be_bytes(other.0))
+            }
+        }
+        impl PartialOrd for $name {
+            #[inline]
+            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+                Some(self.cmp(other))
+            }
+        }
+    )*};
+}
+order_as_number!(MemberId: u128, ShortId: u64);
+
 macro_rules! hex_display {
     ($($name:ident)*) => {$(
         impl fmt::Display for $name {
@@ -92,4 +112,18 @@ hex_display!(MemberId ShortId ClusterId ClusterTag);
 //= docs/protocol.md#wr-5
 pub fn canonical(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(addr.ip().to_canonical(), addr.port())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_have_the_order_of_their_bytes() {
+        let id = |at: usize| MemberId(std::array::from_fn(|place| if place == at { 0x80 } else { 1 }));
+        for (a, b) in (0..16).flat_map(|a| (0..16).map(move |b| (id(a), id(b)))) {
+            assert_eq!(a.cmp(&b), a.0.cmp(&b.0));
+            assert_eq!(a.short().cmp(&b.short()), a.0[..8].cmp(&b.0[..8]));
+        }
+    }
 }
