@@ -163,7 +163,7 @@ fn clock_differs(seed: &str, ms: u64) -> String {
 
 fn misfit(SeedReply { seed, answer }: &SeedReply) -> String {
     format!(
-        "seed {seed} {answer}: it is no part of this cluster; give both the same --join, --cluster and --key"
+        "seed {seed} {answer}: it is no part of this cluster; give both the same --join, --cluster, --transport, and --key or CA"
     )
 }
 

@@ -94,7 +94,8 @@ pub(super) fn missing_seeds(view: &View, seeds: &Seeds, is_stuck: bool, problems
         } else if seed.kind() == Some(AnswerKind::Silent) {
             // A member with another key drops the question.
             let secret = if view.certificate_expires.is_some() { "certificate" } else { "--key" };
-            format!("start the member at {name}, repair its network, or correct its {secret}")
+            let own = if is_stuck { " or this member's" } else { "" };
+            format!("start the member at {name}, repair its network, or correct its {secret}{own}")
         } else {
             format!("start the member at {name}, or repair its network")
         };

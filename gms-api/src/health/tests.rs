@@ -89,7 +89,9 @@ fn a_silent_seed_may_have_another_key() {
     let mut seeds = seeds();
     seeds["seeds"][2] = json!({ "name": "c:1", "reachable": false, "answer": "does not answer" });
     let (_, problems) = judged(&view("member"), &seeds, &json!({}));
-    assert!(problems[0].contains("-> start the member at c:1, repair its network, or correct its --key"));
+    assert!(problems[0].contains("-> start the member at c:1, repair its network, or correct its --key;"));
+    let (_, problems) = judged(&view("isolated"), &seeds, &json!({}));
+    assert!(problems.concat().contains("or correct its --key or this member's;"), "{problems:?}");
 }
 
 #[test]

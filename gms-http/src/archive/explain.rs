@@ -154,8 +154,8 @@ fn ended_how(name: &str, event: &Event, me: &str) -> (String, Vec<String>) {
                 )]
             } else if evidence.connection == Some(Connection::Garbage) {
                 vec![String::from(
-                    "Something runs at its address and can't be understood. It may have another key (see gms key status), or be \
-                     another program.",
+                    "Something runs at its address and can't be understood. It may have another key (see gms key status) or a \
+                     refused certificate (see the log), or be another program.",
                 )]
             } else {
                 vec![
