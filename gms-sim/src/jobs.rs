@@ -32,6 +32,10 @@ pub(crate) struct Jobs {
     pub(crate) failed_hooks: BTreeSet<(u8, u64, u32)>,
 }
 
+// `Truth` was released as unwind safe. The compiler can't see that the workers' calendars never change.
+impl std::panic::UnwindSafe for Jobs {}
+impl std::panic::RefUnwindSafe for Jobs {}
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Record {
     Started(Run, JobLine),
