@@ -122,14 +122,16 @@ impl Planner {
         slot_after: impl Fn(u64) -> Option<u64>,
     ) -> Step {
         if progress.version > self.progress.version {
-            (self.progress, self.proposed, self.has_started) = (*progress, None, false);
+            self.adopt(progress);
+            (self.proposed, self.has_started) = (None, false);
         } else if progress.version == self.progress.version
             // A lower wire version drops the orders, and their revision with them.
             && (progress.revision >= self.progress.revision || progress.has_orders != self.progress.has_orders)
             && *progress != self.progress
         {
+            self.adopt(progress);
             // An order changes the plan, but not a result that is on its way.
-            (self.progress, self.proposed) = (*progress, self.proposed.filter(|_| self.has_started));
+            self.proposed = self.proposed.filter(|_| self.has_started);
             if let Some(Action::Retry(retry)) = self.proposed.filter(|_| !progress.has_orders) {
                 self.proposed = Some(Action::End(retry.outcome));
             }
@@ -173,7 +175,7 @@ impl Planner {
             return Step::Wait(None);
         }
         // The worker shows only its newest progress. The revision can't tell, because a lower wire version drops it.
-        self.progress = *progress;
+        self.adopt(progress);
         if !progress.has_orders {
             return Step::Wait(None);
         }
@@ -228,6 +230,21 @@ impl Planner {
     //= docs/protocol.md#sc-6
     pub const fn wind_down(&mut self) {
         self.winds_down = true;
+    }
+
+    /// Takes newer progress. After a lower wire version, which the owner may not have seen, notices count from 1 again.
+    //= docs/protocol.md#sc-11
+    fn adopt(&mut self, progress: &Progress) {
+        let old = std::mem::replace(&mut self.progress, *progress).notices;
+        let Some(noticed) = &mut self.noticed else { return };
+        let is_known = |new: &Notice| {
+            old.iter().flatten().any(|it| (it.number, it.slot_ms) == (new.number, new.slot_ms))
+        };
+        if !progress.has_orders
+            || progress.notices[0].is_some_and(|first| !is_known(&first) && first.number <= *noticed)
+        {
+            *noticed = 0;
+        }
     }
 
     fn entry(&self) -> Option<Entry> {
