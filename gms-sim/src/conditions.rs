@@ -21,6 +21,8 @@ pub(crate) struct Conditions {
     lossy_until: Timestamp,
     /// Hosts that are off the network, or whose process is frozen or sick.
     absent: BTreeSet<Host>,
+    /// Those of them that are off the network.
+    down: BTreeSet<Host>,
     /// When the member on a host last returned, left, was expelled or fell sick.
     churn: BTreeMap<Host, Timestamp>,
     /// When something other than its kernel last refused a connection to a host.
@@ -51,6 +53,10 @@ impl Conditions {
             .map(Process::host)
             .filter(|host| was_absent.contains(host) && !self.absent.contains(host));
         self.churn.extend(returned.map(|host| (host, now)));
+        // The kernel then delivers what the process has sent meanwhile, even if that is frozen by now.
+        let reconnected = self.down.intersection(&self.absent).filter(|host| !network.is_down(**host));
+        self.churn.extend(reconnected.map(|host| (*host, now)));
+        self.down = self.absent.iter().copied().filter(|host| network.is_down(*host)).collect();
     }
 
     /// Whether time limits have applied without a break since `since`.
