@@ -197,10 +197,15 @@ impl FinalCheck {
     }
 
     /// Takes what the connection brought. Returns the verdict, if that decides.
-    pub(super) fn handle_probe_done(&mut self, facts: &Facts, outcome: ProbeOutcome) -> Option<Verdict> {
+    pub(super) fn handle_probe_done(
+        &mut self,
+        facts: &Facts,
+        outcome: ProbeOutcome,
+        out: &mut Outbox,
+    ) -> Option<Verdict> {
         self.inquiry.probe = None;
         planted!(ResetIsRefusal => if outcome == ProbeOutcome::Reset {
-            return self.handle_probe_done(facts, ProbeOutcome::Refused);
+            return self.handle_probe_done(facts, ProbeOutcome::Refused, out);
         });
         planted!(AcceptedIsAlive => if outcome == ProbeOutcome::TimedOut { return Some(Verdict::Alive); });
         planted!(JoinersLive => if outcome == ProbeOutcome::Joining { return Some(Verdict::Alive); });
@@ -254,6 +259,9 @@ impl FinalCheck {
                 }
                 let is_weaker = matches!(self.outcome, Some(ProbeOutcome::Refused | ProbeOutcome::Sick));
                 self.outcome = self.outcome.filter(|_| is_weaker).or(Some(outcome));
+                if outcome == ProbeOutcome::Reset && self.refused_at.is_none() {
+                    self.inquiry.handle_reset(facts, out);
+                }
                 None
             }
             ProbeOutcome::LocalFault => {

@@ -190,7 +190,7 @@ pub(super) fn handle_probe_done(
     let is_probed = |peer: &Peer| peer.final_check.as_ref().is_some_and(|check| check.is_probed_by(probe));
     let peer = peers.iter_mut().map(|(_, peer)| peer).find(|peer| is_probed(peer))?;
     let check = peer.final_check.as_mut()?;
-    let verdict = check.handle_probe_done(facts, outcome);
+    let verdict = check.handle_probe_done(facts, outcome, out);
     let due = check.due(facts);
     let ended = verdict.and_then(|verdict| end(facts, peer, verdict, out));
     peers.continue_final_checks(due);

@@ -31,6 +31,7 @@ pub(super) struct Inquiry {
     pub(super) sent: u8,
     /// The connection that is being made.
     pub(super) probe: Option<ProbeId>,
+    was_reset: bool,
 }
 
 impl Inquiry {
@@ -47,6 +48,7 @@ impl Inquiry {
             next_at: facts.now,
             sent: 0,
             probe: None,
+            was_reset: false,
         }
     }
 
@@ -79,6 +81,14 @@ impl Inquiry {
             && let Some(target) = check_target(facts, &self.target)
         {
             self.probe = Some(out.start_probe(target, left));
+        }
+    }
+
+    /// Connects again after the first reset. That is how a connection ends when the stopped process behind it is killed.
+    //= docs/protocol.md#fd-19
+    pub(super) fn handle_reset(&mut self, facts: &Facts, out: &mut Outbox) {
+        if !std::mem::replace(&mut self.was_reset, true) {
+            self.connect(facts, self.ends.since(facts.now).max(self.step), out);
         }
     }
 

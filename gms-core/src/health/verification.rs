@@ -96,6 +96,7 @@ impl Verifications {
         planted!(ResetIsRefusal => if outcome == ProbeOutcome::Reset { v.find(Finding::Refused, out); return true; });
         match finding(facts, outcome) {
             Some(finding) => v.find(finding, out),
+            None if outcome == ProbeOutcome::Reset => v.inquiry.handle_reset(facts, out),
             None => v.is_sick |= outcome == ProbeOutcome::Sick,
         }
         true

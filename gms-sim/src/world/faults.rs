@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use gms_core::Timestamp;
 use gms_core::engine::Input;
+use gms_core::evidence::ProbeOutcome;
 use gms_core::member::Endpoint;
 use gms_core::protocol::Command;
 use gms_core::protocol::input::WatchEnd;
@@ -235,7 +236,12 @@ impl World {
         let Some(index) = self.resident(host) else { return };
         self.truth.lost(self.now, &self.processes, index, LossKind::Crashed);
         self.processes[index].is_alive = false;
-        self.processes[index].take_held();
+        for arrival in self.processes[index].take_held() {
+            // The kernel resets the connections that it has accepted in the name of a stopped process.
+            if let super::Arrival::Check { handle, .. } = arrival {
+                self.end_check(index, handle, ProbeOutcome::Reset);
+            }
+        }
         self.streams.forget(index);
         self.end_watches(index, WatchEnd::Broken);
         self.lose_server(host);

@@ -7,7 +7,7 @@ use gms_core::engine::{Input, Output};
 use gms_core::event::StopReason;
 use gms_core::evidence::ProbeOutcome;
 use gms_core::protocol::codec;
-use gms_core::protocol::input::{SendFailure, WatchEnd};
+use gms_core::protocol::input::{CheckHandle, SendFailure, WatchEnd};
 use gms_core::protocol::message::{CheckAnswer, DATAGRAM_BYTES_MAX, Datagram, Frame};
 use gms_core::protocol::output::{CheckTarget, Destination, FrameToken, ProbeId};
 use gms_core::{Event, Timestamp, View};
@@ -48,7 +48,6 @@ impl World {
             }
             Output::StartProbe { probe, target, deadline } => self.start_probe(from, probe, target, deadline),
             Output::AnswerCheck { handle, answer } => {
-                let Some((asker, probe)) = self.streams.take_check(handle) else { return };
                 let outcome = match answer {
                     CheckAnswer::Ok => ProbeOutcome::Ok,
                     CheckAnswer::Other(id) => ProbeOutcome::Other(id),
@@ -56,11 +55,7 @@ impl World {
                     CheckAnswer::Elsewhere => ProbeOutcome::Elsewhere,
                     CheckAnswer::Joining => ProbeOutcome::Joining,
                 };
-                let (host, to) = (self.processes[from].host, self.processes[asker].host);
-                if self.net.passes(host, to) {
-                    let at = self.now + self.net.transit(host, to);
-                    self.push_result(at, asker, Input::ProbeDone { probe, outcome });
-                }
+                self.end_check(from, handle, outcome);
             }
             Output::Event(event) => self.follow_event(from, &event),
             Output::StopProbe { probe } => {
@@ -222,6 +217,16 @@ impl World {
             (None, Some(Squatter::Silent)) => {}
             (None, Some(Squatter::Resets)) => self.push_result(back, from, done(ProbeOutcome::Reset)),
             (None, Some(Squatter::Garbage)) => self.push_result(back, from, done(ProbeOutcome::Garbage)),
+        }
+    }
+
+    /// Tells the asker of a check how it ended.
+    pub(super) fn end_check(&mut self, from: usize, handle: CheckHandle, outcome: ProbeOutcome) {
+        let Some((asker, probe)) = self.streams.take_check(handle) else { return };
+        let (host, to) = (self.processes[from].host, self.processes[asker].host);
+        if self.net.passes(host, to) {
+            let at = self.now + self.net.transit(host, to);
+            self.push_result(at, asker, Input::ProbeDone { probe, outcome });
         }
     }
 

@@ -34,6 +34,17 @@ fn whoever_dies_of_ten_is_out_at_once() {
 }
 
 #[test]
+//= docs/protocol.md#fd-19
+fn a_frozen_member_that_is_killed_in_its_final_check_is_out_at_once() {
+    for (host, seed) in (1..4).flat_map(|host| (0..5).map(move |seed| (host, seed))) {
+        let faults = vec![at(4, Fault::Stop { host }), at(9, Fault::Crash { host })];
+        let faults = faults.into_iter().map(|step| Step { at: step.at + T / 25 * seed, ..step }).collect();
+        // The invariants hold the time limit.
+        assert_ends_with(&run(Scenario { seed: seed.into(), ..scenario(4, 12, faults) }), 3);
+    }
+}
+
+#[test]
 //= docs/protocol.md#fd-33
 fn every_pattern_of_deaths_below_half_of_seven_makes_one_view_at_once() {
     for pattern in 1_u32..1 << 7 {

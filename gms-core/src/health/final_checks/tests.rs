@@ -176,6 +176,10 @@ fn a_connection_that_is_not_answered_is_silence() {
     for outcome in outcomes {
         let mut test = checking();
         test.probe_brings(outcome);
+        if outcome == ProbeOutcome::Reset {
+            assert_eq!(test.lines_with("connect"), ["1000 connect m3"], "once at once");
+            test.probe_brings(outcome);
+        }
         test.pass(200, &[1, 2, 4]);
         assert_eq!(verdict(&test, 3), None);
         assert_eq!(
