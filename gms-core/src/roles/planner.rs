@@ -109,6 +109,8 @@ impl Planner {
     }
 
     /// Says that the notices up to this number are delivered. The next entry tells the cluster.
+    ///
+    /// Call it only while [`notice`](Self::notice) still returns what you delivered: a lower wire version drops that.
     pub fn noticed(&mut self, number: u32) {
         self.noticed = self.noticed.max(Some(number));
     }
@@ -253,7 +255,7 @@ impl Planner {
 
     fn entry_for(&self, action: Action) -> Entry {
         let newest = self.progress.notices.iter().flatten().next_back().map_or(0, |notice| notice.number);
-        let noticed = self.noticed.unwrap_or(newest);
+        let noticed = self.noticed.unwrap_or(newest).min(newest);
         let took_ms = self.took_ms.filter(|_| action.is_result() && self.progress.has_orders);
         Entry { noticed, took_ms, ..Entry::new(self.turn, self.progress.version, action) }
     }

@@ -43,14 +43,14 @@ impl Notices {
         }
     }
 
-    /// The hook has ended. Returns the notice's number if no further try follows.
-    pub(super) fn ended(&mut self, cx: &mut Context, result: Result<(), String>) -> Option<u32> {
+    /// The hook has ended. Returns the notice if no further try follows.
+    pub(super) fn ended(&mut self, cx: &mut Context, result: Result<(), String>) -> Option<Notice> {
         if !std::mem::take(&mut self.is_busy) {
             return None;
         }
         let notice @ Notice { number, .. } = self.current.expect("a hook runs for a notice");
         self.tries += 1;
-        planted!(FailedNoticeIsDropped => return std::mem::take(self).current.map(|_| number));
+        planted!(FailedNoticeIsDropped => return std::mem::take(self).current);
         match result {
             Ok(()) => cx.log(Event::NoticeSent),
             // Only this turn knows of a failure without a number, and it is about to end.
@@ -62,6 +62,6 @@ impl Notices {
             Err(why) => cx.log(Event::NoticeDropped(why, self.tries)),
         }
         *self = Self::default();
-        Some(number)
+        Some(notice)
     }
 }

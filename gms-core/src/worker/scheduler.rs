@@ -78,9 +78,9 @@ impl Scheduler {
     }
 
     pub(super) fn notified(&mut self, cx: &mut Context, result: Result<(), String>) {
-        if let Some(number) = self.notices.ended(cx, result)
+        if let Some(Notice { number, slot_ms, .. }) = self.notices.ended(cx, result)
             // A lower wire version may have dropped the notice while its hook ran.
-            && self.planner.notice().is_some_and(|oldest| oldest.number == number)
+            && self.planner.notice().is_some_and(|oldest| (oldest.number, oldest.slot_ms) == (number, slot_ms))
         {
             self.planner.noticed(number);
         }
