@@ -60,6 +60,9 @@ pub(crate) struct DemoArgs {
     /// Silence after which a member is checked
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = values::duration, hide_short_help = true)]
     pub(crate) member_timeout: Duration,
+    /// Hang timeout of the members, with `--fault hang`; a busy machine needs more
+    #[arg(long, value_name = "TIME", default_value = "200ms", value_parser = values::hang_timeout, hide_short_help = true)]
+    pub(crate) hang_timeout: Duration,
     /// Show every protocol message, and a diagram of them
     #[arg(long, short, conflicts_with = "json")]
     pub(crate) verbose: bool,
@@ -79,7 +82,7 @@ pub(crate) enum Fault {
     Kill,
     /// Let the process abort (SIGABRT), which writes a core dump where that is allowed
     Abort,
-    /// Freeze a member that runs with `--hang-timeout 200ms` (SIGSTOP)
+    /// Freeze a member that runs with `--hang-timeout` (SIGSTOP)
     Hang,
     /// Freeze the process (SIGSTOP), and wake it after its removal
     Stop,

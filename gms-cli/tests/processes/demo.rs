@@ -55,7 +55,8 @@ fn members_with_a_key_drop_a_killed_one() {
 #[test]
 fn aborts_and_hangs_end_a_member() {
     for fault in ["abort", "hang"] {
-        let report = report(&["--members", "3", "--fault", fault, "--ballast", "64MiB"]);
+        let report =
+            report(&["--members", "3", "--fault", fault, "--ballast", "64MiB", "--hang-timeout", "1500ms"]);
         assert_eq!((&report["ok"], &report["fault"]), (&true.into(), &fault.into()), "{report}");
     }
 }

@@ -71,7 +71,10 @@ impl Member {
             .args(plan.key.iter().flat_map(|file| ["--key".as_ref(), file.as_os_str()]))
             .args(["--ballast", &format!("{}MiB", plan.ballast >> 20)])
             .args(plan.no_sentinel.then_some("--no-sentinel"))
-            .args((plan.fault == Fault::Hang).then_some("--hang-timeout=200ms"))
+            .args(
+                (plan.fault == Fault::Hang)
+                    .then(|| format!("--hang-timeout={}ms", plan.hang_timeout.as_millis())),
+            )
             // A core dump is deleted with the rest.
             .current_dir(dir)
             .stdin(Stdio::piped())

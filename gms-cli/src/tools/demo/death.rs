@@ -61,7 +61,7 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
     cluster.story.agreed(&before.members)?;
     let coordinator = before.coordinator.clone();
     let victims = plan.choose(&coordinator, &before.members);
-    cluster.story.failed(plan.fault, &victims)?;
+    cluster.story.failed(plan, &victims)?;
     let fault_at = strike(plan, cluster, &victims)?;
     let survives = |name: &String| !victims.contains(name);
     cluster.wait("all survivors to install one view without the victims", longest, |seen| {

@@ -20,6 +20,8 @@ pub(super) struct Plan {
     pub(super) members: usize,
     /// T.
     pub(super) member_timeout: Duration,
+    /// After how long the sentinel kills a victim that hangs.
+    pub(super) hang_timeout: Duration,
     /// What carries the messages.
     pub(super) transport: TransportName,
     /// The key file of all members.
@@ -46,6 +48,7 @@ impl Plan {
         let plan = Self {
             members: args.members.into(),
             member_timeout: args.member_timeout,
+            hang_timeout: args.hang_timeout,
             transport: args.transport,
             key: key_file(args)?,
             fault: args.fault,

@@ -34,12 +34,15 @@ impl Story {
     }
 
     /// The fault happens.
-    pub(super) fn failed(&self, fault: Fault, victims: &[String]) -> Result<(), Failure> {
+    pub(super) fn failed(&self, plan: &Plan, victims: &[String]) -> Result<(), Failure> {
         let victims = names(victims);
-        let text = match fault {
+        let text = match plan.fault {
             Fault::Kill => format!("Killing {victims} (SIGKILL):"),
             Fault::Abort => format!("Letting {victims} abort (SIGABRT):"),
-            Fault::Hang => format!("Freezing {victims} (SIGSTOP), with a hang timeout of 200 ms:"),
+            Fault::Hang => format!(
+                "Freezing {victims} (SIGSTOP), with a hang timeout of {} ms:",
+                plan.hang_timeout.as_millis()
+            ),
             Fault::Stop => format!("Freezing {victims} (SIGSTOP):"),
             Fault::Leave => format!("Asking {victims} to leave (SIGTERM):"),
         };
