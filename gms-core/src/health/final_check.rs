@@ -252,16 +252,7 @@ impl FinalCheck {
             | ProbeOutcome::Unreachable
             | ProbeOutcome::Joining
             | ProbeOutcome::Garbage => {
-                if std::mem::take(&mut self.looks_again) {
-                    // Somebody listens there again: nothing is proved any more.
-                    self.outcome = None;
-                    self.grace_ends = None;
-                }
-                let is_weaker = matches!(self.outcome, Some(ProbeOutcome::Refused | ProbeOutcome::Sick));
-                self.outcome = self.outcome.filter(|_| is_weaker).or(Some(outcome));
-                if outcome == ProbeOutcome::Reset && self.refused_at.is_none() {
-                    self.inquiry.handle_reset(facts, out);
-                }
+                self.handle_no_answer(facts, outcome, out);
                 None
             }
             ProbeOutcome::LocalFault => {
@@ -272,6 +263,20 @@ impl FinalCheck {
                 self.outcome = self.outcome.or(Some(outcome));
                 None
             }
+        }
+    }
+
+    /// The connection was neither refused nor answered by the suspect.
+    fn handle_no_answer(&mut self, facts: &Facts, outcome: ProbeOutcome, out: &mut Outbox) {
+        if std::mem::take(&mut self.looks_again) {
+            // Somebody listens there again: nothing is proved any more.
+            self.outcome = None;
+            self.grace_ends = None;
+        }
+        let is_weaker = matches!(self.outcome, Some(ProbeOutcome::Refused | ProbeOutcome::Sick));
+        self.outcome = self.outcome.filter(|_| is_weaker).or(Some(outcome));
+        if outcome == ProbeOutcome::Reset && self.refused_at.is_none() {
+            self.inquiry.handle_reset(facts, out);
         }
     }
 
