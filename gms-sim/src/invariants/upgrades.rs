@@ -72,9 +72,10 @@ impl Observer for NobodyIsLockedOut {
 }
 
 impl NobodyIsLockedOut {
-    /// When the newest cluster began that uses this version, other than `home`.
+    /// When the first cluster after `home` began that uses this version. Later ones inherit the version with its memos.
     fn founding_besides(&self, home: &ClusterId, used: WireVersion) -> Option<Timestamp> {
         let others = self.versions.iter().filter(|(other, (_, version))| *other != home && *version == used);
-        others.map(|(other, _)| self.foundings[other]).max()
+        let times = others.map(|(other, _)| self.foundings[other]);
+        times.clone().filter(|at| *at > self.foundings[home]).min().or_else(|| times.max())
     }
 }
