@@ -33,6 +33,8 @@ pub(super) struct Addresses {
     seat: Option<SeedName>,
     /// Whether a former member has changed its address, and no incarnation has begun there yet.
     has_moved: bool,
+    /// Whether the process still has the address with which it started.
+    is_first: bool,
     /// The last warning, so that the log has it once.
     warning: String,
 }
@@ -46,6 +48,7 @@ impl Addresses {
             lost_since: None,
             seat: None,
             has_moved: false,
+            is_first: true,
             warning: String::new(),
         }
     }
@@ -128,7 +131,10 @@ impl Driver {
         }
         let is_lost = self.follows_routes && advertise::is_lost(self.me.endpoint.addr);
         if is_lost && let Some(endpoint) = self.endpoint_by_routes() {
+            // A host that booted offline is no former member, even if it has founded before the next look.
+            let has_booted = self.addresses.is_first && self.me.endpoint.addr.ip().is_loopback();
             self.move_to(now, endpoint);
+            self.addresses.has_moved &= !has_booted;
         } else {
             self.addresses.seat.clone_from(seat);
         }
@@ -181,7 +187,8 @@ impl Driver {
         self.resolver.set_advertised(endpoint.addr);
         self.transport.reconnect();
         let seat = self.addresses.seat.take();
-        self.addresses = Addresses { seat, has_moved: self.engine.has_joined(), ..Addresses::new(now) };
+        self.addresses =
+            Addresses { seat, has_moved: self.engine.has_joined(), is_first: false, ..Addresses::new(now) };
     }
 
     /// The seeds whose names may be about to lead elsewhere.
