@@ -110,10 +110,12 @@ impl Heartbeats {
         let interval = facts.timing().heartbeat_interval;
         //= docs/protocol.md#lv-14
         if facts.is_one_of_many() && !self.takes_turns {
-            let step_us =
-                u64::try_from((interval / GROUPS).as_micros()).expect("an interval lasts minutes at most");
-            // Rounding down keeps heartbeats in time, whatever the wall clock does.
-            return interval - Duration::from_micros(facts.clock.unix_us(facts.now + interval) % step_us);
+            return until_group(facts, interval / GROUPS);
+        }
+        if self.has_distant && !self.takes_turns {
+            let wait = until_group(facts, interval);
+            // A member whose wall clock is a little slow would otherwise send each round twice.
+            return if wait < interval / GROUPS { interval } else { wait };
         }
         if !std::mem::take(&mut self.turns_begin) {
             return interval;
@@ -170,6 +172,19 @@ impl Heartbeats {
     }
 }
 
+/// The time until the last multiple of `step` on the wall clock that is at most an interval away. Rounding down keeps
+/// heartbeats in time, whatever that clock does.
+fn until_group(facts: &Facts, step: Duration) -> Duration {
+    let interval = facts.timing().heartbeat_interval;
+    if !facts.clock.is_set() {
+        return interval;
+    }
+    let step_us = u64::try_from(step.as_micros()).expect("an interval lasts minutes at most");
+    // Counting from the founding keeps the rounds away from full seconds, when jobs start.
+    let since_us = facts.clock.unix_us(facts.now + interval).wrapping_sub(facts.view.epoch);
+    interval - Duration::from_micros(since_us % step_us)
+}
+
 /// Whether `change` only lets members without a seat in. Then no two members stop being distant.
 fn only_adds_bystanders(change: &Change) -> bool {
     change.joined.iter().all(|joiner| joiner.seat.is_none())
@@ -212,10 +227,24 @@ mod tests {
             [(129, 5, false, 197), (129, 1, false, 200), (129, 128, true, 200), (32, 5, false, 200)]
         {
             let mut facts = Facts::of(large_view(size, 3, 3), me);
-            facts.clock = WallClock::new(1_003_000, facts.now);
+            facts.clock = WallClock::new(facts.view.epoch + 1_003_000, facts.now);
             let mut heartbeats = Heartbeats::new(facts.now, takes_turns);
             assert!(heartbeats.are_due(&facts));
             assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next));
+        }
+    }
+
+    //= docs/protocol.md#lv-14
+    #[test]
+    fn a_view_with_distant_members_sends_in_step() {
+        // Members, milliseconds since the founding, and the next round. The interval is 200 ms.
+        for (size, since, next) in [(33, 1_000, 200), (33, 1_030, 170), (33, 1_199, 200), (32, 1_030, 200)] {
+            let mut facts = Facts::of(view_with(size, 3, timing()), 5);
+            facts.clock = WallClock::new(facts.view.epoch + since * 1_000, facts.now);
+            let mut heartbeats = Heartbeats::new(facts.now, false);
+            heartbeats.settle_recipients(&mut facts);
+            assert!(heartbeats.are_due(&facts));
+            assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next), "{size} at {since}");
         }
     }
 
