@@ -4,6 +4,19 @@ use std::process::ExitCode;
 
 use gms_core::config::ConfigError;
 
+/// The exit code after a panic, as in any Rust program.
+pub(crate) const PANICKED: i32 = 101;
+
+/// Has a panic in any thread end the process. A member without one of its tasks could look healthy and run nothing, whereas
+/// others take over from a dead one. An abort would do too, but its core dump holds the keys and delays the takeover.
+pub(crate) fn at_any_panic() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::exit(PANICKED);
+    }));
+}
+
 /// The exit codes of `gms`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Code {
@@ -100,5 +113,27 @@ pub(crate) fn config_sentence(error: &ConfigError) -> String {
     match error {
         ConfigError::ClusterName(_) => error.to_string(),
         _ => format!("--{error}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    #[ignore = "other tests run it as a process"]
+    fn outlives_a_thread() {
+        at_any_panic();
+        assert!(std::thread::spawn(|| panic!("a planted bug")).join().is_err());
+    }
+
+    #[test]
+    fn a_panic_in_any_thread_ends_the_process() {
+        let mut process = Command::new(std::env::current_exe().unwrap());
+        let ended = process.args(["--ignored", "--nocapture", "outlives_a_thread"]).output().unwrap();
+        assert_eq!(ended.status.code(), Some(PANICKED));
+        assert!(String::from_utf8_lossy(&ended.stderr).contains("a planted bug"));
     }
 }

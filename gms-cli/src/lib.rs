@@ -30,6 +30,7 @@ use crate::tools::{demo, diagram, simulate};
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
+    exit::at_any_panic();
     if let Some(failure) = guard::become_hook() {
         return output::failure(&failure);
     }

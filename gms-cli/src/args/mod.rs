@@ -140,6 +140,7 @@ Exit codes:
   4    run: removed from the cluster (with --no-rejoin)
   5    Reserved: no command uses it
   6    members, view: the member is cut off from the majority
+  101  A bug in gms: please report its message
   130  simulate: interrupted
 
 gms status and gms lock have their own exit codes: see their --help.";

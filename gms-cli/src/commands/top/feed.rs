@@ -1,7 +1,7 @@
 //! What `gms top` hears: of the member, of its events, and of the keyboard. Each has a thread.
 
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::Duration;
 
 use gms_api::client::Blocking;
@@ -53,27 +53,15 @@ pub(super) fn ask(client: &Blocking) -> Result<State, Failure> {
     Ok(State { view, health, roles })
 }
 
-/// The threads. They run until the process ends.
-#[derive(Debug)]
-pub(super) struct Feeds(Vec<JoinHandle<()>>);
-
-impl Feeds {
-    /// Starts them.
-    pub(super) fn start(at: &At, news: &Sender<News>) -> Result<Self, Failure> {
-        let (asker, follower) = (remote::reader(at)?, remote::reader(at)?);
-        let (happened, changes) = mpsc::channel();
-        let [to_ask, to_follow, to_read] = [(); 3].map(|()| news.clone());
-        Ok(Self(vec![
-            thread::spawn(move || ask_often(&asker, &changes, &to_ask)),
-            thread::spawn(move || follow_events(&follower, &happened, &to_follow)),
-            thread::spawn(move || read_keys(&to_read)),
-        ]))
-    }
-
-    /// Whether all of them still run.
-    pub(super) fn are_running(&self) -> bool {
-        !self.0.iter().any(JoinHandle::is_finished)
-    }
+/// Starts the threads. They run until the process ends.
+pub(super) fn start(at: &At, news: &Sender<News>) -> Result<(), Failure> {
+    let (asker, follower) = (remote::reader(at)?, remote::reader(at)?);
+    let (happened, changes) = mpsc::channel();
+    let [to_ask, to_follow, to_read] = [(); 3].map(|()| news.clone());
+    thread::spawn(move || ask_often(&asker, &changes, &to_ask));
+    thread::spawn(move || follow_events(&follower, &happened, &to_follow));
+    thread::spawn(move || read_keys(&to_read));
+    Ok(())
 }
 
 fn ask_often(client: &Blocking, changes: &Receiver<()>, news: &Sender<News>) {

@@ -14,10 +14,10 @@ use crate::args::TopArgs;
 use crate::exit::{Code, Failure};
 use crate::{output, remote, signals};
 
-use feed::{Feeds, News};
+use feed::News;
 use screen::Screen;
 
-/// How often it is checked that news can still come.
+/// How often the screen is drawn without news.
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// `gms top`
@@ -39,26 +39,17 @@ pub(crate) fn command(args: &TopArgs) -> Result<Code, Failure> {
     let first = feed::ask(&remote::reader(&args.at)?)?;
     let screen = Screen::new(args.at.at.clone(), first, output::colour());
     let (sender, inbox) = mpsc::channel();
-    let feeds = Feeds::start(&args.at, &sender)?;
+    feed::start(&args.at, &sender)?;
     let _signals = signals::watch(move || drop(sender.send(News::Quit)))?;
     // This also has a panic restore the terminal before its message is printed.
     let terminal = ratatui::try_init().map_err(|error| unusable(&error))?;
-    let result = show(terminal, screen, &inbox, &feeds);
-    // After a panic of a feed, its message is below: the hook restored the terminal before it.
-    if feeds.are_running() {
-        ratatui::restore();
-    }
+    let result = show(terminal, screen, &inbox);
+    ratatui::restore();
     result
 }
 
-fn show(
-    mut terminal: DefaultTerminal,
-    mut screen: Screen,
-    inbox: &Receiver<News>,
-    feeds: &Feeds,
-) -> Result<Code, Failure> {
-    // A feed ends only by a panic, whose message must not be drawn over.
-    while feeds.are_running() {
+fn show(mut terminal: DefaultTerminal, mut screen: Screen, inbox: &Receiver<News>) -> Result<Code, Failure> {
+    loop {
         terminal.draw(|frame| draw::draw(&mut screen, frame)).map_err(|error| unusable(&error))?;
         let first = inbox.recv_timeout(PERIOD).ok();
         // What has piled up is drawn once.
@@ -68,7 +59,6 @@ fn show(
             }
         }
     }
-    Err(Failure::fault("gms top gets no more news: start it again"))
 }
 
 fn unusable(error: &std::io::Error) -> Failure {

@@ -19,9 +19,8 @@ use super::guardian;
 use super::link::{self, Notice, Permission, ToGuardian};
 use super::program::Program;
 use super::tree::{self, Tree};
+use crate::exit::PANICKED;
 
-/// Exit code of a Rust program that panicked.
-const PANICKED: i32 = 101;
 /// Guardians start so long after the last run. Its handover needs the processor first.
 const START_AFTER: Duration = Duration::from_millis(20);
 /// Pause before guardians are replaced that ended without a run.

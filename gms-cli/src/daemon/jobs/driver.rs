@@ -127,11 +127,7 @@ impl Driver {
                 biased;
                 Ok(()) = self.stops.changed() => Input::Stop,
                 Some(input) = self.queue.recv() => input,
-                Some(ended) = self.tasks.join_next() => match ended {
-                    // A job that is lost silently is worse than a process that its service manager restarts.
-                    Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-                    _ => continue,
-                },
+                Some(_) = self.tasks.join_next() => continue,
                 () = sleep(pause) => Input::Timeout,
             };
             self.handle(input);

@@ -37,7 +37,9 @@ impl Files {
                 let files = Arc::clone(&files);
                 match off_the_runtime(move || files.reload()).await {
                     Some(remarks) => drop(sender.send_replace(remarks)),
-                    None => tracing::error!("reading keys or certificates broke off; those in use stay"),
+                    None => {
+                        tracing::error!("no thread could be started to read the files; those in use stay")
+                    }
                 }
             }
         });

@@ -173,10 +173,19 @@ fn tell(file: &Path, keys: &Keys) {
 }
 
 /// What `read` gives, while all else goes on: a file system that hangs must not keep the member from its signals.
+/// `None` if no thread can be started.
 pub(super) async fn off_the_runtime<T: Send + 'static>(
     read: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    tokio::task::spawn_blocking(read).await.ok()
+    let (done, result) = tokio::sync::oneshot::channel();
+    let runtime = tokio::runtime::Handle::current();
+    // `spawn_blocking` panics if the jobs have used up the limit of tasks.
+    let reader = std::thread::Builder::new().name("gms-files".into()).spawn(move || {
+        let _entered = runtime.enter();
+        drop(done.send(read()));
+    });
+    reader.ok()?;
+    result.await.ok()
 }
 
 #[cfg(test)]
