@@ -19,6 +19,8 @@ pub struct Planner {
     attempts: u32,
     /// The newest progress seen. A client's answers can overtake each other.
     progress: Progress,
+    /// Whether the caller never shows an older progress after a newer one.
+    is_told_in_order: bool,
     /// What was proposed for that version.
     proposed: Option<Action>,
     /// Whether the run of that version was handed out.
@@ -56,6 +58,7 @@ impl Planner {
             turn,
             attempts,
             progress,
+            is_told_in_order: false,
             proposed: None,
             has_started: false,
             winds_down: false,
@@ -86,6 +89,12 @@ impl Planner {
     #[must_use]
     pub const fn with_notices(mut self) -> Self {
         self.noticed = Some(0);
+        self
+    }
+
+    /// Trusts each progress to be the newest. Revisions begin anew after a lower wire version, which an owner can miss.
+    pub(crate) const fn told_in_order(mut self) -> Self {
+        self.is_told_in_order = true;
         self
     }
 
@@ -127,8 +136,10 @@ impl Planner {
             self.adopt(progress);
             (self.proposed, self.has_started) = (None, false);
         } else if progress.version == self.progress.version
-            // A lower wire version drops the orders, and their revision with them.
-            && (progress.revision >= self.progress.revision || progress.has_orders != self.progress.has_orders)
+            && (self.is_told_in_order
+                || progress.revision >= self.progress.revision
+                // A lower wire version drops the orders, and their revision with them.
+                || progress.has_orders != self.progress.has_orders)
             && *progress != self.progress
         {
             self.adopt(progress);

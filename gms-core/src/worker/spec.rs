@@ -130,6 +130,7 @@ impl ScheduleSpec {
 
     pub(super) fn planner(&self, turn: Token) -> Planner {
         let planner = Planner::new(turn, self.attempts)
+            .told_in_order()
             .retries(self.retries, self.retry_delay)
             .start_within(self.start_within.unwrap_or(Duration::MAX));
         if self.has_notices { planner.with_notices() } else { planner }

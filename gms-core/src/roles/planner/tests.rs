@@ -226,6 +226,15 @@ fn a_lower_wire_version_ends_pauses_and_retries() {
 }
 
 #[test]
+fn an_owner_that_missed_a_lower_wire_version_resumes() {
+    let (mut planner, mut progress) = (Planner::new(Token(1), 3).told_in_order(), fresh());
+    order(&mut progress, AnyOrder::Pause, 11);
+    assert_eq!(agreed(&mut planner, &mut progress, 12), Step::Wait(None));
+    let mut raised_again = Progress { paused_ms: None, ..progress.renewed(progress.version) };
+    assert!(matches!(agreed(&mut planner, &mut raised_again, 20), Step::Run(Run { slot_ms: 20, .. })));
+}
+
+#[test]
 fn no_further_attempt_starts_later_than_the_first_may() {
     let mut open = fresh();
     assert_eq!(agreed(&mut Planner::new(Token(1), 3), &mut open, 20), run(20, 1, 1, 0));
