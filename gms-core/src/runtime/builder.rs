@@ -225,7 +225,7 @@ impl Builder {
         self
     }
 
-    /// Sets whether a seed raises its threads' priority once its cluster has more than 16 members.
+    /// Sets whether a seed raises its threads' priority once more than 16 members are in its cluster, or wait to join.
     /// Defaults to `false`.
     ///
     /// Use it if the seeds' hosts can be busy: while the seeds stall, all members lose their leases.

@@ -318,6 +318,7 @@ impl Driver {
                 if matches!(datagram.body, DatagramBody::Heartbeat { .. }) {
                     counters.measures.take_heartbeat(from, received_at);
                 }
+                self.priority.handle_datagram(from, &datagram.body, &*self.transport);
                 if let Some(view) = self.engine.node().view() {
                     self.warnings.handle_datagram(now, view, from, &datagram.body);
                 }

@@ -3,8 +3,10 @@
 //! A seed works for every member. With an equal share of a busy host it stalls for seconds, and all lose their leases.
 
 use std::io;
+use std::net::SocketAddr;
 
 use crate::member::MemberId;
+use crate::message::DatagramBody;
 use crate::reach;
 use crate::runtime::alarm;
 use crate::transport::Transport;
@@ -13,9 +15,9 @@ use crate::view::View;
 /// Gives a thread 87 times the share of a normal one. A seed needs a tenth of a core while hundreds of members start beside it.
 const NICE: i32 = -20;
 
-/// The largest view whose seeds keep a normal priority. A seed that waited until its view was large could starve before
-/// that, and then it would admit no more members.
-const NORMAL_VIEW_MAX: usize = 16;
+/// The most members, and the most joiners, for which a seed keeps a normal priority. A seed that waited for a large view
+/// could starve before that, and then it would admit no more members.
+const FEW_MAX: usize = 16;
 
 /// What is left to do about the priority.
 #[derive(Debug, Default)]
@@ -23,19 +25,17 @@ pub(super) struct SeedPriority {
     pub(super) is_wanted: bool,
     /// A refusal that is not in the log yet.
     refusal: Option<io::Error>,
+    /// Who has asked for the coordinator, and was not in the last view. Only seeds are asked.
+    joiners: Vec<SocketAddr>,
 }
 
 impl SeedPriority {
     /// Raises the priority the first time that `me` holds a seat among many. Call it on the member's thread.
     pub(super) fn handle_view(&mut self, view: &View, me: &MemberId, transport: &dyn Transport) {
-        if self.is_wanted && view.len() > NORMAL_VIEW_MAX && view.is_holder(me) {
-            self.is_wanted = false;
-            self.refusal = raise_this_thread().err();
-            // The same limit binds all threads, so one refusal stands for all.
-            let raise = || drop(raise_this_thread());
-            transport.run_on_threads(raise);
-            alarm::run(raise);
+        if self.is_wanted && view.len() > FEW_MAX && view.is_holder(me) {
+            self.raise(transport);
         }
+        self.joiners.retain(|joiner| view.records().all(|member| member.endpoint.addr != *joiner));
         // A cluster that stays small does well enough without it.
         if let Some(error) = self.refusal.take_if(|_| reach::is_large(view))
             && !is_real_time()
@@ -46,6 +46,32 @@ impl SeedPriority {
                  their leases: set LimitNICE={NICE} in the systemd unit, or grant CAP_SYS_NICE"
             );
         }
+    }
+
+    /// Raises the priority when many want to join. Over QUIC, their handshakes alone can starve a seed.
+    pub(super) fn handle_datagram(
+        &mut self,
+        from: SocketAddr,
+        body: &DatagramBody,
+        transport: &dyn Transport,
+    ) {
+        if self.is_wanted
+            && matches!(body, DatagramBody::FindCoordinator { .. })
+            && !self.joiners.contains(&from)
+        {
+            self.joiners.push(from);
+            if self.joiners.len() > FEW_MAX {
+                self.raise(transport);
+            }
+        }
+    }
+
+    fn raise(&mut self, transport: &dyn Transport) {
+        *self = Self { refusal: raise_this_thread().err(), ..Self::default() };
+        // The same limit binds all threads, so one refusal stands for all.
+        let raise = || drop(raise_this_thread());
+        transport.run_on_threads(raise);
+        alarm::run(raise);
     }
 }
 
@@ -74,11 +100,13 @@ fn is_real_time() -> bool {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use std::ops::Range;
     use std::thread;
 
     use rustix::process::{getpriority_process, setpriority_process};
 
     use super::*;
+    use crate::message::{Asked, Zeros};
     use crate::testing::{addr, id, large_view};
     use crate::transport::memory::MemoryNetwork;
 
@@ -97,7 +125,7 @@ mod tests {
             let member = thread::spawn(move || {
                 setpriority_process(None, before).unwrap();
                 let transport = MemoryNetwork::new().bind(addr(0));
-                SeedPriority { is_wanted, refusal: None }.handle_view(
+                SeedPriority { is_wanted, ..SeedPriority::default() }.handle_view(
                     &large_view(size, 3, 3),
                     &id(me),
                     &transport,
@@ -106,6 +134,27 @@ mod tests {
             });
             assert_eq!(member.join().unwrap(), (after, false));
         }
+    }
+
+    #[test]
+    fn a_seed_rises_for_many_joiners() {
+        let (transport, view) = (MemoryNetwork::new().bind(addr(0)), large_view(10, 3, 3));
+        let question = DatagramBody::FindCoordinator {
+            cluster_name: "test".into(),
+            asker: id(1),
+            asked: Asked::default(),
+            seeds: view.seeds().clone(),
+            padding: Zeros::default(),
+        };
+        let mut priority = SeedPriority { is_wanted: true, ..SeedPriority::default() };
+        let ask = |priority: &mut SeedPriority, joiners: Range<_>| {
+            joiners.for_each(|n| priority.handle_datagram(addr(n), &question, &transport));
+            !priority.is_wanted
+        };
+        assert!(!ask(&mut priority, 0..16) && !ask(&mut priority, 0..16));
+        priority.handle_view(&view, &id(0), &transport);
+        assert!(!ask(&mut priority, 16..26));
+        assert!(ask(&mut priority, 26..27));
     }
 
     #[test]
