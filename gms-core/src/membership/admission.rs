@@ -41,7 +41,7 @@ const CLAIMS_MAX: usize = 32;
 /// With this many joiners queued, more are likely to follow.
 const CROWD: usize = 16;
 /// Joiners gather for another T/20 for each time that the view has this many members.
-const MEMBERS_PER_GATHERING: usize = 256;
+const MEMBERS_PER_GATHERING: usize = 64;
 /// Joiners remembered by a member that is not the coordinator.
 const WAITING_MAX: usize = 64;
 /// Joiners of which the application was told why they are refused, so that a repetition is no news.

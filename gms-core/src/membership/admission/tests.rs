@@ -599,7 +599,7 @@ fn a_full_cluster_takes_only_seeds() {
 //= docs/protocol.md#st-11
 #[test]
 fn joiners_gather_longer_in_a_large_cluster() {
-    for (others, gathering) in [(0, 50), (300, 100), (2000, 200)] {
+    for (others, gathering) in [(0, 50), (100, 100), (2000, 200)] {
         let mut world = World::new(view_with(4, 3, timing()));
         world.proved(0, &member(7), ProbeOutcome::Ok);
         world.install(0, &(0..others).map(one_of_many).chain([member(7)]).collect::<Vec<_>>(), &[]);
