@@ -4,11 +4,12 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use crate::member::MemberId;
-use crate::message::DatagramBody;
 use crate::reach;
 use crate::runtime::alarm;
+use crate::time::Timestamp;
 use crate::transport::Transport;
 use crate::view::View;
 
@@ -18,6 +19,8 @@ const NICE: i32 = -20;
 /// The most members, and the most joiners, for which a seed keeps a normal priority. A seed that waited for a large view
 /// could starve before that, and then it would admit no more members.
 const FEW_MAX: usize = 16;
+/// How long a question counts. `gms doctor` asks too, from a new port each time.
+const JOINER_COUNTS: Duration = Duration::from_secs(5);
 
 /// What is left to do about the priority.
 #[derive(Debug, Default)]
@@ -25,8 +28,8 @@ pub(super) struct SeedPriority {
     pub(super) is_wanted: bool,
     /// A refusal that is not in the log yet.
     refusal: Option<io::Error>,
-    /// Who has asked for the coordinator, and was not in the last view. Only seeds are asked.
-    joiners: Vec<SocketAddr>,
+    /// Who has lately asked for the coordinator, and when.
+    joiners: Vec<(SocketAddr, Timestamp)>,
 }
 
 impl SeedPriority {
@@ -35,7 +38,6 @@ impl SeedPriority {
         if self.is_wanted && view.len() > FEW_MAX && view.is_holder(me) {
             self.raise(transport);
         }
-        self.joiners.retain(|joiner| view.records().all(|member| member.endpoint.addr != *joiner));
         // A cluster that stays small does well enough without it.
         if let Some(error) = self.refusal.take_if(|_| reach::is_large(view))
             && !is_real_time()
@@ -48,18 +50,11 @@ impl SeedPriority {
         }
     }
 
-    /// Raises the priority when many want to join. Over QUIC, their handshakes alone can starve a seed.
-    pub(super) fn handle_datagram(
-        &mut self,
-        from: SocketAddr,
-        body: &DatagramBody,
-        transport: &dyn Transport,
-    ) {
-        if self.is_wanted
-            && matches!(body, DatagramBody::FindCoordinator { .. })
-            && !self.joiners.contains(&from)
-        {
-            self.joiners.push(from);
+    /// Raises the priority when many ask this seed for the coordinator. Over QUIC, their handshakes alone can starve it.
+    pub(super) fn handle_joiner(&mut self, now: Timestamp, from: SocketAddr, transport: &dyn Transport) {
+        if self.is_wanted {
+            self.joiners.retain(|(joiner, at)| *joiner != from && now.since(*at) < JOINER_COUNTS);
+            self.joiners.push((from, now));
             if self.joiners.len() > FEW_MAX {
                 self.raise(transport);
             }
@@ -100,13 +95,11 @@ fn is_real_time() -> bool {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use std::ops::Range;
     use std::thread;
 
     use rustix::process::{getpriority_process, setpriority_process};
 
     use super::*;
-    use crate::message::{Asked, Zeros};
     use crate::testing::{addr, id, large_view};
     use crate::transport::memory::MemoryNetwork;
 
@@ -137,24 +130,16 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_rises_for_many_joiners() {
-        let (transport, view) = (MemoryNetwork::new().bind(addr(0)), large_view(10, 3, 3));
-        let question = DatagramBody::FindCoordinator {
-            cluster_name: "test".into(),
-            asker: id(1),
-            asked: Asked::default(),
-            seeds: view.seeds().clone(),
-            padding: Zeros::default(),
-        };
-        let mut priority = SeedPriority { is_wanted: true, ..SeedPriority::default() };
-        let ask = |priority: &mut SeedPriority, joiners: Range<_>| {
-            joiners.for_each(|n| priority.handle_datagram(addr(n), &question, &transport));
-            !priority.is_wanted
-        };
-        assert!(!ask(&mut priority, 0..16) && !ask(&mut priority, 0..16));
-        priority.handle_view(&view, &id(0), &transport);
-        assert!(!ask(&mut priority, 16..26));
-        assert!(ask(&mut priority, 26..27));
+    fn a_seed_rises_for_many_joiners_at_once() {
+        // How many ask twice, the milliseconds between questions, and whether the seed rises.
+        for (joiners, pause, rises) in [(17, 100, true), (16, 0, false), (100, 1_000, false)] {
+            let transport = MemoryNetwork::new().bind(addr(0));
+            let mut priority = SeedPriority { is_wanted: true, ..SeedPriority::default() };
+            for (count, n) in (0..).zip((0..joiners).flat_map(|n| [n, n])) {
+                priority.handle_joiner(Timestamp::from_millis(count * pause), addr(n), &transport);
+            }
+            assert_eq!(!priority.is_wanted, rises, "{joiners}");
+        }
     }
 
     #[test]
