@@ -20,6 +20,9 @@ use super::history::History;
 const OUTSIDERS_MAX: usize = 64;
 /// Half of the time after which transports close an idle connection.
 const KEEP_OPEN_EVERY: Duration = Duration::from_secs(30);
+/// The most joiners of one view that are sent to a member without a seat. Over QUIC, each costs it a handshake, whereas
+/// holders know the joiners already, and have a higher priority.
+const JOINERS_PER_GIVER: usize = 4;
 
 /// What this member gave to whom, and the changes from which it gives.
 #[derive(Debug, Default)]
@@ -150,11 +153,16 @@ impl ViewTransfer {
     ) {
         self.told_all_at = facts.now;
         let is_in_next = next.contains(&facts.me.id);
+        let mut joiners = 0;
         for m in next.records().filter(|m| !facts.is_me(&m.id)) {
             let body = if old.contains(&m.id) {
                 FrameBody::Install(Installation::Changes(vec![decided.clone()]))
             } else if is_in_next {
-                self.welcome(facts, &m.id, &|id| old.contains(id) && !is_suspect(id))
+                joiners += 1;
+                //= docs/protocol.md#lv-5
+                let is_crowd = joiners > JOINERS_PER_GIVER * (old.len() - 1);
+                let may_give = |id: &MemberId| if is_crowd { old.is_holder(id) } else { old.contains(id) };
+                self.welcome(facts, &m.id, &|id| may_give(id) && !is_suspect(id))
             } else {
                 FrameBody::Install(whole_view(facts, next))
             };
@@ -180,7 +188,27 @@ fn is_view_held(facts: &Facts) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{frames, large_view};
+    use crate::testing::{frames, id, large_view, member};
+    use crate::view::Change;
+
+    //= docs/protocol.md#lv-5
+    #[test]
+    fn holders_give_a_crowd_its_view() {
+        let old = large_view(4, 3, 3);
+        let change =
+            Change { joined: (4..104).map(|n| member(n).into()).collect(), ..Change::empty(&old, id(0)) };
+        let next = old.apply(&change).unwrap();
+        let (decided, mut out) = (Decided { change, digest: next.digest() }, Outbox::default());
+        let facts = Facts::of(next.clone(), 0);
+        ViewTransfer::default().tell_decision(&facts, (&old, &next), &decided, &|_| false, &mut out);
+        let sent = frames(&mut out);
+        let named = |n| {
+            sent.iter()
+                .filter(|(_, body)| matches!(body, FrameBody::Admitted { giver, .. } if *giver == id(n)))
+                .count()
+        };
+        assert_eq!([1, 2, 3].map(named), [48, 48, 4]);
+    }
 
     //= docs/protocol.md#lv-7
     #[test]
