@@ -1,17 +1,25 @@
 //! How the program ends: the documented exit codes, and failures as one sentence that says what and what to do.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use gms_core::config::ConfigError;
 
 /// The exit code after a panic, as in any Rust program.
 pub(crate) const PANICKED: i32 = 101;
+/// How long the message of a panic, with its backtrace, may delay the end.
+const REPORT_MAX: Duration = Duration::from_secs(5);
 
 /// Has a panic in any thread end the process. A member without one of its tasks could look healthy and run nothing, whereas
 /// others take over from a dead one. An abort would do too, but its core dump holds the keys and delays the takeover.
 pub(crate) fn at_any_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
+        // A full pipe on stderr would block the report for ever.
+        drop(std::thread::Builder::new().spawn(|| {
+            std::thread::sleep(REPORT_MAX);
+            std::process::exit(PANICKED);
+        }));
         report(panic);
         std::process::exit(PANICKED);
     }));
@@ -118,7 +126,7 @@ pub(crate) fn config_sentence(error: &ConfigError) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
+    use std::process::{Command, Stdio};
 
     use super::*;
 
@@ -126,13 +134,25 @@ mod tests {
     #[ignore = "other tests run it as a process"]
     fn outlives_a_thread() {
         at_any_panic();
-        assert!(std::thread::spawn(|| panic!("a planted bug")).join().is_err());
+        // The message is longer than a pipe holds.
+        assert!(std::thread::spawn(|| panic!("a planted bug{}", "!".repeat(1 << 21))).join().is_err());
+    }
+
+    fn panicking() -> Command {
+        let mut process = Command::new(std::env::current_exe().unwrap());
+        process.args(["--ignored", "--nocapture", "outlives_a_thread"]);
+        process
+    }
+
+    #[test]
+    fn a_panic_ends_the_process_though_nobody_reads_it() {
+        let mut process = panicking().stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        assert_eq!(process.wait().unwrap().code(), Some(PANICKED));
     }
 
     #[test]
     fn a_panic_in_any_thread_ends_the_process() {
-        let mut process = Command::new(std::env::current_exe().unwrap());
-        let ended = process.args(["--ignored", "--nocapture", "outlives_a_thread"]).output().unwrap();
+        let ended = panicking().output().unwrap();
         assert_eq!(ended.status.code(), Some(PANICKED));
         assert!(String::from_utf8_lossy(&ended.stderr).contains("a planted bug"));
     }

@@ -52,7 +52,6 @@ impl Drop for Attack {
     fn drop(&mut self) {
         self.is_over.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
-            // A panic in it was printed already.
             drop(thread.join());
         }
     }
