@@ -3,6 +3,7 @@
 //! A crate of a binary: nothing here is meant as a library for others.
 
 mod args;
+mod blocking;
 mod commands;
 mod crontab;
 mod daemon;

@@ -1,12 +1,14 @@
 //! What this host's network offers: loopback, routes and names.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use gms_core::member::canonical;
 use gms_core::seeds::SeedName;
 use rustix::io::Errno;
+
+use crate::blocking::off_the_runtime;
 
 /// `127.0.0.1`, or `::1` on a host that has only that.
 pub(crate) fn loopback() -> IpAddr {
@@ -53,6 +55,10 @@ fn connects(from: IpAddr, to: IpAddr) -> bool {
 /// The addresses of a seed; none if its name does not resolve in time.
 pub(crate) async fn look_up(seed: &str, patience: Duration) -> Vec<SocketAddr> {
     let Ok(name) = SeedName::parse(seed) else { return Vec::new() };
-    let found = tokio::time::timeout(patience, tokio::net::lookup_host(name.as_str())).await;
-    found.ok().and_then(Result::ok).into_iter().flatten().map(canonical).collect()
+    if let Some(address) = name.address() {
+        return vec![canonical(address)];
+    }
+    let found =
+        tokio::time::timeout(patience, off_the_runtime(move || name.as_str().to_socket_addrs())).await;
+    found.ok().flatten().and_then(Result::ok).into_iter().flatten().map(canonical).collect()
 }

@@ -1,7 +1,7 @@
 //! Where a member listens, and how to connect to it.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
 
 use http_body_util::Full;
@@ -91,7 +91,8 @@ impl Endpoint {
         {
             stream
         } else {
-            TcpStream::connect(&self.host).await.map_err(ErrorKind::Unreachable)?
+            let addresses = look_up(&self.host).await.map_err(ErrorKind::Unreachable)?;
+            TcpStream::connect(addresses.as_slice()).await.map_err(ErrorKind::Unreachable)?
         };
         stream.set_nodelay(true).map_err(ErrorKind::Unreachable)?;
         let peer = self.host.parse::<SocketAddr>().err().and_then(|_| stream.peer_addr().ok());
@@ -104,6 +105,20 @@ impl Endpoint {
             .map_err(|error| ErrorKind::Invalid(error.to_string()))?;
         Ok((Box::new(tls.connect(name, stream).await.map_err(ErrorKind::Untrusted)?), peer))
     }
+}
+
+/// The addresses of `HOST:PORT`. tokio's own lookup panics if the process has used up its limit of tasks.
+async fn look_up(host: &str) -> io::Result<Vec<SocketAddr>> {
+    if let Ok(address) = host.parse() {
+        return Ok(vec![address]);
+    }
+    let (host, (done, found)) = (host.to_owned(), tokio::sync::oneshot::channel());
+    let look = move || drop(done.send(host.to_socket_addrs().map(Vec::from_iter)));
+    let started = std::thread::Builder::new().name("gms-lookup".into()).spawn(look);
+    started.map_err(|error| {
+        io::Error::other(format!("no thread can be started to look the name up ({error})"))
+    })?;
+    found.await.map_err(io::Error::other)?
 }
 
 pub(super) async fn send(

@@ -181,7 +181,7 @@ async fn unless_told<T: Send + 'static>(
 ) -> Result<T, Failure> {
     let handle = tokio::runtime::Handle::current();
     let (go_on, given_up) = tokio::sync::oneshot::channel::<()>();
-    let mut preparing = pin!(transport::off_the_runtime(move || {
+    let mut preparing = pin!(crate::blocking::off_the_runtime(move || {
         handle.block_on(async {
             tokio::select! {
                 prepared = prepare => prepared,

@@ -9,9 +9,10 @@ use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
 use super::http;
-use super::transport::{Secrets, off_the_runtime};
+use super::transport::Secrets;
 use crate::args::settings::{self, Settings};
 use crate::args::{OutsideArgs, RunArgs};
+use crate::blocking::off_the_runtime;
 
 /// The files that a member has read.
 pub(super) struct Files {

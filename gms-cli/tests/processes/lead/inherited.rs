@@ -60,3 +60,11 @@ fn stopping_needs_no_new_task() {
     );
     assert!(!said.contains("panicked"), "{said}");
 }
+
+#[test]
+fn a_lookup_without_a_new_task_is_no_panic() {
+    let host = Host::start();
+    let Some(user) = as_user(&host, 65530) else { return };
+    let members = format!("{user} prlimit --nproc=1 ./gms members --at localhost:1");
+    host.expect(&members, 3, "no thread can be started");
+}
