@@ -105,7 +105,9 @@ pub enum TlsFault {
         ca: PathBuf,
     },
     /// The certificate is for another cluster.
-    #[error("its certificate is not for this cluster: it must bear the DNS name {name}")]
+    #[error(
+        "its certificate is not for this cluster: it must bear the DNS name {name}; check the cluster's name too"
+    )]
     OtherName {
         /// The DNS name that the certificate must have.
         name: String,
