@@ -318,10 +318,8 @@ impl Driver {
                 if matches!(datagram.body, DatagramBody::Heartbeat { .. }) {
                     counters.measures.take_heartbeat(from, received_at);
                 }
-                if matches!(datagram.body, DatagramBody::FindCoordinator { .. })
-                    && self.engine.node().me().seat.is_some()
-                {
-                    self.priority.handle_joiner(now, from, &*self.transport);
+                if self.engine.node().me().seat.is_some() {
+                    self.priority.handle_datagram(now, from, &datagram.body, &*self.transport);
                 }
                 if let Some(view) = self.engine.node().view() {
                     self.warnings.handle_datagram(now, view, from, &datagram.body);

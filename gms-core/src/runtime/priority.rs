@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::member::MemberId;
+use crate::message::DatagramBody;
 use crate::reach;
 use crate::runtime::alarm;
 use crate::time::Timestamp;
@@ -51,8 +52,14 @@ impl SeedPriority {
     }
 
     /// Raises the priority when many ask this seed for the coordinator. Over QUIC, their handshakes alone can starve it.
-    pub(super) fn handle_joiner(&mut self, now: Timestamp, from: SocketAddr, transport: &dyn Transport) {
-        if self.is_wanted {
+    pub(super) fn handle_datagram(
+        &mut self,
+        now: Timestamp,
+        from: SocketAddr,
+        body: &DatagramBody,
+        transport: &dyn Transport,
+    ) {
+        if self.is_wanted && matches!(body, DatagramBody::FindCoordinator { .. }) {
             self.joiners.retain(|(joiner, at)| *joiner != from && now.since(*at) < JOINER_COUNTS);
             self.joiners.push((from, now));
             if self.joiners.len() > FEW_MAX {
@@ -100,7 +107,8 @@ mod tests {
     use rustix::process::{getpriority_process, setpriority_process};
 
     use super::*;
-    use crate::testing::{addr, id, large_view};
+    use crate::message::{Asked, Zeros};
+    use crate::testing::{addr, id, large_view, seeds_of};
     use crate::transport::memory::MemoryNetwork;
 
     #[test]
@@ -131,12 +139,24 @@ mod tests {
 
     #[test]
     fn a_seed_rises_for_many_joiners_at_once() {
+        let question = DatagramBody::FindCoordinator {
+            cluster_name: "test".into(),
+            asker: id(1),
+            asked: Asked::default(),
+            seeds: seeds_of(3),
+            padding: Zeros::default(),
+        };
         // How many ask twice, the milliseconds between questions, and whether the seed rises.
         for (joiners, pause, rises) in [(17, 100, true), (16, 0, false), (100, 1_000, false)] {
             let transport = MemoryNetwork::new().bind(addr(0));
             let mut priority = SeedPriority { is_wanted: true, ..SeedPriority::default() };
             for (count, n) in (0..).zip((0..joiners).flat_map(|n| [n, n])) {
-                priority.handle_joiner(Timestamp::from_millis(count * pause), addr(n), &transport);
+                priority.handle_datagram(
+                    Timestamp::from_millis(count * pause),
+                    addr(n),
+                    &question,
+                    &transport,
+                );
             }
             assert_eq!(!priority.is_wanted, rises, "{joiners}");
         }

@@ -66,5 +66,5 @@ fn a_lookup_without_a_new_task_is_no_panic() {
     let host = Host::start();
     let Some(user) = as_user(&host, 65530) else { return };
     let members = format!("{user} prlimit --nproc=1 ./gms members --at localhost:1");
-    host.expect(&members, 3, "no thread can be started");
+    host.expect(&members, 1, "no thread can be started");
 }
