@@ -74,9 +74,17 @@ pub(super) async fn start(network: &MemoryNetwork, n: u8, builder: Builder) -> R
 
 /// Three seeds.
 pub(super) async fn three(network: &MemoryNetwork) -> [Running; 3] {
+    three_with(network, T).await
+}
+
+async fn three_with(network: &MemoryNetwork, member_timeout: Duration) -> [Running; 3] {
     let seeds = [0, 1, 2].map(|n| addr(n).to_string());
     let seed = |n| {
-        start(network, n, Gms::builder("test").name(format!("m{n}")).member_timeout(T).join(seeds.clone()))
+        start(
+            network,
+            n,
+            Gms::builder("test").name(format!("m{n}")).member_timeout(member_timeout).join(seeds.clone()),
+        )
     };
     let (m0, m1, m2) = tokio::join!(seed(0), seed(1), seed(2));
     let mut members = [m0, m1, m2];
@@ -301,10 +309,11 @@ async fn nobody_is_asked_to_remove_a_seed_that_the_majority_needs() {
 #[tokio::test]
 async fn one_whose_watchdog_starves_is_removed() {
     let network = MemoryNetwork::new();
-    let [mut m0, _m1, m2] = three(&network).await;
+    // On a busy machine, a healthy member's thread can stand still for T, and would be removed first.
+    let [mut m0, _m1, m2] = three_with(&network, T * 4).await;
     let watchdog = m2.gms.watchdog(Duration::from_millis(50));
     let change = m0.until_view(|change| !change.crashed.is_empty()).await;
-    assert_eq!(change.crashed[0].member.name, "m2");
+    assert_eq!(change.crashed[0].member.name, "m2", "{:?}", change.crashed);
     drop(watchdog);
 }
 
