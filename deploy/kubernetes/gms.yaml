@@ -51,7 +51,7 @@ spec:
             matchLabels: { app: gms }
       containers:
         - name: gms
-          image: gms:0.1.4
+          image: gms:0.1.5
           args: [run]
           env:
             - name: GMS_NAME
