@@ -1,4 +1,8 @@
-//! What others accuse a member of, as it was told here.
+//! Stores the suspect reports (accusations) that other members have sent about one member.
+//!
+//! A reporter repeats its report until the suspicion ends, so only the newest one of each reporter
+//! is kept. A report is *in force* until the suspect is heard or passes a final check. An ended
+//! report is remembered for a while, so that a late repeat does not notify the application again.
 
 use std::time::Duration;
 
@@ -8,23 +12,23 @@ use crate::message::{AccusationId, SuspectRequest};
 use crate::time::Timestamp;
 use crate::view::View;
 
-/// Most accusers remembered for one accused: so many that their word can't be pushed out by a few, so few that a view
-/// in which everybody accuses everybody stays small.
+/// Maximum number of reporters stored per suspect. It bounds memory when all members suspect each
+/// other, yet a few reporters can't crowd out the rest.
 const ACCUSERS_MAX: usize = 16;
 
-/// One accusation as a member heard or made it.
+/// One suspect report that this member received or made.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Accusation {
     pub(super) by: MemberId,
     pub(super) reason: Reason,
     pub(super) silent_for: Duration,
-    /// Whether the accuser saw for itself that the process is gone: another incarnation at its address, or a refusal.
+    /// Whether the reporter's connection was refused, or reached another process at that address.
     pub(super) saw_it_gone: bool,
     pub(super) at: Timestamp,
 }
 
 impl Accusation {
-    /// As it goes into the record of a final check that is closed at `now`.
+    /// Converts the report into evidence for a final check that ends at `now`.
     pub(super) fn record(&self, now: Timestamp) -> evidence::Accusation {
         let Self { by, reason, silent_for, saw_it_gone: _, at } = *self;
         evidence::Accusation { by, reason, silent_for, age: now.since(at) }
@@ -35,15 +39,15 @@ impl Accusation {
 pub(super) struct Noted {
     accusation: Accusation,
     id: AccusationId,
-    /// When it was told first.
+    /// When the report first arrived.
     since: Timestamp,
-    /// Whether it stands: it was not followed by contact or a clearing.
+    /// Whether the report is still in force.
     live: bool,
-    /// Whether the accuser was in a state to judge.
+    /// Whether the reporter itself seemed healthy.
     credible: bool,
 }
 
-/// What others accuse one member of, in the order in which they first spoke.
+/// The reports about one member, in order of first arrival.
 #[derive(Debug)]
 pub(super) struct Accusations(Vec<Noted>);
 
@@ -52,7 +56,7 @@ impl Accusations {
         Self(Vec::new())
     }
 
-    /// Notes one. Returns whether it is told for the first time, not repeated.
+    /// Stores a report if there is room. Returns whether it was stored and is not a repeat.
     pub(super) fn note(
         &mut self,
         now: Timestamp,
@@ -86,42 +90,41 @@ impl Accusations {
         true
     }
 
-    /// Those that stand.
+    /// Returns the reports in force.
     pub(super) fn in_force(&self) -> impl Iterator<Item = &Accusation> {
         self.0.iter().filter(|n| n.live).map(|n| &n.accusation)
     }
 
-    /// Whether nobody ever accused it.
+    /// Whether no report is stored, not even an ended one.
     pub(super) const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether somebody accuses it.
     pub(super) fn is_any_in_force(&self) -> bool {
         self.0.iter().any(|n| n.live)
     }
 
-    /// Since when the oldest accusation stands of somebody who can judge.
+    /// Returns when the oldest credible report in force arrived.
     pub(super) fn credible_since(&self) -> Option<Timestamp> {
         self.0.iter().filter(|n| n.live && n.credible).map(|n| n.since).min()
     }
 
-    /// Whether somebody who can judge began to accuse it less than `span` ago, and still does.
+    /// Whether a credible report in force first arrived less than `span` ago.
     pub(super) fn is_any_recent(&self, now: Timestamp, span: Duration) -> bool {
         self.0.iter().any(|n| n.live && n.credible && now.since(n.since) < span)
     }
 
-    /// Forgets those that ended, and were not repeated for so long.
+    /// Drops ended reports that were not repeated within `span`.
     pub(super) fn expire(&mut self, now: Timestamp, span: Duration) {
         self.0.retain(|n| n.live || now.since(n.accusation.at) < span);
     }
 
-    /// Ends them. They are remembered for a while, so that a repetition is no news.
+    /// Marks all reports as ended.
     pub(super) fn clear(&mut self) {
         self.0.iter_mut().for_each(|noted| noted.live = false);
     }
 
-    /// Forgets accusers that are out.
+    /// Drops the reports from members that are no longer in the view.
     pub(super) fn handle_view_installed(&mut self, view: &View) {
         self.0.retain(|n| view.contains(&n.accusation.by));
     }

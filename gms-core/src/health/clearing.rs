@@ -1,5 +1,11 @@
-//! Who was cleared, and how patient this member is with those that are cleared again and again although it does not
-//! hear them itself.
+//! Backs off from suspecting a member that keeps turning out to be alive.
+//!
+//! A suspect is *cleared* when it passes the coordinator's final check. If only our link to it is
+//! broken, we would suspect it again after every member timeout (T). So each repeated clearing of
+//! a member that we still don't hear doubles our timeout for it, up to 8 T.
+//!
+//! One packet over a bad link must not undo the backoff. The timeout returns to T only after we
+//! have heard the member steadily for T.
 
 use std::time::Duration;
 
@@ -10,18 +16,18 @@ use crate::health::peers::{Clearing, Peers};
 use crate::member::MemberId;
 use crate::time::Timestamp;
 
-/// Doublings after which patience grows no further: 8 T.
+/// Limits the timeout to 8 T.
 const DOUBLINGS_MAX: u32 = 3;
 
 impl Peers {
-    /// The moment from which watching counts silence: last contact, or when it was last cleared.
+    /// Returns when the member's silence starts: at its last contact or its last clearing.
     //= docs/protocol.md#fd-12
     pub(super) fn watched_since(&self, record: &Record) -> Timestamp {
         let cleared = self.of(&record.id()).clearing.as_ref().map_or(Timestamp::ZERO, |c| c.at);
         record.last_contact().max(cleared)
     }
 
-    /// The silence after which the member is checked: T, doubled with each suspicion that others cleared, up to 8 T.
+    /// Returns how long the member may be silent before it is checked.
     //= docs/protocol.md#fd-12
     pub(super) fn patience(&self, id: &MemberId, timing: &Timing) -> Duration {
         let clearing = self.of(id).clearing.as_ref();
@@ -30,18 +36,17 @@ impl Peers {
         timing.member_timeout * (1 << times.saturating_sub(1).min(DOUBLINGS_MAX))
     }
 
-    /// When the member will have been silent for so long that a final check is due without an accuser.
+    /// Returns when the member's silence justifies a final check without a suspect report.
     pub(super) fn final_check_due(&self, record: &Record, timing: &Timing) -> Timestamp {
         self.watched_since(record) + self.patience(&record.id(), timing)
     }
 
-    /// Whether others cleared it and this member has not heard it for long since.
+    /// Whether the member was cleared while we did not hear it, and is not yet heard steadily.
     pub(super) fn is_doubtful(&self, id: &MemberId) -> bool {
         self.of(id).clearing.as_ref().is_some_and(|c| c.times > 0)
     }
 
-    /// Marks a member as cleared, which is no contact: one that is `heard` here too, or one that this member suspected and still
-    /// does not hear.
+    /// Records that a member was cleared, and backs off unless it is `heard` here too.
     //= docs/protocol.md#fd-2
     pub(super) fn clear(&mut self, id: MemberId, now: Timestamp, heard: bool) {
         let new = Clearing { at: now, times: 0, contact: None, is_degraded: false };
@@ -53,8 +58,9 @@ impl Peers {
         }
     }
 
-    /// Takes a contact into account: when it has lasted for T, patience is back to T. Returns `None` while nothing
-    /// changes, else whether a bad link works again.
+    /// Ends the backoff once the sender has been heard steadily for T.
+    ///
+    /// Returns `Some` if the clearing was dropped, with whether the link was reported as degraded.
     pub(super) fn handle_contact(&mut self, facts: &Facts, contact: &Contact) -> Option<bool> {
         let entry = &mut self.known(&contact.from)?.clearing;
         let clearing = entry.as_mut()?;

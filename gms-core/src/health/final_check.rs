@@ -1,4 +1,16 @@
-//! One final check: everything is asked at once, and what comes back decides.
+//! The final check: the coordinator's last test of a suspect before its removal.
+//!
+//! A suspect report may only mean that the reporter has a bad link. So the checker tries three
+//! paths at once: heartbeat requests, a *probe* (a request on a new connection), and two
+//! *verifiers*, members that try the same from their hosts. The verdict is:
+//!
+//! - `Alive` as soon as any path shows a sign of life.
+//! - `Gone` if another process responds at the address, or the suspect has joined another cluster.
+//!   Refused connections also count, after a grace period and a recheck ([`refusals`]).
+//! - `Silent` if the check times out and the suspect has been silent for 1.25 member timeouts.
+//!
+//! The hard case is a stopped process: its kernel still accepts connections. So only a response
+//! counts as a sign of life. The response `Sick`, from a hung application, counts as silence.
 
 mod refusals;
 pub(super) mod verifiers;
@@ -23,7 +35,7 @@ use crate::time::Timestamp;
 
 use verifiers::Verifiers;
 
-/// Most users that wait for one verdict.
+/// Maximum number of user commands that wait for one verdict.
 const USERS_MAX: usize = 16;
 
 /// One final check.
@@ -31,28 +43,30 @@ const USERS_MAX: usize = 16;
 pub(super) struct FinalCheck {
     id: CheckId,
     inquiry: Inquiry,
+    /// Whether the verdict may remove the suspect, rather than only inform a user.
     is_official: bool,
     accusations: Vec<Accusation>,
     more_accusations: u32,
+    /// The user commands that wait for the verdict.
     tokens: Vec<CommandToken>,
-    /// From when on any contact is one that was sent after the check began.
+    /// Messages that arrive from this time on must have been sent after the check started.
     late_from: Timestamp,
     outcome: Option<ProbeOutcome>,
-    /// When this member was last refused.
+    /// When our probe was last refused.
     refused_at: Option<Timestamp>,
     verifiers: Verifiers,
-    /// Two members were refused: when this one looks for the last time.
+    /// When to recheck, once enough members' connections were refused.
     grace_ends: Option<Timestamp>,
-    /// Whether that last look is under way.
+    /// Whether that recheck is running.
     looks_again: bool,
-    /// Whether a datagram to the suspect found nobody.
+    /// Whether a datagram to the suspect came back as unreachable.
     is_unreachable: bool,
-    /// Whether the suspect's watcher died at about the time when this check began.
+    /// Whether the suspect's watcher died at about the time when this check started.
     has_lost_watcher: bool,
 }
 
 impl FinalCheck {
-    /// A check of `suspect`, for which nobody of the `barred` is asked.
+    /// Creates a check of `suspect`. Members in `barred` are not chosen as verifiers.
     pub(super) fn new(
         facts: &Facts,
         (suspect, reason): (MemberId, Reason),
@@ -102,14 +116,14 @@ impl FinalCheck {
         self.inquiry.probe == Some(probe)
     }
 
-    /// A further accusation, for which the verdict is to stand.
+    /// Adds a suspect report to the running check, which makes the check official.
     pub(super) fn accuse(&mut self, facts: &Facts, accusation: Accusation) {
         self.is_official = true;
         self.add(accusation);
         self.consider_grace(facts);
     }
 
-    /// Adds to the record. An accuser that is known already says nothing new, unless its connection broke meanwhile.
+    /// Adds a report to the evidence. A repeat only matters if it now has proof of death.
     fn add(&mut self, accusation: Accusation) {
         if let Some(known) = self.accusations.iter_mut().find(|a| a.by == accusation.by) {
             if accusation.reason == Reason::Disconnected {
@@ -119,7 +133,7 @@ impl FinalCheck {
         }
         if self.accusations.len() == ACCUSATIONS_MAX {
             self.more_accusations = self.more_accusations.saturating_add(1);
-            // Proof must be in the record, however many members were faster.
+            // Proof of death must be in the evidence, however many reports came first.
             if accusation.reason == Reason::Disconnected {
                 self.accusations[ACCUSATIONS_MAX - 1] = accusation;
             }
@@ -128,7 +142,7 @@ impl FinalCheck {
         }
     }
 
-    /// A user waits for the verdict too. Returns whether there is room to.
+    /// Adds a command that waits for the verdict. Returns `false` if too many wait.
     pub(super) fn add_user(&mut self, token: CommandToken) -> bool {
         let has_room = self.tokens.len() < USERS_MAX;
         if has_room {
@@ -137,10 +151,11 @@ impl FinalCheck {
         has_room
     }
 
-    /// Asks the suspect on both channels, and the verifiers.
+    /// Sends a heartbeat request, a probe and the requests to the verifiers.
     //= docs/protocol.md#fd-19
     pub(super) fn ask(&mut self, facts: &Facts, out: &mut Outbox) {
-        // During the last look the host is left in peace: over QUIC a refusal is an ICMP error, and kernels send few of them.
+        // Send nothing once the grace period has started. Over QUIC the recheck needs an ICMP
+        // error, and kernels rate-limit those.
         if self.outcome == Some(ProbeOutcome::Sick) || self.grace_ends.is_some() {
             self.inquiry.skip(facts.now);
             return;
@@ -153,8 +168,9 @@ impl FinalCheck {
         }
     }
 
-    /// A verifier is a suspect itself: another one is asked, as long as its word may be of use. Those who died together would
-    /// wait for each other's until the requests are repeated.
+    /// Replaces a verifier that has become a suspect, if its finding could still matter.
+    ///
+    /// Otherwise the checks of members that died together would wait on dead verifiers.
     //= docs/protocol.md#fd-19
     pub(super) fn replace_verifier(
         &mut self,
@@ -169,13 +185,14 @@ impl FinalCheck {
         }
     }
 
-    /// What fresh contact proves. What was read R after the check began was sent after it, for no path holds a
-    /// datagram for so long: a member that hears nothing of this one, and so echoes nothing, is no subject for ever.
+    /// Whether `contact` shows that the suspect was alive after the check started.
     pub(super) fn is_alive_by(&self, contact: &Contact) -> bool {
+        // A suspect that can't hear us acks nothing. But no network holds a datagram until
+        // `late_from`, so a message that arrives later is recent too.
         self.inquiry.is_answered_by(contact) || contact.counts && contact.at >= self.late_from
     }
 
-    /// Takes a verifier's word, `alive` included. Returns whether it was asked.
+    /// Records a verifier's finding. Returns whether `by` is a verifier of this check.
     pub(super) fn handle_finding(
         &mut self,
         facts: &Facts,
@@ -196,7 +213,7 @@ impl FinalCheck {
         self.verifiers.note(by, finding);
     }
 
-    /// Takes what the connection brought. Returns the verdict, if that decides.
+    /// Records the probe's outcome. Returns the verdict if that decides the check.
     pub(super) fn handle_probe_done(
         &mut self,
         facts: &Facts,
@@ -224,7 +241,7 @@ impl FinalCheck {
                 Some(Verdict::Gone)
             }
             ProbeOutcome::Refused if self.looks_again => Some(Verdict::Gone),
-            // Nothing was said at all, and kernels limit how often they refuse a datagram: the last look is still to come.
+            // The kernel may have rate-limited its ICMP error, so repeat the recheck.
             //= docs/protocol.md#fd-21
             ProbeOutcome::TimedOut if self.looks_again => {
                 self.looks_again = false;
@@ -257,7 +274,7 @@ impl FinalCheck {
             }
             ProbeOutcome::LocalFault => {
                 if std::mem::take(&mut self.looks_again) {
-                    // The fault says nothing of the other end: the last look is still to come.
+                    // A local error says nothing about the suspect, so repeat the recheck.
                     self.grace_ends = Some(facts.now + self.inquiry.step);
                 }
                 self.outcome = self.outcome.or(Some(outcome));
@@ -266,28 +283,30 @@ impl FinalCheck {
         }
     }
 
-    /// The connection was neither refused nor answered by the suspect.
+    /// Handles a probe that was not refused but brought no sign of life.
     fn handle_no_answer(&mut self, facts: &Facts, outcome: ProbeOutcome, out: &mut Outbox) {
         if std::mem::take(&mut self.looks_again) {
-            // Somebody listens there again: nothing is proved any more.
+            // The port no longer refuses connections, so the earlier refusals prove nothing.
             self.outcome = None;
             self.grace_ends = None;
         }
-        let is_weaker = matches!(self.outcome, Some(ProbeOutcome::Refused | ProbeOutcome::Sick));
-        self.outcome = self.outcome.filter(|_| is_weaker).or(Some(outcome));
+        // Keep an earlier outcome that says more.
+        if !matches!(self.outcome, Some(ProbeOutcome::Refused | ProbeOutcome::Sick)) {
+            self.outcome = Some(outcome);
+        }
         if outcome == ProbeOutcome::Reset && self.refused_at.is_none() {
             self.inquiry.handle_reset(facts, out);
         }
     }
 
-    /// The verdict that time alone brings.
+    /// Returns `Silent` once the deadline has passed.
     //= docs/protocol.md#fd-22
     pub(super) fn verdict(&self, facts: &Facts) -> Option<Verdict> {
         planted!(OneLookIsEnough => if self.grace_ends.is_some_and(|ends| facts.now >= ends) { return Some(Verdict::Gone); });
         (facts.now >= self.silent_at(facts)).then_some(Verdict::Silent)
     }
 
-    /// When it ends as silent if nothing comes: its time is up and the silence has lasted R.
+    /// Returns when the check ends as `Silent` if no sign of life arrives.
     //= docs/protocol.md#fd-22
     pub(super) fn silent_at(&self, facts: &Facts) -> Timestamp {
         let last = facts
@@ -300,7 +319,8 @@ impl FinalCheck {
     }
 
     pub(super) fn due(&self, facts: &Facts) -> Timestamp {
-        let grace = self.grace_ends.filter(|_| !self.looks_again).unwrap_or(Timestamp::FAR_FUTURE);
+        let grace = if self.looks_again { None } else { self.grace_ends };
+        let grace = grace.unwrap_or(Timestamp::FAR_FUTURE);
         self.silent_at(facts).min(self.inquiry.next_at).min(grace)
     }
 
@@ -313,14 +333,14 @@ impl FinalCheck {
         }
     }
 
-    /// Extends it by a pause of this process.
+    /// Extends the deadlines by the time for which this process was paused.
     pub(super) fn move_by(&mut self, pause: Duration) {
         self.late_from = self.late_from + pause;
         self.inquiry.move_by(pause);
         self.grace_ends = self.grace_ends.map(|end| end + pause);
     }
 
-    /// Ends without a verdict; returns the users that wait.
+    /// Ends the check without a verdict. Returns the commands that wait for it.
     pub(super) fn abandon(mut self, out: &mut Outbox) -> Vec<CommandToken> {
         self.inquiry.disconnect(out);
         self.tokens
@@ -361,7 +381,7 @@ impl FinalCheck {
         }
     }
 
-    /// Makes a fresh connection, unless one is being made or has said all.
+    /// Starts a probe, unless one is running, the grace period has started or the suspect is hung.
     fn ask_connection(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.grace_ends.is_none() && self.outcome != Some(ProbeOutcome::Sick) {
             let left = self.inquiry.ends.since(facts.now).max(self.inquiry.step);

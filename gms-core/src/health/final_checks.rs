@@ -1,19 +1,25 @@
-//! Final checks: those that run, and the verdicts that stand. A member is removed as crashed only after one of them, or when another
-//! process answers at its address.
+//! The checker's side of all final checks: starts them, and routes events to the right one.
+//!
+//! A [`FinalCheck`] is the last test of one suspect before its removal. The checker is normally
+//! the coordinator. It runs at most one check per suspect, and later suspect reports join that
+//! check. A check is *official* if its verdict may remove the suspect, rather than only inform a
+//! user. A function returns [`Ended`] when its event decides a check or revokes a verdict.
+//!
+//! Members often die together, so checks affect each other. No suspect may serve as a *verifier*,
+//! one of the two members that test another suspect on the checker's behalf.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::time::Duration;
 
 use fastrand::Rng;
 
 use crate::contacts::Contact;
 use crate::event::Event;
-use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict, VerifierReport};
+use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
 use crate::health::accusations::Accusation;
-use crate::health::final_check::{FinalCheck, verifiers};
+use crate::health::final_check::FinalCheck;
 use crate::health::peers::{Peer, Peers};
+use crate::health::removal::revoke;
 use crate::health::suspicion;
 use crate::health::verdict::{Ended, PROOF_MAX};
 use crate::io::ProbeId;
@@ -23,29 +29,7 @@ use crate::outbox::Outbox;
 use crate::ring;
 use crate::time::Timestamp;
 
-/// Those that run and whose verdict is to stand.
-fn official(peers: &Peers) -> impl Iterator<Item = &FinalCheck> {
-    peers.iter().filter_map(|(_, peer)| peer.final_check.as_deref()).filter(|check| check.is_official())
-}
-
-/// Whether one runs whose verdict is to stand.
-pub(super) fn is_any_official(peers: &Peers) -> bool {
-    official(peers).next().is_some()
-}
-
-/// The latest moment, not after `limit`, at which a running check may end as silent.
-//= docs/protocol.md#vw-1
-pub(super) fn latest_end_before(facts: &Facts, peers: &Peers, limit: Timestamp) -> Option<Timestamp> {
-    official(peers).map(|check| check.silent_at(facts)).filter(|end| *end <= limit).max()
-}
-
-/// The latest moment until which another check is likely to prove that its member is gone.
-//= docs/protocol.md#vw-1
-pub(super) fn proof_expected_until(facts: &Facts, peers: &Peers) -> Option<Timestamp> {
-    official(peers).filter_map(|check| check.proof_expected_until(facts)).max()
-}
-
-/// A message of a member: it may show that it lives.
+/// Ends the sender's check, or revokes its verdict, if the message shows that it is alive.
 pub(super) fn handle_contact(
     facts: &Facts,
     peers: &mut Peers,
@@ -60,7 +44,7 @@ pub(super) fn handle_contact(
     if is_refuted { revoke(facts, contact.from, peer, None) } else { None }
 }
 
-/// A datagram to a member found nobody. During the last look that is as good as a refused connection, and over QUIC it is the same.
+/// Handles an ICMP error for a datagram to `member`.
 //= docs/protocol.md#fd-21
 pub(super) fn handle_unreachable(
     facts: &Facts,
@@ -71,6 +55,7 @@ pub(super) fn handle_unreachable(
     let peer = peers.known(member)?;
     let check = peer.final_check.as_mut()?;
     check.handle_unreachable(facts);
+    // During the recheck this is as good as a refused connection. Over QUIC it is the same thing.
     if check.looks_again() {
         return end(facts, peer, Verdict::Gone, out);
     }
@@ -79,7 +64,7 @@ pub(super) fn handle_unreachable(
     None
 }
 
-/// `watcher` is dead, so it can't prove that the next member in the ring died with it.
+/// Records that `watcher` is dead, and so can't prove the death of the next member in the ring.
 //= docs/protocol.md#fd-21
 pub(super) fn handle_watcher_died(facts: &Facts, peers: &mut Peers, watcher: &MemberId) {
     let next = facts.view.place(watcher).and_then(|place| ring::after(facts.view.len(), place).next());
@@ -95,7 +80,7 @@ pub(super) fn handle_watcher_died(facts: &Facts, peers: &mut Peers, watcher: &Me
     }
 }
 
-/// Another member was asked for a fence and has heard the suspect since the final check began.
+/// Clears `member`, because the voter `by` has heard it since the final check started.
 pub(super) fn handle_heard(
     facts: &Facts,
     peers: &mut Peers,
@@ -112,9 +97,7 @@ pub(super) fn handle_heard(
     if is_silent { revoke(facts, member, peer, Some(by)) } else { None }
 }
 
-/// Begins a final check of each member in `found`, for the reason given there. None of them may have one already. `is_official` tells
-/// whether the verdicts are to stand: not where a user merely asks. If a suspect has yet to answer as a verifier, another member is
-/// asked instead.
+/// Starts a final check of each member in `found`. None of them may have one already.
 //= docs/protocol.md#fd-16
 //= docs/protocol.md#fd-24
 pub(super) fn begin(
@@ -133,7 +116,7 @@ pub(super) fn begin(
         out.event(Event::FinalCheckStarted { member: facts.subject(suspect), reason: *reason });
         let accusations = suspicion::accusations_of(facts, peers, suspect);
         if !accusations.is_empty() {
-            // One per member and check timeout, however many accuse.
+            // Reports start at most one check per suspect and check timeout.
             peers.of_mut(*suspect).accusable_from = facts.now + facts.timing().check_timeout;
         }
         for check in peers.iter_mut().filter_map(|(_, peer)| peer.final_check.as_mut()) {
@@ -149,7 +132,7 @@ pub(super) fn begin(
     }
 }
 
-/// A further accusation joins the check that runs; its verdict is to stand.
+/// Adds a suspect report to the running check, if any, which makes that check official.
 //= docs/protocol.md#fd-24
 pub(super) fn accuse(facts: &Facts, peers: &mut Peers, suspect: &MemberId, accusation: &Accusation) {
     if let Some(check) = peers.known(suspect).and_then(|peer| peer.final_check.as_mut()) {
@@ -159,7 +142,7 @@ pub(super) fn accuse(facts: &Facts, peers: &mut Peers, suspect: &MemberId, accus
     }
 }
 
-/// What a verifier found.
+/// Passes a verifier's finding to its check.
 pub(super) fn handle_verify_reply(
     facts: &Facts,
     peers: &mut Peers,
@@ -179,7 +162,7 @@ pub(super) fn handle_verify_reply(
     ended
 }
 
-/// `None` if the probe was not one of these; else the end, if it ends the check.
+/// Passes a connection's outcome to its check. The outer `None` means that no check opened it.
 pub(super) fn handle_probe_done(
     facts: &Facts,
     peers: &mut Peers,
@@ -197,7 +180,7 @@ pub(super) fn handle_probe_done(
     Some(ended)
 }
 
-/// Asks again and concludes what is due.
+/// Repeats the requests that are due, and ends the checks that have timed out.
 pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> Vec<Ended> {
     if facts.now < peers.timers.final_checks {
         return Vec::new();
@@ -216,10 +199,11 @@ pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox)
     ended
 }
 
-/// Another view is in place. Verdicts on those who are in stand, but for one refusal in a view of two that is larger now.
+/// Carries checks and verdicts over into a new view.
 //= docs/protocol.md#fd-25
 pub(super) fn handle_view_installed(facts: &Facts, peers: &mut Peers) {
     for (_, peer) in peers.iter_mut() {
+        // A single refused connection is enough only while no third member could confirm it.
         peer.verdict = peer.verdict.take().filter(|v| facts.view.len() <= 2 || !v.rests_on_one_refusal);
         if let Some(check) = &mut peer.final_check {
             check.handle_view_installed(facts);
@@ -229,25 +213,6 @@ pub(super) fn handle_view_installed(facts: &Facts, peers: &mut Peers) {
 
 fn end(facts: &Facts, peer: &mut Peer, verdict: Verdict, out: &mut Outbox) -> Option<Ended> {
     peer.final_check.take().map(|check| check.end(facts, verdict, out))
-}
-
-/// Ends a standing verdict by a sign of life.
-fn revoke(facts: &Facts, member: MemberId, peer: &mut Peer, by: Option<MemberId>) -> Option<Ended> {
-    let mut evidence = Arc::unwrap_or_clone(peer.verdict.take()?.evidence);
-    evidence.verdict = Verdict::Alive;
-    evidence.silent_for = facts.contacts.get(&member).map_or(Duration::ZERO, |r| r.silence(facts.now));
-    if let Some(by) = by {
-        let report = VerifierReport { by, finding: Some(Finding::Alive) };
-        verifiers::note_report(&mut evidence.verifiers, report);
-    }
-    Some(Ended {
-        suspect: member,
-        evidence: Arc::new(evidence),
-        is_official: true,
-        is_surely_dead: false,
-        tokens: Vec::new(),
-        standing: None,
-    })
 }
 
 #[cfg(test)]

@@ -1,4 +1,16 @@
-//! When this member sends its heartbeats, and to whom.
+//! Heartbeats: decides when this member sends a round of them, and to which members.
+//!
+//! Normally each member sends to all others once per interval. A heartbeat carries the sender's
+//! view number, so a new view triggers an early round that confirms it. There are three variations:
+//!
+//! - If the transport does not show crashes at once, members *stagger* their rounds. Then some
+//!   datagram soon hits a dead process's port, and causes an ICMP error.
+//! - With 33 to 128 members, *distant* members (non-voters that are far apart in the ring) send
+//!   each other only every third heartbeat.
+//! - In a *large* view, above 128 members, non-voters send only to voters and ring neighbours.
+//!
+//! The hard case is a big cluster that forms: a full round after each join would overload it. So
+//! *bystanders*, whose confirmation no member waits for, delay or skip the early round.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,28 +22,28 @@ use crate::roles::Owner;
 use crate::time::Timestamp;
 use crate::view::Change;
 
-/// The members of a large view send in this many groups. Each group is then small enough for a seed's socket.
+/// Number of groups in which a large view sends. Each group's heartbeats fit a voter's socket.
 const GROUPS: u32 = 50;
 
-/// The own heartbeats.
+/// This member's heartbeat schedule.
 #[derive(Debug)]
 pub(crate) struct Heartbeats {
     at: Timestamp,
     takes_turns: bool,
-    /// The next ones show the installed view, everybody sends them at once, and turns begin after them.
+    /// Whether staggering starts after the next round, which all members send together.
     turns_begin: bool,
-    /// Places of those who get them; `None` for everybody.
+    /// View indices of the recipients, or `None` for all members.
     recipients: Option<Vec<usize>>,
-    /// Who has had the next one already, as an answer.
+    /// Members that already got their next heartbeat, as a response to theirs.
     answered: BTreeSet<MemberId>,
     /// Whether the view has distant members.
     has_distant: bool,
-    /// Rounds since the last that went to distant members too; `None` if the next one has news for them.
+    /// Rounds since distant members were last included. `None` makes the next round include them.
     rounds_skipped: Option<u32>,
 }
 
 impl Heartbeats {
-    /// Those of a member that has just come into a view.
+    /// Creates a schedule whose first round is due at once.
     pub(crate) const fn new(now: Timestamp, takes_turns: bool) -> Self {
         Self {
             at: now,
@@ -44,55 +56,58 @@ impl Heartbeats {
         }
     }
 
-    /// The next ones go out at once.
+    /// Makes a full round due at once.
     pub(crate) fn hurry(&mut self, now: Timestamp) {
         self.at = now;
         self.rounds_skipped = None;
         self.answered.clear();
     }
 
-    /// A heartbeat of `from` has come. Returns whether it gets its next one now, as an answer. A round to a thousand members
-    /// would wake them all at once, whereas this one is awake, and gets a fresher echo.
+    /// Returns whether to respond to a heartbeat from `from` now, and skip it in the next round.
+    ///
+    /// A voter's round would wake a thousand members at once. The sender is already awake, and it
+    /// gets a fresher ack this way.
     //= docs/protocol.md#lv-10
     pub(crate) fn answers(&mut self, facts: &Facts, from: MemberId) -> bool {
         reach::is_large(&facts.view)
             && !self.takes_turns
             && facts.view.is_holder(&facts.me.id)
             && !facts.view.is_holder(&from)
-            // A second one in the interval comes shortly before the round, which then answers it.
+            // A second heartbeat in one interval arrives just before our round, so leave it to
+            // that.
             && !self.answered.remove(&from)
             && self.answered.insert(from)
     }
 
-    /// Those that this round leaves out.
+    /// Takes the members that this round skips because they already got a response.
     pub(crate) fn take_answered(&mut self) -> BTreeSet<MemberId> {
         std::mem::take(&mut self.answered)
     }
 
-    /// Whether this round leaves distant members out. Where members take turns, each heartbeat also looks for a dead process.
+    /// Whether this round skips distant members. Staggered rounds don't, as they detect crashes.
     //= docs/protocol.md#lv-13
     pub(crate) fn skips_distant(&self) -> bool {
         self.rounds_skipped.is_some_and(|rounds| rounds > 0) && !self.takes_turns
     }
 
-    /// Turns begin after the next heartbeats. Members get back in step with the next view.
+    /// Turns staggering on after the next round, or off. The next view realigns the members.
     pub(crate) const fn set_take_turns(&mut self, takes_turns: bool) {
         if self.takes_turns != takes_turns {
             (self.takes_turns, self.turns_begin) = (takes_turns, takes_turns);
         }
     }
 
-    /// When to send them.
+    /// Returns when the next round is due.
     pub(crate) const fn poll_timeout(&self) -> Timestamp {
         self.at
     }
 
-    /// Places of those who get them; `None` for everybody.
+    /// Returns the view indices of the recipients, or `None` for all members.
     pub(crate) fn recipients(&self) -> Option<&[usize]> {
         self.recipients.as_deref()
     }
 
-    /// Whether to send them now; if so, plans the next.
+    /// Returns whether a round is due, and if so schedules the next one.
     pub(crate) fn are_due(&mut self, facts: &Facts) -> bool {
         let are_due = self.at <= facts.now;
         if are_due {
@@ -103,8 +118,7 @@ impl Heartbeats {
         are_due
     }
 
-    /// Time from these heartbeats to the next. Where members take turns, those after the ones that all send together because of a
-    /// new view are spread evenly: so the first datagram that finds nobody at a dead member's address is sent soon.
+    /// Returns the time from this round to the next.
     //= docs/protocol.md#fd-4
     fn next_after(&mut self, facts: &Facts) -> Duration {
         let interval = facts.timing().heartbeat_interval;
@@ -120,13 +134,14 @@ impl Heartbeats {
         if !std::mem::take(&mut self.turns_begin) {
             return interval;
         }
+        // All members have just sent together. Spread their next rounds evenly over the interval.
         let place = facts.view.place(&facts.me.id).expect("a member installs only views that contain it");
-        let [turn, turns] =
+        let [position, members] =
             [place + 1, facts.view.len()].map(|n| u32::try_from(n).expect("views have fewer members"));
-        interval * turn / turns
+        interval * position / members
     }
 
-    /// Another view is in place, or the first: it says who gets them, and whose come here.
+    /// Computes from a new view which members get our heartbeats, and which send theirs to us.
     //= docs/protocol.md#lv-1
     //= docs/protocol.md#lv-4
     pub(crate) fn settle_recipients(&mut self, facts: &mut Facts) {
@@ -144,8 +159,7 @@ impl Heartbeats {
         }
     }
 
-    /// Plans when to show others the view that was just installed. Joiners and leavers wait for that; where some are only lost,
-    /// nobody does, and n² heartbeats would hold up those who have yet to install it.
+    /// Schedules the round that confirms a newly installed view. Joiners and leavers wait for it.
     //= docs/protocol.md#fd-4
     pub(crate) fn show_view(&mut self, facts: &Facts, decided: Option<&Change>) {
         if reach::is_large(&facts.view) && decided.is_some_and(|change| !is_awaited(facts, change)) {
@@ -156,7 +170,7 @@ impl Heartbeats {
         let is_bystander = reach::has_distant_members(&facts.view)
             && !facts.view.is_holder(&facts.me.id)
             && decided.is_some_and(|change| !change.is_empty() && !is_awaited(facts, change));
-        // A round from everybody after each of many joins would overload a cluster that forms.
+        // A round from all members after each of many joins would overload a cluster that forms.
         //= docs/protocol.md#lv-13
         if is_bystander && !self.takes_turns && decided.is_some_and(only_adds_bystanders) {
             return;
@@ -164,6 +178,7 @@ impl Heartbeats {
         self.turns_begin = self.takes_turns;
         self.rounds_skipped = None;
         self.answered.clear();
+        // If no member waits, delay the round: n² heartbeats would slow down the view's delivery.
         self.at = if only_losses || is_bystander {
             self.at.min(facts.now + facts.timing().heartbeat_interval / 10)
         } else {
@@ -172,26 +187,30 @@ impl Heartbeats {
     }
 }
 
-/// The time until the last multiple of `step` on the wall clock that is at most an interval away. Rounding down keeps
-/// heartbeats in time, whatever that clock does.
+/// Returns the time until the last multiple of `step` on the wall clock within one interval.
+///
+/// Aligned heartbeats cost their receiver one wake-up. Rounding down keeps them on time, whatever
+/// the wall clock does.
 fn until_group(facts: &Facts, step: Duration) -> Duration {
     let interval = facts.timing().heartbeat_interval;
     if !facts.clock.is_set() {
         return interval;
     }
     let step_us = u64::try_from(step.as_micros()).expect("an interval lasts minutes at most");
-    // Counting from the founding keeps the rounds away from full seconds, when jobs start.
+    // Counting from the cluster's start keeps the rounds away from full seconds, when jobs start.
     let since_us = facts.clock.unix_us(facts.now + interval).wrapping_sub(facts.view.epoch);
     interval - Duration::from_micros(since_us % step_us)
 }
 
-/// Whether `change` only lets members without a seat in. Then no two members stop being distant.
+/// Whether `change` only adds non-voters. Then no two members stop being distant.
 fn only_adds_bystanders(change: &Change) -> bool {
     change.joined.iter().all(|joiner| joiner.seat.is_none())
         && Change { joined: Vec::new(), ..change.clone() }.is_empty()
 }
 
-/// Whether somebody waits for this member to show a view of many. Joiners don't: a holder answers their first heartbeat.
+/// Whether another member waits for us to confirm this change of a big cluster.
+///
+/// Joiners don't, because a voter responds to their first heartbeat.
 //= docs/protocol.md#lv-8
 fn is_awaited(facts: &Facts, change: &Change) -> bool {
     let me = facts.me.id;

@@ -1,4 +1,12 @@
-//! One question to one member: a heartbeat request that is repeated, evenly spread, under one id, and a fresh connection beside it.
+//! The heartbeat request: asks a silent member directly whether it is alive.
+//!
+//! Missing heartbeats may only be packet loss. So the request goes out four times under one id,
+//! spread evenly over the check timeout, and the member responds with a heartbeat. A member's
+//! watcher in the ring sends only these datagrams. The coordinator's final check also sends a
+//! *probe*, the same request on a new connection.
+//!
+//! The hard case is a heartbeat that was still in flight when its sender died. A message proves
+//! life only if it names the request, or acks a datagram that we sent since the request started.
 
 use std::time::Duration;
 
@@ -13,10 +21,10 @@ use crate::message::{Answers, CheckRequest, DatagramBody, RequestId};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
-/// How often a request goes out within the time that a check has: three of them may be lost.
+/// Number of requests per check timeout. Three of them may be lost.
 pub(super) const TIMES: u8 = 4;
 
-/// The question, when to put it again, and how long its answer may take.
+/// One heartbeat request, with its retransmissions and its deadline.
 #[derive(Debug)]
 pub(super) struct Inquiry {
     pub(super) target: MemberId,
@@ -27,15 +35,15 @@ pub(super) struct Inquiry {
     /// The time between two requests.
     pub(super) step: Duration,
     pub(super) next_at: Timestamp,
-    /// How often it was asked by datagram.
+    /// The number of datagrams sent.
     pub(super) sent: u8,
-    /// The connection that is being made.
+    /// The running probe.
     pub(super) probe: Option<ProbeId>,
     was_reset: bool,
 }
 
 impl Inquiry {
-    /// A question to put now and then [`TIMES`] times in all within the check timeout; asking on afterwards keeps that pace.
+    /// Creates a request whose first datagram is due now.
     pub(super) fn new(facts: &Facts, rng: &mut Rng, target: MemberId, reason: Reason) -> Self {
         let span = facts.timing().check_timeout;
         Self {
@@ -52,7 +60,7 @@ impl Inquiry {
         }
     }
 
-    /// Begins anew, under the same id.
+    /// Restarts the request under the same id.
     pub(super) fn restart(&mut self, facts: &Facts) {
         self.began = facts.now;
         self.ends = facts.now + facts.timing().check_timeout;
@@ -60,7 +68,7 @@ impl Inquiry {
         self.sent = 0;
     }
 
-    /// Asks by datagram, and plans the next time.
+    /// Sends the request in a datagram, and schedules the next one.
     //= docs/protocol.md#fd-8
     pub(super) fn ask(&mut self, now: Timestamp, out: &mut Outbox) {
         let Self { target, request, reason, .. } = *self;
@@ -69,12 +77,12 @@ impl Inquiry {
         self.sent = self.sent.saturating_add(1);
     }
 
-    /// Lets this time pass without asking.
+    /// Schedules the next datagram without sending this one.
     pub(super) fn skip(&mut self, now: Timestamp) {
         self.next_at = now + self.step;
     }
 
-    /// Asks on a fresh connection, for as long as `left`, unless that is being done.
+    /// Starts a probe with the timeout `left`, unless one is running.
     //= docs/protocol.md#fd-19
     pub(super) fn connect(&mut self, facts: &Facts, left: Duration, out: &mut Outbox) {
         if self.probe.is_none()
@@ -84,7 +92,8 @@ impl Inquiry {
         }
     }
 
-    /// Connects again after the first reset. That is how a connection ends when the stopped process behind it is killed.
+    /// Connects again after the first reset. That is how a connection ends when the stopped process
+    /// behind it is killed.
     //= docs/protocol.md#fd-19
     pub(super) fn handle_reset(&mut self, facts: &Facts, out: &mut Outbox) {
         if !std::mem::replace(&mut self.was_reset, true) {
@@ -92,19 +101,19 @@ impl Inquiry {
         }
     }
 
-    /// Gives the connection up.
+    /// Cancels the probe.
     pub(super) fn disconnect(&mut self, out: &mut Outbox) {
         if let Some(probe) = self.probe.take() {
             out.stop_probe(probe);
         }
     }
 
-    /// Whether a message is the answer, or shows otherwise that the member lived since it was asked.
+    /// Whether `contact` shows that the member was alive after the request started.
     pub(super) fn is_answered_by(&self, contact: &Contact) -> bool {
         is_proof_of_life(contact, self.began, self.request)
     }
 
-    /// Extends it by a pause of this process.
+    /// Extends the deadlines by the time for which this process was paused.
     //= docs/protocol.md#fd-18
     pub(super) fn move_by(&mut self, pause: Duration) {
         self.next_at = self.next_at + pause;
@@ -112,33 +121,32 @@ impl Inquiry {
     }
 }
 
-/// The fresh connection to `suspect` and the question to put there.
+/// Returns the address and request for a probe of `suspect`.
 pub(super) fn check_target(facts: &Facts, suspect: &MemberId) -> Option<CheckTarget> {
     let address = facts.view.member(suspect)?.endpoint.check_addr;
     let request = CheckRequest { cluster: facts.view.cluster(), target: *suspect, view: facts.view.id() };
     Some(CheckTarget { address, request })
 }
 
-/// What a fresh connection says about the member that was asked for, if it says anything. A process that stands still keeps its
-/// listener, and its kernel accepts.
+/// Returns what a probe's outcome says about its target, if anything.
 //= docs/protocol.md#fd-19
 pub(super) fn finding(facts: &Facts, outcome: ProbeOutcome) -> Option<Finding> {
     match outcome {
         ProbeOutcome::Ok => Some(Finding::Alive),
         ProbeOutcome::Refused => Some(Finding::Refused),
         ProbeOutcome::Other(other) if !facts.is_me(&other) => Some(Finding::Other(other)),
+        // An accepted connection alone says nothing: the kernel accepts for a stopped process.
         _ => None,
     }
 }
 
-/// Whether a message shows that its sender lived after `began`: it answers `request`, or echoes something sent since.
-///
-/// Both count also from an isolated member, for it heard this one: else a verdict on a member that is isolated because
-/// of the verdict's own fence would stand for ever. Never from a sick one.
+/// Whether a message shows that its sender was alive after `began`.
 //= docs/protocol.md#fd-20
 pub(super) fn is_proof_of_life(contact: &Contact, began: Timestamp, request: RequestId) -> bool {
     let answered = contact.answers == Answers::Request(request);
     let heard_since = contact.sent_after().is_some_and(|sent| sent >= began);
+    // A hung (`sick`) sender never counts. One that has lost its quorum does: the votes to remove
+    // it may be the cause, and then nothing else could refute the verdict.
     contact.fresh && !contact.flags.sick && (answered || heard_since)
 }
 

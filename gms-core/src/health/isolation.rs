@@ -1,8 +1,13 @@
-//! Two-way contact to a majority of the seats: until when it is certain, and whether it has lapsed.
+//! Detects that this member is *isolated*: a majority of the voters no longer hears it.
 //!
-//! A member is in contact as long as holders of a majority of the seats have echoed what it sent within T. Those who vote for
-//! its removal for silence have not echoed it for R > T, so both can't be majorities at once: the member knows before the
-//! others decide.
+//! A member that is cut off must stop acting before the others remove it, and they can't notify it.
+//! So message headers carry acks, and a member is *in contact* only while a majority has acked
+//! something that it sent within the member timeout (T). A voter agrees to a removal for silence
+//! only 1.25 T after it received the last datagram that it acked. The two majorities overlap, so
+//! the member notices first.
+//!
+//! The hard case is an ack from a voter that has accepted or installed a view that we don't know.
+//! That view may remove us, so the ack does not count.
 
 use std::time::Duration;
 
@@ -13,19 +18,16 @@ use crate::quorum;
 use crate::time::Timestamp;
 use crate::view::{DigestTag, View};
 
-/// A change that this member has accepted, as far as isolation is concerned.
+/// A view change that this member has accepted in Paxos, but not yet installed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pending {
-    /// How heads show that change.
+    /// The change's digest, as headers carry it.
     pub(crate) tag: DigestTag,
-    /// Whether it removes this member other than by its own wish.
+    /// Whether it removes this member, which did not ask to leave.
     pub(crate) removes_me: bool,
 }
 
-/// Until when holders of a majority of `view`'s seats are known to have heard what this member sent from `since` on.
-///
-/// An echo counts if its head shows that the sender has not gone beyond `view`: an older view, or `view` itself with nothing
-/// accepted, or with the change accepted here too.
+/// Returns when contact lapses, counting only acks of datagrams sent from `since` on.
 //= docs/protocol.md#st-3
 pub(crate) fn heard_until(
     view: &View,
@@ -38,6 +40,7 @@ pub(crate) fn heard_until(
         return Timestamp::ZERO;
     }
     let accepted = pending.map(|p| p.tag);
+    // The voter must be in an older view, or in ours with no accepted change that we lack.
     let counts = |shown: Shown| {
         planted!(NewerEchoesCount => if shown.view > view.id() { return true; });
         planted!(OtherAcceptedCounts => if shown.view == view.id() { return true; });
@@ -59,7 +62,7 @@ fn votes_itself_out(pending: Option<Pending>) -> bool {
     pending.is_some_and(|p| p.removes_me)
 }
 
-/// Follows the state and says when it changes.
+/// Tracks whether this member is in contact, and reports each change.
 #[derive(Debug)]
 pub(crate) struct Isolation {
     until: Timestamp,
@@ -87,7 +90,7 @@ impl Isolation {
         Self { until: Timestamp::ZERO, updated_at: began, began, ever_connected: false, is_reported: false }
     }
 
-    /// Takes a newly computed deadline.
+    /// Sets when contact lapses. Returns the resulting change of state, if any.
     pub(crate) fn update(
         &mut self,
         now: Timestamp,
@@ -96,7 +99,7 @@ impl Isolation {
     ) -> Option<IsolationChange> {
         (self.until, self.updated_at) = (until, now);
         if self.is_reported && self.runs_out(now, timing) {
-            // An old echo came late. The next lost packet would end such contact, and the application would see it come and go.
+            // An old ack came late. Stay isolated, or the state would flap with each lost packet.
             self.until = until.min(now);
         }
         if self.is_connected(now) {
@@ -124,13 +127,13 @@ impl Isolation {
         now.since(self.until.max(self.began))
     }
 
-    /// Whether contact lapses within T/4 unless more is echoed: the time to ask for echoes, as some may be lost.
+    /// Whether contact lapses within T/4, which is the time to request acks explicitly.
     //= docs/protocol.md#st-3
     pub(crate) fn runs_out(&self, now: Timestamp, timing: &Timing) -> bool {
         self.until <= now + timing.member_timeout / 4
     }
 
-    /// When to compute anew: after each `ask_every` while contact runs out, and when it lapses.
+    /// Returns when to update next: every `ask_every` during the last T/4, and when contact lapses.
     pub(crate) fn poll_timeout(&self, timing: &Timing, ask_every: Duration) -> Option<Timestamp> {
         if !self.ever_connected || self.is_reported || self.until == Timestamp::FAR_FUTURE {
             return None;
@@ -140,7 +143,7 @@ impl Isolation {
     }
 }
 
-/// Names of the members heard within `span`, and of those that showed within it that they heard this one.
+/// Returns the names of the members that we heard within `span`, and of those that heard us.
 pub(crate) fn heard(
     view: &View,
     me: &MemberId,

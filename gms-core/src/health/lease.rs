@@ -1,11 +1,15 @@
-//! The right to act for the cluster: held while a majority of the seats is known to hear this member, once the cluster has rested.
+//! The lease: this member's time-limited right to act for the cluster, such as to run a job.
+//!
+//! The caller computes from the voters' acks how long the member may act. This module extends the
+//! lease to that time, and emits an event when a lease starts or ends. An expired lease never
+//! resumes, because the application may already have stopped its work. Later acks start a new one.
 
 use crate::event::{Event, Lease};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::token::Token;
 
-/// Starts and ends leases. One that has ended is never taken up again, whatever comes later.
+/// Starts, extends and ends leases.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
     current: Option<Lease>,
@@ -18,7 +22,7 @@ impl Leases {
         self.current.filter(|lease| lease.until > now)
     }
 
-    /// Takes the moment until which this member may act as far as it knows; `token` is that of the installed view.
+    /// Sets the lease's end to `until`. A new lease gets `token`, the current view's fencing token.
     pub(crate) fn update(&mut self, now: Timestamp, until: Timestamp, token: Token, out: &mut Outbox) {
         if let Some(lease) = &mut self.current {
             planted!(LeaseResumes => if until > now { lease.until = until; return; });

@@ -1,4 +1,4 @@
-//! Links that lose much while the member lives: reported once when they degrade, once when they recover.
+//! Reports lossy links to the application: one event when a link degrades, one when it recovers.
 
 use crate::event::{Event, LinkReport};
 use crate::facts::Facts;
@@ -6,14 +6,13 @@ use crate::health::peers::Peers;
 use crate::member::MemberId;
 use crate::outbox::Outbox;
 
-/// Share of loss from which a link is reported: one in five heartbeats missing leaves a margin of four to a check.
+/// Loss at which a link is degraded: one of the five heartbeats per member timeout.
 const DEGRADED: f32 = 0.2;
 /// Share of loss below which it counts as recovered; well below, so that it does not flap.
 const RECOVERED: f32 = 0.05;
 
 impl Peers {
-    /// Looks at every link over which heartbeats come, once a heartbeat interval. A link that a final check has reported is not
-    /// reported again: its trouble begins once and ends once.
+    /// Checks the loss on each link that brings heartbeats. Runs once per heartbeat interval.
     pub(super) fn watch_links(&mut self, facts: &Facts, out: &mut Outbox) {
         for (_, record) in facts.contacts.expected().filter(|(_, r)| !facts.is_me(&r.id())) {
             let (id, loss) = (record.id(), record.link().loss_in());
@@ -23,6 +22,7 @@ impl Peers {
                 continue;
             }
             self.of_mut(id).is_link_degraded = is_degraded;
+            // A final check has already reported this link: the member was alive, but unheard here.
             if self.of(&id).clearing.as_ref().is_some_and(|clearing| clearing.is_degraded) {
                 continue;
             }

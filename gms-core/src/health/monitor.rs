@@ -1,5 +1,13 @@
-//! `Health`: watching, suspicions, final checks and verifications put together. It owns no clock about others:
-//! those stand in [`Contacts`](crate::contacts::Contacts), which the node keeps.
+//! [`Health`] connects the steps of failure detection, and is the node's interface to them.
+//!
+//! Each member watches its successor in a ring, and reports it as a suspect if it stays silent. The
+//! *acting checker*, normally the coordinator, then runs a *final check* with the help of two
+//! *verifiers*. That either clears the suspect or leaves a verdict, which leads to its removal.
+//! A *sweep* is the checker's scan for members that need a final check.
+//!
+//! The observer itself may be at fault. So a member reports no suspects while it is *isolated*
+//! (without a quorum) or its application is hung, and its own pauses extend all checks.
+//! [`Contacts`](crate::contacts::Contacts) records when each member was last heard.
 
 mod large;
 mod office;
@@ -21,7 +29,7 @@ use crate::health::signs::Signs;
 use crate::health::suspicion::Suspicions;
 use crate::health::verdict::{Ended, VerdictInForce};
 use crate::health::verification::Verifications;
-use crate::health::{final_checks, suspicion, watch};
+use crate::health::{final_checks, removal, suspicion, watch};
 use crate::io::{CommandResult, CommandToken, ProbeId};
 use crate::member::MemberId;
 use crate::message::{AccusationId, Answers, CheckId, DatagramBody, Flags, RequestId, SuspectRequest};
@@ -32,13 +40,12 @@ use crate::timer::{Earliest, WakeReason};
 
 /// What this member knows and does about the health of the others.
 ///
-/// `handle_*` take what arrives and what becomes due; `poll_timeout` says when to call `handle_timeout`; the rest are
-/// questions. The contacts of the facts already contain the message that is being handled.
+/// The node records each message in `facts.contacts` before it calls a `handle_*` method.
 #[derive(Debug)]
 pub(crate) struct Health {
     rng: Rng,
     peers: Peers,
-    /// When a refused connection last began a final check.
+    /// When a refused connection last started a final check.
     last_death_at: Option<Timestamp>,
     /// The same for the first of the deaths that wait for the next view.
     first_death_at: Option<Timestamp>,
@@ -46,16 +53,16 @@ pub(crate) struct Health {
     verifications: Verifications,
     signs: Signs,
     pauses: PauseDetector,
-    /// When the others were last sounded out.
+    /// When all members were last pinged to find further deaths.
     sounded_out_at: Option<Timestamp>,
-    /// From when a sweep may pass over all members again.
+    /// The earliest time of the next full sweep.
     passes_from: Timestamp,
-    /// Whether a check has begun since the last such pass. It may be over before the next.
+    /// Whether a final check has started since the last full sweep. It may end before the next.
     has_checked_in_brief: bool,
 }
 
 impl Health {
-    /// A monitor that knows of nobody; `seed` is its chance, for ids that can't be guessed.
+    /// Creates a monitor. `seed` feeds its random choices and request ids.
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             rng: Rng::with_seed(seed),
@@ -72,7 +79,7 @@ impl Health {
         }
     }
 
-    /// Any message from a member of the view.
+    /// Handles any message from a member, which may end checks and suspicions of that member.
     pub(crate) fn handle_contact(&mut self, facts: &Facts, contact: Contact, out: &mut Outbox) {
         if let Answers::Accusation(id) = contact.answers
             && contact.fresh
@@ -93,14 +100,14 @@ impl Health {
             if is_recovered && !self.peers.of(&contact.from).is_link_degraded {
                 out.event(Event::LinkRecovered(link_report(facts, &contact.from)));
             }
-            // Patience shrinks: deadlines planned with more of it would come too late.
+            // The member's timeout may have shrunk, so recompute the deadlines.
             self.peers.reconsider();
             self.peers.timers.sweep = facts.now;
         }
         self.end_suspicion(facts, contact.from, contact.from, out);
     }
 
-    /// Somebody asks whether `target` lives.
+    /// Responds to a heartbeat request for this member, unless its application is hung.
     //= docs/protocol.md#fd-8
     pub(crate) fn handle_heartbeat_request(
         &self,
@@ -115,7 +122,7 @@ impl Health {
         }
     }
 
-    /// A member accuses others, or this one.
+    /// Records a suspect report. The acting checker also acks it and starts final checks.
     //= docs/protocol.md#fd-16
     pub(crate) fn handle_suspect_members(
         &mut self,
@@ -155,7 +162,9 @@ impl Health {
         self.sweep(facts, out);
     }
 
-    /// A checker cleared `member`. That is no contact with it, and a check that runs here sees for itself.
+    /// Clears `member`, which has passed another member's final check.
+    ///
+    /// This is hearsay, so it neither counts as contact nor ends a check that runs here.
     //= docs/protocol.md#fd-2
     //= docs/protocol.md#fd-12
     pub(crate) fn handle_final_check_passed(
@@ -180,7 +189,7 @@ impl Health {
         self.peers.reconsider();
     }
 
-    /// A checker wants this member to look at `suspect`.
+    /// Tests `suspect` as a verifier for the sender's final check.
     pub(crate) fn handle_verify_request(
         &mut self,
         facts: &Facts,
@@ -192,7 +201,7 @@ impl Health {
         self.verifications.handle_request(facts, contact, (check, suspect), &mut self.rng, out);
     }
 
-    /// What a verifier found.
+    /// Passes a verifier's finding to its final check.
     pub(crate) fn handle_verify_reply(
         &mut self,
         facts: &Facts,
@@ -209,7 +218,7 @@ impl Health {
         }
     }
 
-    /// A fresh connection brought something. Returns whether it was one of these machines'.
+    /// Handles the outcome of a probe (a test connection). Returns whether the monitor started it.
     pub(crate) fn handle_probe_done(
         &mut self,
         facts: &Facts,
@@ -227,15 +236,15 @@ impl Health {
         true
     }
 
-    /// `by`, asked for a fence, has heard `member` since the final check began.
+    /// Clears `member`, because the voter `by` has heard it since the final check started.
     pub(crate) fn handle_heard(&mut self, facts: &Facts, member: MemberId, by: MemberId, out: &mut Outbox) {
         if let Some(ended) = final_checks::handle_heard(facts, &mut self.peers, member, by, out) {
             self.conclude(facts, ended, facts.me.id, out);
         }
     }
 
-    /// Another incarnation was met at the address of `member`: accused at most once each `check_timeout`, however
-    /// often that happens.
+    /// Suspects `member` because the process `other` has its address, at most once per check
+    /// timeout.
     //= docs/protocol.md#vw-12
     pub(crate) fn handle_replaced(
         &mut self,
@@ -251,7 +260,7 @@ impl Health {
         }
     }
 
-    /// Another view is in place, and the contacts are those of its members.
+    /// Drops the state of removed members. `facts` must already have the new view and its contacts.
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts, out: &mut Outbox) {
         self.first_death_at = None;
         let dropped = self.peers.handle_view_installed(&facts.view);
@@ -267,7 +276,7 @@ impl Health {
         self.sweep(facts, out);
     }
 
-    /// Notices whether this process stood still, before anything is believed about the silence of others. Returns whether it did.
+    /// Detects and handles a pause of this process. Call it before acting on any peer's silence.
     //= docs/protocol.md#fd-26
     pub(crate) fn notice_pause(&mut self, facts: &mut Facts, out: &mut Outbox) -> bool {
         let interval = facts.timing().heartbeat_interval;
@@ -278,7 +287,7 @@ impl Health {
         true
     }
 
-    /// Notes when this member is to run next: if it is later, that is a pause.
+    /// Records when this member is to run next: if it is later, that is a pause.
     pub(crate) const fn plan_next(&mut self, next: Option<Timestamp>) {
         self.pauses.plan(next);
     }
@@ -288,7 +297,7 @@ impl Health {
         self.pauses.is_paused(facts.now, facts.timing())
     }
 
-    /// This process stood still: what runs is extended, and nobody is judged by what came before.
+    /// Extends all checks by a pause of this process, during which it could hear no peer.
     //= docs/protocol.md#fd-18
     //= docs/protocol.md#fd-26
     pub(crate) fn handle_pause(&mut self, facts: &Facts, pause: Duration) {
@@ -297,7 +306,7 @@ impl Health {
         self.verifications.handle_pause(pause);
     }
 
-    /// Looks at the loss of every link; called once a heartbeat interval.
+    /// Reports lossy links and drops unused records. Runs once per heartbeat interval.
     pub(crate) fn watch_links(&mut self, facts: &Facts, out: &mut Outbox) {
         self.peers.watch_links(facts, out);
         self.peers.drop_blank(facts.now, facts.timing());
@@ -324,7 +333,8 @@ impl Health {
         self.tell(facts, out);
     }
 
-    /// When to call [`Health::handle_timeout`] next, and why. Costs a look at each member with which something was wrong lately.
+    /// Returns when to call [`Health::handle_timeout`], and why. Scans only recently troubled
+    /// peers.
     pub(crate) fn poll_timeout(&self) -> Option<(Timestamp, WakeReason)> {
         let Timers { watch, final_checks, sweep } = self.peers.timers;
         let is_checking = self.peers.iter().any(|(_, peer)| peer.check.is_some());
@@ -338,18 +348,18 @@ impl Health {
         next.get().filter(|(at, _)| *at < Timestamp::FAR_FUTURE)
     }
 
-    /// All verdicts of this member that stand.
+    /// Returns the members to remove, with their verdicts.
     pub(crate) fn verdicts(&self) -> impl Iterator<Item = (&MemberId, &VerdictInForce)> {
-        self.peers.iter().filter_map(|(id, peer)| Some((id, peer.verdict.as_ref()?)))
+        removal::verdicts(&self.peers)
     }
 
     /// The latest moment, not after `limit`, at which a running final check may end as silent.
     //= docs/protocol.md#vw-1
     pub(crate) fn latest_check_end_before(&self, facts: &Facts, limit: Timestamp) -> Option<Timestamp> {
-        final_checks::latest_end_before(facts, &self.peers, limit)
+        removal::latest_end_before(facts, &self.peers, limit)
     }
 
-    /// The latest moment until which a running final check or the sounding out is likely to show that a member is gone.
+    /// Returns until when further deaths are likely to be found, so that one view can remove all.
     //= docs/protocol.md#vw-1
     pub(crate) fn proof_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
         let further = if reach::is_large(&facts.view) {
@@ -357,7 +367,7 @@ impl Health {
         } else {
             self.answers_expected_until(facts)
         };
-        final_checks::proof_expected_until(facts, &self.peers).max(further)
+        removal::proof_expected_until(facts, &self.peers).max(further)
     }
 
     /// Whether this member suspects `id` or holds a verdict against it.
@@ -365,7 +375,7 @@ impl Health {
         self.peers.is_suspect(id)
     }
 
-    /// How `id` looks from here.
+    /// Returns the status of `id`, as this member sees it.
     pub(crate) fn status_of(&self, id: &MemberId) -> MemberStatus {
         let peer = self.peers.of(id);
         if peer.final_check.is_some() {
@@ -379,21 +389,21 @@ impl Health {
         }
     }
 
-    /// Since when the oldest suspicion stands, raised here or told here, for which whoever is in office has done nothing.
+    /// Returns the start of the oldest suspicion, ours or reported, that no checker has resolved.
     pub(crate) fn unanswered_since(&self) -> Option<Timestamp> {
         let peers = self.peers.iter().map(|(_, peer)| peer);
         let since = |peer: &Peer| [peer.suspicion.map(|s| s.since), peer.accusations.credible_since()];
         peers.flat_map(since).flatten().min()
     }
 
-    /// A user suspects `member`.
+    /// Suspects `member` at a user's command.
     pub(crate) fn handle_command_suspect(&mut self, facts: &Facts, member: MemberId, out: &mut Outbox) {
         if self.may_accuse(facts, &member) {
             self.raise(facts, &[member], Reason::Requested, None, out);
         }
     }
 
-    /// A user wants `member` checked; the verdict comes under `token`.
+    /// Runs a final check at a user's command. The result carries `token`.
     pub(crate) fn handle_command_check(
         &mut self,
         facts: &Facts,
@@ -419,13 +429,13 @@ impl Health {
         }
     }
 
-    /// Whether this member may raise a suspicion of `id`: one that is cut off or sick accuses nobody.
+    /// Whether this member may start to suspect `id`.
     //= docs/protocol.md#fd-18
     fn may_accuse(&self, facts: &Facts, id: &MemberId) -> bool {
         facts.is_other(id) && !facts.isolated && !facts.sick && !self.is_suspect(id)
     }
 
-    /// Suspects `members`, tells of it, and checks them where that is this member's task.
+    /// Suspects and reports `members`. The acting checker also starts their final checks.
     fn raise(
         &mut self,
         facts: &Facts,
@@ -448,7 +458,7 @@ impl Health {
         self.tell(facts, out);
     }
 
-    /// Tells of suspicions that are due.
+    /// Sends the suspect reports that are due.
     fn tell(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.suspicions.poll_timeout().is_none_or(|at| facts.now < at) {
             return;
@@ -457,7 +467,7 @@ impl Health {
         self.suspicions.handle_timeout(facts, &self.peers, is_acting, out);
     }
 
-    /// Tells the application of a suspicion.
+    /// Notifies the application of a suspicion.
     fn announce(
         &mut self,
         facts: &Facts,
@@ -472,7 +482,7 @@ impl Health {
         out.event(Event::MemberSuspected { member, by, reason, silent_for });
     }
 
-    /// Reports the link to a member that lives and is not heard, once: not where its loss was reported.
+    /// Reports the link to a live but unheard member as degraded, unless that is already reported.
     //= docs/protocol.md#fd-20
     fn report_link(&mut self, facts: &Facts, id: &MemberId, out: &mut Outbox) {
         let Some(peer) = self.peers.known(id) else { return };
@@ -483,7 +493,7 @@ impl Health {
         }
     }
 
-    /// Ends whatever this member and others hold against `member`; `by` is the member itself or who cleared it.
+    /// Ends our suspicion of `member` and all reports about it. `by` is the member or its checker.
     //= docs/protocol.md#fd-32
     fn end_suspicion(&mut self, facts: &Facts, member: MemberId, by: MemberId, out: &mut Outbox) {
         let Some(peer) = self.peers.known(&member) else { return };
@@ -498,7 +508,7 @@ impl Health {
         }
     }
 
-    /// Draws the consequences of a final check; `by` is the suspect itself where its own message ended it.
+    /// Applies the result of a final check. `by` is the suspect if its own message ended the check.
     fn conclude(&mut self, facts: &Facts, mut ended: Ended, by: MemberId, out: &mut Outbox) {
         let verdict = ended.evidence.verdict;
         for token in &ended.tokens {

@@ -1,4 +1,8 @@
-//! The loop's own delay: a process that stood still must not take its own absence for the silence of others.
+//! Detects that this process was paused, for example by swapping or SIGSTOP.
+//!
+//! After a pause all peers seem silent, although none has failed. So the detector compares when the
+//! event loop runs with when it planned to. A delay of more than one heartbeat interval is a pause,
+//! and the caller extends its failure timeouts by it. T is the member timeout.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,8 +10,7 @@ use std::time::Duration;
 use crate::config::Timing;
 use crate::time::Timestamp;
 
-/// Pauses remembered for the `paused` flag; more within 2 T each beyond a heartbeat interval can't happen with the
-/// default ratio of five intervals per T.
+/// Number of pauses remembered. With the default interval of T/5, fewer than this fit into 2 T.
 const PAUSES_MAX: usize = 16;
 
 /// Compares when the loop runs with when it planned to.
@@ -18,12 +21,12 @@ pub(crate) struct PauseDetector {
 }
 
 impl PauseDetector {
-    /// Notes when the loop is to run next.
+    /// Records when the loop is to run next.
     pub(crate) const fn plan(&mut self, next: Option<Timestamp>) {
         self.planned = next;
     }
 
-    /// The pause that ended with this run of the loop, if it is later than planned by more than a heartbeat interval.
+    /// Returns the length of the pause that has just ended, if there was one.
     //= docs/protocol.md#fd-26
     pub(crate) fn observe(&mut self, now: Timestamp, heartbeat_interval: Duration) -> Option<Duration> {
         planted!(PauseUnnoticed => return None);
@@ -40,7 +43,7 @@ impl PauseDetector {
         Some(late)
     }
 
-    /// Whether more than T/2 of the last 2 T was lost to pauses: such a coordinator says so and is not protected.
+    /// Whether pauses took more than T/2 of the last 2 T. A coordinator flags that in its messages.
     //= docs/protocol.md#fd-26
     pub(crate) fn is_paused(&self, now: Timestamp, timing: &Timing) -> bool {
         let span = timing.member_timeout * 2;

@@ -1,4 +1,8 @@
-//! One record a member: what this one suspects it of, asks it, and has found out. When it was heard stands in its contact record.
+//! The health monitor's state for each peer: suspicions, running checks, verdicts and rate limits.
+//!
+//! A silent peer first gets heartbeat requests from its *watcher*, its predecessor in the ring.
+//! Then it is suspected, and the coordinator's *final check* either *clears* it or leaves a
+//! verdict. Only peers with recent trouble have a record, so scanning all records is cheap.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,11 +21,11 @@ use crate::view::View;
 /// What this member knows and does about the health of one other.
 #[derive(Debug)]
 pub(super) struct Peer {
-    /// The watcher's check of it.
+    /// Our running heartbeat request to it, as its watcher.
     pub(super) check: Option<Inquiry>,
     /// Why this member suspects it.
     pub(super) suspicion: Option<Suspicion>,
-    /// What others accuse it of.
+    /// Other members' suspect reports about it.
     pub(super) accusations: Accusations,
     /// Whether the application was told that it is suspected, and not yet that it is cleared.
     pub(super) is_announced: bool,
@@ -29,25 +33,25 @@ pub(super) struct Peer {
     pub(super) clearing: Option<Clearing>,
     /// The final check of it that runs here.
     pub(super) final_check: Option<Box<FinalCheck>>,
-    /// The verdict of this member that stands against it.
+    /// Our verdict that it should be removed.
     pub(super) verdict: Option<VerdictInForce>,
-    /// Whether the link to it loses much.
+    /// Whether the link to it has high packet loss.
     pub(super) is_link_degraded: bool,
-    /// A look at it that was reset: when to repeat it, and how often it was reset.
+    /// A probe whose connection was reset, and when to retry it.
     pub(super) repeated_look: Option<(Timestamp, Look)>,
-    /// From when on a sign of its death brings another look.
+    /// The earliest time at which a crash signal, such as an ICMP error, starts another probe.
     pub(super) look_from: Timestamp,
-    /// From when on an accusation begins another final check of it.
+    /// The earliest time at which a suspect report starts another final check.
     pub(super) accusable_from: Timestamp,
-    /// From when on it is accused again because another process answers at its address.
+    /// The earliest time to suspect it again because another process has its address.
     pub(super) replaceable_from: Timestamp,
-    /// From when on it is looked at again because a joiner wants its name.
+    /// The earliest time to check it again because a joiner wants its name.
     pub(super) nameable_from: Timestamp,
-    /// Until when its death counts as one with that of its watcher.
+    /// A final check that starts before this time assumes that the peer died with its watcher.
     pub(super) unwatched_until: Timestamp,
 }
 
-/// What is known of a member of which nothing is.
+/// Stands in for a peer without a record.
 static NOTHING: Peer = Peer::new();
 
 impl Peer {
@@ -75,7 +79,7 @@ impl Peer {
         self.suspicion.is_some() || self.verdict.is_some()
     }
 
-    /// Whether there is nothing in it that still matters.
+    /// Whether the record can be dropped.
     fn is_blank(&self, now: Timestamp) -> bool {
         let is_checked = self.check.is_some() || self.final_check.is_some() || self.repeated_look.is_some();
         let is_remembered = self.clearing.is_some() || !self.accusations.is_empty();
@@ -91,7 +95,7 @@ impl Peer {
             && waits.into_iter().all(|from| from <= now)
     }
 
-    /// Moves the clocks by a pause of this process: what runs gets more time, and nobody is silent for longer than since `now`.
+    /// Shifts the times by a pause of this process. Past events move at most to `now`.
     fn handle_pause(&mut self, now: Timestamp, pause: Duration) {
         self.look_from = self.look_from + pause;
         if let Some(check) = &mut self.check {
@@ -112,7 +116,7 @@ impl Peer {
     }
 }
 
-/// That this member suspects another.
+/// This member's own suspicion of a peer.
 //= docs/protocol.md#fd-32
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Suspicion {
@@ -122,28 +126,28 @@ pub(super) struct Suspicion {
     pub(super) round: AccusationId,
 }
 
-/// That a member was cleared, until it has been heard for long enough.
+/// Records that a peer passed a final check. Kept until we hear the peer steadily.
 #[derive(Debug)]
 pub(super) struct Clearing {
     pub(super) at: Timestamp,
-    /// How often this member's suspicion was cleared by what others saw, since its own contact last lasted.
+    /// How often it was cleared while we did not hear it. This sets the backoff.
     pub(super) times: u32,
-    /// Begin and end of the own contact that runs.
+    /// The start and end of the current period of steady contact.
     pub(super) contact: Option<(Timestamp, Timestamp)>,
-    /// Whether it was told that the link is bad.
+    /// Whether the link was reported as degraded.
     pub(super) is_degraded: bool,
 }
 
-/// A fresh connection, and how often it was reset before.
+/// A test connection that a crash signal caused, and how often it has been reset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Look {
-    /// Whom it is about.
     pub(super) member: MemberId,
     pub(super) resets: usize,
 }
 
-/// When to go through the records next, and what for. A moment may come too early, since contact puts things off, but never too
-/// late: going through all records after each message would cost too much.
+/// When to scan the records next, for each purpose.
+///
+/// A timer may fire early but never late. Updating it after each message would cost too much.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timers {
     /// To see whether the watched member is silent, and to go on with checks.
@@ -173,12 +177,12 @@ impl Peers {
         self.records.get(id).unwrap_or(&NOTHING)
     }
 
-    /// The record of `id`, to be changed, if there is one.
+    /// Returns the record of `id`, if it has one.
     pub(super) fn known(&mut self, id: &MemberId) -> Option<&mut Peer> {
         self.records.get_mut(id)
     }
 
-    /// The record of `id`, to be filled.
+    /// Returns the record of `id`, creating it if needed.
     pub(super) fn of_mut(&mut self, id: MemberId) -> &mut Peer {
         self.records.entry(id).or_insert_with(Peer::new)
     }
@@ -188,12 +192,23 @@ impl Peers {
         self.records.iter()
     }
 
-    /// All records, to be changed.
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (&MemberId, &mut Peer)> {
         self.records.iter_mut()
     }
 
-    /// The members for whose records `holds`.
+    /// Returns the running final checks whose verdicts may remove a member.
+    pub(super) fn official_checks(&self) -> impl Iterator<Item = &FinalCheck> {
+        self.records
+            .values()
+            .filter_map(|peer| peer.final_check.as_deref())
+            .filter(|check| check.is_official())
+    }
+
+    pub(super) fn has_official_check(&self) -> bool {
+        self.official_checks().next().is_some()
+    }
+
+    /// Returns the members whose records satisfy `holds`.
     pub(super) fn those(&self, holds: impl Fn(&Peer) -> bool) -> Vec<MemberId> {
         self.records.iter().filter(|(_, peer)| holds(peer)).map(|(id, _)| *id).collect()
     }
@@ -203,7 +218,7 @@ impl Peers {
         self.of(id).is_suspect()
     }
 
-    /// Drops the records in which nothing is left: the others are gone through after each message.
+    /// Drops empty records, to keep the scan after each message short.
     pub(super) fn drop_blank(&mut self, now: Timestamp, timing: &Timing) {
         self.records.retain(|_, peer| {
             peer.accusations.expire(now, timing.member_timeout);
@@ -211,7 +226,7 @@ impl Peers {
         });
     }
 
-    /// Drops the records of members that are out, and what they accused others of. Returns the dropped ones.
+    /// Drops the reports of removed members, and takes their records out. Returns those records.
     pub(super) fn handle_view_installed(&mut self, view: &View) -> Vec<Peer> {
         let dropped = self.records.extract_if(.., |id, _| !view.contains(id)).map(|(_, peer)| peer).collect();
         self.records.values_mut().for_each(|peer| peer.accusations.handle_view_installed(view));
@@ -219,17 +234,17 @@ impl Peers {
         dropped
     }
 
-    /// Looks anew at whom to watch when time is next believed: suspects, clearings or the view are others.
+    /// Makes the next timeout recompute which member to watch.
     pub(super) const fn reconsider(&mut self) {
         self.timers.watch = Timestamp::ZERO;
     }
 
-    /// A final check has something to do at `at`.
+    /// Makes sure that the timer for final checks fires by `at`.
     pub(super) fn continue_final_checks(&mut self, at: Timestamp) {
         self.timers.final_checks = self.timers.final_checks.min(at);
     }
 
-    /// This process stood still.
+    /// Shifts all records by a pause of this process.
     //= docs/protocol.md#fd-26
     pub(super) fn handle_pause(&mut self, now: Timestamp, pause: Duration) {
         self.records.values_mut().for_each(|peer| peer.handle_pause(now, pause));

@@ -1,4 +1,8 @@
-//! Whether a majority of the seats is in contact, and which are not.
+//! Reports to the application when the quorum is lost or regained, and which voters are missing.
+//!
+//! Each seed (a configured address) has one vote, called a seat. A seat is reachable if the member
+//! that holds it was heard within the removal timeout, 1.25 member timeouts. Heartbeats may arrive
+//! while votes don't, so the quorum also counts as lost when a proposal is stuck for that long.
 
 use std::time::Duration;
 
@@ -7,15 +11,15 @@ use crate::facts::Facts;
 use crate::member::MemberId;
 use crate::quorum;
 
-/// Follows the seats in contact.
+/// Remembers whether the quorum was last reported as lost.
 #[derive(Debug, Default)]
 pub(crate) struct QuorumWatch {
     is_lost: bool,
 }
 
 impl QuorumWatch {
-    /// Looks again, and says what has changed. `stuck` names the holders that have not voted, where this member has tried to decide
-    /// for R.
+    /// Returns an event if the state has changed. `stuck` names the voters that a stuck proposal
+    /// lacks.
     //= docs/protocol.md#vw-16
     pub(crate) fn update(&mut self, facts: &Facts, stuck: Option<&[MemberId]>) -> Option<Event> {
         let report =
@@ -28,13 +32,13 @@ impl QuorumWatch {
     }
 }
 
-/// Whether anything was read within `span` from holders that make a majority with this member.
+/// Whether a majority of the voters, counting this member, was heard within `span`.
 pub(crate) fn hears_majority(facts: &Facts, span: Duration) -> bool {
     let is_heard = |id: &MemberId| facts.contacts.get(id).is_some_and(|r| r.is_heard(facts.now, span));
     facts.view.is_majority(|id| facts.is_me(id) || is_heard(id))
 }
 
-/// The seats in contact within R, the own one included. A suspect may be dead since a moment ago, and is left out.
+/// Counts the reachable seats, including our own. Suspects may have just died, so they don't count.
 //= docs/protocol.md#vw-16
 pub(crate) fn report(facts: &Facts, is_suspect: impl Fn(&MemberId) -> bool) -> QuorumReport {
     report_of(facts, |id| is_in_contact(facts, id) && !is_suspect(id))

@@ -1,8 +1,11 @@
-//! Signs of death that the network gives at once: a watch connection that breaks, a datagram that finds nobody.
+//! Collects crash signals, which the network gives long before a timeout would expire.
 //!
-//! A sign proves nothing: middleboxes drop idle connections, and anybody can forge an ICMP error. It makes this member
-//! look for itself, on one fresh connection; what that brings is evidence. A watch connection with a handshake can also
-//! bring proof of death, which goes into the accusation.
+//! Each member holds an idle *watch connection* to its successor in the ring. The signals are that
+//! this connection breaks, or that a datagram causes an ICMP error.
+//!
+//! A signal alone proves nothing: middleboxes drop idle connections, and ICMP errors can be forged.
+//! So it only starts a *probe*, a request on a new connection, whose outcome is evidence. A watch
+//! connection with a handshake can also give [proof of death](crate::proof) for the suspect report.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,15 +21,17 @@ use crate::proof::{NoProof, WatchEnd, WatchReport};
 use crate::time::Timestamp;
 use crate::wire::Feature;
 
-/// Most fresh connections made because of signs at once: more than die together in most clusters, so few that forged
-/// errors can't make a member connect to everybody.
+/// Maximum number of concurrent probes. It covers most mass failures, but keeps forged ICMP errors
+/// from making a member connect to a whole large cluster.
 const LOOKS_MAX: usize = 64;
 
-/// After how many milliseconds a look that was reset is repeated. A kernel closes a killed process's connections before its
-/// listener, and then resets what it accepted in between. So the first repetition usually finds the port closed.
+/// Delays between the retries of a probe that was reset.
+///
+/// A kernel closes a killed process's connections before its listener, and resets those that it
+/// accepted in between. So the first retry usually finds the port closed.
 const AGAIN_AFTER_MS: [u64; 7] = [0, 1, 2, 4, 8, 16, 32];
 
-/// The watch connection, or the wish for one.
+/// The watched member and the connection to it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Watched {
     member: MemberId,
@@ -36,20 +41,20 @@ struct Watched {
     reopen_at: Timestamp,
 }
 
-/// The watch connection to the subject, and the looks that signs have caused.
+/// The watch connection, and the probes that crash signals have started.
 #[derive(Debug, Default)]
 pub(super) struct Signs {
     watched: Option<Watched>,
     looks: BTreeMap<ProbeId, Look>,
-    /// What ended watch connections prove about members that have not answered since.
+    /// What ended watch connections prove about members that have not responded since.
     proofs: BTreeMap<MemberId, Result<(), NoProof>>,
 }
 
 impl Signs {
-    /// Lets the watch connection lead to `subject`, and opens it again where that is due.
+    /// Points the watch connection at `subject`, and reopens it when that is due.
     //= docs/protocol.md#fd-29
     pub(super) fn follow(&mut self, facts: &Facts, subject: Option<MemberId>, out: &mut Outbox) {
-        // An old build would close a connection that begins with a handshake.
+        // An old build would close a connection that starts with a handshake.
         let has_handshake = facts.view.has(Feature::ProofOfDeath);
         if self.watched.map(|w| (w.member, w.has_handshake)) != subject.map(|id| (id, has_handshake)) {
             if let Some(watch) = self.watched.and_then(|w| w.watch) {
@@ -83,7 +88,7 @@ impl Signs {
         self.proofs.get(member).copied().unwrap_or(Err(NoProof::Unreported))
     }
 
-    /// A watch connection ended. Returns the member of which that is a sign.
+    /// Records the end of a watch connection. Returns the member if it may have crashed.
     //= docs/protocol.md#fd-29
     pub(super) fn handle_watch_ended(
         &mut self,
@@ -101,33 +106,31 @@ impl Signs {
         }
         match report.end {
             WatchEnd::Broken | WatchEnd::Refused => Some(watched.member),
-            // One that leaves says so on its streams, and silence has its own clock.
+            // A leaver announces itself, and the member timeout covers an unreachable host.
             WatchEnd::Goodbye | WatchEnd::Failed => None,
         }
     }
 
-    /// Looks at a member on a fresh connection, unless that was done a moment ago.
+    /// Probes `member`, at most once per heartbeat interval.
     pub(super) fn look(&mut self, facts: &Facts, peers: &mut Peers, member: MemberId, out: &mut Outbox) {
         let peer = peers.of_mut(member);
         let is_looking = self.is_looking_at(&member);
-        // The limit is for signs that anybody can forge.
+        // The rate limit guards against forged signals, so proof of death bypasses it.
         if !is_looking && self.has_room() && (facts.now >= peer.look_from || self.proof(&member).is_ok()) {
             peer.look_from = facts.now + facts.timing().heartbeat_interval;
             self.connect(facts, Look { member, resets: 0 }, out);
         }
     }
 
-    /// Whether one more look can begin.
     fn has_room(&self) -> bool {
         self.looks.len() < LOOKS_MAX
     }
 
-    /// Whether a look at `member` is under way.
     pub(super) fn is_looking_at(&self, member: &MemberId) -> bool {
         self.looks.values().any(|look| look.member == *member)
     }
 
-    /// Makes the connection of a look.
+    /// Opens a probe's connection, unless too many are open or the member already has one.
     pub(super) fn connect(&mut self, facts: &Facts, look: Look, out: &mut Outbox) {
         if !self.has_room() || self.is_looking_at(&look.member) {
             return;
@@ -137,7 +140,7 @@ impl Signs {
         self.looks.insert(probe, look);
     }
 
-    /// `None` if the probe was not one of these; else whom it was about, and what was found.
+    /// Returns the probed member and the finding, or `None` if the probe was started elsewhere.
     //= docs/protocol.md#fd-29
     pub(super) fn handle_probe_done(
         &mut self,
@@ -164,13 +167,13 @@ impl Signs {
         Some((member, finding(facts, outcome)))
     }
 
-    /// When a watch connection is to be opened again, or a look to be repeated.
+    /// Returns when to reopen the watch connection or retry a probe.
     pub(super) fn poll_timeout(&self, peers: &Peers) -> Option<Timestamp> {
         let reopen = self.watched.filter(|w| w.watch.is_none()).map(|w| w.reopen_at);
         peers.iter().filter_map(|(_, peer)| peer.repeated_look).map(|(at, _)| at).chain(reopen).min()
     }
 
-    /// Forgets members that are out.
+    /// Drops the connections and proofs of removed members.
     pub(super) fn handle_view_installed(&mut self, facts: &Facts, out: &mut Outbox) {
         self.looks.retain(|probe, look| {
             let stays = facts.view.contains(&look.member);
@@ -187,7 +190,7 @@ impl Signs {
     }
 }
 
-/// The looks that were reset and are to be repeated by now.
+/// Takes the probes whose retry is due.
 //= docs/protocol.md#fd-29
 pub(super) fn take_due(now: Timestamp, peers: &mut Peers) -> Vec<Look> {
     let due = |(_, peer): (&MemberId, &mut Peer)| {

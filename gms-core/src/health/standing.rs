@@ -1,4 +1,14 @@
-//! Where this member stands: whether it is in contact with the majority, and whether it may act for the cluster.
+//! Tracks whether this member has a quorum, and derives its lease: the right to act for the
+//! cluster.
+//!
+//! A member is *in contact* while a majority of the voters has acked something that it sent within
+//! the member timeout (T). Otherwise it is *isolated*. A lease needs contact, and also the end of
+//! the *startup grace period*, in which a new cluster waits for an earlier one's leases to expire.
+//! Acks normally ride on heartbeats. The owner of a role (a job or lock) requests extra ones, so
+//! that its lease survives a short outage.
+//!
+//! The hard case is a clock that stops, as while a virtual machine migrates. Expired acks then seem
+//! fresh. Each ack says how long the peer held it, which reveals the missing time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,22 +23,22 @@ use crate::member::MemberId;
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
-/// Contact, the rest after a founding, and the lease that follows from both.
+/// This member's contact with the majority, and its lease.
 #[derive(Debug)]
 pub(crate) struct Standing {
     isolation: Isolation,
     leases: Leases,
     quorum: QuorumWatch,
-    /// Whether nobody in this cluster might act when that was last looked at.
+    /// Whether the startup grace period was still running at the last timeout.
     rests: bool,
-    /// Echoes of what was sent before are void: the clock stood still.
+    /// When a stopped clock was last detected. Acks of earlier datagrams don't count.
     echoes_count_from: Timestamp,
-    /// While the view names this member as an owner: the earliest moment at which it asks for echoes again.
+    /// The earliest time to request acks again. `None` unless this member owns a role.
     renews_from: Option<Timestamp>,
 }
 
 impl Standing {
-    /// That of a member which has just installed its first view.
+    /// Creates the state of a member that has just installed its first view.
     pub(crate) fn new(now: Timestamp) -> Self {
         Self {
             isolation: Isolation::new(now),
@@ -40,7 +50,7 @@ impl Standing {
         }
     }
 
-    /// Whether there ever was contact to the view's majority: the application knows that this member is in.
+    /// Whether there ever was contact with a majority. Only then does the application see the join.
     //= docs/protocol.md#st-5
     pub(crate) const fn has_joined(&self) -> bool {
         self.isolation.ever_connected()
@@ -61,29 +71,29 @@ impl Standing {
         self.leases.current(now)
     }
 
-    /// Whether each echo counts now: contact is lost or runs out, or only an echo is missing for the right to act.
+    /// Whether acks are urgent: contact is lost or about to lapse, or a lease only lacks acks.
     pub(crate) fn needs_echoes(&self, facts: &Facts) -> bool {
         let may_act = facts.now >= facts.rest_ends && !facts.leaving;
         self.isolation.runs_out(facts.now, facts.timing()) || may_act && self.lease(facts.now).is_none()
     }
 
-    /// Notes whether this member owns a role now.
+    /// Records whether this member owns a role now.
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
         let owns = facts.view.roles_of(facts.me.id).next().is_some();
         self.renews_from = owns.then(|| self.renews_from.unwrap_or(facts.now));
     }
 
-    /// Whether this member is an owner that waits for fresher echoes.
+    /// Whether this member is an owner that waits for fresher acks.
     pub(crate) fn renews(&self, facts: &Facts) -> bool {
         self.renews_from.is_some() && self.stale_at(facts).is_some_and(|at| at <= facts.now)
     }
 
-    /// When an owner asks for echoes next.
+    /// When an owner asks for acks next.
     pub(crate) fn renewal_at(&self, facts: &Facts) -> Option<Timestamp> {
         Some(self.renews_from?.max(self.stale_at(facts)?))
     }
 
-    /// Whether an owner is to ask for echoes now; if so, plans the next time.
+    /// Whether an owner is to ask for acks now; if so, plans the next time.
     pub(crate) fn is_renewal_due(&mut self, facts: &Facts) -> bool {
         let is_due = self.renewal_at(facts).is_some_and(|at| at <= facts.now);
         if is_due {
@@ -92,15 +102,17 @@ impl Standing {
         is_due
     }
 
-    /// When an owner has used 0.15 T of its lease. After a cut of 0.55 T and T/20 until the next question, T/4 is still left. The echoes
-    /// in heartbeats alone can be 0.4 T old when a cut begins.
+    /// Returns when an owner has used 0.15 T of its lease, and should renew it.
+    ///
+    /// After an outage of 0.55 T, and T/20 until the next request, T/4 is then still left. With
+    /// heartbeats alone, the acks could already be 0.4 T old when the outage starts.
     //= docs/protocol.md#st-3
     fn stale_at(&self, facts: &Facts) -> Option<Timestamp> {
         let lease = self.lease(facts.now).filter(|lease| lease.until < Timestamp::FAR_FUTURE)?;
         Some(lease.until - facts.timing().member_timeout * 17 / 20)
     }
 
-    /// Works out contact and lease anew, and reports what changed.
+    /// Recomputes contact and the lease, and reports changes.
     //= docs/protocol.md#st-3
     pub(crate) fn update(&mut self, facts: &mut Facts, pending: Option<Pending>, out: &mut Outbox) {
         let heard_until =
@@ -125,7 +137,7 @@ impl Standing {
         }
     }
 
-    /// Looks which seats can be reached, once a heartbeat interval; `missing` have not voted for R.
+    /// Reports a lost or regained quorum. `missing` names the voters that a stuck proposal lacks.
     //= docs/protocol.md#vw-16
     pub(crate) fn watch_quorum(&mut self, facts: &mut Facts, missing: Option<&[MemberId]>, out: &mut Outbox) {
         // Half of T: a member that is cut off stops hearing well before it becomes isolated.
@@ -137,15 +149,14 @@ impl Standing {
         }
     }
 
-    /// Only what is sent from then on shows, where it is echoed, that this member may act.
+    /// Returns the earliest send time whose ack counts for a lease.
     //= docs/protocol.md#st-7
     fn may_act_from(&self, facts: &Facts) -> Timestamp {
         planted!(OldEchoesEndRest => return self.echoes_count_from);
         facts.rest_ends.max(self.echoes_count_from)
     }
 
-    /// Where an echo is older than this member's clock says, the clock stood still, as that of a virtual machine does while it
-    /// is moved: whatever was echoed before may have lapsed. Returns whether that is so.
+    /// Returns whether an ack shows that our clock stopped. If so, voids all earlier acks.
     //= docs/protocol.md#fd-26
     pub(crate) fn check_clock(&mut self, facts: &Facts, contact: &Contact, out: &mut Outbox) -> bool {
         planted!(StoppedClockUnnoticed => return false);
@@ -159,15 +170,15 @@ impl Standing {
         stood_still
     }
 
-    /// Notes that the time for which [`Standing::poll_timeout`] asked has come.
+    /// Records that the time for which [`Standing::poll_timeout`] asked has come.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts) {
         self.rests &= facts.now < facts.rest_ends;
     }
 
-    /// When to call [`Standing::update`]: contact needs a look, or the rest is over.
+    /// Returns when to call [`Standing::update`]: contact runs out, or the grace period ends.
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<Timestamp> {
         let rest = self.rests.then_some(facts.rest_ends);
-        // If the seeds are only slow, the questions of a thousand members would bury them.
+        // If the voters are only slow, requests from a thousand members would overload them.
         //= docs/protocol.md#lv-8
         let is_patient = facts.is_one_of_many() && self.renews_from.is_none();
         let timing = facts.timing();
@@ -184,7 +195,8 @@ fn event_of(facts: &Facts, change: IsolationChange) -> Event {
     };
     let timeout = facts.timing().member_timeout;
     match change {
-        // Contact lapses less than T after a cut, so a whole T would include what was heard before it.
+        // Contact lapses less than T after a cut, so a whole T would include what was heard before
+        // it.
         IsolationChange::Isolated => Event::Isolated(report(timeout / 2)),
         IsolationChange::Connected => Event::Connected(report(timeout)),
         IsolationChange::FirstContact => Event::Joined { view: Arc::clone(&facts.view) },

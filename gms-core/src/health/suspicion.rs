@@ -1,4 +1,11 @@
-//! Suspecting: whom this member suspects, and telling those who may be in office.
+//! The suspect report: notifies the voters that this member suspects another.
+//!
+//! One member's suspicion removes no member. Its report (`SuspectMembers`, also called an
+//! accusation) asks the coordinator to run a final check. The suspect gets a copy, so that it can
+//! respond with a heartbeat. Reports are repeated every check timeout until the suspicion ends.
+//!
+//! The coordinator may be dead too, so the report goes to every voter that could succeed it.
+//! Datagrams may be blocked, so it also goes on a stream unless the last one was acked.
 
 use std::time::Duration;
 
@@ -13,19 +20,19 @@ use crate::message::{AccusationId, DatagramBody, FrameBody, SUSPECT_REQUESTS_PER
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
-/// Largest view in which everybody is told.
+/// Largest view in which all members get the reports.
 const EVERYONE_VIEW_MAX: usize = 9;
 
-/// What became suspect together and is told together.
+/// One report, for all members that became suspects at the same time.
 #[derive(Debug)]
 struct Round {
     id: AccusationId,
     repeat_at: Timestamp,
-    /// Whether somebody in office answered since it was last told.
+    /// Whether a checker has acked the report since it was last sent.
     is_answered: bool,
 }
 
-/// The suspicion of `id` as an accusation.
+/// Returns our own suspicion of `id` in the form of a report.
 pub(super) fn as_accusation(facts: &Facts, peers: &Peers, id: &MemberId) -> Option<Accusation> {
     let suspicion = peers.of(id).suspicion?;
     Some(Accusation {
@@ -37,20 +44,20 @@ pub(super) fn as_accusation(facts: &Facts, peers: &Peers, id: &MemberId) -> Opti
     })
 }
 
-/// All accusations of `id` that stand, this member's own first.
+/// Returns all reports in force about `id`, our own first.
 pub(super) fn accusations_of(facts: &Facts, peers: &Peers, id: &MemberId) -> Vec<Accusation> {
     let own = as_accusation(facts, peers, id);
     own.into_iter().chain(peers.of(id).accusations.in_force().cloned()).collect()
 }
 
-/// Those who are to be told of this member's suspicions.
+/// The reports that this member keeps sending.
 #[derive(Debug, Default)]
 pub(super) struct Suspicions {
     rounds: Vec<Round>,
 }
 
 impl Suspicions {
-    /// Suspects members anew, or for a better reason. They are told of when time is next believed.
+    /// Suspects `members`, replacing any earlier reason. The report is due at once.
     pub(super) fn raise(
         &mut self,
         facts: &Facts,
@@ -68,7 +75,7 @@ impl Suspicions {
         self.drop_empty_rounds(peers);
     }
 
-    /// Somebody in office got the accusation.
+    /// Records a checker's ack of a report.
     //= docs/protocol.md#fd-15
     pub(super) fn handle_answer(&mut self, accusation: AccusationId) {
         if let Some(round) = self.rounds.iter_mut().find(|r| r.id == accusation) {
@@ -76,17 +83,19 @@ impl Suspicions {
         }
     }
 
-    /// When to tell again. Rounds are few: members that become suspect together share one.
+    /// Returns when the next report is due.
     pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
         self.rounds.iter().map(|r| r.repeat_at).min()
     }
 
-    /// Tells of the suspicions that are due. The acting checker looks for itself and tells the suspects alone, so
-    /// that they defend themselves.
+    /// Sends the reports that are due.
+    ///
+    /// If this member runs the final checks itself (`is_acting`), only the suspects get them.
     //= docs/protocol.md#fd-13
     pub(super) fn handle_timeout(&mut self, facts: &Facts, peers: &Peers, is_acting: bool, out: &mut Outbox) {
         for round in self.rounds.iter_mut().filter(|r| facts.now >= r.repeat_at) {
             round.repeat_at = facts.now + facts.timing().check_timeout;
+            // A member that has no quorum or is hung may be the faulty one itself.
             if facts.isolated || facts.sick {
                 continue;
             }
@@ -100,14 +109,14 @@ impl Suspicions {
         }
     }
 
-    /// Moves the clocks by a pause of this process.
+    /// Delays the repeats by a pause of this process.
     pub(super) fn handle_pause(&mut self, pause: Duration) {
         for round in &mut self.rounds {
             round.repeat_at = round.repeat_at + pause;
         }
     }
 
-    /// Forgets rounds of which nobody is suspect any more.
+    /// Drops the reports that have no suspect left.
     pub(super) fn drop_empty_rounds(&mut self, peers: &Peers) {
         let is_open = |round: &Round| {
             peers.iter().any(|(_, peer)| peer.suspicion.is_some_and(|suspicion| suspicion.round == round.id))
@@ -117,7 +126,8 @@ impl Suspicions {
 }
 
 impl Round {
-    /// Tells those who may be in office; in a small view everybody, so that all can say why somebody is checked.
+    /// Sends the report to the voters. In a small view all members get it, so each can explain a
+    /// check.
     fn tell(&mut self, facts: &Facts, peers: &Peers, requests: &[SuspectRequest], out: &mut Outbox) {
         let by_frame = !self.is_answered;
         let is_small = facts.view.len() <= EVERYONE_VIEW_MAX;
@@ -134,7 +144,7 @@ impl Round {
     }
 }
 
-/// How long `id` had been silent here by `at`; for one that sends no heartbeats here, how long it was asked in vain.
+/// Returns how long `id` was silent by `at`, or the check timeout if it sends us no heartbeats.
 fn silence(facts: &Facts, id: &MemberId, at: Timestamp) -> Duration {
     let check = facts.timing().check_timeout;
     facts.contacts.get(id).map_or(Duration::ZERO, |r| if r.is_expected() { r.silence(at) } else { check })

@@ -1,4 +1,8 @@
-//! The result of a final check, and how long it stands.
+//! The result of a final check, the coordinator's last test of a suspect.
+//!
+//! A verdict of `Gone` or `Silent` stays in force until a view removes the member. Until then, a
+//! sign of life can refute it. Old messages may still be in flight, so only one that was sent after
+//! the check started counts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,29 +15,30 @@ use crate::member::MemberId;
 use crate::message::{CheckId, RequestId};
 use crate::time::Timestamp;
 
-/// How far apart the signs of deaths at one moment can be: a loaded machine needs tens of milliseconds to end several processes.
+/// How far apart simultaneous deaths can appear. A loaded machine needs tens of milliseconds to end
+/// several processes.
 pub(super) const PROOF_MAX: Duration = Duration::from_millis(40);
 
-/// A verdict that stands: `gone` or `silent`, until a sign of life, somebody's clearing, or a view without the member.
+/// A verdict of `Gone` or `Silent` that waits for the member's removal.
 #[derive(Clone, Debug)]
 pub(crate) struct VerdictInForce {
-    /// The verdict, and the chain that led to it; fences are the proposer's to add.
+    /// The verdict and its evidence. The proposer adds the removal votes.
     pub(crate) evidence: Arc<Evidence>,
     /// The final check.
     pub(crate) check: CheckId,
-    /// When that began.
+    /// When that started.
     pub(crate) began: Timestamp,
     pub(crate) request: RequestId,
-    /// It was refused to this member alone: proof where there is no third.
+    /// Whether only our own connection was refused. That is enough only in a cluster of two.
     pub(crate) rests_on_one_refusal: bool,
-    /// From when on any contact is one that was sent after the check began.
+    /// Messages that arrive from this time on must have been sent after the check started.
     pub(crate) late_from: Timestamp,
 }
 
 impl VerdictInForce {
-    /// Whether a message takes the verdict back. Silence ends by any contact that can't be an old one; proof that the
-    /// process is gone does not end by what its kernel may still deliver.
+    /// Whether a message from the member refutes the verdict.
     pub(super) fn is_refuted_by(&self, contact: &Contact) -> bool {
+        // A late arrival refutes only `Silent`: a dead process's kernel may still deliver data.
         let is_late = contact.counts && contact.at >= self.late_from;
         is_proof_of_life(contact, self.began, self.request)
             || is_late && self.evidence.verdict == Verdict::Silent
@@ -45,11 +50,12 @@ impl VerdictInForce {
 pub(super) struct Ended {
     pub(super) suspect: MemberId,
     pub(super) evidence: Arc<Evidence>,
+    /// Whether the verdict may remove the suspect, rather than only inform a user.
     pub(super) is_official: bool,
-    /// Whether it is gone, and more than refused connections says so.
+    /// Whether the verdict is `Gone`, on more evidence than refused connections.
     pub(super) is_surely_dead: bool,
-    /// Users that wait for the verdict.
+    /// The user commands that wait for the verdict.
     pub(super) tokens: Vec<CommandToken>,
-    /// The verdict to stand, if it is against the member.
+    /// The verdict to put in force, unless the member is alive.
     pub(super) standing: Option<VerdictInForce>,
 }

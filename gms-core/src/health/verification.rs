@@ -1,5 +1,9 @@
-//! A verifier's part in somebody else's final check: to ask the suspect itself, on both channels, and to say what
-//! that brought.
+//! The verifier's side of a final check: tests a suspect on behalf of another member.
+//!
+//! Before the checker (normally the coordinator) removes a suspect, it asks two verifiers to try
+//! their own network paths, as in SWIM's indirect probe. A verifier sends the suspect heartbeat
+//! requests, opens a connection to it, and reports each new finding. Replies can be lost, so it
+//! keeps the finding until the check timeout, and sends it again if the request is repeated.
 
 use std::time::Duration;
 
@@ -15,8 +19,8 @@ use crate::message::{CheckId, DatagramBody};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
-/// Most verifications at once, unless the view has more members. The seeds are the only verifiers of members that die
-/// with their neighbours.
+/// Maximum number of concurrent verifications, unless the view has more members. In a large view,
+/// the few voters must verify all members that die with their neighbours.
 const VERIFICATIONS_MAX: usize = 64;
 
 #[derive(Debug)]
@@ -25,7 +29,7 @@ struct Verification {
     check: CheckId,
     inquiry: Inquiry,
     finding: Option<Finding>,
-    /// The suspect said that it is sick: nothing more is asked.
+    /// Whether the suspect reported that it is hung, which makes further requests pointless.
     is_sick: bool,
 }
 
@@ -36,8 +40,7 @@ pub(super) struct Verifications {
 }
 
 impl Verifications {
-    /// Begins to look; a repeated request is answered with what is known. One that a newer datagram of the checker
-    /// overtook may be of a check that is over, and does not end what runs.
+    /// Starts a verification, or responds to a repeated request with the finding so far.
     //= docs/protocol.md#fd-19
     pub(super) fn handle_request(
         &mut self,
@@ -56,6 +59,7 @@ impl Verifications {
             return;
         }
         let is_same = |v: &Verification| v.checker == checker && v.inquiry.target == suspect;
+        // A reordered request may belong to an old check, so it must not replace the running one.
         if !contact.fresh && self.running.iter().any(is_same) {
             return;
         }
@@ -69,12 +73,12 @@ impl Verifications {
         self.running.push(verification);
     }
 
-    /// Whether this member looks at `id` for a checker.
+    /// Whether a verification of `id` is running.
     pub(super) fn is_running(&self, id: &MemberId) -> bool {
         self.running.iter().any(|v| v.inquiry.target == *id)
     }
 
-    /// Contact with a suspect that was sent since the request came.
+    /// Reports the sender as alive if it sent the message after its verification started.
     pub(super) fn handle_contact(&mut self, contact: &Contact, out: &mut Outbox) {
         for v in self.running.iter_mut().filter(|v| v.inquiry.target == contact.from) {
             if v.inquiry.is_answered_by(contact) {
@@ -83,7 +87,7 @@ impl Verifications {
         }
     }
 
-    /// Returns whether the probe was one of these.
+    /// Handles a connection's outcome. Returns whether a verification opened it.
     pub(super) fn handle_probe_done(
         &mut self,
         facts: &Facts,
@@ -107,7 +111,7 @@ impl Verifications {
         self.running.iter().map(|v| v.inquiry.ends.min(v.inquiry.next_at)).min()
     }
 
-    /// Asks again; says that there was nothing when the time is up.
+    /// Repeats requests, and reports `Silent` for verifications that time out without a finding.
     pub(super) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
         for v in &mut self.running {
             if facts.now >= v.inquiry.ends && v.finding.is_none() {
@@ -119,7 +123,7 @@ impl Verifications {
         self.end(|v| facts.now >= v.inquiry.ends, out);
     }
 
-    /// Extends what runs by a pause of this process.
+    /// Extends the deadlines by a pause of this process.
     //= docs/protocol.md#fd-26
     pub(super) fn handle_pause(&mut self, pause: Duration) {
         for v in &mut self.running {
@@ -127,7 +131,7 @@ impl Verifications {
         }
     }
 
-    /// Forgets checkers and suspects that are out.
+    /// Ends the verifications whose checker or suspect was removed.
     pub(super) fn handle_view_installed(&mut self, facts: &Facts, out: &mut Outbox) {
         self.end(|v| !facts.view.contains(&v.checker) || !facts.view.contains(&v.inquiry.target), out);
     }
@@ -138,7 +142,7 @@ impl Verifications {
 }
 
 impl Verification {
-    /// Asks on both channels, unless the answer is final.
+    /// Sends a heartbeat request and opens a connection, unless the finding is final.
     fn ask(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.is_sick || self.finding == Some(Finding::Alive) || self.inquiry.sent == TIMES {
             self.inquiry.skip(facts.now);
@@ -150,7 +154,7 @@ impl Verification {
         }
     }
 
-    /// Says what was found, if it is news.
+    /// Sends `finding` to the checker if it is new.
     fn find(&mut self, finding: Finding, out: &mut Outbox) {
         if self.finding == Some(finding) {
             return;

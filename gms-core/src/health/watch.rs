@@ -1,5 +1,12 @@
-//! Watching: the first member after this one in the ring that it does not suspect, and the checks of those that fell
-//! silent.
+//! The ring: each member watches the next member in view order that it does not suspect.
+//!
+//! If all members watched each other, one death would cause a check from each of them. In the ring
+//! it causes one. When the watched member has been silent for the member timeout (T), its watcher
+//! starts a *check*, a series of heartbeat requests. If that fails too, the member becomes a
+//! suspect and the watcher moves on. [`crate::ring`] has the index arithmetic.
+//!
+//! The hard case is a watcher whose own network has failed: it would suspect the whole ring. So it
+//! must have heard another member meanwhile, and be neither hung nor *isolated* (without a quorum).
 
 use std::time::Duration;
 
@@ -16,7 +23,7 @@ use crate::reach;
 use crate::ring;
 use crate::time::Timestamp;
 
-/// Repeats requests and ends checks. Returns those who failed and are to be suspected.
+/// Repeats requests, and ends the checks that have timed out. Returns the new suspects.
 pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> Vec<MemberId> {
     let mut ended = Vec::new();
     for (id, peer) in peers.iter_mut() {
@@ -35,18 +42,19 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
         let is_watched =
             failed.contains(&id) && !accused.contains(&id) && subject == Some(id) && !rests(facts);
         let check = &mut peers.of_mut(id).check;
-        match check.as_mut().filter(|_| is_watched) {
-            Some(check) => {
+        match check {
+            // We may not suspect the silent member, so keep checking it.
+            Some(check) if is_watched => {
                 check.restart(facts);
                 check.ask(facts.now, out);
             }
-            None => *check = None,
+            _ => *check = None,
         }
     }
     accused
 }
 
-/// Begins the checks that are due: of the watched member, once it has been silent for T. Plans the next look.
+/// Starts a check of the watched member if it has been silent too long, and sets the next timer.
 //= docs/protocol.md#fd-8
 pub(super) fn begin_checks(facts: &Facts, peers: &mut Peers, rng: &mut Rng, out: &mut Outbox) {
     let mut silent_at = Timestamp::FAR_FUTURE;
@@ -68,8 +76,7 @@ pub(super) fn begin_checks(facts: &Facts, peers: &mut Peers, rng: &mut Rng, out:
     peers.timers.watch = silent_at.min(next_check(peers));
 }
 
-/// Begins a check of `id` whose silence is not old: a sign says that something is wrong, and a look could not tell
-/// what.
+/// Starts a check of `id` without waiting for T, after an inconclusive sign of a crash.
 //= docs/protocol.md#fd-29
 pub(super) fn begin_at_once(facts: &Facts, peers: &mut Peers, id: MemberId, rng: &mut Rng, out: &mut Outbox) {
     if peers.of(&id).check.is_none() && !peers.is_suspect(&id) {
@@ -78,8 +85,10 @@ pub(super) fn begin_at_once(facts: &Facts, peers: &mut Peers, id: MemberId, rng:
     }
 }
 
-/// Whether this member asks nobody. When seeds stall, all members are isolated and seem silent to each other. Their questions would
-/// double the load, and none of them could accuse.
+/// Whether checks are suspended, as they are for an isolated non-voter in a large cluster.
+///
+/// When the voters stall, all members are isolated and seem silent to each other. Their requests
+/// would double the load, and none of them could report a suspect.
 //= docs/protocol.md#lv-11
 fn rests(facts: &Facts) -> bool {
     facts.isolated && facts.is_one_of_many()
@@ -103,12 +112,13 @@ fn begin(facts: &Facts, peers: &mut Peers, id: MemberId, rng: &mut Rng, out: &mu
     peers.of_mut(id).check = Some(check);
 }
 
-/// Adjacent losses are found together. A member that can't trust itself asks its subject alone: it would ask
-/// everybody. Where the subject sends no heartbeats here, nothing is known of those after it either: it asks as many of
-/// them as it has passed, so that each time twice as many are settled.
+/// Starts checks of the silent members that follow `first` in the ring.
+///
+/// Neighbours often fail together. Checking them one after another would cost a timeout each.
 //= docs/protocol.md#fd-9
 //= docs/protocol.md#lv-4
 fn begin_beside(facts: &Facts, peers: &mut Peers, first: usize, rng: &mut Rng, out: &mut Outbox) {
+    // An isolated or hung member can't trust the silence, and might check the whole ring.
     if facts.isolated || facts.sick {
         return;
     }
@@ -123,6 +133,8 @@ fn begin_beside(facts: &Facts, peers: &mut Peers, first: usize, rng: &mut Rng, o
     let run: Vec<usize> = if is_expected(first) {
         ring::silent_run(len, me, first, is_silent).collect()
     } else {
+        // In a large cluster these members send us no heartbeats, so their silence says nothing.
+        // Check as many as we have already passed, which doubles the batch each time.
         let passed = (first + len - me - 1) % len;
         let width = passed.max(reach::predecessors(&facts.view).unwrap_or(1));
         let unheard = ring::after(len, first).take_while(|place| *place != me).take(width - 1);
@@ -135,7 +147,7 @@ fn begin_beside(facts: &Facts, peers: &mut Peers, first: usize, rng: &mut Rng, o
     }
 }
 
-/// Looks once more: contact, or somebody's clearing, since the check began.
+/// Whether `id` is not yet a suspect, and was neither heard nor cleared since its check started.
 //= docs/protocol.md#fd-10
 fn has_failed(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
     let began = peers.of(id).check.as_ref().map_or(Timestamp::ZERO, |check| check.began);
@@ -149,8 +161,7 @@ fn can_judge(facts: &Facts) -> bool {
     !facts.isolated && !facts.sick
 }
 
-/// Whether `id` is silent, and not this member deaf: it heard somebody else since that one fell silent. A majority by itself
-/// trusts itself, and so does a member of a view of two, whose loop ran on time.
+/// Whether our own network works: we have heard another member since `id` fell silent.
 //= docs/protocol.md#fd-18
 //= docs/protocol.md#fd-27
 pub(super) fn would_hear(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
@@ -158,19 +169,20 @@ pub(super) fn would_hear(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
     let Some(record) = facts.contacts.get(id) else { return false };
     let mut fell_silent = record.last_contact() + facts.timing().member_timeout / 2;
     if let (false, Some(check)) = (record.is_expected(), &peers.of(id).check) {
-        // Of one that sends no heartbeats here only the check itself is known.
+        // It sends us no heartbeats, so its silence only counts from the start of the check.
         fell_silent = fell_silent.max(check.began);
     }
     let is_heard_since = |m: &Member| {
         m.id != *id
             && facts.contacts.get(&m.id).and_then(Record::contact_unmoved).is_some_and(|at| at > fell_silent)
     };
+    // A cluster of two has no other member to hear, and a sole voter trusts itself.
     facts.view.len() == 2
         || facts.view.is_majority(|id| facts.is_me(id))
         || facts.others().any(is_heard_since)
 }
 
-/// The place of the member that this one watches.
+/// Returns the view index of the member that we watch.
 //= docs/protocol.md#fd-7
 pub(super) fn subject(facts: &Facts, peers: &Peers) -> Option<usize> {
     let me = facts.view.place(&facts.me.id)?;

@@ -1,4 +1,12 @@
-//! Refused connections as proof that a process is gone: to whom, for how long, and the last look.
+//! Decides when "connection refused" shows that the suspect of a final check has died.
+//!
+//! The kernel refuses connections as soon as a process is gone, long before a timeout would
+//! expire. But it also refuses them while a port proxy restarts, and a firewall may refuse only one
+//! peer. So two members must see the refusal, unless the cluster has only two members. The checker
+//! then waits a grace period and connects once more (the recheck).
+//!
+//! Proof of death skips the grace period. It comes from the suspect's *watcher*, its predecessor in
+//! the ring, which holds a connection to it and sees the kernel close that connection.
 
 use std::time::Duration;
 
@@ -13,8 +21,7 @@ use crate::wire::Feature;
 use super::FinalCheck;
 
 impl FinalCheck {
-    /// The grace is over: one more connection decides. A port at which nobody listens for a moment, because a listener is
-    /// set up anew, is not a dead process.
+    /// Starts the recheck, whose outcome decides.
     //= docs/protocol.md#fd-21
     pub(super) fn look_again(&mut self, facts: &Facts, out: &mut Outbox) {
         self.inquiry.disconnect(out);
@@ -22,11 +29,11 @@ impl FinalCheck {
         self.looks_again = true;
     }
 
-    /// Until when proof that the process is gone is likely to follow: what refuses a connection to this member refuses
-    /// the others' next.
+    /// Returns until when this check is likely to end as `Gone`, so that other removals can wait.
     pub(in crate::health) fn proof_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
         let begins = match self.outcome {
             None => self.inquiry.began,
+            // A port that refused us will probably refuse the verifiers next.
             Some(ProbeOutcome::Refused) => self.refused_at.unwrap_or(self.inquiry.began),
             Some(_) => return None,
         };
@@ -39,28 +46,29 @@ impl FinalCheck {
         timing.refused_grace.max(rtt * 4).min(timing.check_timeout)
     }
 
-    /// Whether more than refused connections says that the process is dead. A member that dies with its watcher leaves no proof,
-    /// but both of its ports close at the moment of that death.
+    /// Whether there is evidence of death beyond refused connections.
     //= docs/protocol.md#fd-21
     pub(super) fn needs_no_grace(&self, facts: &Facts) -> bool {
         let is_proved = facts.view.has(Feature::ProofOfDeath)
             && self.accusations.iter().any(|a| a.reason == Reason::Disconnected);
+        // A member that dies with its watcher leaves no proof. It is enough that both of its ports
+        // closed at the moment of the watcher's death.
         is_proved || self.has_lost_watcher && self.is_unreachable
     }
 
-    /// The suspect's watcher has died a moment ago.
+    /// Records that the suspect's watcher has just died.
     pub(in crate::health) fn handle_watcher_died(&mut self, facts: &Facts) {
         self.has_lost_watcher |= facts.now < self.inquiry.began + PROOF_MAX;
         self.consider_grace(facts);
     }
 
-    /// A datagram to the suspect found nobody.
+    /// Records that a datagram to the suspect came back as unreachable.
     pub(in crate::health) fn handle_unreachable(&mut self, facts: &Facts) {
         self.is_unreachable = true;
         self.consider_grace(facts);
     }
 
-    /// Another view is in place. Where it has a third member, one refusal is no proof any more.
+    /// Cancels the grace period if a third member has joined and only our connection was refused.
     //= docs/protocol.md#fd-21
     pub(in crate::health) fn handle_view_installed(&mut self, facts: &Facts) {
         if self.grace_ends.is_some() && !self.is_refused_to_enough(facts) {
@@ -69,7 +77,7 @@ impl FinalCheck {
         }
     }
 
-    /// Whether somebody beside this member was refused, where there is a third.
+    /// Whether another member confirms the refusal, or the cluster has no third member to do so.
     fn is_refused_to_enough(&self, facts: &Facts) -> bool {
         planted!(OneRefusalIsProof => return true);
         facts.view.len() <= 2 || self.is_refused_to_others(facts)
@@ -85,8 +93,7 @@ impl FinalCheck {
         is_refused_here && facts.view.len() <= 2 && !self.is_refused_to_others(facts)
     }
 
-    /// Begins the grace when this member was refused and, where there is a third member, another one was refused too
-    /// or met another incarnation there.
+    /// Starts the grace period once our connection was refused and that is confirmed.
     //= docs/protocol.md#fd-21
     pub(super) fn consider_grace(&mut self, facts: &Facts) {
         let is_strict = facts.timing().crash_detection == CrashDetection::Strict;

@@ -1,4 +1,9 @@
-//! Who is asked to look for itself during a final check, and what it says.
+//! Chooses the verifiers of a final check, and collects their findings.
+//!
+//! The final check is the coordinator's last test of a suspect. The coordinator's own link may be
+//! at fault, so it asks two other members, the verifiers, to test the suspect too. This is like
+//! SWIM's indirect probe. A verifier may have died together with the suspect, so one that becomes
+//! a suspect before it responds is replaced.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +17,9 @@ use crate::message::{CheckId, DatagramBody};
 use crate::outbox::Outbox;
 use crate::reach;
 
-/// How many members are asked to look for themselves: one may be unreachable or dead, too.
+/// Number of verifiers per check. One of them may be unreachable or dead too.
 pub(super) const WANTED: usize = 2;
-/// Most reports that a check keeps, with those of verifiers that were replaced.
+/// Maximum number of reports that a check keeps, with those of verifiers that were replaced.
 const REPORTS_MAX: usize = 32;
 
 /// The verifiers of one final check.
@@ -26,21 +31,19 @@ pub(super) struct Verifiers {
 }
 
 impl Verifiers {
-    /// Those who are to be asked.
     pub(super) fn new(check: CheckId, suspect: MemberId, chosen: Vec<MemberId>) -> Self {
         let reports = chosen.into_iter().map(|by| VerifierReport { by, finding: None }).collect();
         Self { check, suspect, reports }
     }
 
-    /// Asks those that have not answered.
+    /// Sends the request to each verifier that has not responded.
     pub(super) fn ask(&self, out: &mut Outbox) {
         for report in self.reports.iter().filter(|r| r.finding.is_none()) {
             self.ask_one(report.by, out);
         }
     }
 
-    /// Asks another member, if there is one, in the place of `verifier`, where that has not answered. What it may still say
-    /// counts.
+    /// Adds a substitute for `verifier` if it has not responded. Its late response still counts.
     //= docs/protocol.md#fd-19
     pub(super) fn replace(
         &mut self,
@@ -62,28 +65,27 @@ impl Verifiers {
         }
     }
 
-    /// Takes a verifier's word. Returns whether that is news, or `None` where it was not asked.
+    /// Records a finding. Returns whether it is new, or `None` if `by` is not a verifier.
     pub(super) fn take(&mut self, by: MemberId, finding: Finding) -> Option<bool> {
         let report = self.reports.iter_mut().find(|r| r.by == by)?;
         let is_news = report.finding != Some(finding);
-        // Datagrams overtake each other: that nothing came yet says less than what came.
+        // Datagrams can be reordered, so `Silent` must not overwrite another finding.
         if finding != Finding::Silent || report.finding.is_none() {
             report.finding = Some(finding);
         }
         Some(is_news)
     }
 
-    /// Notes what a member says, whether it was asked or not.
+    /// Records a finding from any member, verifier or not.
     pub(super) fn note(&mut self, by: MemberId, finding: Finding) {
         note_report(&mut self.reports, VerifierReport { by, finding: Some(finding) });
     }
 
-    /// Whether one was refused, or met another incarnation.
+    /// Whether any verifier's connection was refused, or reached another process.
     pub(super) fn is_any_refused(&self) -> bool {
         self.reports.iter().any(|report| is_refused(&self.suspect, report))
     }
 
-    /// What they said.
     pub(super) fn reports(&self) -> &[VerifierReport] {
         &self.reports
     }
@@ -93,7 +95,9 @@ impl Verifiers {
     }
 }
 
-/// Able members that get the suspect's heartbeats, in view order, where not everybody does and they are enough.
+/// Returns the eligible members that receive the suspect's heartbeats, in view order.
+///
+/// Returns `None` if all members receive them, or if fewer than `wanted` are eligible.
 //= docs/protocol.md#lv-4
 fn listeners(
     facts: &Facts,
@@ -107,8 +111,7 @@ fn listeners(
     (able.len() >= wanted).then_some(able)
 }
 
-/// Members to look at `suspect`: in contact, neither barred nor its accusers; where they are too few, as in a view of three, accusers
-/// too. In view order, taken from a random place on, so that many checks at once ask many.
+/// Chooses up to `count` verifiers that were heard recently and are not barred.
 //= docs/protocol.md#fd-19
 pub(super) fn choose(
     facts: &Facts,
@@ -124,16 +127,18 @@ pub(super) fn choose(
         .unwrap_or_else(|| facts.others().map(|m| m.id).filter(is_able).collect());
     let (accusers, mut others): (Vec<_>, Vec<_>) = able.into_iter().partition(is_accuser);
     if others.len() > count {
+        // A random start spreads concurrent checks over many verifiers.
         let first = rng.usize(..others.len());
         others.rotate_left(first);
         others.truncate(count);
     }
+    // Use the members that reported the suspect only as a fallback, as in a cluster of three.
     let missing = count - others.len();
     others.extend(accusers.into_iter().take(missing));
     others
 }
 
-/// Whether a verifier was refused, or met another incarnation.
+/// Whether the verifier's connection was refused, or reached another process.
 fn is_refused(suspect: &MemberId, report: &VerifierReport) -> bool {
     match report.finding {
         Some(Finding::Refused) => true,
@@ -142,7 +147,7 @@ fn is_refused(suspect: &MemberId, report: &VerifierReport) -> bool {
     }
 }
 
-/// Puts a report in, in place of an earlier one of the same member.
+/// Adds `report`, replacing an earlier one from the same member.
 pub(in crate::health) fn note_report(reports: &mut Vec<VerifierReport>, report: VerifierReport) {
     match reports.iter_mut().find(|r| r.by == report.by) {
         Some(known) => *known = report,

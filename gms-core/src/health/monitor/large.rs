@@ -1,4 +1,12 @@
-//! What a checker tells everybody in a small view, and only a few members in a large one.
+//! Limits the checker's traffic in a large view, one with more than 128 members.
+//!
+//! Members often die together, and one view change should remove them all. In a small view, the
+//! checker (normally the coordinator) pings all members after a crash, since a datagram to a dead
+//! process causes an ICMP error. In a large view, that would double the cost of a single death. So
+//! the first death pings only three ring successors, and a second one soon after pings all.
+//!
+//! The hard case is a row of dead neighbours. Each member watches only the next in the ring, so
+//! the row would be found one member at a time. The checker probes ahead along it instead.
 
 use std::time::Duration;
 
@@ -14,13 +22,14 @@ use crate::{reach, ring};
 use super::Health;
 use super::signs::is_fast;
 
-/// How long a removal waits for other watchers to report, beside four round trips.
+/// How long a removal waits for further suspect reports, in addition to four round trips.
 const REPORTS_MAX: Duration = Duration::from_millis(2);
-/// The same after a further death, for each member of the view: the more there are, the more a second view would cost.
+/// The wait after several deaths, per member. A second view change costs more in a larger view.
 const REPORTS_PER_MEMBER: Duration = Duration::from_micros(100);
 
 impl Health {
-    /// Until when a removal waits for further deaths in a large view, where no answers rule them out.
+    /// Returns until when a removal waits for further deaths. Pings get no responses in a large
+    /// view.
     //= docs/protocol.md#fd-33
     pub(super) fn reports_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
         let died_at = self.last_death_at?;
@@ -28,7 +37,7 @@ impl Health {
             self.sounded_out_at.is_some_and(|at| died_at < at + facts.timing().heartbeat_interval);
         let wait = if is_one_of_many { REPORTS_PER_MEMBER * facts.view.len() as u32 } else { REPORTS_MAX };
         let rtts = facts.view.office().filter_map(|seed| facts.contacts.get(&seed.id)?.link().rtt());
-        // Deaths that go on and on must not hold up the first one's takeover.
+        // A long series of deaths must not delay the failover after the first one.
         let limit = self.first_death_at? + facts.timing().check_timeout / 2;
         Some(limit.min(died_at + rtts.max().unwrap_or_default() * 4 + wait))
     }
@@ -52,15 +61,17 @@ impl Health {
             self.look_along_ring(facts, place, out);
             return self.sound_out(facts, out);
         }
-        // Waking everybody would double the cost of one death. Members elsewhere in the ring still have their watchers.
+        // Waking all members would double the cost of one death. Members elsewhere in the ring
+        // still have their watchers.
         let next = ring::after(facts.view.len(), place).take(AUTO_PREDECESSORS.into());
         for id in next.map(|place| facts.contacts.at(place).id()).filter(|id| !facts.is_me(id)) {
             out.datagram(id, DatagramBody::Heartbeat { answers: Answers::Nothing });
         }
     }
 
-    /// Probes the members after a row of dead neighbours that ends at `place`. Their watcher finds them only one by one,
-    /// and a host answers only a few datagrams a second with an error.
+    /// Probes the members that follow a row of dead neighbours, which ends at `place`.
+    ///
+    /// Pings would not find them all, because a host sends only a few ICMP errors per second.
     //= docs/protocol.md#lv-12
     fn look_along_ring(&mut self, facts: &Facts, place: usize, out: &mut Outbox) {
         let len = facts.view.len();
@@ -72,7 +83,7 @@ impl Health {
             if self.is_in_doubt(&id) {
                 continue;
             }
-            // A member that has just passed a look ends the row: it watches the next one itself.
+            // A member that has just passed a probe ends the row: it watches the next one itself.
             let has_passed = facts.now < self.peers.of(&id).look_from;
             if left == 0 || has_passed || !self.may_accuse(facts, &id) {
                 return;
@@ -82,7 +93,7 @@ impl Health {
         }
     }
 
-    /// Whether this member takes `id` for dead, or is finding out.
+    /// Whether `id` is suspected, or is being checked or probed.
     fn is_in_doubt(&self, id: &MemberId) -> bool {
         let peer = self.peers.of(id);
         peer.is_suspect()
@@ -92,11 +103,12 @@ impl Health {
     }
 }
 
-/// Tells those that may doubt `member` that it has passed its final check.
+/// Announces that `member` has passed its final check.
 //= docs/protocol.md#fd-20
 pub(super) fn tell_passed(facts: &Facts, member: MemberId, evidence: &Evidence, out: &mut Outbox) {
-    // An overloaded cluster checks many members. Telling everybody of each would add to the load.
-    let place = facts.view.place(&member).filter(|_| reach::is_large(&facts.view));
+    // An overloaded cluster checks many members, and broadcasts would add to the load. So a large
+    // view notifies only the reporters and the recipients of the member's heartbeats.
+    let place = if reach::is_large(&facts.view) { facts.view.place(&member) } else { None };
     let listeners = place.and_then(|place| reach::recipients(&facts.view, place));
     for (place, other) in facts.view.records().enumerate().filter(|(_, other)| !facts.is_me(&other.id)) {
         let listens = listeners.as_ref().is_none_or(|places| places.contains(&place));

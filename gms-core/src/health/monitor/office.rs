@@ -1,4 +1,12 @@
-//! Who is to run final checks, and which: the part of [`Health`] that looks at the order of office.
+//! Decides which member runs final checks, and which members it checks.
+//!
+//! A final check is the last test of a suspect before its removal. The coordinator normally runs
+//! it, but may be dead itself. So the voters form a succession (`View::office`): the coordinator,
+//! then the others by age. The first one that seems healthy is the *acting checker*. In a *sweep*,
+//! it starts checks of the members that are reported as suspects or have been silent too long.
+//!
+//! The hard case is a checker that is *isolated*, without acks from a majority. All members may
+//! seem silent to it, so it checks only a few: see [`Health::candidates`].
 
 use std::time::Duration;
 
@@ -16,26 +24,27 @@ use crate::time::Timestamp;
 use super::Health;
 
 impl Health {
-    /// Whether this member runs final checks: it is the first in office who is neither suspect, accused nor cut off. A member
-    /// without a seat never does.
+    /// Whether this member runs final checks. A non-voter never does.
     //= docs/protocol.md#fd-11
     //= docs/protocol.md#fd-17
     pub(crate) fn is_acting_checker(&self, facts: &Facts) -> bool {
         let Some(place) = facts.view.office_place(&facts.me.id) else { return false };
         let before_me = facts.view.office().take(place).map(|m| m.id);
+        // Healthy predecessors are skipped too if they leave work undone for too long.
         before_me.filter(|id| !self.is_out_of_office(facts, id)).count() <= facts.passed_over
     }
 
-    /// The first in office whom this member does not suspect: whom requests go to.
+    /// Returns the first voter in the succession that we don't suspect. Requests go to it.
     pub(crate) fn first_in_office(&self, facts: &Facts) -> MemberId {
         let first = facts.view.office().find(|m| !self.is_suspect(&m.id));
         first.map_or(facts.me.id, |m| m.id)
     }
 
-    /// Begins the final checks that are this member's to begin, and plans the next look.
+    /// Starts the final checks that are due, if we are the checker, and schedules the next sweep.
     pub(super) fn sweep(&mut self, facts: &Facts, out: &mut Outbox) {
         let is_acting = self.is_acting_checker(facts);
-        // Each of a hundred deaths causes several sweeps, and a pass over all members for each would take a second.
+        // A hundred deaths cause hundreds of sweeps, and full ones would take a second in all. So
+        // in a large view, most sweeps cover only reported members.
         //= docs/protocol.md#lv-12
         let is_brief = facts.now < self.passes_from;
         if is_acting {
@@ -54,7 +63,7 @@ impl Health {
         self.peers.timers.sweep = self.next_sweep(facts, is_acting);
     }
 
-    /// Begins final checks of members that have none.
+    /// Starts final checks of members that have none.
     pub(super) fn begin_final_checks(
         &mut self,
         facts: &Facts,
@@ -69,8 +78,9 @@ impl Health {
         }
     }
 
-    /// A joiner wants the name of `member`: it may be its successor on another port, so this member looks whether that one
-    /// lives, at most once each `check_timeout`.
+    /// Checks `member` because a joiner wants its name, at most once per check timeout.
+    ///
+    /// The joiner may be the same service, restarted on another port.
     //= docs/protocol.md#vw-11
     pub(crate) fn handle_name_wanted(&mut self, facts: &Facts, member: MemberId, out: &mut Outbox) {
         let is_due = facts.now >= self.peers.of(&member).nameable_from;
@@ -81,7 +91,7 @@ impl Health {
         }
     }
 
-    /// Puts one question to each holder of a seat: their answers are echoes of something sent just now.
+    /// Sends each voter a heartbeat request, to get fresh acks for our lease.
     //= docs/protocol.md#st-7
     pub(crate) fn ask_holders(&mut self, facts: &Facts, out: &mut Outbox) {
         for target in facts.view.office().map(|m| m.id).filter(|id| !facts.is_me(id)) {
@@ -93,7 +103,7 @@ impl Health {
         }
     }
 
-    /// This member is accused: it shows that it lives, to the accuser and to whoever is in office.
+    /// Refutes a suspect report about us, with heartbeats to the reporter and the coordinator.
     //= docs/protocol.md#fd-14
     pub(super) fn defend(&self, facts: &Facts, accuser: MemberId, out: &mut Outbox) {
         if facts.sick {
@@ -116,8 +126,7 @@ impl Health {
             || record.silence(facts.now) >= facts.timing().member_timeout
     }
 
-    /// Whether somebody accuses it on whose word, or with whose word, this member acts: that of a member which can't
-    /// judge makes it look for itself.
+    /// Whether a suspect report about `id` is credible, or our own observation supports it.
     //= docs/protocol.md#fd-16
     fn is_accused_here(&self, facts: &Facts, id: &MemberId) -> bool {
         let accusations = &self.peers.of(id).accusations;
@@ -131,18 +140,20 @@ impl Health {
         facts.now.since(since) > facts.timing().short_silence()
     }
 
-    /// Whether a final check of it can begin: none runs and no verdict stands.
+    /// Whether a final check of `id` can start: it has neither a running check nor a verdict.
     fn is_open(&self, id: &MemberId) -> bool {
         let peer = self.peers.of(id);
         planted!(ChecksReplaceEachOther => return peer.verdict.is_none());
         peer.final_check.is_none() && peer.verdict.is_none()
     }
 
-    /// The members to check. The checker hears everybody, so it need not wait for a watcher's accusation.
+    /// Returns the members to check. The checker gets all heartbeats, so it needs no suspect
+    /// report.
     ///
-    /// An isolated checker checks only accused members: to it everybody seems silent, and no view could follow its
-    /// verdicts. If it still hears a majority, it also checks the members before it in the succession order. Fences may
-    /// have isolated everybody, and only a new view lifts them.
+    /// An isolated checker checks only reported members, since no view could follow its verdicts.
+    /// If it still hears a majority, it also checks its predecessors in the succession. Removal
+    /// votes withhold acks until the next view, so a coordinator that died may have left all
+    /// isolated.
     fn candidates(&self, facts: &Facts) -> Vec<(MemberId, Reason)> {
         let before_me: Vec<MemberId> =
             facts.view.office().map(|m| m.id).take_while(|id| !facts.is_me(id)).collect();
@@ -163,14 +174,15 @@ impl Health {
                 beside.push((id, Reason::SilentBesideAnother));
             }
         }
+        // Members that went quiet during another check may have failed together with its suspect.
         //= docs/protocol.md#fd-23
-        if !found.is_empty() || self.has_checked_in_brief || final_checks::is_any_official(&self.peers) {
+        if !found.is_empty() || self.has_checked_in_brief || self.peers.has_official_check() {
             found.append(&mut beside);
         }
         found
     }
 
-    /// Those of the [candidates](Self::candidates) that somebody accuses.
+    /// Returns the [candidates](Self::candidates) that some member suspects.
     fn accused(&self, facts: &Facts) -> Vec<(MemberId, Reason)> {
         let open = self.peers.iter().map(|(id, _)| *id).filter(|id| self.is_open(id) && facts.is_other(id));
         open.filter_map(|id| Some((id, self.accused_reason(facts, &id)?))).collect()
@@ -185,20 +197,21 @@ impl Health {
         suspicion::accusations_of(facts, &self.peers, id).first().map(|a| a.reason)
     }
 
-    /// Whether its silence alone is reason enough. A member that could be deaf itself waits for as long as a watcher's check takes:
-    /// by then it knows that it is isolated.
+    /// Whether the silence of `id` alone justifies a final check.
+    ///
+    /// A checker that may be deaf waits one more check timeout. By then it knows if it is isolated.
     fn is_check_due(&self, facts: &Facts, id: &MemberId) -> bool {
         let Some(record) = facts.contacts.get(id).filter(|r| r.is_expected()) else { return false };
         let due = self.peers.final_check_due(record, facts.timing());
-        // `would_hear` comes last: for a healthy member it looks at all others, and a sweep asks about each member.
+        // `would_hear` comes last: it scans all members, and a sweep calls this for each member.
         facts.now >= due + facts.timing().check_timeout
             || facts.now >= due && watch::would_hear(facts, &self.peers, id)
     }
 
-    /// The next moment at which somebody is silent for long enough. Where somebody is and nothing can be done about it
-    /// at present, it looks again after a heartbeat: offices change without a message of their own.
+    /// Returns the next time at which a member will have been silent long enough for a check.
     fn next_sweep(&self, facts: &Facts, is_acting: bool) -> Timestamp {
-        let look_beside = is_acting && !facts.isolated && final_checks::is_any_official(&self.peers);
+        let look_beside = is_acting && !facts.isolated && self.peers.has_official_check();
+        // Poll while a check is overdue, because no message announces that we became the checker.
         let soon = facts.now + facts.timing().heartbeat_interval;
         let short = facts.timing().short_silence();
         let mut peers = self.peers.iter();

@@ -1,4 +1,13 @@
-//! What follows from signs of death: the part of [`Health`] that makes deaths cost milliseconds.
+//! Turns crash signals into suspect reports, so that a crash is found within milliseconds.
+//!
+//! There are two signals: an ICMP error for a datagram, and the end of the *watch connection* that
+//! each member holds to its ring successor. Either starts a *probe*, a request on a new connection.
+//! If that is refused, this member reports the suspect at once. The coordinator then pings all
+//! members to find others that died at the same time.
+//!
+//! A watch connection that the peer's kernel closes can also be *proof of death*, which lets the
+//! peer's roles fail over without a wait. The proof may arrive after the first report. So the
+//! watcher keeps the connection to a suspect open, and reports again when it has the proof.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,11 +27,11 @@ use crate::wire::Feature;
 
 use super::Health;
 
-/// How long a removal waits for members that are sounded out, beside four round trips.
+/// How long a removal waits for responses to the pings, in addition to four round trips.
 const ANSWER_MAX: Duration = Duration::from_millis(10);
 
 impl Health {
-    /// A watch connection ended, or could not be opened.
+    /// Handles a watch connection that ended, or could not be opened.
     pub(crate) fn handle_watch_ended(
         &mut self,
         facts: &Facts,
@@ -31,7 +40,7 @@ impl Health {
         out: &mut Outbox,
     ) {
         let Some(member) = self.signs.handle_watch_ended(facts, watch, report) else { return };
-        // Others may accuse it already, and yet know less: they did not hold a connection to it.
+        // Go on even if others have reported the member: only its watcher can have proof.
         if self.may_accuse(facts, &member) {
             self.signs.look(facts, &mut self.peers, member, out);
         } else if self.may_prove(facts, &member) {
@@ -58,17 +67,19 @@ impl Health {
             && (self.may_accuse(facts, member) || may_accuse_again)
     }
 
-    /// Whether this member has accused `member` on a sign of death that is no proof.
+    /// Whether this member has reported `member` without proof of death.
     fn awaits_proof(&self, member: &MemberId) -> bool {
         let reason = self.peers.of(member).suspicion.map(|suspicion| suspicion.reason);
         matches!(reason, Some(Reason::Refused | Reason::Replaced | Reason::Silent))
     }
 
-    /// A datagram to that address found nobody.
+    /// Handles an ICMP error for a datagram to `to`.
     //= docs/protocol.md#fd-30
     pub(crate) fn handle_unreachable(&mut self, facts: &Facts, to: SocketAddr, out: &mut Outbox) {
-        let at_address = facts.others().find(|m| m.endpoint.addr == to).map(|m| m.id);
-        let Some(member) = at_address.filter(|_| is_fast(facts)) else { return };
+        if !is_fast(facts) {
+            return;
+        }
+        let Some(member) = facts.others().find(|m| m.endpoint.addr == to).map(|m| m.id) else { return };
         if let Some(ended) = final_checks::handle_unreachable(facts, &mut self.peers, &member, out) {
             return self.conclude(facts, ended, facts.me.id, out);
         }
@@ -77,19 +88,19 @@ impl Health {
         }
     }
 
-    /// Lets the watch connection follow the subject.
+    /// Points the watch connection at the member that we now watch.
     pub(super) fn follow_subject(&mut self, facts: &Facts, out: &mut Outbox) {
         // A dying process may close its listener first, or fall silent while its program stops.
         // Moving on would lose the proof that follows.
         if self.signs.connected_to().is_some_and(|member| self.awaits_proof(&member)) {
             return;
         }
-        let subject = watch::subject(facts, &self.peers);
-        let subject = subject.filter(|_| is_fast(facts)).map(|place| facts.contacts.at(place).id());
+        let subject = if is_fast(facts) { watch::subject(facts, &self.peers) } else { None };
+        let subject = subject.map(|place| facts.contacts.at(place).id());
         self.signs.follow(facts, subject, out);
     }
 
-    /// Whether the probe was a look that a sign had caused; if so, draws the consequences.
+    /// Acts on a probe's outcome. Returns `false` if no crash signal started that probe.
     //= docs/protocol.md#fd-29
     pub(super) fn handle_look_done(
         &mut self,
@@ -110,13 +121,13 @@ impl Health {
                 self.raise(facts, &[member], Reason::Refused, None, out);
             }
             Some(Finding::Refused | Finding::Silent) => {}
-            // The ordinary check has to find out.
+            // The probe was inconclusive, so fall back on heartbeat requests.
             None => watch::begin_at_once(facts, &mut self.peers, member, &mut self.rng, out),
         }
         true
     }
 
-    /// Whoever died together with a member that is gone tells so at once: a datagram to each finds nobody there.
+    /// Pings all members after a crash. Datagrams to other dead processes cause ICMP errors.
     //= docs/protocol.md#fd-33
     pub(super) fn sound_out(&mut self, facts: &Facts, out: &mut Outbox) {
         let is_recent = |at| facts.now.since(at) < facts.timing().heartbeat_interval;
@@ -138,7 +149,7 @@ impl Health {
         }
     }
 
-    /// Until when a removal waits for the members that were sounded out and have not answered.
+    /// Returns until when a removal waits for pinged members that have not responded.
     //= docs/protocol.md#vw-1
     pub(super) fn answers_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
         let asked = self.sounded_out_at.filter(|at| facts.now.since(*at) < facts.timing().check_timeout)?;
@@ -158,7 +169,7 @@ impl Health {
             .find(|at| *at > facts.now)
     }
 
-    /// Repeats the looks that are due.
+    /// Retries the probes that were reset and are due again.
     pub(super) fn repeat_looks(&mut self, facts: &Facts, out: &mut Outbox) {
         for again in signs::take_due(facts.now, &mut self.peers) {
             if self.is_worth_a_look(facts, again.member) {
@@ -167,7 +178,7 @@ impl Health {
         }
     }
 
-    /// Whether this member may accuse it, and nobody sees to it already: itself, or another whose word has just come.
+    /// Whether to probe `member`. A running check or a recent report makes that unnecessary.
     fn is_worth_a_look(&self, facts: &Facts, member: MemberId) -> bool {
         let peer = self.peers.of(&member);
         let is_checked = peer.final_check.is_some() || self.verifications.is_running(&member);
