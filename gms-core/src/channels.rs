@@ -1,7 +1,16 @@
-//! Which channel to a member is in doubt. What goes by that one also goes by the other.
+//! Lets datagrams and streams stand in for each other when only one of them reaches a member.
 //!
-//! A doubt about streams begins with a repeated frame, and ends with the answer to a question on a stream. A doubt about
-//! datagrams follows from the age of the member's echo. Nothing is kept for members whose channels both work.
+//! Heartbeats use datagrams. *Frames* (such as votes) and *notes* (auxiliary messages) use streams.
+//! A firewall may block just one of the two. While a channel is *in doubt*, its messages are also
+//! sent over the other one. No state is kept for members whose channels both work.
+//!
+//! Streams are in doubt from a retried request until a test on a stream gets a response. Datagrams
+//! are in doubt while the member's newest ack is too old. The copies then make the acks fresh
+//! again, which would hide the fault. So a member that gets only copies says so, with
+//! `NoDatagrams`.
+//!
+//! A message that exceeds a datagram goes in [`pieces`], or in acked [`segments`] if it is very
+//! long.
 
 pub(crate) mod pieces;
 mod segments;
@@ -22,13 +31,13 @@ use crate::wire::Feature;
 use pieces::Assembly;
 use segments::{Receiver, Sender};
 
-/// Most members that warnings name.
+/// Maximum number of members that warnings name.
 const WARNINGS_MAX: usize = 16;
 
-/// What is amiss between this member and another.
+/// The channel faults and partial transfers for one member.
 #[derive(Debug, Default)]
 struct Trouble {
-    /// Since when a question on a stream has had no answer.
+    /// Since when the stream test has had no response.
     streams: Option<Timestamp>,
     /// Since when its datagrams have come only on streams.
     unheard: Option<Timestamp>,
@@ -47,8 +56,10 @@ impl Channels {
     /// Sends frames and notes for `member` by both channels, until a stream to it is known to work.
     //= docs/protocol.md#wr-13
     pub(crate) fn doubt_streams(&mut self, facts: &Facts, member: MemberId, out: &mut Outbox) {
-        let is_other = facts.view.has(Feature::Notes) && !facts.is_me(&member);
-        let Some(record) = facts.view.member(&member).filter(|_| is_other) else { return };
+        if !facts.view.has(Feature::Notes) || facts.is_me(&member) {
+            return;
+        }
+        let Some(record) = facts.view.member(&member) else { return };
         let since = &mut self.0.entry(member).or_default().streams;
         if since.is_none() {
             *since = Some(facts.now);
@@ -56,7 +67,7 @@ impl Channels {
         }
     }
 
-    /// `member` has answered a question on the stream that brought it.
+    /// Ends the doubt about streams, because `member` has responded to the test.
     pub(crate) fn trust_streams(&mut self, member: &MemberId) {
         if let Some(trouble) = self.0.get_mut(member) {
             (trouble.streams, trouble.sender) = (None, None);
@@ -78,10 +89,11 @@ impl Channels {
     pub(crate) fn doubts_datagrams(&self, facts: &Facts, place: usize) -> bool {
         let (view, record) = (&facts.view, facts.contacts.at(place));
         let patience = if record.is_distant() && record.contact_unmoved().is_none() {
-            // A transport may connect to new members one by one, and copies would force all of those handshakes at once.
+            // A transport may connect to new members one by one, and copies would force all of
+            // those handshakes at once.
             facts.timing().member_timeout * 10
         } else {
-            // Heartbeats that cross leave the echo two periods old, and a round trip more.
+            // Heartbeats that cross leave the ack two periods old, and a round trip more.
             record.period(facts.timing()) * 2 + facts.timing().heartbeat_interval / 2
         };
         let is_unreached = || self.0.get(&record.id()).is_some_and(|trouble| trouble.unreached.is_some());
@@ -91,25 +103,25 @@ impl Channels {
             && (!reach::is_large(view) || view.is_holder(&facts.me.id) && view.is_holder(&record.id()))
     }
 
-    /// A datagram of `member` came by its own channel.
+    /// Records that datagrams from `member` arrive.
     pub(crate) fn handle_datagram(&mut self, member: &MemberId) {
         if let Some(trouble) = self.0.get_mut(member) {
             trouble.unheard = None;
         }
     }
 
-    /// A datagram of `member` came first on a stream.
+    /// Records that the stream copy of a datagram arrived before its original.
     pub(crate) fn handle_datagram_on_stream(&mut self, facts: &Facts, member: MemberId) {
         self.0.entry(member).or_default().unheard.get_or_insert(facts.now);
     }
 
-    /// `member` gets this one's datagrams only on streams. Its echoes are fresh then, and don't show that.
+    /// Records that `member` gets our datagrams only as copies on streams.
     pub(crate) fn handle_no_datagrams(&mut self, facts: &Facts, member: MemberId) {
         let unreached = &mut self.0.entry(member).or_default().unreached;
         *unreached = Some((unreached.map_or(facts.now, |(since, _)| since), facts.now));
     }
 
-    /// Takes a piece from `member`. Returns the message that it completes.
+    /// Handles a piece from `member`. Returns the message that it completes.
     pub(crate) fn handle_piece(
         &mut self,
         facts: &Facts,
@@ -132,7 +144,7 @@ impl Channels {
         sender.push(id, message).into_iter().for_each(|segment| out.note(member, segment));
     }
 
-    /// Takes a segment from `member`. Returns the message that it completes.
+    /// Handles a segment from `member`. Returns the message that it completes.
     pub(crate) fn handle_segment(
         &mut self,
         facts: &Facts,
@@ -143,7 +155,7 @@ impl Channels {
         codec::decode_message(&whole).ok()
     }
 
-    /// `member` has got a segment.
+    /// Handles the ack of a segment, and sends the next.
     pub(crate) fn handle_segment_ack(
         &mut self,
         facts: &Facts,
@@ -158,7 +170,8 @@ impl Channels {
         trouble.sender.take_if(|sender| sender.is_done());
     }
 
-    /// Tests and reports what is in doubt, and forgets what is over. Called once a heartbeat interval.
+    /// Tests and reports what is in doubt, and forgets what is over. Called once a heartbeat
+    /// interval.
     pub(crate) fn tick(&mut self, facts: &Facts, out: &mut Outbox) {
         let (timing, age) = (facts.timing(), |at| facts.now.since(at));
         let lasts =
@@ -181,7 +194,7 @@ impl Channels {
                     receiver: None
                 }
             );
-            // The health monitor sees to members that have no channel at all.
+            // A member that neither channel reaches is left to the health monitor.
             !is_over && is_heard(facts, member) && facts.view.has(Feature::Notes)
         });
         for (member, trouble) in &mut self.0 {
@@ -195,13 +208,14 @@ impl Channels {
                 out.note(*member, NoteBody::NoDatagrams);
             }
         }
-        // The fault may be this member's own. The seeds should name it then, also if nothing else is sent to them.
+        // The fault may be ours. Test the streams to all voters, so that they can warn about us
+        // too.
         if self.0.values().any(|trouble| has_lasted(facts, trouble.streams)) {
             facts.view.office().for_each(|holder| self.doubt_streams(facts, holder.id, out));
         }
     }
 
-    /// Names the members that have had only one channel to this one for T.
+    /// Returns warnings about members that have had only one channel for a member timeout.
     pub(crate) fn warnings(&self, facts: &Facts) -> Vec<Warning> {
         let warnings = self.0.iter().filter_map(|(member, trouble)| {
             let lacks_datagrams = has_lasted(facts, trouble.unheard)
@@ -228,7 +242,7 @@ fn has_lasted(facts: &Facts, since: Option<Timestamp>) -> bool {
     since.is_some_and(|since| facts.now.since(since) >= facts.timing().member_timeout)
 }
 
-/// A question that every driver answers on its connection. Released ones would drop a note.
+/// Returns a request that every driver responds to on the same connection. Older ones drop notes.
 fn stream_test(facts: &Facts) -> FrameBody {
     FrameBody::FindCoordinator {
         cluster_name: facts.view.cluster_name().to_owned(),

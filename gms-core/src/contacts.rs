@@ -1,12 +1,13 @@
-//! One record a member: when it was last heard, what it last showed, and what it has heard of us.
+//! Keeps one record per member of the view: when we last heard it, and when it last heard us.
 //!
-//! The rules compare these times, so one record holds them all:
+//! Datagrams carry a sequence number, and headers ack the newest datagram from their recipient
+//! (an [`Echo`]). From these, a [`Record`] tracks:
 //!
-//! - the last contact, less this member's own pauses, for watching;
-//! - the last contact as it was, for promises and the quorum;
-//! - the newest datagram received, against replays and for echoes;
-//! - the newest datagram that this member has echoed, for fences;
-//! - when this member sent what the other echoes, for isolation.
+//! - the last contact, shifted by our own pauses, for failure detection;
+//! - the real time of that contact, for promises and the quorum;
+//! - the newest datagram received, to reject replays and to ack it;
+//! - the newest datagram that we acked, which delays our vote to remove the member;
+//! - when we sent the datagram that the member acked, which limits our lease.
 
 mod exchange;
 mod links;
@@ -26,26 +27,27 @@ use crate::message::{Answers, Echo, Head};
 use crate::time::Timestamp;
 use crate::view::{Change, Index, View, ViewId};
 
-/// The records of the installed view's members, in view order; the own record stands at its place, unused.
+/// The records of all members, in view order. This member's own record is unused.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Contacts {
     records: Vec<Record>,
-    /// That of the view: looked at for every message.
+    /// The view's lookup table from ids to indices, which every message needs.
     index: Arc<Index>,
     installed: ViewId,
-    /// The highest number that anything had which was sent to a former member.
+    /// The highest sequence number sent to any former member.
     numbered: u64,
-    /// Those of former members that hold a newer view than this member: they are in that one.
+    /// Records of removed members that have shown a newer view, which must contain them again.
     ahead: Vec<Record>,
-    /// Places of those who send their heartbeats here; `None` for everybody.
+    /// Indices of the members that send us heartbeats, or `None` for all.
     expected: Option<Vec<usize>>,
 }
 
 impl Contacts {
-    /// Takes over the records of members that stay and begins new ones for those that joined.
+    /// Takes over the records of members that stay and starts new ones for those that joined.
     //= docs/protocol.md#fd-5
     pub(crate) fn install(&mut self, view: &View, now: Timestamp) {
-        // Members keep their order from view to view, so one pass without look-ups finds nearly all.
+        // Members keep their order from view to view, so one pass without look-ups finds nearly
+        // all.
         let mut ids = view.records().map(|m| m.id).peekable();
         let others = self.records.extract_if(.., |record| ids.next_if_eq(&record.id()).is_none());
         let mut others: BTreeMap<MemberId, Record> = others.map(|record| (record.id(), record)).collect();
@@ -54,24 +56,24 @@ impl Contacts {
         self.append(view, rest, others, now);
     }
 
-    /// The same for the view that `change` makes of the installed one, without a look at those that it leaves alone.
+    /// Like [`Self::install`], but touches only the members that `change` adds or removes.
     pub(crate) fn install_next(&mut self, view: &View, change: &Change, now: Timestamp) {
         let mut gone: Vec<usize> = change.removed().filter_map(|id| self.place_of(id.short())).collect();
         gone.sort_unstable();
-        // In one pass: each removal of its own would move all later records.
+        // Remove all in one pass, since each single removal would shift the later records.
         let span = gone.first().zip(gone.last()).map_or(0..0, |(first, last)| *first..last + 1);
         let mut is_gone = span.clone().map(|place| gone.binary_search(&place).is_ok());
         let out = self.records.extract_if(span, |_| is_gone.next() == Some(true));
         let out = out.map(|record| (record.id(), record)).collect();
         if let Some(places) = &mut self.expected {
             let kept = places.iter().filter_map(|place| Some(place - gone.binary_search(place).err()?));
-            // A new record begins as expected.
+            // A new record starts as expected.
             *places = kept.chain(self.records.len()..view.len()).collect();
         }
         self.append(view, change.joined.iter().map(|joiner| (joiner.id, None)).collect(), out, now);
     }
 
-    /// Adds the `rest` of the members. `others` are the records of those that are out, and perhaps come in again.
+    /// Appends the `rest` of the members. `others` are the records of removed members.
     fn append(
         &mut self,
         view: &View,
@@ -92,12 +94,12 @@ impl Contacts {
         self.installed = view.id();
     }
 
-    /// Takes the index of an equal copy of the view in place of its own.
+    /// Shares the lookup table of an equal copy of the view, to save memory.
     pub(crate) fn share_index(&mut self, view: &View) {
         self.index = Arc::clone(view.index());
     }
 
-    /// Notes whose heartbeats come here: of those at `places`, or everybody's. Returns who begins to send them.
+    /// Sets which members send us heartbeats (`None` for all). Returns the new senders.
     //= docs/protocol.md#lv-4
     pub(crate) fn expect(&mut self, places: Option<Vec<usize>>, now: Timestamp) -> Vec<MemberId> {
         let mut begin = Vec::new();
@@ -117,14 +119,14 @@ impl Contacts {
         begin
     }
 
-    /// Place and record of everybody who sends heartbeats here, in view order.
+    /// Returns the index and record of each member that sends us heartbeats, in view order.
     pub(crate) fn expected(&self) -> impl Iterator<Item = (usize, &Record)> {
         let few = self.expected.as_deref();
         let all = if few.is_none() { 0..self.records.len() } else { 0..0 };
         few.unwrap_or_default().iter().copied().chain(all).map(|place| (place, &self.records[place]))
     }
 
-    /// The place of the member with this short id.
+    /// The index of the member with this short id.
     pub(crate) fn place_of(&self, short: ShortId) -> Option<usize> {
         self.index.place(short)
     }
@@ -134,7 +136,6 @@ impl Contacts {
         self.place_of(id.short()).map(|place| &self.records[place]).filter(|r| r.id() == *id)
     }
 
-    /// The record of `id`, to be changed.
     pub(crate) fn get_mut(&mut self, id: &MemberId) -> Option<&mut Record> {
         let place = self.place_of(id.short())?;
         Some(&mut self.records[place]).filter(|r| r.id() == *id)
@@ -145,12 +146,11 @@ impl Contacts {
         &self.records[place]
     }
 
-    /// The record at `place`, to be changed.
     pub(crate) fn at_mut(&mut self, place: usize) -> &mut Record {
         &mut self.records[place]
     }
 
-    /// Takes a datagram's head from the member at `place` into account.
+    /// Records the header of a datagram from the member at `place`.
     pub(crate) fn handle_datagram(
         &mut self,
         place: usize,
@@ -161,7 +161,7 @@ impl Contacts {
         self.records[place].handle_datagram(head, self.installed, answers, received_at)
     }
 
-    /// Takes a frame's head from the member at `place` into account.
+    /// Records the header of a frame (a message on a stream) from the member at `place`.
     pub(crate) fn handle_frame(&mut self, place: usize, head: &Head, received_at: Timestamp) -> Contact {
         self.records[place].handle_frame(head, self.installed, received_at)
     }
@@ -174,7 +174,7 @@ impl Contacts {
         }
     }
 
-    /// The echo for the member at `place`, and the note that it was given.
+    /// Returns the ack for the member at `place`, and records it as sent.
     pub(crate) fn take_echo(&mut self, place: usize, now: Timestamp) -> Option<Echo> {
         self.records[place].take_echo(now)
     }

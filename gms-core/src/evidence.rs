@@ -1,7 +1,11 @@
 //! Why a member was suspected, checked or removed.
 //!
-//! Each removal carries its evidence, so that it can be explained (p-6).
-//! Times are ages at the moment the record was closed: clocks of different members can't be compared, durations can.
+//! Each removal carries its evidence, so that any member can explain it. First a member reports a
+//! suspect (an *accusation*). The *checker*, normally the coordinator, then runs a *final check*:
+//! it contacts the suspect, and asks two *verifiers* to do the same. An *incarnation* is one run of
+//! a member, with its own id.
+//!
+//! All times are durations, because the clocks of different members can't be compared.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,35 +14,37 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::MemberId;
 
-/// Most accusations kept in one record; later ones are counted in [`Evidence::more_accusations`].
+/// Maximum number of suspect reports kept in one record; later ones are counted in
+/// [`Evidence::more_accusations`].
 pub const ACCUSATIONS_MAX: usize = 8;
-/// Most members named as having granted a fence.
+/// Maximum number of removal votes listed in [`Evidence::fenced_by`].
+#[doc(alias = "removal vote")]
 pub const FENCES_MAX: usize = 32;
 
-/// Why a member was accused or looked at.
+/// Why a member was suspected or checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum Reason {
-    /// No contact for T, and no answer to a check.
+    /// It was silent for the member timeout, and did not respond to heartbeat requests.
     Silent,
-    /// Another incarnation answered at its address.
+    /// Another incarnation responded at its address.
     Replaced,
     /// A user asked for the check.
     Requested,
     /// The suspect was silent while another member was being checked.
     SilentBesideAnother,
-    /// The suspect is silent and precedes the checker in the order of coordinators, so the checker must check
-    /// it directly.
+    /// The suspect is silent, and precedes the checker in the coordinator succession.
+    #[doc(alias = "succession")]
     InOffice,
-    /// A fresh connection to its address was refused, and the accuser has no proof of death.
+    /// A fresh connection to its address was refused, and the reporter has no proof of death.
     Refused,
-    /// The accuser's watch connection proved that the process has died, and the next connection
+    /// The reporter's watch connection proved that the process has died, and the next connection
     /// found it gone. Builds that speak only wire version 1 say this of any broken connection.
     Disconnected,
 }
 
 impl Reason {
-    /// Whether the accuser saw for itself that nobody listens at the member's address.
+    /// Whether the reporter saw for itself that the member no longer listens at its address.
     pub const fn is_refusal(self) -> bool {
         matches!(self, Self::Refused | Self::Disconnected)
     }
@@ -58,31 +64,33 @@ impl fmt::Display for Reason {
     }
 }
 
-/// What a fresh connection to a member's check address brought.
+/// The outcome of a probe: a liveness request on a new connection to a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum ProbeOutcome {
-    /// The incarnation asked for answered: it lives.
+    /// The target responded, so it is alive.
     Ok,
-    /// Another incarnation answered.
+    /// Another incarnation responded.
     Other(MemberId),
-    /// The incarnation asked for answered that its application does not work.
+    /// The target responded that its application is hung.
+    #[doc(alias = "hung")]
     Sick,
-    /// The connection was refused (ECONNREFUSED and nothing else): nobody listens there.
+    /// The connection was refused (ECONNREFUSED and nothing else): no process listens there.
     Refused,
-    /// The connection was accepted and then closed or reset without an answer.
+    /// The connection was accepted and then closed or reset without a response.
     Reset,
-    /// Time ran out: no connection, or no answer on it.
+    /// Time ran out: no connection, or no response on it.
     TimedOut,
-    /// The network says that there is no way to that address.
+    /// The network has no route to that address.
     Unreachable,
-    /// The attempt failed on this side (no file descriptor, no local address, forbidden): it says nothing.
+    /// The attempt failed on this side (no file descriptor, no local address, forbidden): it says
+    /// nothing.
     LocalFault,
-    /// Bytes came back that are no answer.
+    /// The response was malformed.
     Garbage,
-    /// The incarnation asked for answered that it is a member of another cluster: it never is one of the asker's.
+    /// The target responded that it is in another cluster. It can never return to this one.
     Elsewhere,
-    /// The incarnation asked for answered that no view has reached it yet.
+    /// The target responded that it has not received a view yet.
     Joining,
 }
 
@@ -108,7 +116,7 @@ impl fmt::Display for ProbeOutcome {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::Display)]
 #[strum(serialize_all = "snake_case")]
 pub enum Verdict {
-    /// The suspect answered somebody first-hand.
+    /// The checker or another member heard the suspect directly.
     Alive,
     /// Proof that its process is gone.
     Gone,
@@ -116,29 +124,30 @@ pub enum Verdict {
     Silent,
 }
 
-/// One member's report that it suspects another.
+/// A suspect report: one member's statement that it suspects another.
+#[doc(alias = "suspect report")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Accusation {
-    /// The accusing member.
+    /// The reporting member.
     pub by: MemberId,
-    /// Why the accuser suspects the member.
+    /// Why the reporter suspects the member.
     pub reason: Reason,
-    /// How long the accuser had not heard the member.
+    /// How long the reporter had not heard the member.
     pub silent_for: Duration,
-    /// How long before the verdict the accusation arrived.
+    /// How long before the verdict the suspect report arrived.
     pub age: Duration,
 }
 
-/// What a verifier found when it looked for itself.
+/// What a verifier found when it tested the suspect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Finding {
-    /// Contact, or an answer on its own connection, since it was asked.
+    /// The verifier has heard the suspect since the checker's request.
     Alive,
     /// The suspect's address refused the connection.
     Refused,
-    /// Another incarnation answered.
+    /// Another incarnation responded.
     Other(MemberId),
-    /// The verifier got no answer from the suspect.
+    /// The verifier got no response from the suspect.
     Silent,
 }
 
@@ -158,21 +167,22 @@ impl fmt::Display for Finding {
 pub struct VerifierReport {
     /// The verifier.
     pub by: MemberId,
-    /// What it found, or `None` if it had not answered when the verdict was reached: where that was [`Verdict::Silent`] its
-    /// time was up, otherwise it may have been about to.
+    /// Its finding, or `None` if it had not responded before the verdict.
+    ///
+    /// With [`Verdict::Silent`], `None` means that it timed out. Other verdicts don't wait for it.
     pub finding: Option<Finding>,
 }
 
-/// The chain that led to a verdict, and for a removal the fences that allowed it.
+/// The observations that led to a verdict, and the votes that allowed the removal.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Evidence {
     /// The member that ran the final check.
     pub checker: MemberId,
     /// Why the final check was started.
     pub reason: Reason,
-    /// Accusations, in the order of arrival.
+    /// Suspect reports, in the order of arrival.
     pub accusations: Vec<Accusation>,
-    /// The number of accusations omitted beyond [`ACCUSATIONS_MAX`].
+    /// The number of suspect reports omitted beyond [`ACCUSATIONS_MAX`].
     pub more_accusations: u32,
     /// How long the checker had not heard the member at the verdict.
     pub silent_for: Duration,
@@ -180,13 +190,14 @@ pub struct Evidence {
     pub check_took: Duration,
     /// The number of heartbeat requests sent during the check.
     pub requests_sent: u8,
-    /// What the fresh connection brought, or `None` if it was still pending.
+    /// The outcome of the checker's probe, or `None` if it was still pending.
     pub probe: Option<ProbeOutcome>,
     /// What the verifiers found.
     pub verifiers: Vec<VerifierReport>,
     /// The check's conclusion about the suspect.
     pub verdict: Verdict,
-    /// Members that granted a fence; empty where none was needed.
+    /// The members that gave a removal vote. Only a removal for silence needs these.
+    #[doc(alias = "removal vote")]
     pub fenced_by: Vec<MemberId>,
 }
 

@@ -1,4 +1,5 @@
-//! What every rule of a member may read while it decides: the time, the member itself, the view, and what is known of the others.
+//! The context that all of a member's state machines read: the time, the member's own state, the
+//! view (the agreed member list), and when each peer was last heard. The node keeps it up to date.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,31 +18,33 @@ use crate::view::View;
 pub(crate) struct Facts {
     pub(crate) now: Timestamp,
     pub(crate) clock: WallClock,
+    /// Readings of the voters' wall clocks.
     pub(crate) seat_clocks: SeatClocks,
     pub(crate) me: Member,
     pub(crate) view: Arc<View>,
     pub(crate) contacts: Contacts,
-    /// Whether this member has no two-way contact to a majority of the seats.
+    /// Whether this member lacks recent acks from a majority of the voters.
     pub(crate) isolated: bool,
-    /// When it last got that contact back.
+    /// When it last stopped being isolated.
     pub(crate) regained_at: Option<Timestamp>,
-    /// Whether it hears a majority all the same, as of the last heartbeat: messages flagged `isolated` are heard too.
+    /// Whether it still received messages from a majority at the last heartbeat, even from isolated
+    /// voters.
     pub(crate) hears_majority: bool,
-    /// Whether this member's application is sick.
+    /// Whether the application is hung: it has not fed its watchdog.
     pub(crate) sick: bool,
     /// Whether this member asks to leave.
     pub(crate) leaving: bool,
-    /// Until when nobody in this cluster may act.
+    /// The end of the startup grace period, in which a new cluster gives no leases.
     pub(crate) rest_ends: Timestamp,
-    /// How many members before this one in office may be passed over although they are in contact: one for each 2 T for which
-    /// work has been left undone.
+    /// How many live voters ahead of us in the coordinator succession we may skip. It grows by one
+    /// for every two member timeouts in which they leave work undone.
     pub(crate) passed_over: usize,
-    /// Whether a channel to the coordinator was in doubt at the last heartbeat.
+    /// Whether datagrams or streams to the coordinator seemed broken at the last heartbeat.
     pub(crate) doubts_coordinator: bool,
 }
 
 impl Facts {
-    /// Those of `me`, which has just installed `view`.
+    /// Creates the facts of `me`, which has just installed its first view.
     pub(crate) fn new(now: Timestamp, me: Member, view: Arc<View>) -> Self {
         let mut contacts = Contacts::default();
         contacts.install(&view, now);
@@ -68,14 +71,15 @@ impl Facts {
         self.view.timing()
     }
 
-    /// Nobody in this cluster may act for so long.
+    /// Sets the time that is left of the startup grace period.
     //= docs/protocol.md#st-7
     pub(crate) fn rest_for(&mut self, rest: Duration) {
         planted!(JoinersDontRest => if self.view.number() > 1 { return; });
         self.rest_ends = self.now + rest;
     }
 
-    /// The latest time that the clocks of a majority of the seats have reached, if this member knows enough of them.
+    /// Returns cluster time, if known: the latest time that a majority of the voters' clocks has
+    /// reached.
     pub(crate) fn cluster_time_ms(&self) -> Option<u64> {
         Some(self.clocks().cluster_time_us()? / 1_000)
     }
@@ -85,7 +89,7 @@ impl Facts {
         self.cluster_time_ms().unwrap_or_else(|| self.clock.unix_us(self.now) / 1_000)
     }
 
-    /// Where a schedule without a known past begins, if the clocks of a majority agree.
+    /// Returns the start time for a job schedule without history, if a majority's clocks agree.
     pub(crate) fn schedules_begin_ms(&self) -> Option<u64> {
         Some(self.clocks().beginning_us()? / 1_000)
     }
@@ -104,13 +108,14 @@ impl Facts {
         self.is_me(&self.view.coordinator().id)
     }
 
-    /// Whether this member has no seat in a large view. Hundreds of others then do the same as it does, at the same moment.
+    /// Whether this is a non-voter in a large view. Hundreds of others then act as it does, all at
+    /// once.
     //= docs/protocol.md#lv-8
     pub(crate) fn is_one_of_many(&self) -> bool {
         reach::is_large(&self.view) && !self.view.is_holder(&self.me.id)
     }
 
-    /// Whether `id` is heard, and most likely lost contact together with this member, which has only just got it back.
+    /// Whether `id` is probably recovering from the same loss of quorum as we just did.
     //= docs/protocol.md#lv-11
     pub(crate) fn is_on_its_way_back(&self, id: &MemberId) -> bool {
         let timeout = self.timing().member_timeout;
@@ -125,7 +130,7 @@ impl Facts {
         !self.is_me(id) && self.contacts.get(id).is_some()
     }
 
-    /// Whether `id` was heard so lately that nothing is wrong with the link.
+    /// Whether the next heartbeat from `id` is at most one interval late.
     pub(crate) fn is_heard_lately(&self, id: &MemberId) -> bool {
         self.contacts.get(id).is_some_and(|r| r.silence(self.now) <= r.short_silence(self.timing()))
     }
@@ -135,7 +140,7 @@ impl Facts {
         self.contacts.get(id).is_some_and(|record| record.newest_view() >= self.view.id())
     }
 
-    /// `id`, as the application is told of it.
+    /// Returns the id and name of a member, for an event.
     pub(crate) fn subject(&self, id: &MemberId) -> Subject {
         Subject { id: *id, name: self.view.name_of(id) }
     }

@@ -1,5 +1,8 @@
-//! What sub-machines hand to the node: actions in order. The node alone turns them into outputs, because heads,
-//! numbers and echoes are its business.
+//! The queue in which the protocol's state machines put their messages, events and other actions.
+//!
+//! They supply only message bodies. The node drains the queue, and adds the headers with sequence
+//! numbers and acks. A *frame* is a message on a reliable stream. A *note* is an auxiliary message
+//! without a sequence number, which older wire versions lack.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -16,26 +19,28 @@ use crate::message::{CheckAnswer, DatagramBody, FrameBody, NoteBody};
 /// One thing that a sub-machine wants done.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Action {
-    /// A datagram to a member of the installed view; dropped if it is none.
+    /// A datagram to a member. Dropped if `to` is not in the view.
     Datagram { to: MemberId, body: DatagramBody },
     /// A datagram to an address; `recipient` is all zero where unknown.
     DatagramTo { to: SocketAddr, recipient: ShortId, body: DatagramBody },
-    /// A frame to a member of the installed view; dropped if it is none.
+    /// A frame to a member. Dropped if `to` is not in the view.
     Frame { to: MemberId, body: FrameBody, token: FrameToken },
     /// The same in a datagram.
     FrameInDatagram { to: MemberId, body: FrameBody },
-    /// A frame to an address or on a connection, to a member or not; `recipient` is all zero where unknown.
+    /// A frame to an address or on a connection, to a member or not; `recipient` is all zero where
+    /// unknown.
     FrameTo { to: Destination, recipient: ShortId, body: FrameBody, token: FrameToken },
-    /// A note to another member of the installed view; dropped if it is none, or if the view has no notes.
+    /// A note to another member. Dropped if `to` is not in the view, or the wire version is too
+    /// old.
     Note { to: MemberId, body: NoteBody },
-    /// What needs no head: it goes out as it is.
+    /// An output that needs no header.
     Output(Output),
 }
 
-/// Room for actions that is kept when none waits; what a change of a large view took beyond it is given back.
+/// Capacity that the empty queue keeps. A change of a large view needs more, but only briefly.
 const ACTIONS_KEPT: usize = 64;
 
-/// Collects actions and hands out the names of probes and frames.
+/// Collects actions, and assigns ids to connections and frames.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     actions: VecDeque<Action>,
@@ -44,7 +49,7 @@ pub(crate) struct Outbox {
     last_probe: u64,
     last_watch: u64,
     last_token: u64,
-    /// Why the message of this call is not looked at.
+    /// Why the current input message was dropped.
     dropped: Option<DropCause>,
 }
 
@@ -66,7 +71,7 @@ impl Outbox {
         token
     }
 
-    /// Says that what goes to a member now had no answer before, so that it goes by both channels.
+    /// Marks the frames to `member` as retries, so that they also go in datagrams.
     pub(crate) fn repeat_to(&mut self, member: MemberId) {
         self.repeated.push(member);
     }
@@ -81,7 +86,8 @@ impl Outbox {
         self.actions.push_back(Action::FrameInDatagram { to, body });
     }
 
-    /// A frame to an address: that of somebody outside the view, or of a member whose record may be gone by then.
+    /// Sends a frame to an address, for a recipient that is not in the view or is about to leave
+    /// it.
     pub(crate) fn frame_to(&mut self, to: SocketAddr, recipient: ShortId, body: FrameBody) -> FrameToken {
         let token = self.next_token();
         self.actions.push_back(Action::FrameTo { to: Destination::Address(to), recipient, body, token });
@@ -99,12 +105,12 @@ impl Outbox {
         self.actions.push_back(Action::Note { to, body });
     }
 
-    /// A member's question or answer, for the application.
+    /// Passes another member's request or response to the application.
     pub(crate) fn told(&mut self, from: MemberId, body: NoteBody) {
         self.output(Output::Told { from, body });
     }
 
-    /// A fresh connection; its result comes under the name returned.
+    /// Starts a probe, a liveness check on a new connection. Its outcome carries the returned id.
     pub(crate) fn start_probe(&mut self, target: CheckTarget, deadline: Duration) -> ProbeId {
         self.last_probe += 1;
         let probe = ProbeId(self.last_probe);
@@ -112,12 +118,12 @@ impl Outbox {
         probe
     }
 
-    /// The probe's result is not wanted any more.
+    /// Cancels a probe.
     pub(crate) fn stop_probe(&mut self, probe: ProbeId) {
         self.output(Output::StopProbe { probe });
     }
 
-    /// A watch connection; its end comes under the name returned.
+    /// Opens a watch connection, which breaks if the peer crashes. Its end carries the returned id.
     pub(crate) fn start_watch(&mut self, address: SocketAddr, handshake: Option<MemberId>) -> WatchId {
         self.last_watch += 1;
         let watch = WatchId(self.last_watch);
@@ -125,17 +131,17 @@ impl Outbox {
         watch
     }
 
-    /// The watch connection is not wanted any more.
+    /// Closes a watch connection.
     pub(crate) fn stop_watch(&mut self, watch: WatchId) {
         self.output(Output::StopWatch { watch });
     }
 
-    /// An answer to an incoming check.
+    /// A response to an incoming check.
     pub(crate) fn answer_check(&mut self, handle: CheckHandle, answer: CheckAnswer) {
         self.output(Output::AnswerCheck { handle, answer });
     }
 
-    /// Something for the application.
+    /// Emits an event to the application.
     pub(crate) fn event(&mut self, event: Event) {
         self.output(Output::Event(event));
     }
@@ -145,17 +151,17 @@ impl Outbox {
         self.output(Output::CommandDone { token, result });
     }
 
-    /// The message that is being handled is not looked at.
+    /// Records why the current input message is dropped.
     pub(crate) const fn drop_message(&mut self, cause: DropCause) {
         self.dropped = Some(cause);
     }
 
-    /// Why the message that came last was not looked at, since this was forgotten.
+    /// Returns why the current input message was dropped, if it was.
     pub(crate) const fn dropped(&self) -> Option<DropCause> {
         self.dropped
     }
 
-    /// Forgets why a message was not looked at.
+    /// Clears that cause before the next input.
     pub(crate) const fn forget_dropped(&mut self) {
         self.dropped = None;
     }

@@ -1,12 +1,19 @@
-//! Faults planted in the protocol on purpose, one at each rule whose loss would hurt, so that tests can show that they
-//! notice it. Without the feature `planted` all of them are constantly off and leave nothing in the program.
+//! Deliberate protocol bugs that tests can switch on, to show that they would catch them.
 //!
-//! With the feature a test plants faults for its own thread: a simulated cluster runs in one. The switch is state beside
-//! the arguments, which the pure part has nowhere else; that is why it exists in builds for tests only, and why
-//! `gms-core/tests/tidy.rs` lets this one file have it. `gms-sim/tests/sim/planted/cases.rs` lists what notices each fault.
+//! Without the feature `planted`, they compile to nothing. With it, a test plants faults for its
+//! own thread, which runs a whole simulated cluster. This is the only hidden state in the pure
+//! core, so `gms-core/tests/tidy.rs` exempts this file. `gms-sim/tests/sim/planted/cases.rs` lists
+//! what catches each fault.
+//!
+//! Each variant describes the wrong behaviour, after the rule of `docs/protocol.md` that it breaks.
+//! T is the member timeout, and R (1.25 T) is the silence needed for a removal. In the names, an
+//! *echo* is an ack, a *fence* is a removal vote, and the *rest* is a cluster's startup grace
+//! period. A *turn* is one term of owning a role, a *slot* is a scheduled run, and a *memo* is a
+//! snapshot.
 
-/// `planted!(Fault => statement)` does the statement where a test plants the fault. Each stands on a line of its own, above the code
-/// that it spoils.
+/// `planted!(Fault => statement)` runs the statement if a test has planted the fault.
+///
+/// Put it on its own line, above the code that it breaks.
 macro_rules! planted {
     ($fault:ident => $($wrong:tt)*) => {
         if $crate::planted::is($crate::planted::Planted::$fault) {
@@ -33,83 +40,83 @@ macro_rules! faults {
 }
 
 faults! {
-    /// fd-2: that somebody else cleared a member counts as contact with it.
+    /// fd-2: another member's report that a suspect is alive counts as direct contact.
     HearsayIsContact,
     /// fd-3: a datagram that is no newer than the newest seen counts as contact.
     StaleIsContact,
-    /// fd-12: who was cleared once is not watched any more.
+    /// fd-12: a member that once passed a final check is no longer watched.
     ClearedIsForgotten,
-    /// fd-18: an isolated member accuses and checks like any other.
+    /// fd-18: an isolated member reports suspects and checks like any other.
     IsolatedAccuses,
-    /// fd-20: a verifier's word that the suspect lives is not heard.
+    /// fd-20: a verifier's report that the suspect is alive is ignored.
     AliveIsIgnored,
     /// fd-21: one refused connection is proof.
     OneRefusalIsProof,
-    /// fd-21: a connection that was reset was refused.
+    /// fd-21: a reset connection counts as refused.
     ResetIsRefusal,
-    /// fd-21: nobody looks a second time at a port that refused.
+    /// fd-21: a port that refused a connection is not rechecked.
     OneLookIsEnough,
-    /// fd-22: the verdict falls when the check's time is up, however short the silence.
+    /// fd-22: a check fails at its timeout, however short the silence.
     VerdictBeforeR,
     /// fd-24: a second final check of one member replaces the one that runs.
     ChecksReplaceEachOther,
     /// fd-26: a pause is not noticed.
     PauseUnnoticed,
-    /// fd-27: an accuser that hears nobody trusts itself.
+    /// fd-27: a member that hears no peer still reports suspects.
     DeafAccuses,
-    /// fd-31: a connection that is accepted, and not answered, shows life.
+    /// fd-31: a connection that is accepted but gets no response shows life.
     AcceptedIsAlive,
     /// vw-1: a proposer sends another value under the same ballot.
     ValueChanges,
-    /// vw-2: an acceptor does not refuse ballots below its promise.
+    /// vw-2: an acceptor does not reject ballots below its promise.
     PromiseForgotten,
     /// vw-2: an acceptor that promises a higher ballot forgets what it accepted.
     AcceptedForgotten,
     /// vw-3: one acceptance decides.
     OneVoteDecides,
-    /// vw-3: leavers are let go before anybody holds the view without them.
+    /// vw-3: leavers are released before the others have the view without them.
     LeaversLetGoEarly,
-    /// vw-4: a higher view number in a head is not followed.
+    /// vw-4: a higher view number in a header is not followed.
     BehindForEver,
-    /// st-4: no fence is needed.
+    /// st-4: no removal vote is needed.
     NoFences,
-    /// st-4: the suspect's own seat counts among the fences.
+    /// st-4: the suspect counts as voting for its own removal.
     SuspectVotes,
     /// vw-8: a new coordinator does not go on with what was accepted.
     AcceptedIgnored,
     /// st-2: half is a majority.
     HalfIsMajority,
-    /// st-3: an echo counts from its arrival, not from when what it echoes was sent.
+    /// st-3: an ack counts from its arrival, not from when the acked datagram was sent.
     EchoCountsFromArrival,
-    /// st-3: echoes of members that are in a newer view count.
+    /// st-3: acks of members that are in a newer view count.
     NewerEchoesCount,
-    /// st-3: echoes of members that accepted another change count.
+    /// st-3: acks of members that accepted another change count.
     OtherAcceptedCounts,
-    /// st-3: who accepts its own removal is not isolated by that.
+    /// st-3: a member that accepts its own removal keeps its quorum.
     VictimStaysConnected,
     /// vw-18: an excluded member goes on.
     ExcludedGoesOn,
-    /// vw-20: a fence is granted before the suspect was silent for R.
+    /// vw-20: a removal vote is granted before the suspect was silent for R.
     FenceBeforeR,
-    /// vw-20: a fence is granted however young what was echoed is.
+    /// vw-20: a voter grants a removal vote before its last ack has expired.
     EchoNotWaitedFor,
-    /// vw-20: who waits with a fence goes on echoing.
+    /// vw-20: a voter keeps acking the suspect while its removal vote is pending.
     NoHold,
-    /// vw-20: contact since the check began is not told.
+    /// vw-20: a voter does not report that it has heard the suspect.
     HeardUntold,
-    /// vw-21: contact takes a granted fence back.
+    /// vw-21: contact takes a granted removal vote back.
     FenceTakenBack,
-    /// vw-21: echoes go on after a fence was granted.
+    /// vw-21: acks go on after a removal vote was granted.
     EchoAfterGrant,
-    /// vw-21: fences granted in one base count in the next.
+    /// vw-21: removal votes from one view count in the next.
     FencesOutliveBase,
-    /// vw-23: nobody says that a view is half done.
+    /// vw-23: no member reports an unfinished view change.
     UnfinishedUnsaid,
-    /// fd-26: a clock that stood still is believed.
+    /// fd-26: a stopped clock goes unnoticed.
     StoppedClockUnnoticed,
     /// st-1: processes keep the list that they were started with.
     ListsWithoutStamps,
-    /// st-4: whoever has just come to hold a seat grants fences at once.
+    /// st-4: a new voter grants removal votes at once.
     NewcomersFence,
     /// st-5: being heard counts as answering.
     HeardIsAnswered,
@@ -117,31 +124,32 @@ faults! {
     NeverLetsGo,
     /// st-7: members act at once in a new cluster.
     NoRest,
-    /// st-7: who joins a young cluster acts at once.
+    /// st-7: a joiner ignores the startup grace period.
     JoinersDontRest,
-    /// st-7: echoes of what was sent during the rest end it.
+    /// st-7: acks from the startup grace period count for a lease.
     OldEchoesEndRest,
     /// st-8: a coordinator that does nothing is never succeeded.
     IdleCoordinatorStays,
-    /// st-10: tokens begin again with each cluster.
+    /// st-10: tokens start again with each cluster.
     EpochWithoutClock,
-    /// st-10: a founder minds its own clock alone.
+    /// st-10: a new cluster's first token ignores the tokens of earlier clusters.
     KnownTokensForgotten,
     /// st-11: a joiner that was never reached by its view counts as alive.
     JoinersLive,
-    /// Leases: one that has ended comes back with contact.
+    /// An expired lease resumes when contact returns.
     LeaseResumes,
-    /// ro-4: who votes for a change that takes its role goes on.
+    /// ro-4: an owner keeps working after it votes for a change that takes its role.
     VoterKeepsItsTurn,
-    /// ro-4: a turn that was given up begins again.
+    /// ro-4: a turn that was given up starts again.
     UsedTurnsBeginAgain,
-    /// ro-6: whoever is removed has stopped working.
+    /// ro-6: a removed member is assumed to have stopped working.
     RemovedHasStopped,
     /// ro-9: a shard moves before its owner has finished.
     ShardsMoveUnasked,
-    /// ro-9: nobody hands shards over to those who come later.
+    /// ro-9: shards are never rebalanced to later members.
     SharesStayUneven,
-    /// wr-7: no fault, but the build that comes after this one. It speaks one more wire version and places roles differently.
+    /// wr-7: no fault, but the build that comes after this one. It speaks one more wire version and
+    /// places roles differently.
     NextBuild,
     /// cl-1: a client gets T, however little is left of the member's lease.
     TimeOutlastsLease,
@@ -155,25 +163,25 @@ faults! {
     ClientsDieWithMember,
     /// cl-6: a release ends whichever turn the client has.
     ReleaseIgnoresToken,
-    /// cl-10: whoever knows the token of a turn can say that it has stopped.
+    /// cl-10: the public token is enough to report that a turn has stopped.
     AnySecretReleases,
-    /// ro-16: a client's word also counts for later turns of its role.
+    /// ro-16: a client's report that it has stopped also counts for later turns.
     WordOutlivesTurn,
     /// ro-14: a free role goes to any candidate, whatever its priority.
     PrioritiesIgnored,
-    /// sc-1: a slot starts as soon as the owner's clock says so.
+    /// sc-1: a run starts as soon as the owner's clock says so.
     OwnersClockDecides,
     /// sc-12: each member takes its own clock for cluster time.
     OwnClockIsClusterTime,
-    /// sc-3: skipped slots are not counted as missed.
+    /// sc-3: skipped runs are not counted as missed.
     MissedSlotsUncounted,
     /// sc-4: a retry has the number of the attempt before it.
     RetryKeepsAttempt,
     /// sc-4: a failed run is repeated, however many retries it has had.
     RetriesNeverEnd,
-    /// sc-4: a slot starts, however late it is.
+    /// sc-4: a run starts, however late it is.
     LateSlotsStart,
-    /// sc-11: a notice counts as delivered although its hook has failed.
+    /// sc-11: a notification counts as delivered although its hook has failed.
     FailedNoticeIsDropped,
     /// sc-10: the owner of a paused job starts no manual run.
     PauseHoldsManualRuns,
@@ -181,21 +189,21 @@ faults! {
     ResultsAreSentOnce,
     /// sc-5: each turn starts the schedule afresh.
     TurnsForgetProgress,
-    /// st-17: a memo has the installed view, and not the vote for the next.
+    /// st-17: a snapshot has the installed view, and not the vote for the next.
     VotesAreNotKept,
-    /// sc-10: a member confirms an order before a majority has synced it.
+    /// sc-10: a member confirms an operator's command before a majority has synced it.
     OrdersDontWaitForDisks,
-    /// sc-5: a changed schedule begins like a new one, after the slots that are due.
+    /// sc-5: a changed schedule starts like a new one, after the runs that are due.
     ChangesDropDueSlots,
-    /// sc-15: the end of a pause leaves out a slot that was due before it, uncounted.
+    /// sc-15: the end of a pause leaves out a run that was due before it, uncounted.
     PausesDropDueSlots,
-    /// sc-8: a gap lasts until the wait for missing seeds is over.
+    /// sc-8: a gap in a job's history lasts until the wait for missing seeds is over.
     GapsLastUntilRestore,
-    /// sc-11: a gap queues no notice.
+    /// sc-11: a gap in a job's history queues no notification.
     GapsAreSilent,
-    /// sc-14: no slot counts as missed while a run goes on.
+    /// sc-14: no run counts as missed while an earlier one is still running.
     AlarmsWaitForRun,
-    /// sc-8: one intact memo lets schedules go on.
+    /// sc-8: one intact snapshot lets schedules go on.
     OneMemoIsEnough,
     /// sc-9: a seed without a state directory never counts as synced, and status does not notice.
     WitnessBlocksRuns,
@@ -223,7 +231,7 @@ mod switch {
 
     use super::Planted;
 
-    /// Names of faults, separated by commas, that every thread begins with: for trying the tests of whole suites.
+    /// Lists faults, separated by commas, to plant in every thread. This tests whole suites.
     const VARIABLE: &str = "GMS_PLANTED";
 
     thread_local! {
@@ -237,7 +245,8 @@ mod switch {
         PLANTED.get() & bit(fault) != 0
     }
 
-    /// Plants `faults` in this thread, in place of what was planted, until the value returned is dropped.
+    /// Plants `faults` in this thread, in place of what was planted, until the value returned is
+    /// dropped.
     #[must_use = "the faults are taken out when this is dropped"]
     pub fn plant(faults: &[Planted]) -> PlantedGuard {
         let before = PLANTED.replace(faults.iter().fold(0, |set, fault| set | bit(*fault)));

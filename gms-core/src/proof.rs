@@ -1,19 +1,23 @@
 //! Proof of death: what the end of a watch connection says about the process at the other end.
 //!
-//! Firewalls and proxies also break and refuse connections. That is enough to remove a member,
-//! but its roles pass on at once only with proof.
+//! Each member holds an idle *watch connection* to the next member in the ring. A live member ends
+//! it only with a goodbye or a reset. So a bare FIN means that the kernel closed it for a dead
+//! process, provided that a handshake has shown a direct connection to that very process.
+//!
+//! Firewalls and proxies also break and refuse connections. That is enough to remove a member, but
+//! its roles (jobs and locks) fail over at once only with proof.
 
 /// How a watch connection ended.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum WatchEnd {
-    /// The other end said goodbye: it closes in order, nobody died.
+    /// The peer said goodbye and closed the connection in an orderly way.
     Goodbye,
     /// The connection closed or was reset without a goodbye.
     Broken,
     /// The connection could not be opened: ECONNREFUSED, and nothing else.
     Refused,
-    /// The connection could not be opened for another reason: no answer, no way, no descriptor.
+    /// The connection could not be opened for another reason, such as a timeout or a missing route.
     Failed,
 }
 

@@ -1,4 +1,6 @@
-//! What a majority of seats is, and until when one lasts.
+//! Majority arithmetic for view changes and leases.
+//!
+//! A *seat* is one of the cluster's votes. It counts in the total even while no member holds it.
 
 use crate::seeds::SEEDS_MAX;
 use crate::time::Timestamp;
@@ -15,8 +17,9 @@ pub const fn needed(seats: usize) -> usize {
     seats / 2 + 1
 }
 
-/// Until when a majority of `seats` lasts, if each of some seats lasts until one of `ends`; [`Timestamp::ZERO`] if they are
-/// too few.
+/// Returns when fewer than a majority of `seats` remain, given when each vote expires.
+///
+/// Returns [`Timestamp::ZERO`] if `ends` has too few votes to begin with.
 pub(crate) fn lasts_until(seats: usize, ends: impl Iterator<Item = Timestamp>) -> Timestamp {
     let mut latest = [Timestamp::ZERO; SEEDS_MAX];
     for (slot, end) in latest.iter_mut().zip(ends) {

@@ -1,7 +1,12 @@
-//! Who gets whose heartbeats. In small views everybody; in large ones the seeds, who keep everybody in contact, and the
-//! neighbours in the ring, who watch.
+//! Computes from a view which members exchange heartbeats.
 //!
-//! Pure functions of a view.
+//! All-to-all heartbeats cost n² packets. But only two groups need a member's heartbeats: the
+//! voters (seeds), whose acks keep its lease alive, and its predecessors in the ring, which watch
+//! it. So by default:
+//!
+//! - With up to 32 members, all members get all heartbeats.
+//! - With up to 128, members outside those groups are *distant*, and get every third heartbeat.
+//! - Above that, the view is *large*, and they get none. Voters always send to all members.
 
 use std::time::Duration;
 
@@ -10,15 +15,18 @@ use crate::ring;
 use crate::view::View;
 use crate::wire::Feature;
 
-/// Distant members exchange heartbeats in one of this many rounds. With more, copies on a stream would come too late to keep
-/// a member without UDP from being silent for 2 T, which the status reports.
+/// Distant members exchange heartbeats once in this many rounds.
+///
+/// With longer gaps, a member without UDP would fall back on streams too late. It would be silent
+/// for two member timeouts, which the status reports as a problem.
 pub(crate) const DISTANT_ROUNDS: u32 = 3;
-/// Largest view without distant members. Its members send about as many heartbeats as those among a hundred.
+/// Largest view without distant members. Each member sends about as much as in a view of 100.
 const CLOSE_VIEW_MAX: usize = 32;
-/// Slower heartbeats cost little, and longer gaps would let QUIC and firewalls forget the connection.
+/// Longest heartbeat interval that allows distant members. Slower heartbeats cost little, and
+/// longer gaps would let QUIC and firewalls forget the connection.
 const DISTANT_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
-/// How many members before it in the ring get a member's heartbeats besides the seeds; `None` where everybody does.
+/// Returns how many ring predecessors get a non-voter's heartbeats, or `None` if all members do.
 //= docs/protocol.md#lv-1
 pub fn predecessors(view: &View) -> Option<usize> {
     match view.timing().heartbeat_recipients {
@@ -28,7 +36,7 @@ pub fn predecessors(view: &View) -> Option<usize> {
     }
 }
 
-/// Whether the view is so large that a message to every member is worth saving.
+/// Whether the view is so large that broadcasts should be avoided.
 pub(crate) const fn is_large(view: &View) -> bool {
     view.len() > AUTO_RECIPIENTS_VIEW_MAX
 }
@@ -44,28 +52,29 @@ pub(crate) fn has_distant_members(view: &View) -> bool {
         && timing.heartbeat_interval <= DISTANT_INTERVAL_MAX.min(timing.member_timeout / 5)
 }
 
-/// Whether the members at two places need few heartbeats from each other: no lease, vote or watch depends on them.
+/// Whether no lease, vote or watch depends on heartbeats between the members at `a` and `b`.
 pub(crate) fn are_distant(view: &View, a: usize, b: usize) -> bool {
     let steps = a.abs_diff(b).min(view.len() - a.abs_diff(b));
     has_distant_members(view)
         && steps > usize::from(AUTO_PREDECESSORS)
-        // A member that only names a seat is about to hold it, and leases will then need its echoes.
+        // This also excludes members that are about to get a vote (seat): leases will need their
+        // acks.
         && [a, b].iter().all(|place| view.at(*place).member.seat.is_none())
 }
 
-/// Whether whole views are too large to be sent unasked: from the coordinator to each joiner.
+/// Whether joiners fetch the view from other members, to spare the coordinator.
 //= docs/protocol.md#lv-5
 pub fn spreads_views(view: &View) -> bool {
     predecessors(view).is_some() || is_large(view)
 }
 
-/// Places of the members that get the heartbeats of the one at `me`; `None` for all.
+/// Returns the indices of the members that get heartbeats from index `me`, or `None` for all.
 //= docs/protocol.md#lv-1
 pub fn recipients(view: &View, me: usize) -> Option<Vec<usize>> {
     near(view, me, ring::before(view.len(), me))
 }
 
-/// Places of the members whose heartbeats the one at `me` gets; `None` for all.
+/// Returns the indices of the members that send heartbeats to index `me`, or `None` for all.
 //= docs/protocol.md#lv-1
 pub fn senders(view: &View, me: usize) -> Option<Vec<usize>> {
     near(view, me, ring::after(view.len(), me))

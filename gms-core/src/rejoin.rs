@@ -1,7 +1,12 @@
-//! When an excluded member comes back under a new id: soon at first, ever later while it does not last.
+//! Decides how long a process waits before it rejoins a cluster that has excluded it.
 //!
-//! The cluster cannot tell a member that comes and goes from newcomers, since each incarnation has an id of its own; the
-//! process can. Whatever drives [`Node`](crate::protocol::Node)s asks this how long to wait before it makes the next one.
+//! A flapping member causes view changes each time. The cluster can't recognise it, because each
+//! join uses a new id (a new *incarnation*). So the process backs off by itself: it rejoins quickly
+//! at first, and waits longer each time that it is soon excluded again. A seed (a voter) waits only
+//! briefly, because the majority may need it.
+//!
+//! The driver asks for the delay before it creates the next [`Node`](crate::protocol::Node).
+//! T is the member timeout.
 
 use std::time::Duration;
 
@@ -12,19 +17,19 @@ use crate::event::StopReason;
 use crate::message::JoinRefusal;
 use crate::time::Timestamp;
 
-/// A return shorter than so many T did not last.
+/// A member that is excluded within this many T of rejoining is flapping.
 const LASTING: u32 = 24;
-/// Longest wait after the first return that did not last, in T. It doubles with each further one.
+/// Longest wait after the first flap, in T. It doubles with each further flap.
 const FIRST_LONG_WAIT: u32 = 12;
 /// Longest wait of all, in T: five minutes at the default.
 const LONG_WAIT_MAX: u32 = 60;
 /// Longest wait of a seed, in T.
 const SEEDS_WAIT_MAX: u32 = 2;
-/// Returns that did not last, beyond which counting them changes nothing.
+/// Limit of the flap count. More would not lengthen the wait.
 const SHORT_MAX: u32 = 8;
-/// How often in a row an id that may have been used is drawn anew.
+/// Maximum number of consecutive retries after an id collision.
 const DRAWS_MAX: u32 = 30;
-/// Waits between such draws: none before the first, then from the one to the other.
+/// Bounds of the backoff between those retries. The first retry is immediate.
 const DRAW_AFTER_MIN: Duration = Duration::from_millis(50);
 const DRAW_AFTER_MAX: Duration = Duration::from_secs(1);
 
@@ -33,14 +38,15 @@ const DRAW_AFTER_MAX: Duration = Duration::from_secs(1);
 pub struct RejoinBackoff {
     /// Incarnations in a row that were in no view.
     tries: u32,
-    /// Returns in a row that did not last, or that another process with the same name prevented.
+    /// Consecutive flaps, and rejoins that failed because the name or address was taken.
     short: u32,
-    /// Whether the process is in a view, and whether it was in one and is in none.
+    /// Whether the process is in a view.
     is_in: bool,
+    /// Whether it has lost its membership and not yet rejoined.
     is_out: bool,
-    /// When its last return began.
+    /// When it last rejoined.
     back_since: Option<Timestamp>,
-    /// Incarnations in a row that were refused for their ids.
+    /// Consecutive id collisions.
     draws: u32,
 }
 
@@ -50,12 +56,12 @@ impl RejoinBackoff {
         Self { tries: 0, short: 0, is_in: false, is_out: false, back_since: None, draws: 0 }
     }
 
-    /// Whether the process was excluded and is in no view since.
+    /// Whether the process was excluded and has not rejoined yet.
     pub const fn is_out(&self) -> bool {
         self.is_out
     }
 
-    /// A view contains the process. Returns whether that is a return after an exclusion.
+    /// Records a successful join. Returns whether it is a rejoin.
     pub const fn joined(&mut self, now: Timestamp) -> bool {
         self.tries = 0;
         self.draws = 0;
@@ -66,8 +72,9 @@ impl RejoinBackoff {
         std::mem::replace(&mut self.is_out, false)
     }
 
-    /// The delay before rejoining after an incarnation ended for `reason`, or `None` to stay stopped.
-    /// `rejoin` says whether the process rejoins after an exclusion, and `is_seed` whether it has a vote.
+    /// The delay before rejoining after an incarnation ended for `reason`, or `None` to stay
+    /// stopped. `rejoin` says whether the process rejoins after an exclusion, and `is_seed` whether
+    /// it has a vote.
     pub fn after(
         &mut self,
         now: Timestamp,
@@ -98,14 +105,14 @@ impl RejoinBackoff {
         }
         match reason {
             StopReason::Excluded if rejoin => Some(self.excluded(now, timing, rng)),
-            // Nobody put it out, and the others may need it to found a cluster.
+            // It abandoned the view itself, and the others may need it to bootstrap a cluster.
             StopReason::LetGo if rejoin || !self.is_in => {
                 self.is_out |= std::mem::take(&mut self.is_in);
                 self.back_since = None;
                 Some(Duration::ZERO)
             }
             StopReason::JoinFailed(failure) if self.is_out => Some(match failure.refusal {
-                // Another process has taken this one's place: it has to end before this one can come back.
+                // Another process has our name or address, and must end before we can rejoin.
                 Some(JoinRefusal::NameInUse(_) | JoinRefusal::AddressInUse(_)) => self.long_wait(timing, rng),
                 _ => self.next_try(timing, rng),
             }),
@@ -113,8 +120,7 @@ impl RejoinBackoff {
         }
     }
 
-    /// An incarnation was refused for its id: how long to wait before the next one begins, with another. `None` once that was so
-    /// too often.
+    /// Returns the delay after an id collision, or `None` after too many.
     //= docs/protocol.md#vw-11
     fn id_in_use(&mut self) -> Option<Duration> {
         let wait = match self.draws {
@@ -126,7 +132,7 @@ impl RejoinBackoff {
         Some(wait)
     }
 
-    /// An incarnation ended by an exclusion: how long to wait before the next one begins.
+    /// Records an exclusion, and returns the delay before rejoining.
     //= docs/protocol.md#vw-24
     fn excluded(&mut self, now: Timestamp, timing: &Timing, rng: &mut Rng) -> Duration {
         let lasting = timing.member_timeout * LASTING;
@@ -140,7 +146,7 @@ impl RejoinBackoff {
         self.next_try(timing, rng)
     }
 
-    /// Longer each time, for a process that others would only have to look at again and again.
+    /// Counts a flap, and returns an exponential backoff with jitter.
     fn long_wait(&mut self, timing: &Timing, rng: &mut Rng) -> Duration {
         self.short = (self.short + 1).min(SHORT_MAX);
         let doubled = FIRST_LONG_WAIT << (self.short - 1);
@@ -148,14 +154,14 @@ impl RejoinBackoff {
         most / 2 + (most / 2).mul_f64(rng.f64())
     }
 
-    /// An incarnation after an exclusion did not get in: how long to wait before the next one begins. At least a
-    /// heartbeat interval, growing to T, randomised so that many excluded at once do not return at once.
+    /// Returns the delay before an ordinary attempt, which grows from a heartbeat interval to T.
     //= docs/protocol.md#vw-18
     fn next_try(&mut self, timing: &Timing, rng: &mut Rng) -> Duration {
         self.tries = self.tries.saturating_add(1);
         let least = timing.heartbeat_interval;
         let doubled = least.saturating_mul(1 << self.tries.min(16));
         let most = doubled.min(timing.member_timeout).max(least);
+        // Jitter keeps members that were excluded together from rejoining together.
         least + (most - least).mul_f64(rng.f64())
     }
 }

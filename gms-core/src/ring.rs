@@ -1,32 +1,36 @@
-//! The ring: view order closed into a circle. Pure functions of an order and a predicate, no state.
+//! Index arithmetic for the ring in which members watch each other for failures.
+//!
+//! The ring is the view's member list, with the first member following the last. Each member
+//! watches the next one that it does not suspect.
 
 use std::iter;
 
-/// Places after `from` in a ring of `len`, once around, `from` itself left out.
+/// Returns all other indices of a ring of `len`, going forward from `from`.
 pub fn after(len: usize, from: usize) -> impl Iterator<Item = usize> {
     (1..len).map(move |step| (from + step) % len)
 }
 
-/// Places before `from` in a ring of `len`, nearest first, `from` itself left out.
+/// Returns all other indices of a ring of `len`, going backward from `from`.
 pub fn before(len: usize, from: usize) -> impl Iterator<Item = usize> {
     (1..len).map(move |step| (from + len - step) % len)
 }
 
-/// The place that the member at `me` watches: the first after it that it does not suspect.
+/// Returns the index that the member at `me` watches: the next one that it does not suspect.
 ///
-/// Alone, or with all others suspect, it watches nobody.
+/// Returns `None` if the member is alone or suspects all others.
 //= docs/protocol.md#fd-7
 pub fn watched(len: usize, me: usize, mut is_suspect: impl FnMut(usize) -> bool) -> Option<usize> {
     after(len, me).find(|place| !is_suspect(*place))
 }
 
-/// The place of the member that watches `place`: the nearest before it that is not suspect.
+/// Returns the index of a member's watcher: its nearest predecessor that is not a suspect.
 pub fn watcher(len: usize, place: usize, mut is_suspect: impl FnMut(usize) -> bool) -> Option<usize> {
     before(len, place).find(|p| !is_suspect(*p))
 }
 
-/// The places right after `first` that are silent too, up to the first that is not: whom a watcher checks together
-/// with `first`, so that adjacent losses are found together. Stops before coming round to `me`.
+/// Returns the consecutive silent indices after `first`, stopping before `me`.
+///
+/// A watcher checks these together with `first`, because neighbours often fail together.
 //= docs/protocol.md#fd-9
 pub fn silent_run(
     len: usize,

@@ -1,7 +1,8 @@
 //! Time as the protocol sees it: nanoseconds from an opaque origin, always passed in, never read.
 //!
-//! `std::time::Instant` cannot be built from a number, so a simulated clock could not make one, and on Linux it
-//! stands still while the machine sleeps. The runtime fills these from `CLOCK_BOOTTIME`.
+//! `std::time::Instant` cannot be built from a number, so a simulated clock could not make one, and
+//! on Linux it stands still while the machine sleeps. The runtime fills these from
+//! `CLOCK_BOOTTIME`.
 
 use std::fmt;
 use std::ops::{Add, Sub};
@@ -10,7 +11,8 @@ use std::time::Duration;
 /// A moment on the local monotonic clock.
 ///
 /// It counts nanoseconds from an origin that only the clock's owner knows.
-/// Timestamps of different processes can't be compared. Arithmetic saturates: far future and origin are the ends.
+/// Timestamps of different processes can't be compared. Arithmetic saturates: far future and origin
+/// are the ends.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Timestamp(u64);
 
@@ -70,7 +72,7 @@ fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The wall clock, as of the last time that the driver told it.
+/// The wall clock, extrapolated from the driver's last reading.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct WallClock {
     /// Microseconds since 1970 at `at`.
@@ -84,12 +86,12 @@ impl WallClock {
         Self { unix_us, at }
     }
 
-    /// Whether the driver told it at all.
+    /// Whether the driver has supplied a reading.
     pub(crate) const fn is_set(&self) -> bool {
         self.unix_us != 0
     }
 
-    /// Microseconds since 1970 at `now`; zero before the driver has told it.
+    /// Returns the microseconds since 1970 at `now`, or zero without a reading.
     pub(crate) fn unix_us(&self, now: Timestamp) -> u64 {
         if !self.is_set() {
             return 0;

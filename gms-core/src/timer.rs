@@ -1,4 +1,6 @@
-//! Why a node wakes: a closed list, so that the log can answer "why did it wake?".
+//! The reasons for a node's timers, and a helper that picks the earliest deadline.
+//!
+//! Every deadline has a reason, so that a log can say why the node woke up.
 
 use crate::time::Timestamp;
 
@@ -9,40 +11,43 @@ pub enum WakeReason {
     Drain,
     /// To send the periodic heartbeats.
     Heartbeat,
-    /// To see whether the watched member has been silent for T.
+    /// To see whether the watched member has been silent for the member timeout.
     Watch,
     /// To repeat or end a check of a silent member.
     Check,
-    /// To repeat an accusation.
+    /// To repeat a suspect report.
     Suspicion,
-    /// To repeat, conclude or grace a final check.
+    /// To continue or end a final check, the last test of a suspect.
     FinalCheck,
-    /// To answer a checker's request to look for oneself.
+    /// To continue or end a test of a suspect for another member's final check.
     Verification,
-    /// To look for members silent for T.
+    /// To scan all members for those that need a final check.
     Sweep,
-    /// To see two-way contact lapse.
+    /// To renew the lease, or notice that contact with a majority has lapsed.
     Isolation,
     /// To ask the seeds, because contact to a majority is lost, or for their clocks.
     Seeds,
     /// To close the window in which changes are collected, or to repeat a proposal's requests.
     Proposal,
-    /// To grant a fence that is held.
+    /// To grant a removal vote whose waiting time is over.
+    #[doc(alias = "removal vote")]
     Fence,
     /// To ask for a view that is missing.
     CatchUp,
-    /// To ask seeds, to found, or to give up joining.
+    /// To query the seeds, bootstrap a cluster, or give up joining.
     Joining,
     /// To probe joiners, or to let them in.
     Admission,
     /// To stop waiting for a view without this member.
     Leaving,
-    /// To repeat what this member asks of the coordinator: to leave, to remove somebody, to change records, seeds or roles.
+    /// To repeat a request to the coordinator, such as to leave or to change the seeds.
     Request,
 }
 
-/// The earliest of several deadlines; of equal ones that noted first. Asked after every message, so it keeps moment and
-/// reason apart: pairs of them are copied with their padding, in pieces that stall a processor.
+/// The earliest of several deadlines. The first one added wins a tie.
+///
+/// This runs after every message. Time and reason are separate fields, because copying them as a
+/// padded pair stalls the processor.
 #[derive(Debug)]
 pub(crate) struct Earliest {
     at: Timestamp,

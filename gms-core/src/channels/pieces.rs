@@ -1,12 +1,15 @@
-//! Cuts a frame or a note into pieces that fit datagrams, and puts them together again.
+//! Splits a stream message into pieces that fit datagrams, and reassembles them.
+//!
+//! Members use this when streams between them are blocked. Pieces are not acked, because the
+//! protocol retries whole requests. A receiver keeps only each sender's newest partial message.
 
 use crate::codec;
 use crate::message::{Message, NoteBody};
 use crate::time::Timestamp;
 
-/// Most pieces of one message.
+/// Maximum number of pieces of one message.
 const PIECES_MAX: u8 = 16;
-/// What a datagram has left beside the longest head of a note, and a piece's numbers.
+/// The payload that fits a datagram after the longest header and the piece's own fields.
 const PIECE_BYTES: usize = 1140;
 /// The longest message that pieces carry.
 pub(crate) const MESSAGE_BYTES_MAX: usize = PIECES_MAX as usize * PIECE_BYTES;
@@ -24,7 +27,7 @@ pub(crate) fn cut(id: u64, message: &[u8]) -> impl Iterator<Item = NoteBody> {
     })
 }
 
-/// What has come of one member's newest message.
+/// The pieces received so far of one member's newest message.
 #[derive(Debug)]
 pub(super) struct Assembly {
     pub(super) began: Timestamp,
@@ -32,7 +35,7 @@ pub(super) struct Assembly {
     pieces: Vec<Option<Vec<u8>>>,
 }
 
-/// Returns the message that `piece` completes. A piece of a newer message takes the place of all before it.
+/// Returns the message that `piece` completes. A piece of a newer message discards older pieces.
 pub(super) fn add(slot: &mut Option<Assembly>, now: Timestamp, piece: NoteBody) -> Option<Message> {
     let NoteBody::Piece { id, index, count, bytes } = piece else { return None };
     if index >= count || count > PIECES_MAX || bytes.len() > PIECE_BYTES {

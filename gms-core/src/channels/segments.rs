@@ -1,28 +1,33 @@
-//! Carries a message that is too long for pieces in datagrams: as segments, each of which is acknowledged.
+//! Sends a long message in datagrams, as acknowledged segments, when streams to a member are
+//! blocked.
 //!
-//! Each acknowledgement lets one more segment go, so a slow receiver is not flooded (Jacobson, "Congestion Avoidance
-//! and Control", 1988). The sender goes round the unacknowledged ones, which repeats those that were lost.
+//! Shorter messages go as up to 16 unacknowledged pieces. With more, too few would arrive whole.
+//!
+//! Each acknowledgement lets one more segment go, so a slow receiver is not flooded (Jacobson,
+//! "Congestion Avoidance and Control", 1988). The sender goes round the unacknowledged ones, which
+//! repeats those that were lost.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::message::{FRAME_BYTES_MAX, NoteBody};
 use crate::time::Timestamp;
 
-/// What a datagram has left beside the longest head of a note, and a segment's numbers.
+/// The payload that fits a datagram after the longest header and the segment's own fields.
 const SEGMENT_BYTES: usize = 1136;
-/// Segments under way: no more at once than the pieces of one message.
+/// Maximum number of segments sent in one burst, the same as for pieces.
 const WINDOW: usize = 16;
-/// Most messages that wait behind the one under way: a request, a proposal and a decision.
+/// Maximum number of messages that wait behind the one under way: a request, a proposal and a
+/// decision.
 const WAITING_MAX: usize = 3;
 
 /// The long messages for one member.
 #[derive(Debug)]
 pub(super) struct Sender {
-    /// When it began, or last got an acknowledgement.
+    /// When it started, or last got an acknowledgement.
     pub(super) advanced_at: Timestamp,
-    /// With their ids. The first is under way.
+    /// The queued messages with their ids. The first is in flight.
     messages: VecDeque<(u64, Vec<u8>)>,
-    /// The segments of the first, in the order in which they go next.
+    /// The first message's unacknowledged segments, in sending order.
     unacknowledged: VecDeque<u16>,
 }
 
@@ -39,18 +44,20 @@ impl Sender {
     //= docs/protocol.md#wr-22
     pub(super) fn push(&mut self, id: u64, message: Vec<u8>) -> Vec<NoteBody> {
         if self.messages.len() > WAITING_MAX {
-            // Never the one under way: on a slow link, its own repeats would replace it for ever.
+            // Keep the message in flight. On a slow link, its own retries would keep replacing it.
             self.messages.remove(1);
         }
         self.messages.push_back((id, message));
         if self.messages.len() == 1 { self.begin() } else { Vec::new() }
     }
 
-    /// Takes an acknowledgement, and returns what to send now.
+    /// Handles an acknowledgement, and returns what to send now.
     pub(super) fn handle_ack(&mut self, now: Timestamp, id: u64, index: u16) -> Vec<NoteBody> {
         let is_current = self.messages.front().is_some_and(|(current, _)| *current == id);
-        let place = self.unacknowledged.iter().rposition(|it| *it == index);
-        let Some(place) = place.filter(|_| is_current) else { return Vec::new() };
+        if !is_current {
+            return Vec::new();
+        }
+        let Some(place) = self.unacknowledged.iter().rposition(|it| *it == index) else { return Vec::new() };
         self.unacknowledged.remove(place);
         self.advanced_at = now;
         if !self.unacknowledged.is_empty() {
@@ -60,7 +67,8 @@ impl Sender {
         self.begin()
     }
 
-    /// A new window. Each loss narrows the last one, until nothing is under way.
+    /// Returns a full window of segments. Each loss shrinks the window, so a transfer can stall
+    /// without this.
     pub(super) fn window(&mut self) -> Vec<NoteBody> {
         self.next_segments(WINDOW)
     }
@@ -86,18 +94,18 @@ fn count_for(bytes: usize) -> u16 {
     u16::try_from(bytes.div_ceil(SEGMENT_BYTES)).expect("a message fits a frame")
 }
 
-/// What has come of one member's newest long message.
+/// The segments received so far of one member's newest long message.
 #[derive(Debug)]
 pub(super) struct Receiver {
     /// When its last segment came.
     pub(super) advanced_at: Timestamp,
     id: u64,
     count: u16,
-    /// `None` once the message is whole, so that late copies don't begin it again.
+    /// `None` once the message is whole, so that late copies don't start it again.
     segments: Option<BTreeMap<u16, Vec<u8>>>,
 }
 
-/// Returns the message that `segment` completes. A segment of a newer message takes the place of all before it.
+/// Returns the message that `segment` completes. A segment of a newer message discards older ones.
 pub(super) fn add(slot: &mut Option<Receiver>, now: Timestamp, segment: NoteBody) -> Option<Vec<u8>> {
     let NoteBody::Segment { id, index, count, bytes } = segment else { return None };
     if index >= count || count > count_for(FRAME_BYTES_MAX) || bytes.len() > SEGMENT_BYTES {

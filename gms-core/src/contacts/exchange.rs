@@ -1,4 +1,12 @@
-//! What was ever exchanged with one member: numbers, send times, echoes. Most members of a large view have none.
+//! Tracks the sequence numbers and acks exchanged with one peer.
+//!
+//! A lease needs to know when a peer last heard us, without comparing clocks. So we number our
+//! datagrams and remember their send times. The peer's headers carry an ack ([`Echo`]): the newest
+//! number that it received, and how long ago. That also gives the round trip and the packet loss.
+//!
+//! The hard case is a peer that is a view ahead of us. Its acks count for our lease only once we
+//! have caught up. So we keep the newest ack for each of several states that the peer has
+//! [`Shown`].
 
 use std::time::Duration;
 
@@ -8,34 +16,34 @@ use crate::view::{DigestTag, ViewId};
 
 use super::links::Link;
 
-/// Send times remembered per member. A heartbeat interval is at least T/5 apart from the next, answers and requests
-/// add some: 32 reach back further than T in any configuration that keeps the default ratio.
+/// Number of send times kept. At the default of five heartbeats per member timeout, plus requests
+/// and responses, they cover more than that timeout.
 const SENT_MEMORY: usize = 32;
-/// What a datagram may take beyond two smoothed round trips before it counts as lost: scheduling on a loaded machine.
+/// Allowance for scheduling delays. A datagram counts as lost after two round trips plus this.
 const TRANSIT_MARGIN: Duration = Duration::from_millis(20);
-/// Clocks that go wrong by a tenth in opposite directions differ by no more than this.
+/// Lower bound on the ratio of two clocks' rates, if each is off by at most a tenth.
 const SLOWEST_CLOCK: f32 = 0.8;
-/// Kinds of heads whose newest echo is kept: older view, base with nothing accepted, base with a change accepted, next
-/// view. One more than ever counts at a time.
+/// Number of peer states whose newest ack is kept: an older view, our view with and without an
+/// accepted change, the next view, and one spare.
 const ECHO_MEMORY: usize = 5;
 
-/// The state that a head shows: a view, and the change accepted for it.
+/// The sender's state in a header: its view, and the next change that it has accepted in Paxos.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Shown {
     pub(crate) view: ViewId,
     pub(crate) accepted: Option<DigestTag>,
 }
 
-/// What an echo proves.
+/// What an ack proves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Proof {
-    /// The message that carries it was sent after this moment: that of the echoed datagram.
+    /// When we sent the acked datagram. The peer was alive after that.
     pub(crate) sent: Timestamp,
-    /// The other member had the datagram for so much longer than this member's clock has counted since.
+    /// How much longer the peer held the ack than our clock allows. Nonzero if our clock stopped.
     pub(crate) uncounted: Duration,
 }
 
-/// The newest datagram to the member that it echoed under heads of one state.
+/// The newest datagram that the peer acked while in one state.
 #[derive(Clone, Copy, Debug)]
 struct Echoed {
     shown: Shown,
@@ -43,36 +51,38 @@ struct Echoed {
     sent: Timestamp,
 }
 
-/// What was exchanged with one member. Its lists grow with use, so that a few words cost little.
+/// The state for one peer. The lists grow on demand, so a rarely used peer costs little.
 #[derive(Clone, Debug)]
 pub(super) struct Exchange {
-    /// Last contact as it was, if there was any.
+    /// The last contact, not shifted by our own pauses.
     pub(super) contact_unmoved: Option<Timestamp>,
-    /// Number and arrival of the newest datagram, flagged or not.
+    /// Number and arrival time of the newest datagram, whatever its flags.
     pub(super) newest: Option<(u64, Timestamp)>,
     newest_frame: u64,
-    /// Arrival of the newest datagram that was ever echoed to it.
+    /// Arrival time of the newest datagram that we have acked.
     pub(super) newest_echoed: Option<Timestamp>,
     /// The number before the first: see [`Exchange::new`].
     before_first: u64,
     last_number: u64,
     last_frame_number: u64,
-    /// When the newest datagrams to it were sent, each at the place that [`Exchange::slot`] gives its number.
+    /// A ring buffer of our send times, indexed by [`Exchange::slot`].
     sent: Vec<Timestamp>,
-    /// What was echoed, per state that the echoing head showed, newest state last.
+    /// The newest ack for each state of the peer, newest state last.
     echoes: Vec<Echoed>,
     newest_echo_number: u64,
-    /// Newest send time echoed by a contact that counts.
+    /// The newest send time that the peer acked while it had a quorum and was not hung.
     pub(super) proved: Option<Timestamp>,
     pub(super) newest_view: ViewId,
-    /// Those of the newest message.
+    /// The flags of the newest message.
     pub(super) flags: Option<Flags>,
     pub(super) link: Link,
 }
 
 impl Exchange {
-    /// That of a member with which nothing was exchanged. Numbers go on from `before_first`: a process that was let in once before
-    /// may still get what was sent to it then, and would take everything with lower numbers for old.
+    /// Creates an empty state whose sequence numbers start above `before_first`.
+    ///
+    /// A peer that is admitted twice may still receive our earlier messages. It would then reject
+    /// lower numbers as replays.
     pub(super) const fn new(before_first: u64) -> Self {
         Self {
             contact_unmoved: None,
@@ -92,22 +102,22 @@ impl Exchange {
         }
     }
 
-    /// What was read of the member before stays read.
+    /// Keeps the received numbers of a readmitted peer, so that replays are still rejected.
     pub(super) const fn go_on_from(&mut self, before: &Self) {
         (self.newest, self.newest_frame) = (before.newest, before.newest_frame);
     }
 
-    /// Newest send time that was echoed under a head for which `counts` holds.
+    /// Returns the newest send time that the peer acked in a state that satisfies `counts`.
     pub(super) fn echoed(&self, mut counts: impl FnMut(Shown) -> bool) -> Option<Timestamp> {
         self.echoes.iter().filter(|e| counts(e.shown)).map(|e| e.sent).max()
     }
 
-    /// What was echoed so far does not count any more.
+    /// Discards all acks received so far.
     pub(super) fn forget_echoes(&mut self) {
         self.echoes.clear();
     }
 
-    /// Takes the number of the next datagram and remembers when it was sent.
+    /// Assigns the next datagram's number, and records its send time.
     pub(super) fn next_number(&mut self, now: Timestamp) -> u64 {
         self.last_number += 1;
         let slot = self.slot(self.last_number);
@@ -118,13 +128,13 @@ impl Exchange {
         self.last_number
     }
 
-    /// Takes the number of the next frame.
+    /// Assigns the number of the next frame, a message on a stream.
     pub(super) const fn next_frame_number(&mut self) -> u64 {
         self.last_frame_number += 1;
         self.last_frame_number
     }
 
-    /// The echo of the newest datagram, noted as given.
+    /// Returns the ack of the newest datagram, and records it as sent.
     pub(super) fn take_echo(&mut self, now: Timestamp) -> Option<Echo> {
         let (number, received) = self.newest?;
         self.newest_echoed = Some(received);
@@ -132,7 +142,7 @@ impl Exchange {
         Some(Echo { number, age_us: age })
     }
 
-    /// Takes a datagram's number. Returns whether it is newer than all before.
+    /// Records a received datagram's number. Returns whether it is the highest so far.
     pub(super) fn take_number(&mut self, number: u64, at: Timestamp) -> bool {
         let newest = self.newest.map_or(0, |(number, _)| number);
         let fresh = number > newest;
@@ -145,7 +155,7 @@ impl Exchange {
         fresh
     }
 
-    /// Takes a frame's number. Returns whether it is newer than all before.
+    /// Records a received frame's number. Returns whether it is the highest so far.
     pub(super) const fn take_frame_number(&mut self, number: u64) -> bool {
         let fresh = number > self.newest_frame;
         if fresh {
@@ -154,7 +164,7 @@ impl Exchange {
         fresh
     }
 
-    /// What the echo in `head` proves; it is remembered under the state that the head shows.
+    /// Records the ack in `head`, and returns what it proves.
     pub(super) fn handle_echo(&mut self, head: &Head, installed: ViewId, at: Timestamp) -> Option<Proof> {
         let echo = head.echo?;
         let known = echo.number > self.before_first
@@ -176,7 +186,8 @@ impl Exchange {
         Some(Proof { sent, uncounted: held.mul_f32(SLOWEST_CLOCK).saturating_sub(at.since(sent)) })
     }
 
-    /// Whether the newest datagram that should have arrived there before it spoke had done so.
+    /// Samples outbound loss: checks that the ack covers the newest datagram that should have
+    /// arrived.
     fn judge_way_out(&mut self, echoed: u64, at: Timestamp) {
         let Some(rtt) = self.link.rtt() else { return };
         let before = at - rtt * 2 - TRANSIT_MARGIN;
@@ -195,12 +206,13 @@ impl Exchange {
             return;
         }
         if self.echoes.len() == ECHO_MEMORY {
-            // A member that lags behind quick views lives on the newest echo that counts, and needs the next ones soon.
+            // If we lag behind, our lease needs the newest ack that counts, and soon those of the
+            // next views. So evict an older ack that counts, or else the one furthest ahead.
             let counts =
                 |e: &Echoed| e.shown.view < installed || e.shown == Shown { view: installed, accepted: None };
             let counting = || (0..ECHO_MEMORY).filter(|place| counts(&self.echoes[*place]));
-            let spare =
-                counting().min_by_key(|place| self.echoes[*place].sent).filter(|_| counting().count() > 1);
+            let oldest = counting().min_by_key(|place| self.echoes[*place].sent);
+            let spare = if counting().count() > 1 { oldest } else { None };
             let furthest = (0..ECHO_MEMORY).rfind(|place| !counts(&self.echoes[*place]));
             self.echoes.remove(spare.or(furthest).expect("each echo counts or does not"));
         }
@@ -209,7 +221,7 @@ impl Exchange {
         self.echoes.push(echoed);
     }
 
-    /// The last number that anything sent to it had.
+    /// Returns the highest sequence number sent to the peer.
     pub(super) fn last_used(&self) -> u64 {
         self.last_number.max(self.last_frame_number)
     }

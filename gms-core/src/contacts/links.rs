@@ -1,12 +1,15 @@
-//! Loss per direction and round trip of one link, from numbers and echoes of ordinary messages alone.
+//! Estimates the packet loss and round-trip time of the link to one peer, without extra traffic.
+//!
+//! Gaps in the peer's sequence numbers give the inbound loss. Its acks give the outbound loss and
+//! the round trip.
 
 use std::time::Duration;
 
-/// Datagrams after which a share of loss is taken and the count begins anew. At five heartbeats per member timeout
-/// this is four timeouts: long enough that one lost datagram is 5 %, short enough to notice a change.
+/// Datagrams per loss sample, about four member timeouts by default. One lost datagram is then only
+/// 5 %, and a change still shows soon.
 const WINDOW: u32 = 20;
 
-/// What one link loses and how long it takes.
+/// The loss and round-trip estimates of one link.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     received: u32,
@@ -20,7 +23,6 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// A link of which nothing is known.
     pub(super) const fn new() -> Self {
         Self {
             received: 0,
@@ -34,7 +36,8 @@ impl Link {
         }
     }
 
-    /// Counts a datagram that arrived `gap` numbers after the newest before it (1 where none is missing).
+    /// Counts a datagram that arrived `gap` numbers after the newest before it (1 where none is
+    /// missing).
     pub(crate) fn count_received(&mut self, gap: u64) {
         self.received += 1;
         self.missing = self.missing.saturating_add(u32::try_from(gap - 1).unwrap_or(u32::MAX));
@@ -45,9 +48,10 @@ impl Link {
         }
     }
 
-    /// Counts whether the datagram `number`, sent long enough before the other end spoke, had arrived there by then.
+    /// Counts whether our datagram `number`, whose ack is due, has arrived.
     ///
-    /// Each number is looked at once. Those in between are not known: an echo names the newest alone.
+    /// Each number counts once. This is only a sample, because an ack names just the newest
+    /// datagram.
     pub(crate) fn count_echo(&mut self, number: u64, arrived: bool) {
         if number <= self.newest_judged {
             return;
@@ -62,9 +66,10 @@ impl Link {
         }
     }
 
-    /// Smooths one measured round trip in, with the weights of RFC 6298 (1/8). A shorter one counts at once: a longer one often
-    /// shows how busy a process was, above all while a cluster starts.
+    /// Adds a round-trip sample, with the weight 1/8 of RFC 6298.
     pub(crate) fn measure_rtt(&mut self, sample: Duration) {
+        // A shorter sample applies at once. Longer ones often just show a busy process, as at
+        // startup.
         self.rtt = Some(self.rtt.map_or(sample, |old| sample.min(old - old / 8 + sample / 8)));
     }
 

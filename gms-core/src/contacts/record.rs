@@ -1,4 +1,11 @@
-//! The record of one member: every clock about it, and what it last showed.
+//! What this member knows first-hand about one peer: when each last heard the other.
+//!
+//! Failure detection measures silence from the last *contact*. A message counts as contact only if
+//! its sequence number is new, and its sender is neither `isolated` (without a quorum) nor `sick`
+//! (hung). Its ack ([`Echo`]) shows when the peer last heard us.
+//!
+//! In big clusters, silence can be normal. A *distant* peer sends us only every third heartbeat,
+//! and a peer that is not *expected* sends us none.
 
 use std::time::Duration;
 
@@ -12,47 +19,45 @@ use crate::view::ViewId;
 use super::exchange::{Exchange, Proof, Shown};
 use super::links::Link;
 
-/// What one message from a member of the view means for the machines.
+/// What one received message says about its sender's health.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Contact {
-    /// Who.
     pub(crate) from: MemberId,
     /// When it was read from the socket.
     pub(crate) at: Timestamp,
     /// Whether it is a contact: newer than all before, and neither isolated nor sick.
     pub(crate) counts: bool,
-    /// Whether it is newer than all before, flagged or not.
+    /// Whether its sequence number is the highest so far.
     pub(crate) fresh: bool,
     /// The sender's state.
     pub(crate) flags: Flags,
     /// What a heartbeat answers.
     pub(crate) answers: Answers,
-    /// What the echo in it proves, if there is one.
+    /// What the ack in it proves, if there is one.
     pub(crate) proof: Option<Proof>,
 }
 
 impl Contact {
-    /// The message was sent after this moment, as far as that is proved.
+    /// Returns a time after which the message was certainly sent, if its ack gives one.
     pub(crate) fn sent_after(&self) -> Option<Timestamp> {
         self.proof.map(|proof| proof.sent)
     }
 }
 
-/// What is known of a member with which nothing was exchanged.
+/// Stands in for a peer that we have exchanged no messages with.
 static NOTHING: Exchange = Exchange::new(0);
 
-/// Everything known first-hand about one member. Small until something is exchanged with it: in a large view that
-/// happens with few.
+/// The record of one peer. It stays small until the first message, as most do in a large view.
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     id: MemberId,
-    /// When it came into the installed view here, or began to send heartbeats here, or to send all of them.
+    /// When the peer joined, became expected, or stopped being distant.
     since: Timestamp,
-    /// Whether it sends its heartbeats here: else nothing follows from its silence.
+    /// Whether it sends us heartbeats. Otherwise its silence means nothing.
     expected: bool,
     /// Whether it may leave this member out of most rounds.
     is_distant: bool,
-    /// Last contact, moved by own pauses; begins at `since`.
+    /// The last contact, shifted forward by our own pauses. It starts at `since`.
     last_contact: Timestamp,
     /// See [`Exchange::new`].
     numbered: u64,
@@ -60,7 +65,7 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// A record that begins at `now`. What is sent to the member has numbers above `numbered`.
+    /// A record that starts at `now`. What is sent to the member has numbers above `numbered`.
     pub(crate) const fn new(id: MemberId, now: Timestamp, numbered: u64) -> Self {
         Self {
             id,
@@ -73,7 +78,7 @@ impl Record {
         }
     }
 
-    /// The same for a member that comes in again. What was read of it `before` is no news now.
+    /// Creates the record of a readmitted peer. Messages received `before` still count as replays.
     //= docs/protocol.md#fd-3
     pub(super) fn again(before: &Self, now: Timestamp, numbered: u64) -> Self {
         let mut record = Self::new(before.id, now, numbered);
@@ -89,7 +94,7 @@ impl Record {
         self.exchange.get_or_insert_with(|| Box::new(Exchange::new(self.numbered)))
     }
 
-    /// The last number that anything sent to it had, and zero if there was nothing.
+    /// Returns the highest sequence number sent to the peer, or zero without any exchange.
     pub(super) fn last_used_number(&self) -> u64 {
         self.exchange.as_ref().map_or(0, |exchange| exchange.last_used())
     }
@@ -99,22 +104,23 @@ impl Record {
         self.id
     }
 
-    /// Last contact, moved by own pauses; the moment at which it joined if there was none.
+    /// Returns the last contact, or else the join, shifted forward by our own pauses.
     pub(crate) const fn last_contact(&self) -> Timestamp {
         self.last_contact
     }
 
-    /// Last contact, not moved by anything.
+    /// Returns the real time of the last contact.
     pub(crate) fn contact_unmoved(&self) -> Option<Timestamp> {
         self.exchange().contact_unmoved
     }
 
-    /// Time since the last contact. One that sends no heartbeats here is never silent.
+    /// Returns the time since the last contact, or zero if the peer sends us no heartbeats.
     pub(crate) fn silence(&self, now: Timestamp) -> Duration {
         if self.expected { now.since(self.last_contact) } else { Duration::ZERO }
     }
 
-    /// From when a checker that has asked it since `asked` counts its silence: it owes an answer, if no heartbeats.
+    /// Returns when the silence started. Without heartbeats, it counts only from our request at
+    /// `asked`.
     pub(crate) fn silent_since(&self, asked: Timestamp) -> Timestamp {
         if self.expected { self.last_contact } else { self.last_contact.max(asked) }
     }
@@ -124,7 +130,8 @@ impl Record {
         self.expected
     }
 
-    /// Notes whether it sends its heartbeats here. Silence counts from when it begins to; returns whether it does.
+    /// Sets whether the peer sends us heartbeats. Returns whether it starts to, which resets its
+    /// silence.
     //= docs/protocol.md#fd-5
     //= docs/protocol.md#lv-4
     pub(crate) fn expect(&mut self, expected: bool, now: Timestamp) -> bool {
@@ -144,7 +151,8 @@ impl Record {
 
     pub(crate) const fn set_distant(&mut self, is_distant: bool, now: Timestamp) {
         if self.is_distant && !is_distant {
-            // Its echoes are old for a good reason. Otherwise all members would doubt UDP, and connect to each other.
+            // Its acks are old for a good reason. Without this reset, all members would assume that
+            // UDP is broken, and connect to each other.
             self.since = now;
         }
         self.is_distant = is_distant;
@@ -161,18 +169,18 @@ impl Record {
         self.period(timing) + timing.heartbeat_interval
     }
 
-    /// Whether there was contact within `span`, not moved by anything; counts one that just joined as in contact.
+    /// Whether there was contact within `span` of real time. Joining counts as contact.
     pub(crate) fn is_in_contact(&self, now: Timestamp, span: Duration) -> bool {
         let last = self.contact_unmoved().map_or(self.since, |at| at.max(self.since));
         now.since(last) <= span
     }
 
-    /// Whether anything was read from it within `span`, flagged or not.
+    /// Whether any new datagram arrived within `span`, whatever its flags.
     pub(crate) fn is_heard(&self, now: Timestamp, span: Duration) -> bool {
         self.exchange().newest.is_some_and(|(_, at)| now.since(at) <= span)
     }
 
-    /// Whether a contact is known to have been sent after `moment`: it echoes what this member sent later than that.
+    /// Whether a contact has acked a datagram that we sent after `moment`.
     pub(crate) fn is_proved_after(&self, moment: Timestamp) -> bool {
         self.exchange().proved.is_some_and(|at| at > moment)
     }
@@ -192,45 +200,46 @@ impl Record {
         &self.exchange().link
     }
 
-    /// Newest send time that it echoed under a head for which `counts` holds.
+    /// Returns the newest send time that the peer acked in a state that satisfies `counts`.
     pub(crate) fn echoed(&self, counts: impl FnMut(Shown) -> bool) -> Option<Timestamp> {
         self.exchange().echoed(counts)
     }
 
-    /// When the newest datagram that it has echoed was sent, or when it began to send heartbeats here.
+    /// When the newest datagram that it has acked was sent, or when it started to send heartbeats
+    /// here.
     pub(crate) fn unechoed_since(&self) -> Timestamp {
         self.echoed(|_| true).map_or(self.since, |sent| sent.max(self.since))
     }
 
-    /// Arrival of the newest datagram of it that was ever echoed.
+    /// Returns the arrival time of the newest datagram that we have acked.
     pub(crate) fn newest_echoed(&self) -> Option<Timestamp> {
         self.exchange().newest_echoed
     }
 
-    /// Whether it was never given an echo although there is something to echo.
+    /// Whether we have received a datagram from the peer, but never acked one.
     pub(crate) fn awaits_first_echo(&self) -> bool {
         let exchange = self.exchange();
         exchange.newest.is_some() && exchange.newest_echoed.is_none()
     }
 
-    /// What it echoed does not count any more.
+    /// Discards all acks received so far.
     pub(crate) fn forget_echoes(&mut self) {
         if let Some(exchange) = &mut self.exchange {
             exchange.forget_echoes();
         }
     }
 
-    /// Takes the number of the next datagram to it and remembers when it was sent.
+    /// Assigns the next datagram's number, and records its send time.
     pub(crate) fn next_number(&mut self, now: Timestamp) -> u64 {
         self.exchange_mut().next_number(now)
     }
 
-    /// Takes the number of the next frame to it.
+    /// Assigns the number of the next frame, a message on a stream.
     pub(crate) fn next_frame_number(&mut self) -> u64 {
         self.exchange_mut().next_frame_number()
     }
 
-    /// The echo to put into a message to it, noted as given.
+    /// Returns the ack for the next message, and records it as sent.
     pub(crate) fn take_echo(&mut self, now: Timestamp) -> Option<Echo> {
         self.exchange.as_mut()?.take_echo(now)
     }
@@ -240,7 +249,7 @@ impl Record {
         self.last_contact = now.min(self.last_contact + pause);
     }
 
-    /// Takes a datagram from it into account.
+    /// Records a datagram from the peer.
     //= docs/protocol.md#fd-1
     //= docs/protocol.md#fd-3
     pub(crate) fn handle_datagram(
@@ -255,7 +264,7 @@ impl Record {
         self.handle_head(head, installed, answers, fresh, received_at)
     }
 
-    /// Takes a frame from it into account. Streams have numbers of their own.
+    /// Records a frame from the peer. Frames are numbered separately from datagrams.
     pub(crate) fn handle_frame(&mut self, head: &Head, installed: ViewId, received_at: Timestamp) -> Contact {
         let fresh = self.exchange_mut().take_frame_number(head.number);
         self.handle_head(head, installed, Answers::Nothing, fresh, received_at)

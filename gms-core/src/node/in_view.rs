@@ -1,4 +1,11 @@
-//! A member in a view: the state of all machines, and the order in which inputs and time reach them.
+//! The state of a node that has a *view*, the agreed list of members.
+//!
+//! [`InView`] owns the state machines for failure detection, view changes and roles (jobs and locks
+//! with one owner). This file routes inputs to them, runs their timers in a fixed order, and builds
+//! the status. The submodules handle each kind of input.
+//!
+//! Each seed (a configured address) has one vote, called a *seat*. A member may act while it has a
+//! *lease*, which needs recent acks from a majority of the voters. Without those it is *isolated*.
 
 mod clocks;
 mod commands;
@@ -45,7 +52,7 @@ use crate::timer::{Earliest, WakeReason};
 use crate::view::{Change, View, ViewId};
 use crate::{ring, roles};
 
-/// How a member's time in views ends.
+/// Why the membership ends.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum End {
     /// It stops for this reason.
@@ -57,34 +64,34 @@ pub(super) enum End {
 /// A member in a view.
 #[derive(Debug)]
 pub(super) struct InView {
-    /// What all others may read.
+    /// The context that all state machines read.
     pub(super) facts: Facts,
 
-    // Who is alive.
+    // Failure detection.
     pub(super) heartbeats: Heartbeats,
     pub(super) health: Health,
     standing: Standing,
     pub(super) channels: Channels,
 
-    // Who is in: the next view, and who waits for it.
+    // Deciding the next view.
     agreement: Agreement,
     requests: OpenRequests,
     pub(super) admission: Admission,
     shedding: Shedding,
     roles: RoleTracker,
-    /// When this member last saw somebody join, or a distant member name a seat.
+    /// When a member last joined, or asked for a vote in a view with reduced heartbeats.
     last_join: Timestamp,
-    /// When it last saw a seat get a new holder.
+    /// When a member last became a voter.
     last_seated: Timestamp,
 
-    // What this member asks others for, and gives them.
+    // Requests to other members, and views sent to them.
     own_requests: OwnRequests,
     leaving: Leaving,
     catch_up: CatchUp,
     clock_poll: ClockPoll,
     views: ViewTransfer,
 
-    // What outlasts the view.
+    // State that outlives the view.
     pub(super) seeds: SeedTable,
     past: Past,
     pub(super) heritage: Heritage,
@@ -92,7 +99,7 @@ pub(super) struct InView {
 }
 
 impl InView {
-    /// What a joiner becomes in its first view.
+    /// Turns a joiner into a member of its first view.
     ///
     /// # Panics
     ///
@@ -138,7 +145,7 @@ impl InView {
         member
     }
 
-    /// Takes one arrival, result or command.
+    /// Routes one input to its state machine.
     pub(super) fn handle_input(&mut self, input: Input, out: &mut Outbox) {
         if self.sheds(&input) {
             return;
@@ -175,7 +182,7 @@ impl InView {
                 self.health.handle_unreachable(&self.facts, canonical(to), out);
             }
             Input::Misfit { at, misfit } => self.seeds.note_misfit(self.facts.now, canonical(at), misfit),
-            // Requests on streams are repeated until they are answered: what became of one frame changes nothing.
+            // Requests are retried until they get a response, so a lost one needs no handling.
             Input::FrameFailed { .. } => {}
             Input::CheckAsked { .. } | Input::AddressChanged(_) | Input::Update(_) | Input::Timeout => {
                 unreachable!("the node takes these in every phase")
@@ -183,12 +190,12 @@ impl InView {
         }
     }
 
-    /// How the time in views ended, once it has.
+    /// Takes the reason for which the membership has ended, if it has.
     pub(super) fn take_end(&mut self) -> Option<End> {
         self.end.take()
     }
 
-    /// Takes an equal copy of the installed view in its place. Returns whether it was equal.
+    /// Shares `view` to save memory, if it equals the installed view. Returns whether it does.
     pub(super) fn share_view(&mut self, view: &Arc<View>) -> bool {
         let is_equal = self.facts.view == *view;
         if is_equal {
@@ -199,7 +206,7 @@ impl InView {
         is_equal
     }
 
-    /// The state that every head tells.
+    /// Returns the flags for outgoing headers.
     //= docs/protocol.md#fd-28
     pub(super) fn flags(&self) -> Flags {
         Flags {
@@ -210,24 +217,24 @@ impl InView {
         }
     }
 
-    /// The change accepted here, as heads show it.
+    /// Returns the short digest of the view change that this member has accepted, for headers.
     pub(super) fn accepted_tag(&self) -> Option<crate::view::DigestTag> {
         self.agreement.acceptor.accepted().map(|a| a.digest.tag())
     }
 
-    /// Places of those who get heartbeats; `None` for everybody.
+    /// Returns the view indices of the heartbeat recipients, or `None` for all members.
     pub(super) fn recipients(&self) -> Option<&[usize]> {
         self.heartbeats.recipients()
     }
 
-    /// The echo for the member at `place`, noted as given, unless a fence withholds it.
+    /// Takes the ack for the member at `place`. A vote to remove that member withholds it.
     //= docs/protocol.md#vw-21
     pub(super) fn take_echo(&mut self, place: usize) -> Option<Echo> {
         let is_withheld = self.agreement.fence_votes.withholds_echo(&self.facts.contacts.at(place).id());
         if is_withheld { None } else { self.facts.contacts.take_echo(place, self.facts.now) }
     }
 
-    /// Whether the application knows that this member is in.
+    /// Whether the application has been notified of the join.
     pub(super) const fn has_joined(&self) -> bool {
         self.standing.has_joined()
     }
@@ -237,19 +244,20 @@ impl InView {
         self.standing.lease(self.facts.now)
     }
 
-    /// What the process keeps when this incarnation ends.
+    /// Returns the state that the process keeps when it rejoins under a new id.
     //= docs/protocol.md#st-6
     pub(super) fn past(&self) -> Past {
         let mut past = self.past.after(self.facts.now, &self.facts.view, self.facts.rest_ends);
         //= docs/protocol.md#st-14
         if self.facts.me.stores_seeds() {
-            // A founding that failed gives an old list a new stamp, and no restart would clear that.
+            // Keep the stored list. A failed bootstrap gives an old list a newer version stamp, and
+            // no restart would clear that.
             past.seeds.clone_from(&self.past.seeds);
         }
         Past { token: past.token.max(self.seeds.largest_token()), ..past }
     }
 
-    /// Works out contact and lease anew.
+    /// Recomputes contact with the majority, and the lease.
     fn update_standing(&mut self, out: &mut Outbox) {
         let me = self.facts.me.id;
         let accepted = self.agreement.acceptor.accepted();
@@ -257,7 +265,7 @@ impl InView {
         self.standing.update(&mut self.facts, pending, out);
     }
 
-    /// Gives the view up if there is a reason to.
+    /// Abandons the view if there is a reason to, such as a majority that has restarted.
     fn consider_letting_go(&mut self) {
         let alone_for = self.standing.alone_for(self.facts.now);
         let reason = letting_go::reason(&self.facts, &self.seeds, self.has_joined(), alone_for);
@@ -266,7 +274,7 @@ impl InView {
         }
     }
 
-    /// Takes the time.
+    /// Advances the time, and detects a pause of this process.
     pub(super) fn observe(&mut self, now: Timestamp, out: &mut Outbox) {
         self.facts.now = now;
         self.facts.isolated = !self.standing.is_connected(now);
@@ -275,7 +283,7 @@ impl InView {
         }
     }
 
-    /// Notes when this node is to run next, to notice a pause.
+    /// Records when this node is to run next, to notice a pause.
     pub(super) const fn plan_next(&mut self, next: Option<Timestamp>) {
         self.health.plan_next(next);
     }
@@ -297,7 +305,7 @@ impl InView {
             self.standing.handle_timeout(&self.facts);
             self.update_standing(out);
             if self.has_joined() && self.standing.needs_echoes(&self.facts) {
-                // What is sent from here on is echoed sooner than heartbeats are.
+                // Explicit requests bring acks sooner than the next heartbeats would.
                 self.health.ask_holders(&self.facts, out);
             }
         }
@@ -324,7 +332,7 @@ impl InView {
         beats
     }
 
-    /// What is looked at once a heartbeat interval, because nothing else would notice it.
+    /// Polls, once per heartbeat interval, the conditions that no event announces.
     fn tick(&mut self, out: &mut Outbox) {
         self.update_standing(out);
         let missing = self.agreement.missing_voters(&self.facts);
@@ -347,7 +355,8 @@ impl InView {
         self.check_clocks();
     }
 
-    /// Every holder looks, because the coordinator may be the one that is cut off.
+    /// Finds roles that wait for a view change. Every voter does, as the coordinator may be cut
+    /// off.
     fn look_at_roles(&mut self, out: &mut Outbox) {
         let facts = &self.facts;
         if facts.view.is_holder(&facts.me.id) {
@@ -384,7 +393,7 @@ impl InView {
         next.get()
     }
 
-    /// Where the member stands.
+    /// Returns the member's lifecycle state.
     pub(super) fn state(&self) -> State {
         if self.facts.leaving {
             State::Leaving
@@ -399,7 +408,7 @@ impl InView {
         }
     }
 
-    /// The whole account.
+    /// Builds the full status report.
     pub(super) fn status(&self, now: Timestamp) -> Status {
         let members = self.facts.view.members();
         let names: Vec<&str> = members.iter().map(|m| m.member.name.as_str()).collect();
@@ -424,7 +433,7 @@ impl InView {
         let seeds =
             self.facts.view.holders().zip(self.seeds.answers(now)).map(|(holder, (name, answer))| SeedRow {
                 member: holder.map(|m| m.name.clone()),
-                // Who has another key may be heard all the same, and does not hear this member.
+                // A seed with another cluster key may be heard here, although it can't hear us.
                 is_reachable: !(quorum.unreachable.contains(&name)
                     || self.facts.isolated && answer.is_misfit()),
                 name,
@@ -435,7 +444,7 @@ impl InView {
         Status {
             me: self.facts.me.clone(),
             state: match self.state() {
-                // After a pause, the question may come before the node has looked at the clock.
+                // After a pause, the lease may have expired before the node has run again.
                 State::Member if lease.is_none() => State::Isolated,
                 state => state,
             },

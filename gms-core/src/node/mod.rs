@@ -1,5 +1,11 @@
-//! The node: one dispatcher over the health monitor and the membership machines. What it decides itself is which of them sees an input
-//! first.
+//! [`Node`]: the whole protocol of one member, as a state machine without I/O.
+//!
+//! A node has three phases. While *joining*, it queries the seeds (the configured addresses of the
+//! voters), and joins or bootstraps a cluster. Once it has a *view*, the agreed member list, it
+//! runs failure detection and view changes. Finally it stops. This file routes inputs by phase.
+//!
+//! A node is one *incarnation*: it has one id and joins once. To rejoin, the process creates a new
+//! node, and passes on the old one's [`Node::past`].
 
 mod in_view;
 mod outgoing;
@@ -30,18 +36,20 @@ use crate::view::View;
 
 use in_view::{End, InView};
 
-/// One member's whole protocol, from asking its seeds to its last word. Pure: time and chance are arguments, and the
-/// same inputs give the same outputs.
+/// The protocol state machine of one member, from joining to stopping.
 ///
-/// Methods come in families: `handle_*` take what happened, `poll_*` give what follows, the rest only look. After each
-/// `handle_*` call, drain [`Node::poll_output`] to the end, then ask [`Node::poll_timeout`] when to call
-/// [`Node::handle_timeout`]. `docs/guide/extending.md` shows a whole loop.
+/// Time and randomness are arguments, so the same inputs give the same outputs.
+///
+/// `handle_*` methods take inputs, and `poll_*` methods return the results. After each
+/// `handle_*` call, drain [`Node::poll_output`] to the end, then ask [`Node::poll_timeout`] when to
+/// call [`Node::handle_timeout`]. `docs/guide/extending.md` shows a whole loop.
 #[derive(Debug)]
 pub struct Node {
     config: Config,
-    /// The engine sets this before the first input. Simulated clusters may be larger than real ones.
+    /// The engine sets this before the first input. Simulated clusters may be larger than real
+    /// ones.
     pub(crate) members_max: usize,
-    /// The same goes for the memo, which the node keeps while it is in no view.
+    /// The snapshot of the last cluster, kept here outside a view. The engine sets it too.
     pub(crate) memo: Option<Memo>,
     me: Member,
     now: Timestamp,
@@ -68,15 +76,15 @@ enum Phase {
 }
 
 impl Node {
-    /// A node that begins to join. Without seeds in `config` it is its own only seed.
+    /// Creates a node that starts to join. Without seeds in `config`, it is its own only seed.
     ///
-    /// `me.id` must be drawn from the system's randomness, once per node. `past` is what [`Node::past`] of the process's last
-    /// node said, or nothing for the first. `seed` feeds back-offs and request ids. Call [`Node::set_unix_time`] and
-    /// [`Node::handle_timeout`] next.
+    /// `me.id` must be new and come from the system's randomness. `past` is [`Node::past`] of the
+    /// previous node, or the default for the first. `seed` feeds backoffs and request ids. Call
+    /// [`Node::set_unix_time`] and [`Node::handle_timeout`] next.
     ///
     /// # Errors
     ///
-    /// [`ConfigError`] for the first knob that is out of bounds.
+    /// [`ConfigError`] for the first setting that is out of bounds.
     ///
     /// # Panics
     ///
@@ -119,7 +127,7 @@ impl Node {
         })
     }
 
-    /// This incarnation's record, as it is now: a seat, for example, may come later.
+    /// Returns this member's current record. It can change, as when the member becomes a voter.
     pub fn me(&self) -> &Member {
         match &self.phase {
             Phase::Joining(joining) => &joining.joiner.me,
@@ -145,7 +153,7 @@ impl Node {
         }
     }
 
-    /// Where the member stands, as of the last call.
+    /// Returns the member's lifecycle state, as of the last call.
     pub fn state(&self) -> State {
         match &self.phase {
             Phase::Joining(_) => State::Joining,
@@ -154,7 +162,8 @@ impl Node {
         }
     }
 
-    /// The right to act for the cluster, as of the last call. Compare its end with the clock before acting.
+    /// The right to act for the cluster, as of the last call. Compare its end with the clock before
+    /// acting.
     pub fn lease(&self) -> Option<Lease> {
         match &self.phase {
             Phase::InView(member) => member.lease(),
@@ -172,19 +181,19 @@ impl Node {
         Past { turns: self.turns.clone(), ..past }
     }
 
-    /// The memo of the installed view.
+    /// The snapshot of the installed view.
     pub(crate) fn current_memo(&self) -> Option<Memo> {
         let Phase::InView(member) = &self.phase else { return None };
         member.memo(false)
     }
 
-    /// Whether the member has had a lease, and whether its memo has this cluster's schedules.
+    /// Whether the member has had a lease, and whether its snapshot has this cluster's schedules.
     pub(crate) fn memo_stage(&self) -> (bool, bool) {
         let Phase::InView(member) = &self.phase else { return (false, false) };
         member.heritage.stage()
     }
 
-    /// Why the message that the last call took was dropped without looking at what it says; `None` if it was not.
+    /// Returns why the last input message was dropped unread, if it was.
     pub const fn dropped(&self) -> Option<DropCause> {
         self.out.dropped()
     }
@@ -194,8 +203,10 @@ impl Node {
         matches!(self.phase, Phase::Stopped(..))
     }
 
-    /// Tells the wall clock, in microseconds since 1970. Call it before the first input or timeout, and then once in a while: a
-    /// cluster's tokens begin at the founder's clock.
+    /// Sets the wall clock, in microseconds since 1970.
+    ///
+    /// Call it before the first input or timeout, and then periodically. A new cluster derives its
+    /// first fencing token from this clock.
     pub fn set_unix_time(&mut self, now: Timestamp, unix_us: u64) {
         let clock = WallClock::new(unix_us, now);
         match &mut self.phase {
@@ -205,14 +216,14 @@ impl Node {
         }
     }
 
-    /// Announces several inputs and then a timeout, all at one time. Only that timeout works out the next deadline.
-    /// Until then, the node asks to be woken at once.
+    /// Announces several inputs and then a timeout, all at one time. Only that timeout works out
+    /// the next deadline. Until then, the node asks to be woken at once.
     #[doc(hidden)]
     pub const fn begin_batch(&mut self) {
         self.is_in_batch = true;
     }
 
-    /// Takes one input. `now` must not be before that of an earlier call.
+    /// Handles one input. `now` must not be before that of an earlier call.
     pub(crate) fn step(&mut self, now: Timestamp, input: Input) {
         if let Input::Update(update) = input {
             return self.update(now, update);
@@ -220,7 +231,7 @@ impl Node {
         self.begin(now);
         self.is_in_batch &= !matches!(input, Input::Timeout);
         match (input, &mut self.phase) {
-            // Turns outlive the incarnation, so the next one has to know.
+            // Role requests pass to the next incarnation, so record them in every phase.
             (Input::Command(Command::Role { role, wish }), _) => self.handle_role_command(&role, wish),
             (_, Phase::Stopped(..)) => {}
             (Input::AddressChanged(_), _) => self.abandon_view(),
@@ -263,7 +274,7 @@ impl Node {
         }
     }
 
-    /// Gives up view, votes and lease without a word to the others. That is safe at any time.
+    /// Drops the view, votes and lease without notifying the others. That is safe at any time.
     //= docs/protocol.md#st-6
     fn abandon_view(&mut self) {
         self.drain_actions();
@@ -284,7 +295,8 @@ impl Node {
         }
     }
 
-    /// When to call [`Node::handle_timeout`], and why; at once while output is not drained. `None` after the end.
+    /// When to call [`Node::handle_timeout`], and why; at once while output is not drained. `None`
+    /// after the end.
     pub fn poll_timeout(&self) -> Option<(Timestamp, WakeReason)> {
         if !self.outputs.is_empty() {
             return Some((self.now, WakeReason::Drain));
@@ -301,7 +313,8 @@ impl Node {
         }
     }
 
-    /// Carries everything through that follows from the last call, and plans the next.
+    /// Runs the state machines until nothing more follows from the last input, and sets the next
+    /// timer.
     fn settle(&mut self) {
         loop {
             if let Phase::InView(member) = &mut self.phase {
@@ -322,7 +335,8 @@ impl Node {
                 } else {
                     member.poll_timeout()
                 };
-                // What is overdue already is planned for now: only lateness from here on is a pause.
+                // Treat an overdue timer as due now, so that it is not mistaken for a pause of the
+                // process.
                 member.plan_next(next.map(|(at, _)| at.max(self.now)));
                 next
             }
@@ -374,7 +388,7 @@ impl Node {
         }
     }
 
-    /// Keeps what is known at the end of this incarnation.
+    /// Enters the stopped phase, and saves the state for the next incarnation.
     fn end(&mut self, state: State) {
         self.me = self.me().clone();
         if let Phase::InView(member) = &self.phase {
@@ -389,7 +403,7 @@ impl Node {
         self.outputs.push_back(Output::Ended(reason));
     }
 
-    /// This process founds a cluster: the others in its first view get that view.
+    /// Bootstraps a cluster, and sends its first view to the other members.
     //= docs/protocol.md#st-5
     fn found(&mut self, first: FirstView) {
         let FirstView { view, rest } = first.clone();
@@ -402,7 +416,7 @@ impl Node {
         }
     }
 
-    /// Comes into a view: the first of this incarnation, and of this cluster for good.
+    /// Installs this incarnation's first view, which binds it to that cluster permanently.
     fn enter(&mut self, first: FirstView) {
         let ended = Phase::Stopped(State::Joining, Past::default());
         let Phase::Joining(joining) = std::mem::replace(&mut self.phase, ended) else {
@@ -502,7 +516,7 @@ impl Node {
             FrameBody::Coordinator(info) => {
                 joining.handle_cluster_info(self.now, &info, Channel::Stream, &mut self.out);
             }
-            // An answer to the last process at this address can arrive late, and a refusal would end this one.
+            // A late rejection of the previous process at this address must not stop this one.
             //= docs/protocol.md#vw-11
             FrameBody::JoinRefused { .. } | FrameBody::Admitted { .. }
                 if frame.head.recipient != self.me.id.short() =>
@@ -534,7 +548,8 @@ impl Node {
         }
     }
 
-    /// The names that this node asks: its seeds, and those of a `--join` that is far from them.
+    /// Returns the names to query: the seeds in use, plus configured ones if the lists have
+    /// diverged.
     #[cfg(feature = "runtime")]
     pub(crate) fn asked_names(&self) -> Vec<SeedName> {
         let table = match &self.phase {
@@ -550,7 +565,7 @@ impl Node {
             .collect()
     }
 
-    /// Why [`Command::Recover`] with these seeds would be refused now.
+    /// Why [`Command::Recover`] with these seeds would be rejected now.
     pub fn refuses_recovery(&self, now: Timestamp, lost: &[SeedName]) -> Option<RecoveryRefusal> {
         match &self.phase {
             Phase::Joining(joining) => joining.list_without(now, lost).err(),
@@ -559,7 +574,7 @@ impl Node {
         }
     }
 
-    /// Why [`Command::ChangeSeeds`] with these would be refused, as far as this member can tell.
+    /// Why [`Command::ChangeSeeds`] with these would be rejected, as far as this member can tell.
     pub fn refuses_seeds(&self, change: &SeedChange, confirmed: &[SeedName]) -> Option<SeedChangeRefusal> {
         match &self.phase {
             Phase::InView(member) => seed_change::next_list(&member.facts, change, confirmed).err(),
@@ -580,7 +595,7 @@ impl Node {
         Some(progress)
     }
 
-    /// The node's account of itself at `now`.
+    /// Returns the node's status report at `now`.
     pub fn status(&self, now: Timestamp) -> Status {
         if let Phase::InView(member) = &self.phase
             && member.has_joined()
@@ -615,7 +630,7 @@ impl Node {
         }
     }
 
-    /// The members that have only one channel to this one.
+    /// Returns warnings about members that only datagrams or only streams reach.
     #[doc(hidden)]
     pub fn channel_warnings(&self) -> Vec<crate::event::Warning> {
         match &self.phase {
@@ -624,9 +639,10 @@ impl Node {
         }
     }
 
-    /// Takes `view` in place of the installed view if the two are equal, so that nodes hold one copy of it and of its
-    /// members' records: for processes that hold many nodes, such as simulators, which call this with the first
-    /// node's view whenever a node has installed one. Returns whether it was taken.
+    /// Shares `view` if it equals the installed view, and returns whether it does.
+    ///
+    /// This saves memory in a process with many nodes, such as a simulator. Call it with the first
+    /// node's copy whenever another node has installed a view.
     pub fn share_view(&mut self, view: &Arc<View>) -> bool {
         match &mut self.phase {
             Phase::InView(member) => member.share_view(view),

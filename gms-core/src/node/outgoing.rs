@@ -1,4 +1,11 @@
-//! Heads, numbers and echoes: how actions of the machines become outputs.
+//! Turns the state machines' queued actions into outputs for the driver.
+//!
+//! Each message gets a header ([`Head`]) with this member's view and flags. Datagrams and *frames*
+//! (stream messages) to a member also get a sequence number and an ack (`echo`). *Notes*, the
+//! auxiliary messages, get neither.
+//!
+//! If datagrams or streams to a member seem blocked (are *in doubt*), a copy takes the other
+//! channel.
 
 use std::net::SocketAddr;
 
@@ -16,11 +23,10 @@ use crate::wire::Feature;
 
 use super::{Node, Phase};
 
-/// Room for outputs that is kept when none waits, at least: that of the heartbeats in the largest view in which everybody
-/// gets them, and some more. What a change of a larger view took is given back, up to what a round of heartbeats takes.
+/// Minimum capacity that the empty output queue keeps: enough for a round of all-to-all heartbeats.
 const OUTPUTS_KEPT: usize = AUTO_RECIPIENTS_VIEW_MAX + 32;
 
-/// Which counter a head's number comes from.
+/// Which counter a header's number comes from.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Channel {
     Datagram,
@@ -28,7 +34,7 @@ enum Channel {
 }
 
 impl Node {
-    /// The next thing to do, in order.
+    /// Takes the next output. Once the queue is empty, frees the memory that a burst needed.
     pub(crate) fn next_output(&mut self) -> Option<Output> {
         let output = self.outputs.pop_front();
         let kept = self.outputs_of_a_round.max(OUTPUTS_KEPT);
@@ -38,7 +44,8 @@ impl Node {
         output
     }
 
-    /// Turns queued actions into outputs. Frames to oneself are handled on the spot; returns whether there were any.
+    /// Turns queued actions into outputs. Frames to oneself are handled on the spot; returns
+    /// whether there were any.
     pub(super) fn drain_actions(&mut self) -> bool {
         let mut looped = false;
         self.follow_repeats();
@@ -52,7 +59,7 @@ impl Node {
                 Action::DatagramTo { to, recipient, body } => {
                     let mut head = self.stranger_head(recipient);
                     //= docs/protocol.md#wr-4
-                    // What is accepted is no stranger's business, and would make the answer longer than what it answers.
+                    // A non-member does not need this, and must not get more bytes than it sent.
                     head.accepted = None;
                     Output::Send { to, datagram: Datagram { head, body } }
                 }
@@ -75,7 +82,8 @@ impl Node {
                 }
                 Action::FrameTo { to, recipient, body, token } => {
                     let frame = Frame { head: self.reply_head(recipient), body };
-                    // An answer keeps to its question's channel, and the first test of a stream is no repeat.
+                    // Don't copy a reply, which stays on its request's channel, or the first test
+                    // of a stream.
                     if matches!(to, Destination::Address(_))
                         && !matches!(frame.body, FrameBody::FindCoordinator { .. })
                     {
@@ -107,7 +115,7 @@ impl Node {
         looped
     }
 
-    /// The periodic heartbeats, straight to outputs: the hot path of a large view.
+    /// Sends a round of heartbeats. It bypasses the action queue, as the hot path of a large view.
     //= docs/protocol.md#fd-4
     pub(super) fn send_heartbeats(&mut self) {
         let mut head = self.stranger_head(ShortId::default());
@@ -143,7 +151,8 @@ impl Node {
         self.outputs_of_a_round = self.outputs.len();
     }
 
-    /// A joiner's answer to the member that lets it in: it is in no cluster yet, so it speaks in the asker's.
+    /// Responds to a heartbeat request during admission. A joiner has no cluster id, so it uses the
+    /// sender's.
     pub(super) fn answer_as_joiner(&mut self, to: SocketAddr, asked: &Head, request: RequestId) {
         let mut head = self.stranger_head(asked.sender);
         head.cluster = asked.cluster;
@@ -151,6 +160,7 @@ impl Node {
         self.outputs.push_back(Output::Send { to, datagram: Datagram { head, body } });
     }
 
+    /// Puts streams in doubt for each member that needed a retry.
     fn follow_repeats(&mut self) {
         while let Some(to) = self.out.pop_repeated() {
             if let Phase::InView(member) = &mut self.phase {
@@ -159,7 +169,8 @@ impl Node {
         }
     }
 
-    /// Sends a datagram to a member, and a copy on a stream if datagrams are in doubt. Both have one number, so one counts.
+    /// Sends a datagram to a member, and a copy on a stream if datagrams are in doubt. Both have
+    /// one number, so one counts.
     fn send_datagram(&mut self, to: Endpoint, datagram: Datagram) {
         let Phase::InView(member) = &self.phase else { return };
         let place = member.facts.contacts.place_of(datagram.head.recipient);
@@ -188,7 +199,7 @@ impl Node {
         // Short changes would overtake a long one, and be of no use without it.
         let may_split = !self.view_in_place().is_some_and(|view| needs_segments(view, &bytes));
         match &frame.body {
-            // Whole, because released drivers take no pieces.
+            // Send it whole if it fits, because older drivers don't reassemble pieces.
             _ if bytes.len() <= DATAGRAM_BYTES_MAX => {
                 self.outputs.push_back(Output::SendFrameInDatagram { to, frame: Box::new(frame.clone()) });
             }
@@ -221,7 +232,8 @@ impl Node {
         }
     }
 
-    /// Sends the report of wire version 2 in place of a [`NoteBody::Stuck`], for a driver that drops notes.
+    /// Sends the report of wire version 2 in place of a [`NoteBody::Stuck`], for a driver that
+    /// drops notes.
     pub(crate) fn report_own_absence(&mut self, holder: ShortId) {
         if let Some(holder) = self.view_in_place().and_then(|view| view.by_short(holder)).map(|m| m.id) {
             self.out.datagram(holder, DatagramBody::absence_report(self.me.id));
@@ -230,18 +242,18 @@ impl Node {
     }
 
     fn stream(&self, to: Destination, frame: Frame, token: FrameToken) -> Output {
-        // Whatever a frame asks is asked again before T has passed.
+        // Every request is retried within the member timeout, so a later delivery is useless.
         Output::SendStream { to, frame: Box::new(frame), deadline: self.member_timeout(), token }
     }
 
-    /// Endpoint and note for another member of a view that has notes.
+    /// Builds a note for another member. Returns `None` for a non-member or too old a wire version.
     fn note_for(&self, to: &MemberId, body: NoteBody) -> Option<(Endpoint, Box<Note>)> {
         let view = self.view_in_place().filter(|view| view.has(Feature::Notes) && *to != self.me.id)?;
         let head = Head { wire: view.wire_version(), ..self.stranger_head(to.short()) };
         Some((view.member(to)?.endpoint, Box::new(Note { head, body })))
     }
 
-    /// Endpoint and head for a member of the view; `None` if it is none.
+    /// Returns the endpoint and next header for `to`, or `None` if it is not a member.
     fn member_head(&mut self, to: &MemberId, channel: Channel) -> Option<(Endpoint, Head)> {
         let mut head = self.stranger_head(to.short());
         let Phase::InView(member) = &mut self.phase else { return None };
@@ -257,7 +269,8 @@ impl Node {
         Some((endpoint, head))
     }
 
-    /// A head for a frame that goes to an address or back on a connection: to a member it is numbered like any other frame to it.
+    /// Builds the header of a frame for an address or connection. It is numbered if it goes to a
+    /// member.
     fn reply_head(&mut self, recipient: ShortId) -> Head {
         let member = match &self.phase {
             Phase::InView(member) => member.facts.view.by_short(recipient).map(|m| m.id),
@@ -267,7 +280,7 @@ impl Node {
         known.map_or_else(|| self.stranger_head(recipient), |(_, head)| head)
     }
 
-    /// What is in every head. To a stranger this is all.
+    /// Builds a header without a sequence number or ack, as non-members get it.
     fn stranger_head(&self, recipient: ShortId) -> Head {
         let mut head = Head { sender: self.me.id.short(), recipient, ..Head::default() };
         if let Phase::InView(member) = &self.phase {

@@ -1,4 +1,9 @@
-//! This member's turns in roles, which outlive its views.
+//! Connects the application's role requests to the node.
+//!
+//! A *role* is a job, lock or shard with one owner at a time, and a *turn* is one term of
+//! ownership. The node publishes the requests in this member's *record*, its entry in the view. It
+//! starts a turn when a view names it as the owner and it has a lease, and ends the turn when it
+//! loses either. The requests live in the node, because they must survive the loss of a view.
 
 use std::time::Duration;
 
@@ -13,15 +18,17 @@ use crate::view::{DigestTag, ViewId};
 
 use super::{InView, Node, Phase};
 
-/// What the turns were last worked out from. Most inputs change none of it, so a heartbeat costs the same with a thousand roles.
+/// The inputs from which the turns were last computed.
+///
+/// Most messages change none of them, so a heartbeat costs the same with a thousand roles.
 #[derive(Debug, Default)]
 pub(super) struct Followed {
     basis: Option<Basis>,
     /// Whether the application has asked for something since.
     is_outdated: bool,
-    /// When an application that still works in an ended turn has had its time, or a candidate begins to preempt.
+    /// When to recompute anyway: an ended turn's time to stop runs out, or a preemption starts.
     until: Option<Timestamp>,
-    /// A record is due after this version, even without news.
+    /// If the record still has this version, it is sent again unchanged, to force a new view.
     repeat_after: Option<u32>,
     /// Until when it is normal to be in no cluster yet.
     starts_until: Option<Timestamp>,
@@ -48,21 +55,25 @@ impl Basis {
 }
 
 impl Node {
-    /// The turn in which this member owns `role`, as of the last call. It is valid for as long as the lease is.
+    /// Returns the token of this member's turn (term of ownership) in `role`, as of the last call.
+    ///
+    /// The turn is valid only as long as the lease.
+    #[doc(alias = "term")]
     pub fn turn(&self, role: &str) -> Option<Token> {
         self.turns.current(role)
     }
 
-    /// Why [`Command::MoveRole`](crate::protocol::Command::MoveRole) would be refused now.
+    /// Why [`Command::MoveRole`](crate::protocol::Command::MoveRole) would be rejected now.
     pub fn refuses_move(&self, role: &str, to: &MemberId) -> Option<MoveRefusal> {
         roles::can_move(self.view()?, role, to).err()
     }
 
-    /// The time by which schedules are due, in milliseconds since 1970: the latest that the wall clocks of a majority of the
-    /// seeds have reached. If this host's clock is at most a member timeout behind that, it is that clock's time.
+    /// The time by which schedules are due, in milliseconds since 1970: the latest that the wall
+    /// clocks of a majority of the seeds have reached. If this host's clock is at most a member
+    /// timeout behind that, it is that clock's time.
     ///
-    /// Only members that ask for a scheduled role, and the seeds of their cluster, keep track of it. `None` on other members,
-    /// and until the seeds have answered.
+    /// Only members that ask for a scheduled role, and the seeds of their cluster, keep track of
+    /// it. `None` on other members, and until the seeds have responded.
     pub fn cluster_time_ms(&self, now: Timestamp) -> Option<u64> {
         Some(self.cluster_time_us(now)? / 1_000)
     }
@@ -72,7 +83,8 @@ impl Node {
         member.clocks(now)?.owners_time_us()
     }
 
-    /// Whether a progress lies further in the future than a new schedule's, also by a clock that is T behind.
+    /// Whether a schedule is further in the future than a new one can be, even if our clock is a
+    /// member timeout slow.
     pub(crate) fn is_ahead(&self, progress: &roles::Progress) -> bool {
         let Phase::InView(member) = &self.phase else { return false };
         progress.lead(member.facts.schedule_clock_ms()) > self.member_timeout() * 13 / 4
@@ -95,12 +107,13 @@ impl Node {
         &mut self.turns
     }
 
-    /// Takes a lock or a client's role that has news.
+    /// Takes the name of a lock or client role whose state has changed.
     pub(crate) fn poll_changed_role(&mut self) -> Option<String> {
         self.turns.poll_changed()
     }
 
-    /// Carries out what the application has asked for since the last input. Returns whether there was anything.
+    /// Carries out what the application has asked for since the last input. Returns whether there
+    /// was anything.
     pub(crate) fn apply_wishes(&mut self, now: Timestamp) -> bool {
         let is_due = self.followed.is_outdated;
         if is_due {
@@ -110,12 +123,13 @@ impl Node {
         is_due
     }
 
-    /// Lets clients' turns have secrets. Call it before any client claims.
+    /// Sets the key for the secrets that authenticate clients' turns. Call it before any client
+    /// registers.
     pub(crate) const fn set_turn_key(&mut self, key: TurnKey) {
         self.turns.key = Some(key);
     }
 
-    /// Passes clients' words on to the cluster.
+    /// Forwards clients' reports that they have stopped working in `turns`.
     pub(crate) fn tell_stopped(&mut self, now: Timestamp, turns: &[StoppedTurn]) {
         self.begin(now);
         if let Phase::InView(member) = &mut self.phase {
@@ -124,7 +138,8 @@ impl Node {
         self.settle();
     }
 
-    /// Asks for a view that is decided after this call. It will have a newer version of this member's record than the one returned.
+    /// Asks for a view that is decided after this call. It will have a newer version of this
+    /// member's record than the one returned.
     pub(crate) fn ask_for_fresh_view(&mut self) -> u32 {
         let version = match &self.phase {
             Phase::InView(member) => record_version(member),
@@ -150,12 +165,12 @@ impl Node {
         member.record_asked_at().map_or(Duration::ZERO, |since| self.now.since(since))
     }
 
-    /// That of the cluster, or as configured.
+    /// Returns the cluster's member timeout, or the configured one outside a view.
     pub(crate) fn member_timeout(&self) -> Duration {
         self.view_in_place().map_or_else(|| self.timing().member_timeout, |view| view.timing().member_timeout)
     }
 
-    /// Takes what the application wants of a role. It takes effect as with [`Node::turns_mut`].
+    /// Records a role request. It takes effect as with [`Node::turns_mut`].
     pub(crate) fn handle_role_command(&mut self, role: &str, wish: RoleCommand) {
         let mut events = Vec::new();
         match wish {
@@ -169,12 +184,12 @@ impl Node {
         self.followed.is_outdated = true;
     }
 
-    /// Says that the process has just started, although its past has leases.
+    /// Marks the process as just started, even if it has restored state from an earlier run.
     pub(crate) fn note_start(&mut self) {
         self.followed.starts_until = Some(self.now + self.member_timeout() * 2);
     }
 
-    /// Begins and ends turns as the view and the lease say, and has the record say what the application wants.
+    /// Starts and ends turns according to the view and the lease, and publishes new role requests.
     pub(super) fn follow_roles(&mut self) {
         if self.followed.starts_until.is_none() {
             let is_first =
@@ -215,7 +230,7 @@ impl Node {
         self.tell(events);
     }
 
-    /// The incarnation ends, and with it all turns.
+    /// Ends all turns, because this member has no view any more.
     pub(super) fn end_turns(&mut self) {
         let mut events = Vec::new();
         self.turns.follow(self.now, None, &mut events);

@@ -1,4 +1,9 @@
-//! What a member does with cluster time: it plans by it, and tells of clocks and schedules that are far from it.
+//! Detects wall clocks and job schedules that are far from cluster time.
+//!
+//! One wrong clock must not start jobs early. So schedules follow *cluster time*, the latest time
+//! that a majority of the voters' clocks has reached. A member whose clock is off by more than the
+//! member timeout (T) publishes the error in its record in the view. If a majority was wrong and
+//! has been corrected, a schedule can be stuck in the future, which causes a warning.
 
 use std::time::Duration;
 
@@ -10,23 +15,25 @@ use crate::time::Timestamp;
 
 use super::InView;
 
-/// How many R a progress may be ahead of cluster time. A new schedule begins up to T + R ahead.
+/// How far a schedule may be ahead of cluster time, in units of 1.25 T. A new one starts up to 2.25
+/// T ahead.
 const AHEAD_MAX: u32 = 3;
 
 impl InView {
-    /// Takes an answer if it is about a holder's clock.
+    /// Records a voter's clock reading, if `info` responds to our poll.
     pub(super) fn handle_clock_answer(&mut self, info: &ClusterInfo) {
         if self.clock_poll.handle_answer(&mut self.facts, info) {
-            // A slot may have come due, or a new schedule may get its owner.
+            // A run may have come due, or a new schedule may get its owner.
             self.roles.look_now(&self.facts);
         }
     }
 
+    /// Starts or stops polling the voters' clocks, depending on whether schedules need them.
     pub(super) fn follow_schedules(&mut self) {
         self.clock_poll.follow(&self.facts, self.own_requests.record(&self.facts));
     }
 
-    /// Drops the readings that no longer count, and has the record say whether this member's clock is wrong.
+    /// Drops invalid readings, and publishes this member's clock error if it has changed enough.
     //= docs/protocol.md#sc-13
     pub(super) fn check_clocks(&mut self) {
         let mut error_us = Some(0);
@@ -38,11 +45,12 @@ impl InView {
             self.facts.seat_clocks = readings;
             self.follow_schedules();
             let is_holder = self.facts.view.is_holder(&self.facts.me.id);
-            error_us = clocks.own_error_us(is_holder).filter(|_| !self.facts.isolated);
+            error_us = if self.facts.isolated { None } else { clocks.own_error_us(is_holder) };
         }
         let Some(error_ms) = error_us.map(|us| us / 1_000) else { return };
         let (t, error) = (self.facts.timing().member_timeout, Duration::from_millis(error_ms.unsigned_abs()));
-        // Each new record costs a view, so a clock near the limit must not change it back and forth.
+        // Each new record costs a view, so a clock near the limit must not change it back and
+        // forth.
         let new = match self.own_requests.record(&self.facts).clock_error_ms() {
             None if error > t => Some(error_ms),
             Some(_) if error < t * 3 / 4 => None,
@@ -52,16 +60,17 @@ impl InView {
         self.own_requests.amend(&self.facts, |me| me.set_clock_error_ms(new));
     }
 
-    /// The seats' clocks, if this member keeps track of them.
+    /// Returns the voters' clocks, if this member polls them.
     pub(in crate::node) fn clocks(&self, now: Timestamp) -> Option<Clocks> {
         let facts = &self.facts;
         self.clock_poll.is_on().then(|| facts.seat_clocks.read(now, &facts.view, &facts.me.id, facts.clock))
     }
 
-    /// The schedules that wait for a time which only wrong clocks have shown.
+    /// Returns a warning for each schedule that is stuck in the future.
     //= docs/protocol.md#sc-13
     pub(in crate::node) fn future_schedules(&self, now: Timestamp) -> impl Iterator<Item = Warning> {
-        // Otherwise cluster time may be what is wrong, and a resume would repeat runs.
+        // Warn only if the clocks agree. Otherwise cluster time may be wrong, and an operator who
+        // resumes the job would repeat runs.
         let time_us = self.clocks(now).filter(Clocks::agree).and_then(|clocks| clocks.cluster_time_us());
         let limit = self.facts.timing().removal_silence() * AHEAD_MAX;
         self.facts.view.remembered_jobs().filter_map(move |job| {

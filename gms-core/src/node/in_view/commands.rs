@@ -1,4 +1,11 @@
-//! What the application and the operator want of a member, including the steps to another seed list.
+//! Carries out the commands of the application and the operator on a member.
+//!
+//! Most commands become requests to the coordinator. Many change this member's *record*, its entry
+//! in the view, which holds its tags and the roles that it wants. They take effect with a later
+//! view.
+//!
+//! This file also changes the seed list, one seed at a time. Each seed is an address with one vote,
+//! called a *seat*. A member takes that vote by naming the seat in its record.
 
 use crate::event::{ExclusionCause, StopReason};
 use crate::io::Command;
@@ -17,7 +24,6 @@ use crate::wire::WireVersions;
 use super::{End, InView};
 
 impl InView {
-    /// Takes one command.
     pub(in crate::node) fn handle_command(&mut self, command: Command, out: &mut Outbox) {
         match command {
             Command::SeedAddresses(found) => {
@@ -51,12 +57,12 @@ impl InView {
                     self.own_requests.begin(&self.facts, ChangeRequest::MoveRole(wanted));
                 }
             }
-            // The node sees to its turns itself: they outlive the view.
+            // The node handles these itself, because role requests outlive the view.
             Command::Role { .. } => {}
         }
     }
 
-    /// Asks for a view with this member in the seat whose name turned out to be its own.
+    /// Requests the vote of a seed whose address has turned out to be ours.
     //= docs/protocol.md#st-2
     pub(super) fn ask_for_seat(&mut self) {
         if self.facts.me.seat.is_none()
@@ -66,7 +72,7 @@ impl InView {
         }
     }
 
-    /// What this member's turns depend on.
+    /// Returns the state that decides this member's turns (its terms of owning a role).
     pub(in crate::node) fn turn_facts(&self) -> roles::TurnFacts<'_> {
         roles::TurnFacts {
             me: self.facts.me.id,
@@ -77,19 +83,19 @@ impl InView {
         }
     }
 
-    /// Whether a record is on its way and not overdue. Wishes gather meanwhile, so a thousand of them make few views.
+    /// Whether a record update is pending and not overdue. Role requests are batched meanwhile.
     //= docs/protocol.md#ro-2
     pub(in crate::node) fn awaits_record(&self) -> bool {
         let patience = self.facts.timing().retry_interval();
         self.own_requests.pending().is_some_and(|(since, _)| self.facts.now.since(since) < patience)
     }
 
-    /// When this member asked for the record that no view has taken yet.
+    /// Returns when the pending record update was requested.
     pub(in crate::node) fn record_asked_at(&self) -> Option<Timestamp> {
         self.own_requests.pending().map(|(since, _)| since)
     }
 
-    /// Has the record say which roles the application wants.
+    /// Updates the record with the roles that the application wants.
     pub(in crate::node) fn want_roles(&mut self, turns: &Turns) {
         let told = self.own_requests.record(&self.facts);
         if let Some(wishes) = turns.news(self.facts.now, &self.turn_facts(), told) {
@@ -103,7 +109,7 @@ impl InView {
         self.own_requests.update(&self.facts, self.own_requests.record(&self.facts).clone());
     }
 
-    /// The list to go on with, without seeds that are off for good.
+    /// Returns the seed list for a recovery without the permanently `lost` seeds.
     pub(in crate::node) fn list_without(&self, lost: &[SeedName]) -> Result<SeedList, RecoveryRefusal> {
         if !self.facts.isolated {
             return Err(RecoveryRefusal::NotNeeded);
@@ -111,7 +117,8 @@ impl InView {
         recovery::list_without(lost, &self.seeds, (self.facts.now, self.facts.timing()), self.past().token)
     }
 
-    /// Lets go with a list that lacks the lost seeds. The next incarnation founds with it, and others take it over.
+    /// Abandons the view, to bootstrap a cluster without the lost seeds. Other survivors adopt the
+    /// list.
     //= docs/protocol.md#st-13
     fn recover(&mut self, lost: &[SeedName]) {
         if let Ok(list) = self.list_without(lost) {
@@ -123,23 +130,24 @@ impl InView {
     fn leave(&mut self, out: &mut Outbox) {
         if self.leaving.begin(&mut self.facts) {
             self.own_requests.begin(&self.facts, ChangeRequest::Leave(self.facts.me.id));
-            // The flag goes out at once, so that nobody takes the leaver for a candidate or an accuser.
+            // Announce it at once, so that peers stop relying on us as a candidate or a reporter.
             self.heartbeats.hurry(self.facts.now);
-            // Whoever leaves no longer acts, whatever becomes of its wish.
+            // The lease ends now, whether or not the request succeeds.
             self.update_standing(out);
         }
         self.stop_if_needed(out);
     }
 
-    /// Stops a leaver that no view can let go.
+    /// Stops a leaving member that no view can remove, because the majority needs its vote.
     pub(super) fn stop_if_needed(&mut self, out: &mut Outbox) {
         if self.leaving.stop_if_needed(&self.facts, out) {
             self.end = Some(End::Stop(StopReason::Left));
         }
     }
 
-    /// One without whom the others would be no majority stays. The removal would wait for other seeds, and come when nobody expects
-    /// it any more.
+    /// Requests the removal of `member`, unless the majority needs its vote.
+    ///
+    /// Such a removal would wait for other voters, and surprise the operator much later.
     //= docs/protocol.md#vw-15
     fn remove(&mut self, member: MemberId, reason: String) {
         if self.facts.view.contains(&member) && self.facts.view.is_majority(|id| *id != member) {
@@ -149,7 +157,7 @@ impl InView {
         }
     }
 
-    /// Answers a checker's question: this loop runs, and says who it is.
+    /// Returns the response to a liveness probe.
     //= docs/protocol.md#fd-22
     pub(in crate::node) fn check_answer(&self, request: &CheckRequest) -> CheckAnswer {
         if request.target != self.facts.me.id {
@@ -163,7 +171,7 @@ impl InView {
         if self.facts.sick { CheckAnswer::Sick } else { CheckAnswer::Ok }
     }
 
-    /// Another member says that `seat` leads here, and is about to be added.
+    /// Handles the offer of a vote: our address is about to be added to the seeds as `seat`.
     //= docs/protocol.md#st-15
     pub(super) fn handle_seat_offer(&mut self, seat: &SeedName) {
         let is_new = seat.is_plausible() && self.facts.view.seeds().seat(seat).is_none();
@@ -184,7 +192,8 @@ impl InView {
         !self.facts.view.is_holder(&self.facts.me.id) && self.facts.others().all(|m| m.seat.as_ref() != seat)
     }
 
-    /// A process asks this member as one of these seeds.
+    /// Abandons a newly bootstrapped one-seed cluster if a request shows that we belong to a larger
+    /// one.
     pub(super) fn handle_asked_as_seed(&mut self, cluster_name: &str, seeds: &SeedList) {
         let yields =
             self.past.seeds.as_ref().is_some_and(|own| stored_seeds::yields(&self.facts, own, seeds));
@@ -194,7 +203,7 @@ impl InView {
         }
     }
 
-    /// Has the record say that the view's list is on disk.
+    /// Publishes in the record that the view's seed list is on disk.
     //= docs/protocol.md#st-14
     pub(in crate::node) fn handle_seeds_stored(&mut self, list: &SeedList) {
         let is_told = self.own_requests.record(&self.facts).stored_stamp() == Some(list.stamp());
@@ -208,13 +217,14 @@ impl InView {
         }
     }
 
+    /// Takes the next step from the current seed list towards `target`.
     pub(in crate::node) fn step_seeds(
         &mut self,
         target: Target,
         out: &mut Outbox,
     ) -> Result<SeedProgress, SeedChangeRefusal> {
         let progress = seed_plan::next_step(&self.facts, &target)?;
-        // An owner would lose its lease if the new majority had never echoed it.
+        // An owner would lose its lease if the new majority had never acked it.
         let is_settled = self.facts.now.since(self.last_join) >= self.facts.timing().short_silence();
         match &progress {
             SeedProgress::Offering(to, seat) if self.facts.is_me(to) => self.handle_seat_offer(seat),

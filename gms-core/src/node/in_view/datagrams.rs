@@ -1,4 +1,9 @@
-//! Datagrams that reach a member: who speaks, whether it is contact, and which machine it is for.
+//! Validates incoming datagrams, and routes them to the state machines.
+//!
+//! Any process may send discovery requests. Other datagrams must name this cluster and this member.
+//! The header is handled first: it is a sign of life, carries an ack for our lease, and shows the
+//! sender's view. The body of a duplicate or reordered datagram is normally dropped, because
+//! senders repeat whatever matters.
 
 use std::net::SocketAddr;
 
@@ -12,7 +17,6 @@ use crate::wire::Feature;
 use super::InView;
 
 impl InView {
-    /// Takes one datagram.
     pub(in crate::node) fn handle_datagram(
         &mut self,
         from: SocketAddr,
@@ -37,7 +41,7 @@ impl InView {
         self.handle_member_datagram(place, received_at, datagram, out);
     }
 
-    /// Takes the copy of a datagram that a member sent on a stream.
+    /// Handles the copy of a datagram that a member sent on a stream.
     //= docs/protocol.md#wr-14
     pub(super) fn handle_datagram_on_stream(
         &mut self,
@@ -84,7 +88,7 @@ impl InView {
         contact
     }
 
-    /// Whether a message of this head is none for this member.
+    /// Returns a reason if the message is not addressed to this member.
     pub(super) fn reason_to_drop(&self, head: &Head) -> Option<DropCause> {
         let me = self.facts.me.id.short();
         if head.cluster != self.facts.view.cluster().tag() {
@@ -125,7 +129,7 @@ impl InView {
                 self.health.handle_verify_request(&self.facts, contact, *check, *suspect, out);
             }
             body if let Some(owner) = body.absent_owner() => {
-                // One from another view may speak of a record that has been replaced since.
+                // A report from another view may refer to an outdated record of the role's owner.
                 if head.view == self.facts.view.id() {
                     self.roles.absences.handle_report(&self.facts, from, owner, None);
                 }
@@ -136,7 +140,8 @@ impl InView {
             DatagramBody::NotAMember { view } => {
                 if *view >= self.facts.view.id() {
                     self.catch_up.note(&self.facts, *view, Some(from));
-                    // It has gone on without this member. Where this clock stood still, its old echoes still seem to count.
+                    // The sender has removed us. If our clock stopped, its old acks would still
+                    // seem valid.
                     //= docs/protocol.md#fd-26
                     if let Some(record) = self.facts.contacts.get_mut(&from) {
                         record.forget_echoes();
@@ -147,7 +152,7 @@ impl InView {
         }
     }
 
-    /// What every message of a member of the view means, whatever its body.
+    /// Handles the header of any datagram or frame from a member.
     pub(super) fn handle_contact(&mut self, contact: &Contact, head: &Head, out: &mut Outbox) {
         self.health.handle_contact(&self.facts, *contact, out);
         self.agreement.fence_votes.handle_contact(&self.facts, contact, out);
@@ -161,6 +166,8 @@ impl InView {
         if head.view > self.facts.view.id() {
             self.catch_up.note(&self.facts, head.view, Some(contact.from));
         }
+        // A new member needs acks for its first lease, so don't make it wait for our next
+        // heartbeat.
         if self.facts.contacts.get(&contact.from).is_some_and(|record| record.awaits_first_echo())
             && !self.agreement.fence_votes.withholds_echo(&contact.from)
         {
@@ -177,7 +184,8 @@ impl InView {
         }
     }
 
-    /// A datagram of somebody who is not in the view: a joiner that answers, a member that is ahead, or one that is out.
+    /// Handles a datagram from outside our view: from a joiner, a member of a newer view, or a
+    /// removed member.
     fn handle_stranger(&mut self, from: SocketAddr, head: &Head, body: &DatagramBody, out: &mut Outbox) {
         if let DatagramBody::Heartbeat { answers: Answers::Request(request) } = body {
             self.admission.handle_heartbeat_answer(&self.facts, head.sender, *request);
@@ -189,10 +197,11 @@ impl InView {
     }
 }
 
-/// What counts although something newer of its sender came before: what came late or twice is no news, and everything
-/// that matters is repeated. But who takes this member for a stranger does not number what it says; and what passes
-/// between a checker and its verifier names its check, is sent for several suspects at one instant, and a removal waits
-/// for it.
+/// Whether `body` is accepted even with an old sequence number.
+///
+/// The sender of `NotAMember` does not know us, so it can't number the message. Verification
+/// messages name their check, so a late one is harmless. They also come in bursts, and dropping a
+/// reordered one would delay a removal.
 //= docs/protocol.md#fd-3
 const fn is_heard_late(body: &DatagramBody) -> bool {
     matches!(

@@ -1,4 +1,12 @@
-//! Questions of processes outside the view, what they say about themselves, and their joins.
+//! Handles discovery and join requests, which may come from processes outside the cluster.
+//!
+//! A process finds the cluster by sending `FindCoordinator` to the *seeds*, the configured
+//! addresses of the voters. The response, a [`ClusterInfo`], names the coordinator, and the process
+//! sends it `Join`. Members query the seeds too, to read their clocks and to detect restarts.
+//!
+//! A request also says something about its sender. If we receive our own request, that seed's
+//! address is ours, and so is its vote (*seat*). If a new process speaks from a member's address,
+//! that member has probably died.
 
 use std::net::SocketAddr;
 
@@ -13,7 +21,7 @@ use crate::view::ViewId;
 use super::InView;
 
 impl InView {
-    /// Whether `input` is a joiner's request for which this member has no time.
+    /// Whether to drop `input` under overload. Only requests from non-members are dropped.
     pub(super) fn sheds(&mut self, input: &Input) -> bool {
         let (asker, received_at) = match input {
             Input::Datagram { from, received_at, datagram } => match &datagram.body {
@@ -34,7 +42,7 @@ impl InView {
         !self.facts.view.contains(asker) && self.shedding.sheds(self.facts.now, *received_at)
     }
 
-    /// Datagrams that concern discovery, from anybody. Returns whether this was one.
+    /// Handles a discovery datagram. Returns `false` for any other kind.
     pub(super) fn handle_discovery_datagram(
         &mut self,
         from: SocketAddr,
@@ -55,7 +63,8 @@ impl InView {
                 self.handle_asked_as_seed(cluster_name, seeds);
                 self.clock_poll.handle_question(&self.facts, &self.seeds, (*asker, *asked), out);
                 self.found_again(*asker, out);
-                // If the next view is stuck, it matters whether a cluster could be founded with the asker.
+                // If our proposal is stuck, we may have to bootstrap a new cluster with the sender.
+                // That needs a working stream to it, so test one.
                 let on_stream = may_answer && !self.agreement.proposer.is_idle();
                 self.seeds.ask_back(&self.facts, from, *asker, on_stream, out);
                 self.meet(from, *asker, out);
@@ -66,7 +75,7 @@ impl InView {
         true
     }
 
-    /// Frames that concern discovery and joining, from anybody. Returns whether this was one.
+    /// Handles a discovery or join message on a stream. Returns `false` for any other kind.
     pub(super) fn handle_discovery_frame(
         &mut self,
         (from, reply): (SocketAddr, ReplyHandle),
@@ -93,7 +102,8 @@ impl InView {
         true
     }
 
-    /// Who is in the first view and asks for a cluster has not seen that view: without it there may be no majority.
+    /// Resends the cluster's first view to a member that missed it. The majority may need that
+    /// member.
     //= docs/protocol.md#st-5
     fn found_again(&mut self, asker: MemberId, out: &mut Outbox) {
         let has_seen_none =
@@ -104,7 +114,7 @@ impl InView {
         }
     }
 
-    /// What tells `joiner` that it is in the view.
+    /// Returns the message that notifies `joiner` of its admission.
     fn welcome(&mut self, joiner: &MemberId) -> FrameBody {
         let is_apt = |id: &MemberId| self.facts.has_shown_view(id) && !self.health.is_suspect(id);
         self.views.welcome(&self.facts, joiner, &is_apt)
@@ -130,7 +140,7 @@ impl InView {
         }
     }
 
-    /// Somebody speaks from `from`: where a member of the view with another id has that address, it may be gone.
+    /// Suspects the member at the address `from` if another process, `id`, speaks from there.
     //= docs/protocol.md#vw-12
     fn meet(&mut self, from: SocketAddr, id: MemberId, out: &mut Outbox) {
         let holder = self.facts.view.records().find(|m| m.endpoint.addr == from);
@@ -139,7 +149,7 @@ impl InView {
         self.health.handle_replaced(&self.facts, replaced, id, out);
     }
 
-    /// Takes what a process says about itself and its cluster, if this member has asked it.
+    /// Handles a discovery response. Unsolicited ones are ignored.
     //= docs/protocol.md#wr-9
     fn handle_cluster_info(&mut self, info: &ClusterInfo, channel: Channel) {
         self.handle_clock_answer(info);
@@ -152,7 +162,8 @@ impl InView {
             && other.view > self.facts.view.id()
         {
             if self.facts.view.contains(&other.coordinator) {
-                // A member is asked in its turn; it may be gone, and whoever else showed the number is the one who has it.
+                // Name no source: that coordinator may be dead, and catch-up tries the members
+                // anyway.
                 self.catch_up.note(&self.facts, other.view, None);
             } else {
                 let (address, id) = (other.endpoint.check_addr, other.coordinator.short());
@@ -162,7 +173,7 @@ impl InView {
         self.consider_letting_go();
     }
 
-    /// What this member says about itself and its cluster.
+    /// Builds the response to a discovery request.
     //= docs/protocol.md#vw-9
     pub(super) fn cluster_info(&self, asked: Asked) -> ClusterInfo {
         let first = self.health.first_in_office(&self.facts);

@@ -1,4 +1,12 @@
-//! Frames that reach a member, and frames that it sends to itself as one of those who vote.
+//! Validates incoming *frames*, the messages on reliable streams, and routes them.
+//!
+//! Most frames serve the Paxos round that decides the next view. Each names its *base*, the view to
+//! be changed, and counts only if that is our view. The wire names differ from the usual ones:
+//!
+//! - `Promise` and `Promised` are phase 1, and `Prepare` and `Accepted` are phase 2.
+//! - `Install` carries the decision.
+//! - `Fence` requests a vote to remove a silent member. `Fenced` grants it, `NotYet` defers it, and
+//!   `Heard` says that the member is alive.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +23,6 @@ use crate::wire::Feature;
 use super::InView;
 
 impl InView {
-    /// Takes one frame.
     pub(in crate::node) fn handle_frame(
         &mut self,
         (from, reply): (SocketAddr, ReplyHandle),
@@ -28,7 +35,7 @@ impl InView {
             && info.asked == Asked::default()
             && self.facts.view.contains(&info.sender)
         {
-            // The answer to a test of the stream.
+            // The response to a test of the stream.
             return self.channels.trust_streams(&info.sender);
         }
         if self.handle_discovery_frame((from, reply), &head, &body, out) {
@@ -48,7 +55,9 @@ impl InView {
         self.handle_member_frame(contact.from, Some(reply), body, out);
     }
 
-    /// Takes a frame that came in datagrams. It is no contact, because its copy on the stream has the same number.
+    /// Handles a frame that came in datagrams, because the sender's streams seem blocked.
+    ///
+    /// It does not count as a sign of life, since the copy on the stream has the same number.
     //= docs/protocol.md#wr-13
     pub(super) fn handle_frame_in_datagram(&mut self, Frame { head, body }: Frame, out: &mut Outbox) {
         if let Some(cause) = self.reason_to_drop(&head) {
@@ -58,7 +67,7 @@ impl InView {
         if self.leaving.is_decided() {
             self.handle_while_departing(&head, &body, out);
         } else if self.facts.view.has(Feature::Notes) && head.wire.has(Feature::Notes) {
-            // So that the answer goes by the channel that brought the question.
+            // This makes the response go in datagrams too.
             self.channels.doubt_streams(&self.facts, from, out);
             self.handle_member_frame(from, None, body, out);
         } else {
@@ -66,13 +75,13 @@ impl InView {
         }
     }
 
-    /// A frame that this member sent to itself: it votes like everybody else.
+    /// Handles a frame that this member sent to itself, as both proposer and acceptor.
     pub(in crate::node) fn handle_own_frame(&mut self, body: FrameBody, out: &mut Outbox) {
         let me = self.facts.me.id;
         self.handle_member_frame(me, None, body, out);
     }
 
-    /// A frame of a member: each kind is taken by those who know it.
+    /// Routes a member's frame to its state machine.
     fn handle_member_frame(
         &mut self,
         from: MemberId,
@@ -109,7 +118,7 @@ impl InView {
             FrameBody::Request(request) if request.may_come_from(&from) => {
                 //= docs/protocol.md#vw-23
                 if let ChangeRequest::Unfinished { base, .. } = request {
-                    // It may only lack the view that finished its own.
+                    // The sender may just have missed the view that finished the change.
                     self.views.send_newer(&self.facts, from, base, out);
                 }
                 self.requests.add(&self.facts, request);
@@ -135,7 +144,8 @@ impl InView {
         }
     }
 
-    /// Takes a member's new record. If its base is outdated, the member sends another delta with its next view.
+    /// Handles an update of a member's record, sent as a delta. The member replaces an outdated
+    /// delta when it installs its next view.
     //= docs/protocol.md#wr-21
     fn handle_delta(&mut self, delta: Arc<Member>) {
         let view = &self.facts.view;
@@ -150,7 +160,7 @@ impl InView {
         }
     }
 
-    /// Questions of proposers, and answers to this member's own. What is left is over: answers about another base, and requests that make no sense.
+    /// Handles Paxos messages. Ignores responses about another base, and all other frames.
     fn handle_ballot_frame(
         &mut self,
         from: MemberId,
@@ -179,7 +189,7 @@ impl InView {
                 let Some(change) = view.expand(change) else { return };
                 let answer = self.agreement.acceptor.handle_accept(*now, view, &from, ballot, change);
                 if matches!(answer, Some(FrameBody::Accepted { .. })) {
-                    // Whoever accepts its own removal stops acting before that counts.
+                    // If the change removes us, our lease must end before the vote is sent.
                     self.update_standing(out);
                 }
                 send_vote(from, reply, answer, out);
@@ -194,8 +204,8 @@ impl InView {
         }
     }
 
-    /// Whether a request is about the installed view. If not, one of the two is behind: the other one is sent what is newer, or
-    /// this member asks for it.
+    /// Returns whether a request is about our view. If not, helps the side that is behind to catch
+    /// up.
     //= docs/protocol.md#vw-2
     fn check_base(&mut self, from: MemberId, base: ViewId, digest: Digest, out: &mut Outbox) -> bool {
         let installed = self.facts.view.id();
@@ -208,7 +218,7 @@ impl InView {
     }
 }
 
-/// Answers on the connection that brought the question. That one works, and this member's own to the proposer may not.
+/// Responds on the request's connection. That one works, while our own to the proposer may not.
 //= docs/protocol.md#vw-2
 fn send_vote(proposer: MemberId, reply: Option<ReplyHandle>, vote: Option<FrameBody>, out: &mut Outbox) {
     let Some(vote) = vote else { return };

@@ -1,4 +1,11 @@
-//! Deciding and installing views, learning to be out, and answering those who are behind.
+//! Installs decided views, and distributes those that this member's own proposals decide.
+//!
+//! A view is the agreed list of members. It normally arrives as a *change* to the previous view,
+//! its *base*, linked by a digest. A member that finds a gap requests what it lacks. Installing a
+//! view updates every state machine, and a view without this member ends its membership.
+//!
+//! The hard case is a voter that leaves. If the proposer died, the others might still need its
+//! vote. So leavers get the view only after a majority has confirmed it with `Installed`.
 
 use std::sync::Arc;
 
@@ -15,7 +22,8 @@ use crate::{reach, roles};
 use super::{End, InView};
 
 impl InView {
-    /// Takes a decided view, as changes or whole, from a member of the installed one or from a stranger that was asked.
+    /// Installs received changes or a whole view. `from` is `None` if the sender is not in our
+    /// view.
     //= docs/protocol.md#vw-5
     pub(super) fn handle_installation(
         &mut self,
@@ -61,7 +69,8 @@ impl InView {
         }
         let Some(change) = self.facts.view.expand(change.clone()) else {
             //= docs/protocol.md#wr-21
-            // Whoever is asked for this change has the same delta, so only a whole view helps.
+            // A delta in the change does not apply. All peers have the same one, so fetch the whole
+            // view.
             if let Some(from) = from {
                 self.catch_up.ask_now(&self.facts, change.makes(), from, out);
                 out.frame(from, FrameBody::ViewRequest { held: ViewId::NONE });
@@ -71,18 +80,18 @@ impl InView {
         let Ok(next) = self.facts.view.apply(&change) else { return };
         let lets_go = !change.left.is_empty();
         let makes = change.makes();
-        // Whoever decided may be among the leavers, so that the new view has no record of it.
+        // Look the sender up now. It may be a leaver, which the new view no longer lists.
         let teller = from
             .and_then(|from| self.facts.view.member(&from))
             .map(|m| (m.endpoint.check_addr, m.id.short()));
         self.views.history.push(Some(decided));
         self.install(Arc::new(next), Some(&change), out);
-        if let Some((address, short)) = teller.filter(|_| lets_go) {
+        if lets_go && let Some((address, short)) = teller {
             out.frame_to(address, short, FrameBody::Installed { view: makes });
         }
     }
 
-    /// A whole view is taken only where one was asked for: it is not linked to what this member holds.
+    /// Installs a whole view, but only if we requested one, because no digest links it to ours.
     fn install_whole(&mut self, view: View, out: &mut Outbox) {
         let acceptable = self.catch_up.is_asked()
             && view.id() > self.facts.view.id()
@@ -99,7 +108,7 @@ impl InView {
         self.install(Arc::new(view), None, out);
     }
 
-    /// Puts `next` in place: all that belonged to the old base begins anew.
+    /// Makes `next` the current view, and updates all state machines.
     fn install(&mut self, next: Arc<View>, change: Option<&Change>, out: &mut Outbox) {
         assert!(next.contains(&self.facts.me.id), "a member installs only views that contain it");
         assert!(next.id() > self.facts.view.id(), "views never go back");
@@ -147,7 +156,7 @@ impl InView {
         self.heartbeats.show_view(&self.facts, change);
     }
 
-    /// Takes over what the view says about seats: this member's own record, the seed list, and from when on it may grant fences.
+    /// Adopts the new view's seed list and our own record. Each seed has one vote, called a seat.
     //= docs/protocol.md#st-4
     fn take_over_seats(&mut self, old: &View) {
         let id = self.facts.me.id;
@@ -173,12 +182,13 @@ impl InView {
         if reach::has_distant_members(old) && self.facts.view.records_having(Having::Seat).any(had_no_seat) {
             self.last_join = self.facts.now;
         }
+        // A suspect's lease may still rest on acks from the previous voters.
         if is_new_seat || is_new_list {
             self.agreement.delay_fence_votes(&self.facts);
         }
     }
 
-    /// A frame of somebody who is not in the view: it may be out, and is sent what says so.
+    /// Handles a frame from a non-member. A removed member is sent the evidence of its removal.
     pub(super) fn handle_stranger_frame(
         &mut self,
         reply: ReplyHandle,
@@ -190,7 +200,7 @@ impl InView {
             FrameBody::Install(installation) if self.catch_up.is_asked_of(head.sender) => {
                 return self.handle_installation(None, installation, out);
             }
-            // A process that was never in a view only wants to look, as `gms doctor` does. It could join and see the same.
+            // An observer such as `gms doctor` may read the view. It could join and see the same.
             FrameBody::ViewRequest { held } if held == ViewId::NONE && head.view == held => {
                 let whole = self.views.changes_since(&self.facts, held);
                 return out.reply(reply, head.sender, FrameBody::Install(whole));
@@ -204,7 +214,7 @@ impl InView {
         self.views.answer_outsider(&self.facts, (&head, reply), held, out);
     }
 
-    /// This member has decided the view without itself and only waits for the others to hold it.
+    /// Collects confirmations of the view in which this member has decided its own leave.
     pub(super) fn handle_while_departing(&mut self, head: &Head, body: &FrameBody, out: &mut Outbox) {
         if let (FrameBody::Installed { view }, Some(place)) =
             (body, self.facts.contacts.place_of(head.sender))
@@ -214,7 +224,7 @@ impl InView {
         }
     }
 
-    /// Decides the next view, or goes on with that as far as it can at this moment.
+    /// Drives this member's proposal for the next view as far as it can go now.
     pub(in crate::node) fn advance(&mut self, out: &mut Outbox) {
         if self.leaving.is_decided() || self.is_quiescent() {
             return;
@@ -236,7 +246,8 @@ impl InView {
         }
     }
 
-    /// Whether there is nothing that [`InView::advance`] could do: the common case, asked after every datagram.
+    /// Whether there is nothing that [`InView::advance`] could do: the common case, asked after
+    /// every datagram.
     fn is_quiescent(&self) -> bool {
         self.agreement.is_idle()
             && self.requests.is_empty()
@@ -245,7 +256,7 @@ impl InView {
             && !self.roles.is_due()
     }
 
-    /// A change of this member's is decided: install it, tell everybody.
+    /// Installs and broadcasts a change that this member proposed and a majority accepted.
     //= docs/protocol.md#vw-3
     fn decide(&mut self, change: &Arc<Change>, out: &mut Outbox) {
         let Ok(next) = self.facts.view.apply(change) else {
@@ -261,7 +272,7 @@ impl InView {
         let removed =
             change.crashed.iter().map(|c| &c.member).chain(change.expelled.iter().map(|e| &e.member));
         let removed: Vec<Member> = removed.filter_map(record).collect();
-        // A majority has voted in the old view, so it holds that view even if its receipts are still on their way.
+        // Release earlier leavers. A majority has voted in the old view, so it has that view.
         self.leaving.release_others(out);
         let departures = Departures::new(Arc::clone(&next), decided.clone(), leavers);
         if next.contains(&me) {
@@ -271,7 +282,7 @@ impl InView {
             if !change.left.is_empty() {
                 self.leaving.await_departures(departures);
                 self.handle_installed(me, next.id(), out);
-                // If this view has stopped the proposer too, nobody is left to tell the leavers later.
+                // If this view stops the proposer too, it must notify the leavers now.
                 self.stop_if_needed(out);
             }
         } else {
@@ -293,7 +304,7 @@ impl InView {
         self.views.tell_decision(&self.facts, (old, next), decided, &is_suspect, out);
     }
 
-    /// A member holds a view that leavers wait for.
+    /// Counts a member's confirmation of a view that leavers wait for.
     pub(super) fn handle_installed(&mut self, from: MemberId, view: ViewId, out: &mut Outbox) {
         if self.leaving.handle_installed(from, view, out) {
             self.end = Some(End::Stop(StopReason::Left));

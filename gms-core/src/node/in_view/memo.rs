@@ -1,4 +1,13 @@
-//! What a member does with memos: its own, and those that others have brought.
+//! Maintains this member's snapshot (*memo*), and exchanges snapshots with other members.
+//!
+//! Views live in memory, so a cluster that loses its majority bootstraps again from nothing. Each
+//! process therefore keeps a snapshot of its last view, with the fencing token and the job
+//! schedules. Its record in the new view has a [`Summary`] of that. The voters fetch the snapshots,
+//! and restore the schedules from them.
+//!
+//! The hard case is a joiner whose snapshot has a larger token than the new cluster. Tokens must
+//! only grow, so the voters bootstrap once more if the cluster is still in its startup grace
+//! period.
 
 use crate::event::ExclusionCause;
 use crate::member::MemberId;
@@ -11,10 +20,11 @@ use crate::token::Token;
 use super::{End, InView};
 
 impl InView {
-    /// What the process keeps for its next cluster. A vote counts only once the member can't vote again.
+    /// Builds the snapshot. `with_vote` adds the accepted change, for a member that can't vote
+    /// again.
     pub(in crate::node) fn memo(&self, with_vote: bool) -> Option<Memo> {
         let view = &self.facts.view;
-        let vote = self.agreement.acceptor.accepted().filter(|_| with_vote);
+        let vote = if with_vote { self.agreement.acceptor.accepted() } else { None };
         let next = vote.and_then(|vote| Some((view.apply(&vote.change).ok()?, vote.ballot)));
         self.heritage.next(
             &self.facts.me,
@@ -24,21 +34,23 @@ impl InView {
         )
     }
 
-    /// Called after each view, and once a heartbeat interval.
+    /// Updates the snapshot state after each view, and once per heartbeat interval.
     pub(super) fn follow_memos(&mut self) {
         let view = &self.facts.view;
         self.heritage.follow(view, self.lease().is_some(), self.roles.restorer.is_restoring());
         let is_offered =
             || Summary::of(self.own_requests.record(&self.facts)).is_some_and(|it| it.has_schedules);
         if self.heritage.is_outdated && view.terms().is_none() && is_offered() {
-            // Below version 3 no terms say that the memo is outdated, and the version may rise.
+            // Withdraw the snapshot. Below wire version 3 the view can't mark it as outdated, so it
+            // could be restored after an upgrade.
             self.own_requests.amend(&self.facts, |me| me.set_extension::<Summary>(None));
         }
         self.sync_in_memory();
         self.yield_to_larger_token();
     }
 
-    /// A holder without a state directory has synced what it has installed, because no memo of it outlives the process.
+    /// Reports the view as synced if this voter has no state directory, and so no stale copy on
+    /// disk.
     //= docs/protocol.md#sc-9
     fn sync_in_memory(&mut self) {
         planted!(WitnessBlocksRuns => return);
@@ -48,7 +60,10 @@ impl InView {
         }
     }
 
-    /// An epoch can't change, so the holders found again if a member knows a larger token. Nobody has acted yet.
+    /// Abandons the view during the startup grace period if a member's snapshot has a larger token.
+    ///
+    /// A cluster can't change where its tokens start. No member has had a lease yet, so this is
+    /// safe.
     //= docs/protocol.md#st-10
     fn yield_to_larger_token(&mut self) {
         let facts = &self.facts;
@@ -68,7 +83,9 @@ impl InView {
     }
 
     pub(super) fn handle_ask_memo(&self, from: MemberId, out: &mut Outbox) {
-        if let Some(memo) = self.heritage.memo.as_ref().filter(|_| self.facts.view.is_holder(&from)) {
+        if self.facts.view.is_holder(&from)
+            && let Some(memo) = &self.heritage.memo
+        {
             out.note(from, NoteBody::Memo(memo.encode()));
         }
     }
@@ -78,7 +95,7 @@ impl InView {
         self.roles.look_at_memos();
     }
 
-    /// Has the record say that the schedules of the view with this token are on disk, if runs wait for that.
+    /// Publishes that the schedules up to the token `synced` are on disk, if runs wait for that.
     //= docs/protocol.md#sc-9
     pub(in crate::node) fn handle_memo_stored(&mut self, synced: Token) {
         let told = Storage::of(self.own_requests.record(&self.facts));

@@ -1,4 +1,7 @@
-//! Notes that reach a member, and those that carry its clients' words.
+//! Routes *notes*: auxiliary messages between members, which may be lost or duplicated.
+//!
+//! Notes carry snapshots (memos), application requests, and reports about roles. When streams are
+//! blocked, they also carry longer messages in datagrams, split into pieces or acked segments.
 
 use std::collections::BTreeSet;
 
@@ -9,11 +12,15 @@ use crate::outbox::Outbox;
 
 use super::InView;
 
-/// So many fit the pieces of one note.
+/// Keeps a note small enough to be sent in pieces.
 const STOPPED_PER_NOTE: usize = 128;
 
 impl InView {
-    /// Passes clients' words on to all who may propose, and to the owners, which may be alive after all.
+    /// Forwards clients' reports that they have stopped working in `turns` (terms of owning a
+    /// role).
+    ///
+    /// The voters get them to reassign the roles. So do the owning members, which may still be
+    /// alive.
     //= docs/protocol.md#cl-10
     pub(in crate::node) fn tell_stopped(&mut self, turns: &[StoppedTurn], out: &mut Outbox) {
         self.roles.handle_stopped(&self.facts, turns);
@@ -26,7 +33,7 @@ impl InView {
         }
     }
 
-    /// Takes one note, if a member of the view sent it.
+    /// Handles one note, if a member of the view sent it.
     pub(super) fn receive_note(&mut self, Note { head, body }: Note, out: &mut Outbox) {
         if let Some(cause) = self.reason_to_drop(&head) {
             return out.drop_message(cause);
@@ -41,7 +48,7 @@ impl InView {
                 out.note(from, NoteBody::SegmentAck { id, index });
                 self.handle_segment(from, body, out);
             }
-            // One from another view may speak of a record that has been replaced since.
+            // A report from another view may refer to an outdated record of its sender.
             NoteBody::Stuck(_) if head.view != self.facts.view.id() => {}
             body => self.handle_note(from, body, out),
         }
@@ -54,7 +61,8 @@ impl InView {
         self.handle_assembled(from, whole, out);
         let held = self.facts.view.id();
         if held > before && self.catch_up.is_asked() {
-            // Later changes have overtaken this one. By the next retry, they could be too many for one answer.
+            // Later changes have overtaken this one. By the next retry, they could be too many for
+            // one answer.
             out.frame(from, FrameBody::ViewRequest { held });
         }
     }

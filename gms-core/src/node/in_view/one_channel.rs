@@ -1,5 +1,13 @@
-//! The last resorts where a member has no streams, and its frames can't go in datagrams: the cluster uses a wire version
-//! without notes, or a frame needs too many pieces and can't go in segments. All serve progress only.
+//! Keeps roles (jobs and locks) moving when a member has datagrams but no streams.
+//!
+//! Stream messages normally fall back on datagrams. That fails below wire version 3, and for some
+//! very long messages. The member then looks healthy and keeps its roles, but can't vote, fetch
+//! views or update its record in the view. There are three last resorts, and safety depends on
+//! none:
+//!
+//! - Voters push missing view changes to a role's owner in single datagrams.
+//! - An owner reports the roles that wait for its record, so that the voters take them away.
+//! - A proposer that can't collect votes abandons the view, to bootstrap a new cluster.
 
 use crate::event::ExclusionCause;
 use crate::member::MemberId;
@@ -11,11 +19,12 @@ use crate::wire::Feature;
 
 use super::{End, InView};
 
-/// Most roles that an owner reports in one heartbeat interval. The others follow as those are blocked.
+/// Maximum number of roles that an owner reports in one heartbeat interval. The others follow as
+/// those are blocked.
 const STUCK_ROLES_MAX: usize = 64;
 
 impl InView {
-    /// Sends an owner the changes that its head shows it to lack, if it can't ask for them in datagrams.
+    /// Sends a role's owner the view changes that it lacks, if it can't request them in datagrams.
     //= docs/protocol.md#vw-25
     pub(super) fn help_late_owner(&self, from: MemberId, head: &Head, out: &mut Outbox) {
         let (facts, view, held) = (&self.facts, &self.facts.view, head.view);
@@ -34,13 +43,14 @@ impl InView {
         }
     }
 
-    /// Takes what [`InView::help_late_owner`] sends.
+    /// Installs the changes that [`InView::help_late_owner`] sends.
     //= docs/protocol.md#vw-25
     pub(super) fn take_help(&mut self, from: MemberId, head: &Head, body: FrameBody, out: &mut Outbox) {
         let held = self.facts.view.id();
         let FrameBody::Install(changes @ Installation::Changes(_)) = body else { return };
         self.handle_installation(Some(from), changes, out);
-        // Only after the last change: each earlier heartbeat would bring the rest again.
+        // Confirm only the last change. An earlier heartbeat would make the voters resend the
+        // others.
         if held < head.view && self.facts.view.id() == head.view {
             // The next heartbeat could be too late to keep a role that this view gives.
             for holder in self.facts.view.office().filter(|m| !self.facts.is_me(&m.id)) {
@@ -49,7 +59,7 @@ impl InView {
         }
     }
 
-    /// Tells the holders of roles that wait for this member's record. They would wait for ever on an owner that looks healthy.
+    /// Reports to the voters which roles wait for an update of this member's record.
     //= docs/protocol.md#vw-25
     pub(super) fn report_stuck_roles(&mut self, out: &mut Outbox) {
         let facts = &self.facts;
@@ -66,7 +76,9 @@ impl InView {
         }
     }
 
-    /// Gives up a view that can't be changed. A new cluster ends all turns, so the view stays while every role has a working owner.
+    /// Abandons a view that can't be changed, once a role has no working owner.
+    ///
+    /// It waits for that because a new cluster interrupts all owners.
     //= docs/protocol.md#vw-25
     pub(super) fn let_go_if_wedged(&mut self) {
         let facts = &self.facts;
