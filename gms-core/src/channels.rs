@@ -36,7 +36,7 @@ const WARNINGS_MAX: usize = 16;
 
 /// The channel faults and partial transfers for one member.
 #[derive(Debug, Default)]
-struct Trouble {
+struct ChannelState {
     /// Since when the stream test has had no response.
     streams: Option<Timestamp>,
     /// Since when its datagrams have come only on streams.
@@ -50,7 +50,7 @@ struct Trouble {
 
 /// The members with a channel in doubt.
 #[derive(Debug, Default)]
-pub(crate) struct Channels(BTreeMap<MemberId, Trouble>);
+pub(crate) struct Channels(BTreeMap<MemberId, ChannelState>);
 
 impl Channels {
     /// Sends frames and notes for `member` by both channels, until a stream to it is known to work.
@@ -69,14 +69,14 @@ impl Channels {
 
     /// Ends the doubt about streams, because `member` has responded to the test.
     pub(crate) fn trust_streams(&mut self, member: &MemberId) {
-        if let Some(trouble) = self.0.get_mut(member) {
-            (trouble.streams, trouble.sender) = (None, None);
+        if let Some(state) = self.0.get_mut(member) {
+            (state.streams, state.sender) = (None, None);
         }
     }
 
     /// Whether frames and notes for `member` also go in datagrams.
     pub(crate) fn doubts_streams(&self, facts: &Facts, member: &MemberId) -> bool {
-        self.0.get(member).is_some_and(|trouble| trouble.streams.is_some()) && facts.view.has(Feature::Notes)
+        self.0.get(member).is_some_and(|state| state.streams.is_some()) && facts.view.has(Feature::Notes)
     }
 
     /// Whether either channel to `member` is in doubt.
@@ -84,11 +84,11 @@ impl Channels {
         self.0.get(member).is_some_and(|it| it.streams.or(it.unheard).is_some() || it.unreached.is_some())
     }
 
-    /// Whether datagrams for the member at `place` also go on a stream.
+    /// Whether datagrams for the member at `index` also go on a stream.
     //= docs/protocol.md#wr-14
-    pub(crate) fn doubts_datagrams(&self, facts: &Facts, place: usize) -> bool {
-        let (view, record) = (&facts.view, facts.contacts.at(place));
-        let patience = if record.is_distant() && record.contact_unmoved().is_none() {
+    pub(crate) fn doubts_datagrams(&self, facts: &Facts, index: usize) -> bool {
+        let (view, record) = (&facts.view, facts.contacts.at(index));
+        let timeout = if record.is_distant() && record.contact_unmoved().is_none() {
             // A transport may connect to new members one by one, and copies would force all of
             // those handshakes at once.
             facts.timing().member_timeout * 10
@@ -96,8 +96,8 @@ impl Channels {
             // Heartbeats that cross leave the ack two periods old, and a round trip more.
             record.period(facts.timing()) * 2 + facts.timing().heartbeat_interval / 2
         };
-        let is_unreached = || self.0.get(&record.id()).is_some_and(|trouble| trouble.unreached.is_some());
-        (record.is_expected() && facts.now.since(record.unechoed_since()) > patience || is_unreached())
+        let is_unreached = || self.0.get(&record.id()).is_some_and(|state| state.unreached.is_some());
+        (record.is_expected() && facts.now.since(record.unacked_since()) > timeout || is_unreached())
             && view.has(Feature::Notes)
             // A thousand members would all connect to a seed that is only slow.
             && (!reach::is_large(view) || view.is_holder(&facts.me.id) && view.is_holder(&record.id()))
@@ -105,8 +105,8 @@ impl Channels {
 
     /// Records that datagrams from `member` arrive.
     pub(crate) fn handle_datagram(&mut self, member: &MemberId) {
-        if let Some(trouble) = self.0.get_mut(member) {
-            trouble.unheard = None;
+        if let Some(state) = self.0.get_mut(member) {
+            state.unheard = None;
         }
     }
 
@@ -164,10 +164,10 @@ impl Channels {
         index: u16,
         out: &mut Outbox,
     ) {
-        let Some(trouble) = self.0.get_mut(&member) else { return };
-        let Some(sender) = &mut trouble.sender else { return };
+        let Some(state) = self.0.get_mut(&member) else { return };
+        let Some(sender) = &mut state.sender else { return };
         sender.handle_ack(facts.now, id, index).into_iter().for_each(|segment| out.note(member, segment));
-        trouble.sender.take_if(|sender| sender.is_done());
+        state.sender.take_if(|sender| sender.is_done());
     }
 
     /// Tests and reports what is in doubt, and forgets what is over. Called once a heartbeat
@@ -176,16 +176,16 @@ impl Channels {
         let (timing, age) = (facts.timing(), |at| facts.now.since(at));
         let lasts =
             |since: Option<Timestamp>| since.is_some_and(|at| age(at) >= timing.heartbeat_interval / 2);
-        self.0.retain(|member, trouble| {
-            trouble
+        self.0.retain(|member, state| {
+            state
                 .unreached
                 .take_if(|(_, last)| age(*last) > timing.short_silence() + timing.heartbeat_interval);
-            trouble.assembly.take_if(|assembly| age(assembly.began) > timing.member_timeout);
-            trouble.sender.take_if(|sender| age(sender.advanced_at) > timing.member_timeout);
-            trouble.receiver.take_if(|receiver| age(receiver.advanced_at) > timing.member_timeout);
+            state.assembly.take_if(|assembly| age(assembly.began) > timing.member_timeout);
+            state.sender.take_if(|sender| age(sender.advanced_at) > timing.member_timeout);
+            state.receiver.take_if(|receiver| age(receiver.advanced_at) > timing.member_timeout);
             let is_over = matches!(
-                trouble,
-                Trouble {
+                state,
+                ChannelState {
                     streams: None,
                     unheard: None,
                     unreached: None,
@@ -197,30 +197,30 @@ impl Channels {
             // A member that neither channel reaches is left to the health monitor.
             !is_over && is_heard(facts, member) && facts.view.has(Feature::Notes)
         });
-        for (member, trouble) in &mut self.0 {
-            if let Some(sender) = trouble.sender.as_mut().filter(|sender| lasts(Some(sender.advanced_at))) {
+        for (member, state) in &mut self.0 {
+            if let Some(sender) = state.sender.as_mut().filter(|sender| lasts(Some(sender.advanced_at))) {
                 sender.window().into_iter().for_each(|segment| out.note(*member, segment));
             }
-            if lasts(trouble.streams) {
+            if lasts(state.streams) {
                 out.frame(*member, stream_test(facts));
             }
-            if lasts(trouble.unheard) {
+            if lasts(state.unheard) {
                 out.note(*member, NoteBody::NoDatagrams);
             }
         }
         // The fault may be ours. Test the streams to all voters, so that they can warn about us
         // too.
-        if self.0.values().any(|trouble| has_lasted(facts, trouble.streams)) {
-            facts.view.office().for_each(|holder| self.doubt_streams(facts, holder.id, out));
+        if self.0.values().any(|state| has_lasted(facts, state.streams)) {
+            facts.view.office().for_each(|voter| self.doubt_streams(facts, voter.id, out));
         }
     }
 
     /// Returns warnings about members that have had only one channel for a member timeout.
     pub(crate) fn warnings(&self, facts: &Facts) -> Vec<Warning> {
-        let warnings = self.0.iter().filter_map(|(member, trouble)| {
-            let lacks_datagrams = has_lasted(facts, trouble.unheard)
-                || has_lasted(facts, trouble.unreached.map(|(since, _)| since));
-            let has_streams = !has_lasted(facts, trouble.streams);
+        let warnings = self.0.iter().filter_map(|(member, state)| {
+            let lacks_datagrams = has_lasted(facts, state.unheard)
+                || has_lasted(facts, state.unreached.map(|(since, _)| since));
+            let has_streams = !has_lasted(facts, state.streams);
             (lacks_datagrams || !has_streams)
                 .then(|| Warning::OneChannel { member: facts.view.name_of(member), has_streams })
         });

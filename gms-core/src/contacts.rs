@@ -62,13 +62,13 @@ impl Contacts {
         gone.sort_unstable();
         // Remove all in one pass, since each single removal would shift the later records.
         let span = gone.first().zip(gone.last()).map_or(0..0, |(first, last)| *first..last + 1);
-        let mut is_gone = span.clone().map(|place| gone.binary_search(&place).is_ok());
+        let mut is_gone = span.clone().map(|index| gone.binary_search(&index).is_ok());
         let out = self.records.extract_if(span, |_| is_gone.next() == Some(true));
         let out = out.map(|record| (record.id(), record)).collect();
-        if let Some(places) = &mut self.expected {
-            let kept = places.iter().filter_map(|place| Some(place - gone.binary_search(place).err()?));
+        if let Some(indices) = &mut self.expected {
+            let kept = indices.iter().filter_map(|index| Some(index - gone.binary_search(index).err()?));
             // A new record starts as expected.
-            *places = kept.chain(self.records.len()..view.len()).collect();
+            *indices = kept.chain(self.records.len()..view.len()).collect();
         }
         self.append(view, change.joined.iter().map(|joiner| (joiner.id, None)).collect(), out, now);
     }
@@ -101,21 +101,21 @@ impl Contacts {
 
     /// Sets which members send us heartbeats (`None` for all). Returns the new senders.
     //= docs/protocol.md#lv-4
-    pub(crate) fn expect(&mut self, places: Option<Vec<usize>>, now: Timestamp) -> Vec<MemberId> {
+    pub(crate) fn expect(&mut self, indices: Option<Vec<usize>>, now: Timestamp) -> Vec<MemberId> {
         let mut begin = Vec::new();
-        let mut touched: Vec<usize> = match (&self.expected, &places) {
+        let mut touched: Vec<usize> = match (&self.expected, &indices) {
             (Some(old), Some(new)) => old.iter().chain(new).copied().collect(),
             _ => (0..self.records.len()).collect(),
         };
         touched.sort_unstable();
-        for place in touched {
-            let record = &mut self.records[place];
-            let is_expected = places.as_ref().is_none_or(|places| places.binary_search(&place).is_ok());
+        for index in touched {
+            let record = &mut self.records[index];
+            let is_expected = indices.as_ref().is_none_or(|indices| indices.binary_search(&index).is_ok());
             if record.expect(is_expected, now) {
                 begin.push(record.id());
             }
         }
-        self.expected = places;
+        self.expected = indices;
         begin
     }
 
@@ -123,7 +123,7 @@ impl Contacts {
     pub(crate) fn expected(&self) -> impl Iterator<Item = (usize, &Record)> {
         let few = self.expected.as_deref();
         let all = if few.is_none() { 0..self.records.len() } else { 0..0 };
-        few.unwrap_or_default().iter().copied().chain(all).map(|place| (place, &self.records[place]))
+        few.unwrap_or_default().iter().copied().chain(all).map(|index| (index, &self.records[index]))
     }
 
     /// The index of the member with this short id.
@@ -133,37 +133,37 @@ impl Contacts {
 
     /// The record of `id`.
     pub(crate) fn get(&self, id: &MemberId) -> Option<&Record> {
-        self.place_of(id.short()).map(|place| &self.records[place]).filter(|r| r.id() == *id)
+        self.place_of(id.short()).map(|index| &self.records[index]).filter(|r| r.id() == *id)
     }
 
     pub(crate) fn get_mut(&mut self, id: &MemberId) -> Option<&mut Record> {
-        let place = self.place_of(id.short())?;
-        Some(&mut self.records[place]).filter(|r| r.id() == *id)
+        let index = self.place_of(id.short())?;
+        Some(&mut self.records[index]).filter(|r| r.id() == *id)
     }
 
-    /// The record at `place`.
-    pub(crate) fn at(&self, place: usize) -> &Record {
-        &self.records[place]
+    /// The record at `index`.
+    pub(crate) fn at(&self, index: usize) -> &Record {
+        &self.records[index]
     }
 
-    pub(crate) fn at_mut(&mut self, place: usize) -> &mut Record {
-        &mut self.records[place]
+    pub(crate) fn at_mut(&mut self, index: usize) -> &mut Record {
+        &mut self.records[index]
     }
 
-    /// Records the header of a datagram from the member at `place`.
+    /// Records the header of a datagram from the member at `index`.
     pub(crate) fn handle_datagram(
         &mut self,
-        place: usize,
+        index: usize,
         head: &Head,
         answers: Answers,
         received_at: Timestamp,
     ) -> Contact {
-        self.records[place].handle_datagram(head, self.installed, answers, received_at)
+        self.records[index].handle_datagram(head, self.installed, answers, received_at)
     }
 
-    /// Records the header of a frame (a message on a stream) from the member at `place`.
-    pub(crate) fn handle_frame(&mut self, place: usize, head: &Head, received_at: Timestamp) -> Contact {
-        self.records[place].handle_frame(head, self.installed, received_at)
+    /// Records the header of a frame (a message on a stream) from the member at `index`.
+    pub(crate) fn handle_frame(&mut self, index: usize, head: &Head, received_at: Timestamp) -> Contact {
+        self.records[index].handle_frame(head, self.installed, received_at)
     }
 
     /// Moves every last contact by a pause of this process, at most to `now`.
@@ -174,9 +174,9 @@ impl Contacts {
         }
     }
 
-    /// Returns the ack for the member at `place`, and records it as sent.
-    pub(crate) fn take_echo(&mut self, place: usize, now: Timestamp) -> Option<Echo> {
-        self.records[place].take_echo(now)
+    /// Returns the ack for the member at `index`, and records it as sent.
+    pub(crate) fn take_echo(&mut self, index: usize, now: Timestamp) -> Option<Echo> {
+        self.records[index].take_echo(now)
     }
 }
 

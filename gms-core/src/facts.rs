@@ -117,7 +117,7 @@ impl Facts {
 
     /// Whether `id` is probably recovering from the same loss of quorum as we just did.
     //= docs/protocol.md#lv-11
-    pub(crate) fn is_on_its_way_back(&self, id: &MemberId) -> bool {
+    pub(crate) fn is_reconnecting(&self, id: &MemberId) -> bool {
         let timeout = self.timing().member_timeout;
         self.regained_at.is_some_and(|at| self.now.since(at) < timeout)
             && reach::is_large(&self.view)

@@ -59,7 +59,7 @@ pub(crate) fn are_distant(view: &View, a: usize, b: usize) -> bool {
         && steps > usize::from(AUTO_PREDECESSORS)
         // This also excludes members that are about to get a vote (seat): leases will need their
         // acks.
-        && [a, b].iter().all(|place| view.at(*place).member.seat.is_none())
+        && [a, b].iter().all(|index| view.at(*index).member.seat.is_none())
 }
 
 /// Whether joiners fetch the view from other members, to spare the coordinator.
@@ -82,14 +82,14 @@ pub fn senders(view: &View, me: usize) -> Option<Vec<usize>> {
 
 fn near(view: &View, me: usize, neighbours: impl Iterator<Item = usize>) -> Option<Vec<usize>> {
     let reach = predecessors(view)?;
-    let mut places: Vec<usize> = view.office().filter_map(|m| view.place(&m.id)).collect();
-    if places.contains(&me) {
+    let mut indices: Vec<usize> = view.office().filter_map(|m| view.place(&m.id)).collect();
+    if indices.contains(&me) {
         return None;
     }
-    places.extend(neighbours.take(reach));
-    places.sort_unstable();
-    places.dedup();
-    Some(places)
+    indices.extend(neighbours.take(reach));
+    indices.sort_unstable();
+    indices.dedup();
+    Some(indices)
 }
 
 #[cfg(test)]

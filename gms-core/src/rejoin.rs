@@ -26,12 +26,12 @@ const LONG_WAIT_MAX: u32 = 60;
 /// Longest wait of a seed, in T.
 const SEEDS_WAIT_MAX: u32 = 2;
 /// Limit of the flap count. More would not lengthen the wait.
-const SHORT_MAX: u32 = 8;
+const FLAPS_MAX: u32 = 8;
 /// Maximum number of consecutive retries after an id collision.
-const DRAWS_MAX: u32 = 30;
+const ID_RETRIES_MAX: u32 = 30;
 /// Bounds of the backoff between those retries. The first retry is immediate.
-const DRAW_AFTER_MIN: Duration = Duration::from_millis(50);
-const DRAW_AFTER_MAX: Duration = Duration::from_secs(1);
+const ID_RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
+const ID_RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The waits of one process, over all its incarnations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -125,7 +125,9 @@ impl RejoinBackoff {
     fn id_in_use(&mut self) -> Option<Duration> {
         let wait = match self.draws {
             0 => Duration::ZERO,
-            n if n < DRAWS_MAX => DRAW_AFTER_MIN.saturating_mul(1 << n.min(8)).min(DRAW_AFTER_MAX),
+            n if n < ID_RETRIES_MAX => {
+                ID_RETRY_DELAY_MIN.saturating_mul(1 << n.min(8)).min(ID_RETRY_DELAY_MAX)
+            }
             _ => return None,
         };
         self.draws += 1;
@@ -148,7 +150,7 @@ impl RejoinBackoff {
 
     /// Counts a flap, and returns an exponential backoff with jitter.
     fn long_wait(&mut self, timing: &Timing, rng: &mut Rng) -> Duration {
-        self.short = (self.short + 1).min(SHORT_MAX);
+        self.short = (self.short + 1).min(FLAPS_MAX);
         let doubled = FIRST_LONG_WAIT << (self.short - 1);
         let most = timing.member_timeout * doubled.min(LONG_WAIT_MAX);
         most / 2 + (most / 2).mul_f64(rng.f64())

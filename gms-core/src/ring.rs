@@ -20,12 +20,12 @@ pub fn before(len: usize, from: usize) -> impl Iterator<Item = usize> {
 /// Returns `None` if the member is alone or suspects all others.
 //= docs/protocol.md#fd-7
 pub fn watched(len: usize, me: usize, mut is_suspect: impl FnMut(usize) -> bool) -> Option<usize> {
-    after(len, me).find(|place| !is_suspect(*place))
+    after(len, me).find(|index| !is_suspect(*index))
 }
 
 /// Returns the index of a member's watcher: its nearest predecessor that is not a suspect.
-pub fn watcher(len: usize, place: usize, mut is_suspect: impl FnMut(usize) -> bool) -> Option<usize> {
-    before(len, place).find(|p| !is_suspect(*p))
+pub fn watcher(len: usize, index: usize, mut is_suspect: impl FnMut(usize) -> bool) -> Option<usize> {
+    before(len, index).find(|p| !is_suspect(*p))
 }
 
 /// Returns the consecutive silent indices after `first`, stopping before `me`.
@@ -39,7 +39,7 @@ pub fn silent_run(
     mut is_silent: impl FnMut(usize) -> bool,
 ) -> impl Iterator<Item = usize> {
     let mut rest = after(len, first);
-    iter::from_fn(move || rest.next().filter(|place| *place != me && is_silent(*place)))
+    iter::from_fn(move || rest.next().filter(|index| *index != me && is_silent(*index)))
 }
 
 #[cfg(test)]

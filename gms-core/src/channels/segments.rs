@@ -48,7 +48,7 @@ impl Sender {
             self.messages.remove(1);
         }
         self.messages.push_back((id, message));
-        if self.messages.len() == 1 { self.begin() } else { Vec::new() }
+        if self.messages.len() == 1 { self.start() } else { Vec::new() }
     }
 
     /// Handles an acknowledgement, and returns what to send now.
@@ -57,14 +57,16 @@ impl Sender {
         if !is_current {
             return Vec::new();
         }
-        let Some(place) = self.unacknowledged.iter().rposition(|it| *it == index) else { return Vec::new() };
-        self.unacknowledged.remove(place);
+        let Some(position) = self.unacknowledged.iter().rposition(|it| *it == index) else {
+            return Vec::new();
+        };
+        self.unacknowledged.remove(position);
         self.advanced_at = now;
         if !self.unacknowledged.is_empty() {
             return self.next_segments(1);
         }
         self.messages.pop_front();
-        self.begin()
+        self.start()
     }
 
     /// Returns a full window of segments. Each loss shrinks the window, so a transfer can stall
@@ -73,7 +75,7 @@ impl Sender {
         self.next_segments(WINDOW)
     }
 
-    fn begin(&mut self) -> Vec<NoteBody> {
+    fn start(&mut self) -> Vec<NoteBody> {
         self.unacknowledged = (0..self.messages.front().map_or(0, |(_, it)| count_for(it.len()))).collect();
         self.window()
     }

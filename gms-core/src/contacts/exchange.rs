@@ -25,7 +25,7 @@ const TRANSIT_MARGIN: Duration = Duration::from_millis(20);
 const SLOWEST_CLOCK: f32 = 0.8;
 /// Number of peer states whose newest ack is kept: an older view, our view with and without an
 /// accepted change, the next view, and one spare.
-const ECHO_MEMORY: usize = 5;
+const ACK_MEMORY: usize = 5;
 
 /// The sender's state in a header: its view, and the next change that it has accepted in Paxos.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -45,7 +45,7 @@ pub(crate) struct Proof {
 
 /// The newest datagram that the peer acked while in one state.
 #[derive(Clone, Copy, Debug)]
-struct Echoed {
+struct Acked {
     shown: Shown,
     /// When it was sent.
     sent: Timestamp,
@@ -68,8 +68,8 @@ pub(super) struct Exchange {
     /// A ring buffer of our send times, indexed by [`Exchange::slot`].
     sent: Vec<Timestamp>,
     /// The newest ack for each state of the peer, newest state last.
-    echoes: Vec<Echoed>,
-    newest_echo_number: u64,
+    acks: Vec<Acked>,
+    newest_ack_number: u64,
     /// The newest send time that the peer acked while it had a quorum and was not hung.
     pub(super) proved: Option<Timestamp>,
     pub(super) newest_view: ViewId,
@@ -93,8 +93,8 @@ impl Exchange {
             last_number: before_first,
             last_frame_number: before_first,
             sent: Vec::new(),
-            echoes: Vec::new(),
-            newest_echo_number: 0,
+            acks: Vec::new(),
+            newest_ack_number: 0,
             proved: None,
             newest_view: ViewId::NONE,
             flags: None,
@@ -109,12 +109,12 @@ impl Exchange {
 
     /// Returns the newest send time that the peer acked in a state that satisfies `counts`.
     pub(super) fn echoed(&self, mut counts: impl FnMut(Shown) -> bool) -> Option<Timestamp> {
-        self.echoes.iter().filter(|e| counts(e.shown)).map(|e| e.sent).max()
+        self.acks.iter().filter(|e| counts(e.shown)).map(|e| e.sent).max()
     }
 
     /// Discards all acks received so far.
-    pub(super) fn forget_echoes(&mut self) {
-        self.echoes.clear();
+    pub(super) fn forget_acks(&mut self) {
+        self.acks.clear();
     }
 
     /// Assigns the next datagram's number, and records its send time.
@@ -165,7 +165,7 @@ impl Exchange {
     }
 
     /// Records the ack in `head`, and returns what it proves.
-    pub(super) fn handle_echo(&mut self, head: &Head, installed: ViewId, at: Timestamp) -> Option<Proof> {
+    pub(super) fn handle_ack(&mut self, head: &Head, installed: ViewId, at: Timestamp) -> Option<Proof> {
         let echo = head.echo?;
         let known = echo.number > self.before_first
             && echo.number <= self.last_number
@@ -175,50 +175,50 @@ impl Exchange {
         }
         let sent = self.sent[self.slot(echo.number)];
         let held = Duration::from_micros(u64::from(echo.age_us));
-        if echo.number > self.newest_echo_number {
-            self.newest_echo_number = echo.number;
+        if echo.number > self.newest_ack_number {
+            self.newest_ack_number = echo.number;
             self.link.measure_rtt(at.since(sent).saturating_sub(held));
         }
-        self.judge_way_out(echo.number, at);
+        self.sample_outbound_loss(echo.number, at);
         let shown = Shown { view: head.view, accepted: head.accepted };
-        planted!(EchoCountsFromArrival => self.remember_echo(Echoed { shown, sent: at }, installed));
-        self.remember_echo(Echoed { shown, sent }, installed);
+        planted!(EchoCountsFromArrival => self.remember_ack(Acked { shown, sent: at }, installed));
+        self.remember_ack(Acked { shown, sent }, installed);
         Some(Proof { sent, uncounted: held.mul_f32(SLOWEST_CLOCK).saturating_sub(at.since(sent)) })
     }
 
     /// Samples outbound loss: checks that the ack covers the newest datagram that should have
     /// arrived.
-    fn judge_way_out(&mut self, echoed: u64, at: Timestamp) {
+    fn sample_outbound_loss(&mut self, echoed: u64, at: Timestamp) {
         let Some(rtt) = self.link.rtt() else { return };
         let before = at - rtt * 2 - TRANSIT_MARGIN;
         let oldest = self.last_number.saturating_sub(SENT_MEMORY as u64 - 1).max(self.before_first + 1);
         let due = (oldest..=self.last_number).rev().find(|n| self.sent[self.slot(*n)] <= before);
         if let Some(number) = due {
-            self.link.count_echo(number, echoed >= number);
+            self.link.count_ack(number, echoed >= number);
         }
     }
 
-    fn remember_echo(&mut self, echoed: Echoed, installed: ViewId) {
-        if let Some(newest) = self.echoes.iter_mut().find(|e| e.shown == echoed.shown) {
+    fn remember_ack(&mut self, echoed: Acked, installed: ViewId) {
+        if let Some(newest) = self.acks.iter_mut().find(|e| e.shown == echoed.shown) {
             if echoed.sent >= newest.sent {
                 *newest = echoed;
             }
             return;
         }
-        if self.echoes.len() == ECHO_MEMORY {
+        if self.acks.len() == ACK_MEMORY {
             // If we lag behind, our lease needs the newest ack that counts, and soon those of the
             // next views. So evict an older ack that counts, or else the one furthest ahead.
             let counts =
-                |e: &Echoed| e.shown.view < installed || e.shown == Shown { view: installed, accepted: None };
-            let counting = || (0..ECHO_MEMORY).filter(|place| counts(&self.echoes[*place]));
-            let oldest = counting().min_by_key(|place| self.echoes[*place].sent);
+                |e: &Acked| e.shown.view < installed || e.shown == Shown { view: installed, accepted: None };
+            let counting = || (0..ACK_MEMORY).filter(|index| counts(&self.acks[*index]));
+            let oldest = counting().min_by_key(|index| self.acks[*index].sent);
             let spare = if counting().count() > 1 { oldest } else { None };
-            let furthest = (0..ECHO_MEMORY).rfind(|place| !counts(&self.echoes[*place]));
-            self.echoes.remove(spare.or(furthest).expect("each echo counts or does not"));
+            let furthest = (0..ACK_MEMORY).rfind(|index| !counts(&self.acks[*index]));
+            self.acks.remove(spare.or(furthest).expect("each echo counts or does not"));
         }
         // Most members show one state or two.
-        self.echoes.reserve_exact(1);
-        self.echoes.push(echoed);
+        self.acks.reserve_exact(1);
+        self.acks.push(echoed);
     }
 
     /// Returns the highest sequence number sent to the peer.

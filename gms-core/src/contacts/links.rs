@@ -16,9 +16,9 @@ pub(crate) struct Link {
     missing: u32,
     loss_in: f32,
     loss_out: f32,
-    newest_judged: u64,
-    judged: u32,
-    unarrived: u32,
+    newest_sampled: u64,
+    sampled: u32,
+    lost: u32,
     rtt: Option<Duration>,
 }
 
@@ -29,9 +29,9 @@ impl Link {
             missing: 0,
             loss_in: 0.0,
             loss_out: 0.0,
-            newest_judged: 0,
-            judged: 0,
-            unarrived: 0,
+            newest_sampled: 0,
+            sampled: 0,
+            lost: 0,
             rtt: None,
         }
     }
@@ -52,17 +52,17 @@ impl Link {
     ///
     /// Each number counts once. This is only a sample, because an ack names just the newest
     /// datagram.
-    pub(crate) fn count_echo(&mut self, number: u64, arrived: bool) {
-        if number <= self.newest_judged {
+    pub(crate) fn count_ack(&mut self, number: u64, arrived: bool) {
+        if number <= self.newest_sampled {
             return;
         }
-        self.newest_judged = number;
-        self.judged += 1;
-        self.unarrived += u32::from(!arrived);
-        if self.judged == WINDOW {
-            self.loss_out = share(self.unarrived, self.judged);
-            self.judged = 0;
-            self.unarrived = 0;
+        self.newest_sampled = number;
+        self.sampled += 1;
+        self.lost += u32::from(!arrived);
+        if self.sampled == WINDOW {
+            self.loss_out = share(self.lost, self.sampled);
+            self.sampled = 0;
+            self.lost = 0;
         }
     }
 
@@ -112,8 +112,8 @@ mod tests {
     fn datagrams_not_echoed_in_time_are_lost() {
         let mut link = Link::new();
         for number in 1..=20 {
-            link.count_echo(number, number % 4 != 0);
-            link.count_echo(number, false);
+            link.count_ack(number, number % 4 != 0);
+            link.count_ack(number, false);
         }
         assert_eq!(link.loss_out(), 0.25);
     }

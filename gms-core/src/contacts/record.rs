@@ -207,7 +207,7 @@ impl Record {
 
     /// When the newest datagram that it has acked was sent, or when it started to send heartbeats
     /// here.
-    pub(crate) fn unechoed_since(&self) -> Timestamp {
+    pub(crate) fn unacked_since(&self) -> Timestamp {
         self.echoed(|_| true).map_or(self.since, |sent| sent.max(self.since))
     }
 
@@ -217,15 +217,15 @@ impl Record {
     }
 
     /// Whether we have received a datagram from the peer, but never acked one.
-    pub(crate) fn awaits_first_echo(&self) -> bool {
+    pub(crate) fn awaits_first_ack(&self) -> bool {
         let exchange = self.exchange();
         exchange.newest.is_some() && exchange.newest_echoed.is_none()
     }
 
     /// Discards all acks received so far.
-    pub(crate) fn forget_echoes(&mut self) {
+    pub(crate) fn forget_acks(&mut self) {
         if let Some(exchange) = &mut self.exchange {
-            exchange.forget_echoes();
+            exchange.forget_acks();
         }
     }
 
@@ -260,17 +260,17 @@ impl Record {
         received_at: Timestamp,
     ) -> Contact {
         let fresh = self.exchange_mut().take_number(head.number, received_at);
-        planted!(StaleIsContact => return self.handle_head(head, installed, answers, true, received_at));
-        self.handle_head(head, installed, answers, fresh, received_at)
+        planted!(StaleIsContact => return self.handle_header(head, installed, answers, true, received_at));
+        self.handle_header(head, installed, answers, fresh, received_at)
     }
 
     /// Records a frame from the peer. Frames are numbered separately from datagrams.
     pub(crate) fn handle_frame(&mut self, head: &Head, installed: ViewId, received_at: Timestamp) -> Contact {
         let fresh = self.exchange_mut().take_frame_number(head.number);
-        self.handle_head(head, installed, Answers::Nothing, fresh, received_at)
+        self.handle_header(head, installed, Answers::Nothing, fresh, received_at)
     }
 
-    fn handle_head(
+    fn handle_header(
         &mut self,
         head: &Head,
         installed: ViewId,
@@ -282,7 +282,7 @@ impl Record {
         let exchange = self.exchange_mut();
         let mut proof = None;
         if fresh {
-            proof = exchange.handle_echo(head, installed, at);
+            proof = exchange.handle_ack(head, installed, at);
             exchange.flags = Some(head.flags);
             exchange.newest_view = exchange.newest_view.max(head.view);
         }

@@ -25,8 +25,8 @@ fn contacts() -> Contacts {
 }
 
 fn receive(contacts: &mut Contacts, head: &Head, millis: u64) -> Contact {
-    let place = contacts.place_of(head.sender).unwrap();
-    contacts.handle_datagram(place, head, Answers::Nothing, at(millis))
+    let index = contacts.place_of(head.sender).unwrap();
+    contacts.handle_datagram(index, head, Answers::Nothing, at(millis))
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn a_record_is_small_until_something_is_exchanged() {
         assert_eq!(record.flags(), Flags::default());
         assert_eq!(record.newest_view(), ViewId::NONE);
         assert_eq!(record.link().rtt(), None);
-        assert!(!record.awaits_first_echo());
+        assert!(!record.awaits_first_ack());
         format!("{record:?}").contains("exchange: None")
     };
     contacts.handle_pause(at(5), Duration::from_millis(1));
@@ -231,7 +231,7 @@ fn silence_counts_from_when_heartbeats_are_due() {
     contacts.expect(Some(vec![0, 1]), at(0));
     assert_eq!(contacts.at(1).silence(at(900)), Duration::from_millis(900));
     assert_eq!(contacts.at(2).silence(at(900)), Duration::ZERO);
-    assert_eq!(contacts.expected().map(|(place, _)| place).collect::<Vec<_>>(), [0, 1]);
+    assert_eq!(contacts.expected().map(|(index, _)| index).collect::<Vec<_>>(), [0, 1]);
     assert_eq!(contacts.expect(Some(vec![1, 2]), at(1_000)), [id(2)]);
     assert_eq!(contacts.at(1).silence(at(1_100)), Duration::from_millis(1_100));
     assert_eq!(contacts.at(2).silence(at(1_100)), Duration::from_millis(100));

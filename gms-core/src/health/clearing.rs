@@ -29,7 +29,7 @@ impl Peers {
 
     /// Returns how long the member may be silent before it is checked.
     //= docs/protocol.md#fd-12
-    pub(super) fn patience(&self, id: &MemberId, timing: &Timing) -> Duration {
+    pub(super) fn timeout(&self, id: &MemberId, timing: &Timing) -> Duration {
         let clearing = self.of(id).clearing.as_ref();
         planted!(ClearedIsForgotten => if clearing.is_some() { return Duration::MAX; });
         let times = clearing.map_or(0, |c| c.times);
@@ -38,7 +38,7 @@ impl Peers {
 
     /// Returns when the member's silence justifies a final check without a suspect report.
     pub(super) fn final_check_due(&self, record: &Record, timing: &Timing) -> Timestamp {
-        self.watched_since(record) + self.patience(&record.id(), timing)
+        self.watched_since(record) + self.timeout(&record.id(), timing)
     }
 
     /// Whether the member was cleared while we did not hear it, and is not yet heard steadily.
@@ -66,12 +66,12 @@ impl Peers {
         let clearing = entry.as_mut()?;
         let timing = facts.timing();
         let gap_max = facts.contacts.get(&contact.from)?.short_silence(timing);
-        let begin = match clearing.contact {
-            Some((begin, end)) if contact.at.since(end) <= gap_max => begin,
+        let start = match clearing.contact {
+            Some((start, end)) if contact.at.since(end) <= gap_max => start,
             _ => contact.at,
         };
-        clearing.contact = Some((begin, contact.at));
-        if clearing.times > 0 && contact.at.since(begin) < timing.member_timeout {
+        clearing.contact = Some((start, contact.at));
+        if clearing.times > 0 && contact.at.since(start) < timing.member_timeout {
             return None;
         }
         entry.take().map(|clearing| clearing.is_degraded)

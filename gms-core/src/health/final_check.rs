@@ -24,9 +24,9 @@ use fastrand::Rng;
 use crate::contacts::Contact;
 use crate::evidence::{ACCUSATIONS_MAX, Evidence, Finding, ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
-use crate::health::accusations::Accusation;
-use crate::health::inquiry::{Inquiry, TIMES};
-use crate::health::verdict::{Ended, VerdictInForce};
+use crate::health::heartbeat_request::{ATTEMPTS, HeartbeatRequest};
+use crate::health::received_reports::SuspectReport;
+use crate::health::verdict::{CheckResult, VerdictInForce};
 use crate::io::{CommandToken, ProbeId};
 use crate::member::MemberId;
 use crate::message::CheckId;
@@ -42,10 +42,10 @@ const USERS_MAX: usize = 16;
 #[derive(Debug)]
 pub(super) struct FinalCheck {
     id: CheckId,
-    inquiry: Inquiry,
+    request: HeartbeatRequest,
     /// Whether the verdict may remove the suspect, rather than only inform a user.
     is_official: bool,
-    accusations: Vec<Accusation>,
+    accusations: Vec<SuspectReport>,
     more_accusations: u32,
     /// The user commands that wait for the verdict.
     tokens: Vec<CommandToken>,
@@ -58,7 +58,7 @@ pub(super) struct FinalCheck {
     /// When to recheck, once enough members' connections were refused.
     grace_ends: Option<Timestamp>,
     /// Whether that recheck is running.
-    looks_again: bool,
+    is_rechecking: bool,
     /// Whether a datagram to the suspect came back as unreachable.
     is_unreachable: bool,
     /// Whether the suspect's watcher died at about the time when this check started.
@@ -71,7 +71,7 @@ impl FinalCheck {
         facts: &Facts,
         (suspect, reason): (MemberId, Reason),
         is_official: bool,
-        accusations: Vec<Accusation>,
+        accusations: Vec<SuspectReport>,
         barred: &BTreeSet<MemberId>,
         rng: &mut Rng,
     ) -> Self {
@@ -80,7 +80,7 @@ impl FinalCheck {
         let id = CheckId(rng.u64(..));
         let mut check = Self {
             id,
-            inquiry: Inquiry::new(facts, rng, suspect, reason),
+            request: HeartbeatRequest::new(facts, rng, suspect, reason),
             is_official,
             accusations: Vec::new(),
             more_accusations: 0,
@@ -90,7 +90,7 @@ impl FinalCheck {
             refused_at: None,
             verifiers: Verifiers::new(id, suspect, chosen),
             grace_ends: None,
-            looks_again: false,
+            is_rechecking: false,
             is_unreachable: false,
             has_lost_watcher: false,
         };
@@ -104,8 +104,8 @@ impl FinalCheck {
         self.id
     }
 
-    pub(super) const fn looks_again(&self) -> bool {
-        self.looks_again
+    pub(super) const fn is_rechecking(&self) -> bool {
+        self.is_rechecking
     }
 
     pub(super) const fn is_official(&self) -> bool {
@@ -113,18 +113,18 @@ impl FinalCheck {
     }
 
     pub(super) fn is_probed_by(&self, probe: ProbeId) -> bool {
-        self.inquiry.probe == Some(probe)
+        self.request.probe == Some(probe)
     }
 
     /// Adds a suspect report to the running check, which makes the check official.
-    pub(super) fn accuse(&mut self, facts: &Facts, accusation: Accusation) {
+    pub(super) fn add_report(&mut self, facts: &Facts, accusation: SuspectReport) {
         self.is_official = true;
         self.add(accusation);
         self.consider_grace(facts);
     }
 
     /// Adds a report to the evidence. A repeat only matters if it now has proof of death.
-    fn add(&mut self, accusation: Accusation) {
+    fn add(&mut self, accusation: SuspectReport) {
         if let Some(known) = self.accusations.iter_mut().find(|a| a.by == accusation.by) {
             if accusation.reason == Reason::Disconnected {
                 known.reason = accusation.reason;
@@ -157,12 +157,12 @@ impl FinalCheck {
         // Send nothing once the grace period has started. Over QUIC the recheck needs an ICMP
         // error, and kernels rate-limit those.
         if self.outcome == Some(ProbeOutcome::Sick) || self.grace_ends.is_some() {
-            self.inquiry.skip(facts.now);
+            self.request.skip(facts.now);
             return;
         }
-        let ask_verifiers = self.inquiry.sent < TIMES;
-        self.inquiry.ask(facts.now, out);
-        self.ask_connection(facts, out);
+        let ask_verifiers = self.request.sent < ATTEMPTS;
+        self.request.ask(facts.now, out);
+        self.start_probe(facts, out);
         if ask_verifiers {
             self.verifiers.ask(out);
         }
@@ -189,7 +189,7 @@ impl FinalCheck {
     pub(super) fn is_alive_by(&self, contact: &Contact) -> bool {
         // A suspect that can't hear us acks nothing. But no network holds a datagram until
         // `late_from`, so a message that arrives later is recent too.
-        self.inquiry.is_answered_by(contact) || contact.counts && contact.at >= self.late_from
+        self.request.is_answered_by(contact) || contact.counts && contact.at >= self.late_from
     }
 
     /// Records a verifier's finding. Returns whether `by` is a verifier of this check.
@@ -201,9 +201,9 @@ impl FinalCheck {
         out: &mut Outbox,
     ) -> bool {
         planted!(AliveIsIgnored => if finding == Finding::Alive { return false; });
-        let Some(is_news) = self.verifiers.take(by, finding) else { return false };
-        if is_news && matches!(finding, Finding::Other(other) if other != facts.me.id) {
-            self.ask_connection(facts, out);
+        let Some(is_new) = self.verifiers.take(by, finding) else { return false };
+        if is_new && matches!(finding, Finding::Other(other) if other != facts.me.id) {
+            self.start_probe(facts, out);
         }
         self.consider_grace(facts);
         true
@@ -220,7 +220,7 @@ impl FinalCheck {
         outcome: ProbeOutcome,
         out: &mut Outbox,
     ) -> Option<Verdict> {
-        self.inquiry.probe = None;
+        self.request.probe = None;
         planted!(ResetIsRefusal => if outcome == ProbeOutcome::Reset {
             return self.handle_probe_done(facts, ProbeOutcome::Refused, out);
         });
@@ -232,7 +232,7 @@ impl FinalCheck {
                 Some(Verdict::Alive)
             }
             //= docs/protocol.md#fd-21
-            ProbeOutcome::Other(other) if !facts.is_me(&other) && other != self.inquiry.target => {
+            ProbeOutcome::Other(other) if !facts.is_me(&other) && other != self.request.target => {
                 self.outcome = Some(outcome);
                 Some(Verdict::Gone)
             }
@@ -240,11 +240,11 @@ impl FinalCheck {
                 self.outcome = Some(outcome);
                 Some(Verdict::Gone)
             }
-            ProbeOutcome::Refused if self.looks_again => Some(Verdict::Gone),
+            ProbeOutcome::Refused if self.is_rechecking => Some(Verdict::Gone),
             // The kernel may have rate-limited its ICMP error, so repeat the recheck.
             //= docs/protocol.md#fd-21
-            ProbeOutcome::TimedOut if self.looks_again => {
-                self.looks_again = false;
+            ProbeOutcome::TimedOut if self.is_rechecking => {
+                self.is_rechecking = false;
                 self.grace_ends = Some(facts.now);
                 None
             }
@@ -258,7 +258,7 @@ impl FinalCheck {
             //= docs/protocol.md#fd-28
             ProbeOutcome::Sick => {
                 self.outcome = Some(outcome);
-                (self.looks_again, self.grace_ends) = (false, None);
+                (self.is_rechecking, self.grace_ends) = (false, None);
                 None
             }
             // Silence: a stopped process keeps its listener, and its kernel accepts.
@@ -269,13 +269,13 @@ impl FinalCheck {
             | ProbeOutcome::Unreachable
             | ProbeOutcome::Joining
             | ProbeOutcome::Garbage => {
-                self.handle_no_answer(facts, outcome, out);
+                self.handle_no_response(facts, outcome, out);
                 None
             }
             ProbeOutcome::LocalFault => {
-                if std::mem::take(&mut self.looks_again) {
+                if std::mem::take(&mut self.is_rechecking) {
                     // A local error says nothing about the suspect, so repeat the recheck.
-                    self.grace_ends = Some(facts.now + self.inquiry.step);
+                    self.grace_ends = Some(facts.now + self.request.step);
                 }
                 self.outcome = self.outcome.or(Some(outcome));
                 None
@@ -284,8 +284,8 @@ impl FinalCheck {
     }
 
     /// Handles a probe that was not refused but brought no sign of life.
-    fn handle_no_answer(&mut self, facts: &Facts, outcome: ProbeOutcome, out: &mut Outbox) {
-        if std::mem::take(&mut self.looks_again) {
+    fn handle_no_response(&mut self, facts: &Facts, outcome: ProbeOutcome, out: &mut Outbox) {
+        if std::mem::take(&mut self.is_rechecking) {
             // The port no longer refuses connections, so the earlier refusals prove nothing.
             self.outcome = None;
             self.grace_ends = None;
@@ -295,7 +295,7 @@ impl FinalCheck {
             self.outcome = Some(outcome);
         }
         if outcome == ProbeOutcome::Reset && self.refused_at.is_none() {
-            self.inquiry.handle_reset(facts, out);
+            self.request.handle_reset(facts, out);
         }
     }
 
@@ -311,24 +311,24 @@ impl FinalCheck {
     pub(super) fn silent_at(&self, facts: &Facts) -> Timestamp {
         let last = facts
             .contacts
-            .get(&self.inquiry.target)
-            .map_or(facts.now, |r| r.silent_since(self.inquiry.began));
+            .get(&self.request.target)
+            .map_or(facts.now, |r| r.silent_since(self.request.began));
         let silence = facts.timing().removal_silence();
-        planted!(VerdictBeforeR => return self.inquiry.ends.max(last));
-        self.inquiry.ends.max(last + silence)
+        planted!(VerdictBeforeR => return self.request.ends.max(last));
+        self.request.ends.max(last + silence)
     }
 
     pub(super) fn due(&self, facts: &Facts) -> Timestamp {
-        let grace = if self.looks_again { None } else { self.grace_ends };
+        let grace = if self.is_rechecking { None } else { self.grace_ends };
         let grace = grace.unwrap_or(Timestamp::FAR_FUTURE);
-        self.silent_at(facts).min(self.inquiry.next_at).min(grace)
+        self.silent_at(facts).min(self.request.next_at).min(grace)
     }
 
     pub(super) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
-        if self.grace_ends.is_some_and(|ends| facts.now >= ends) && !self.looks_again {
-            self.look_again(facts, out);
+        if self.grace_ends.is_some_and(|ends| facts.now >= ends) && !self.is_rechecking {
+            self.recheck(facts, out);
         }
-        if facts.now >= self.inquiry.next_at {
+        if facts.now >= self.request.next_at {
             self.ask(facts, out);
         }
     }
@@ -336,56 +336,56 @@ impl FinalCheck {
     /// Extends the deadlines by the time for which this process was paused.
     pub(super) fn move_by(&mut self, pause: Duration) {
         self.late_from = self.late_from + pause;
-        self.inquiry.move_by(pause);
+        self.request.move_by(pause);
         self.grace_ends = self.grace_ends.map(|end| end + pause);
     }
 
     /// Ends the check without a verdict. Returns the commands that wait for it.
     pub(super) fn abandon(mut self, out: &mut Outbox) -> Vec<CommandToken> {
-        self.inquiry.disconnect(out);
+        self.request.disconnect(out);
         self.tokens
     }
 
     /// Ends with a verdict.
-    pub(super) fn end(self, facts: &Facts, verdict: Verdict, out: &mut Outbox) -> Ended {
-        let record = facts.contacts.get(&self.inquiry.target);
-        let last = record.map_or(facts.now, |r| r.silent_since(self.inquiry.began));
+    pub(super) fn end(self, facts: &Facts, verdict: Verdict, out: &mut Outbox) -> CheckResult {
+        let record = facts.contacts.get(&self.request.target);
+        let last = record.map_or(facts.now, |r| r.silent_since(self.request.began));
         let evidence = Arc::new(Evidence {
             checker: facts.me.id,
-            reason: self.inquiry.reason,
+            reason: self.request.reason,
             accusations: self.accusations.iter().map(|a| a.record(facts.now)).collect(),
             more_accusations: self.more_accusations,
             silent_for: facts.now.since(last),
-            check_took: facts.now.since(self.inquiry.began),
-            requests_sent: self.inquiry.sent,
+            check_took: facts.now.since(self.request.began),
+            requests_sent: self.request.sent,
             probe: self.outcome,
             verifiers: self.verifiers.reports().to_vec(),
             verdict,
             fenced_by: Vec::new(),
         });
-        let standing = (verdict != Verdict::Alive).then(|| VerdictInForce {
+        let in_force = (verdict != Verdict::Alive).then(|| VerdictInForce {
             evidence: Arc::clone(&evidence),
             check: self.id,
-            began: self.inquiry.began,
-            request: self.inquiry.request,
+            began: self.request.began,
+            request: self.request.id,
             rests_on_one_refusal: self.rests_on_one_refusal(facts, verdict),
             late_from: self.late_from,
         });
-        Ended {
-            suspect: self.inquiry.target,
+        CheckResult {
+            suspect: self.request.target,
             evidence,
             is_official: self.is_official,
             is_surely_dead: verdict == Verdict::Gone && self.needs_no_grace(facts),
             tokens: self.abandon(out),
-            standing,
+            in_force,
         }
     }
 
     /// Starts a probe, unless one is running, the grace period has started or the suspect is hung.
-    fn ask_connection(&mut self, facts: &Facts, out: &mut Outbox) {
+    fn start_probe(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.grace_ends.is_none() && self.outcome != Some(ProbeOutcome::Sick) {
-            let left = self.inquiry.ends.since(facts.now).max(self.inquiry.step);
-            self.inquiry.connect(facts, left, out);
+            let left = self.request.ends.since(facts.now).max(self.request.step);
+            self.request.connect(facts, left, out);
         }
     }
 }

@@ -44,14 +44,14 @@ pub(crate) fn heard_until(
     let counts = |shown: Shown| {
         planted!(NewerEchoesCount => if shown.view > view.id() { return true; });
         planted!(OtherAcceptedCounts => if shown.view == view.id() { return true; });
-        let is_of_one_mind = shown.accepted.is_none() || shown.accepted == accepted;
-        shown.view < view.id() || shown.view == view.id() && is_of_one_mind
+        let agrees = shown.accepted.is_none() || shown.accepted == accepted;
+        shown.view < view.id() || shown.view == view.id() && agrees
     };
-    let until = |holder: &MemberId| {
-        if holder == me {
+    let until = |voter: &MemberId| {
+        if voter == me {
             return Some(Timestamp::FAR_FUTURE);
         }
-        let sent = contacts.get(holder)?.echoed(counts)?;
+        let sent = contacts.get(voter)?.echoed(counts)?;
         (sent >= since).then(|| sent + view.timing().member_timeout)
     };
     quorum::lasts_until(view.seats(), view.holders().flatten().filter_map(|m| until(&m.id)))
@@ -152,9 +152,9 @@ pub(crate) fn heard(
     span: Duration,
 ) -> (Vec<String>, Vec<String>) {
     let names = |holds: &dyn Fn(&Record) -> bool| {
-        let places =
-            (0..view.len()).filter(|place| holds(contacts.at(*place)) && contacts.at(*place).id() != *me);
-        places.map(|place| view.at(place).member.name.clone()).collect()
+        let indices =
+            (0..view.len()).filter(|index| holds(contacts.at(*index)) && contacts.at(*index).id() != *me);
+        indices.map(|index| view.at(index).member.name.clone()).collect()
     };
     let from = names(&|r| r.contact_unmoved().is_some_and(|at| now.since(at) <= span));
     let by = names(&|r| r.echoed(|_| true).is_some_and(|sent| now.since(sent) <= span));

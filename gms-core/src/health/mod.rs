@@ -23,7 +23,7 @@
 //!
 //! A crash does not wait for T. The watcher holds a connection to the watched member, which the
 //! kernel closes when that process dies. If a new connection is refused, the watcher goes straight
-//! to step 4, and the removal takes milliseconds ([`signs`]).
+//! to step 4, and the removal takes milliseconds ([`crash_signals`]).
 //!
 //! The coordinator receives every member's heartbeats, so it starts step 5 after T of silence even
 //! without a report. If the coordinator itself is the suspect, the next voter runs the check.
@@ -36,29 +36,29 @@
 //!
 //! # The code
 //!
-//! [`Health`] connects the steps, and [`peers`] holds their state. [`final_checks`] manages the
+//! [`Health`] connects the steps, and [`peers`] holds their state. [`checker`] manages the
 //! running final checks, and [`verification`] is the helpers' side of one. None of them does I/O.
 
-mod accusations;
+mod checker;
 mod clearing;
+mod crash_signals;
 mod final_check;
-mod final_checks;
-pub(crate) mod heartbeats;
-mod inquiry;
+pub(crate) mod heartbeat;
+mod heartbeat_request;
 pub(crate) mod isolation;
 pub(crate) mod lease;
 mod link_watch;
 mod monitor;
 pub(crate) mod pause;
 mod peers;
+pub(crate) mod quorum_state;
 pub(crate) mod quorum_watch;
+mod received_reports;
 mod removal;
-mod signs;
-pub(crate) mod standing;
-mod suspicion;
+mod ring;
+mod suspect_report;
 mod verdict;
 mod verification;
-mod watch;
 
 pub(crate) use monitor::Health;
 pub(crate) use verdict::VerdictInForce;

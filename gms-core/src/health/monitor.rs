@@ -9,9 +9,9 @@
 //! (without a quorum) or its application is hung, and its own pauses extend all checks.
 //! [`Contacts`](crate::contacts::Contacts) records when each member was last heard.
 
+mod fast_path;
 mod large;
-mod office;
-mod signs;
+mod succession;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,14 +22,14 @@ use crate::contacts::Contact;
 use crate::event::{Event, MemberStatus};
 use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict, VerifierReport};
 use crate::facts::Facts;
+use crate::health::crash_signals::CrashSignals;
 use crate::health::link_watch::link_report;
 use crate::health::pause::PauseDetector;
 use crate::health::peers::{Peer, Peers, Timers};
-use crate::health::signs::Signs;
-use crate::health::suspicion::Suspicions;
-use crate::health::verdict::{Ended, VerdictInForce};
+use crate::health::suspect_report::Suspicions;
+use crate::health::verdict::{CheckResult, VerdictInForce};
 use crate::health::verification::Verifications;
-use crate::health::{final_checks, removal, suspicion, watch};
+use crate::health::{checker, removal, ring, suspect_report};
 use crate::io::{CommandResult, CommandToken, ProbeId};
 use crate::member::MemberId;
 use crate::message::{AccusationId, Answers, CheckId, DatagramBody, Flags, RequestId, SuspectRequest};
@@ -51,14 +51,14 @@ pub(crate) struct Health {
     first_death_at: Option<Timestamp>,
     suspicions: Suspicions,
     verifications: Verifications,
-    signs: Signs,
+    crash_signals: CrashSignals,
     pauses: PauseDetector,
     /// When all members were last pinged to find further deaths.
-    sounded_out_at: Option<Timestamp>,
+    pinged_all_at: Option<Timestamp>,
     /// The earliest time of the next full sweep.
-    passes_from: Timestamp,
+    next_full_sweep: Timestamp,
     /// Whether a final check has started since the last full sweep. It may end before the next.
-    has_checked_in_brief: bool,
+    has_checked_since_full_sweep: bool,
 }
 
 impl Health {
@@ -71,11 +71,11 @@ impl Health {
             first_death_at: None,
             suspicions: Suspicions::default(),
             verifications: Verifications::default(),
-            signs: Signs::default(),
+            crash_signals: CrashSignals::default(),
             pauses: PauseDetector::default(),
-            sounded_out_at: None,
-            passes_from: Timestamp::ZERO,
-            has_checked_in_brief: false,
+            pinged_all_at: None,
+            next_full_sweep: Timestamp::ZERO,
+            has_checked_since_full_sweep: false,
         }
     }
 
@@ -86,7 +86,7 @@ impl Health {
         {
             self.suspicions.handle_answer(id);
         }
-        if let Some(ended) = final_checks::handle_contact(facts, &mut self.peers, &contact, out) {
+        if let Some(ended) = checker::handle_contact(facts, &mut self.peers, &contact, out) {
             self.conclude(facts, ended, contact.from, out);
         }
         self.verifications.handle_contact(&contact, out);
@@ -135,28 +135,28 @@ impl Health {
     ) {
         let can_judge = !flags.isolated && !flags.paused && !flags.leaving && !flags.sick;
         let is_credible = can_judge && !self.is_suspect(&from) && self.peers.of(&from).final_check.is_none();
-        let mut accused = Vec::new();
+        let mut reported = Vec::new();
         if requests.iter().any(|request| facts.is_me(&request.member)) {
             self.defend(facts, from, out);
         }
         for request in requests {
             if request.member != from && facts.is_other(&request.member) {
-                accused.push(request.member);
+                reported.push(request.member);
                 let accusations = &mut self.peers.of_mut(request.member).accusations;
                 if accusations.note(facts.now, (from, accusation), request, is_credible) {
                     self.announce(facts, request.member, from, request.reason, request.silent_for, out);
                 }
             }
         }
-        if accused.is_empty() || !self.is_acting_checker(facts) {
+        if reported.is_empty() || !self.is_acting_checker(facts) {
             return;
         }
         //= docs/protocol.md#fd-15
         out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Accusation(accusation) });
-        for member in accused {
-            let told = self.peers.of(&member).accusations.in_force().find(|a| a.by == from).cloned();
-            if let Some(told) = told {
-                final_checks::accuse(facts, &mut self.peers, &member, &told);
+        for member in reported {
+            let report = self.peers.of(&member).accusations.in_force().find(|a| a.by == from).cloned();
+            if let Some(report) = report {
+                checker::add_report(facts, &mut self.peers, &member, &report);
             }
         }
         self.sweep(facts, out);
@@ -212,7 +212,7 @@ impl Health {
         out: &mut Outbox,
     ) {
         let reply = (from, check);
-        let ended = final_checks::handle_verify_reply(facts, &mut self.peers, reply, &suspect, finding, out);
+        let ended = checker::handle_verify_reply(facts, &mut self.peers, reply, &suspect, finding, out);
         if let Some(ended) = ended {
             self.conclude(facts, ended, facts.me.id, out);
         }
@@ -226,9 +226,9 @@ impl Health {
         outcome: ProbeOutcome,
         out: &mut Outbox,
     ) -> bool {
-        let Some(ended) = final_checks::handle_probe_done(facts, &mut self.peers, probe, outcome, out) else {
+        let Some(ended) = checker::handle_probe_done(facts, &mut self.peers, probe, outcome, out) else {
             return self.verifications.handle_probe_done(facts, probe, outcome, out)
-                || self.handle_look_done(facts, probe, outcome, out);
+                || self.handle_crash_probe_done(facts, probe, outcome, out);
         };
         if let Some(ended) = ended {
             self.conclude(facts, ended, facts.me.id, out);
@@ -238,7 +238,7 @@ impl Health {
 
     /// Clears `member`, because the voter `by` has heard it since the final check started.
     pub(crate) fn handle_heard(&mut self, facts: &Facts, member: MemberId, by: MemberId, out: &mut Outbox) {
-        if let Some(ended) = final_checks::handle_heard(facts, &mut self.peers, member, by, out) {
+        if let Some(ended) = checker::handle_heard(facts, &mut self.peers, member, by, out) {
             self.conclude(facts, ended, facts.me.id, out);
         }
     }
@@ -253,9 +253,9 @@ impl Health {
         other: MemberId,
         out: &mut Outbox,
     ) {
-        let is_due = facts.now >= self.peers.of(&member).replaceable_from;
-        if other != member && is_due && self.may_accuse(facts, &member) {
-            self.peers.of_mut(member).replaceable_from = facts.now + facts.timing().check_timeout;
+        let is_due = facts.now >= self.peers.of(&member).next_address_report_at;
+        if other != member && is_due && self.may_suspect(facts, &member) {
+            self.peers.of_mut(member).next_address_report_at = facts.now + facts.timing().check_timeout;
             self.raise(facts, &[member], Reason::Replaced, Some(other), out);
         }
     }
@@ -266,8 +266,8 @@ impl Health {
         let dropped = self.peers.handle_view_installed(&facts.view);
         self.suspicions.drop_empty_rounds(&self.peers);
         self.verifications.handle_view_installed(facts, out);
-        self.signs.handle_view_installed(facts, out);
-        final_checks::handle_view_installed(facts, &mut self.peers);
+        self.crash_signals.handle_view_installed(facts, out);
+        checker::handle_view_installed(facts, &mut self.peers);
         let checks = dropped.into_iter().filter_map(|peer| peer.final_check);
         let tokens: Vec<_> = checks.flat_map(|check| check.abandon(out)).collect();
         for token in tokens {
@@ -314,7 +314,7 @@ impl Health {
 
     /// Does what is due.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
-        for ended in final_checks::handle_timeout(facts, &mut self.peers, out) {
+        for ended in checker::handle_timeout(facts, &mut self.peers, out) {
             self.conclude(facts, ended, facts.me.id, out);
         }
         self.verifications.handle_timeout(facts, out);
@@ -322,15 +322,15 @@ impl Health {
             self.sweep(facts, out);
         }
         if facts.now >= self.peers.timers.watch {
-            let failed = watch::end_checks(facts, &mut self.peers, out);
+            let failed = ring::end_checks(facts, &mut self.peers, out);
             if !failed.is_empty() {
                 self.raise(facts, &failed, Reason::Silent, None, out);
             }
-            watch::begin_checks(facts, &mut self.peers, &mut self.rng, out);
+            ring::start_checks(facts, &mut self.peers, &mut self.rng, out);
         }
-        self.follow_subject(facts, out);
-        self.repeat_looks(facts, out);
-        self.tell(facts, out);
+        self.update_watch_connection(facts, out);
+        self.retry_probes(facts, out);
+        self.send_reports(facts, out);
     }
 
     /// Returns when to call [`Health::handle_timeout`], and why. Scans only recently troubled
@@ -339,7 +339,7 @@ impl Health {
         let Timers { watch, final_checks, sweep } = self.peers.timers;
         let is_checking = self.peers.iter().any(|(_, peer)| peer.check.is_some());
         let mut next = Earliest::new();
-        next.note(self.signs.poll_timeout(&self.peers), WakeReason::Watch);
+        next.note(self.crash_signals.poll_timeout(&self.peers), WakeReason::Watch);
         next.note(Some(watch), if is_checking { WakeReason::Check } else { WakeReason::Watch });
         next.note(self.suspicions.poll_timeout(), WakeReason::Suspicion);
         next.note(Some(final_checks), WakeReason::FinalCheck);
@@ -398,7 +398,7 @@ impl Health {
 
     /// Suspects `member` at a user's command.
     pub(crate) fn handle_command_suspect(&mut self, facts: &Facts, member: MemberId, out: &mut Outbox) {
-        if self.may_accuse(facts, &member) {
+        if self.may_suspect(facts, &member) {
             self.raise(facts, &[member], Reason::Requested, None, out);
         }
     }
@@ -415,12 +415,12 @@ impl Health {
             out.command_done(token, CommandResult::NoSuchMember);
         } else if facts.isolated {
             out.command_done(token, CommandResult::NotNow);
-        } else if let Some(standing) = &self.peers.of(&member).verdict {
-            out.command_done(token, CommandResult::Checked(standing.evidence.verdict));
+        } else if let Some(in_force) = &self.peers.of(&member).verdict {
+            out.command_done(token, CommandResult::Checked(in_force.evidence.verdict));
         } else {
             if self.peers.of(&member).final_check.is_none() {
                 let is_official = self.is_acting_checker(facts);
-                self.begin_final_checks(facts, &[(member, Reason::Requested)], is_official, out);
+                self.start_final_checks(facts, &[(member, Reason::Requested)], is_official, out);
             }
             let check = self.peers.known(&member).and_then(|peer| peer.final_check.as_mut());
             if !check.is_some_and(|check| check.add_user(token)) {
@@ -431,7 +431,7 @@ impl Health {
 
     /// Whether this member may start to suspect `id`.
     //= docs/protocol.md#fd-18
-    fn may_accuse(&self, facts: &Facts, id: &MemberId) -> bool {
+    fn may_suspect(&self, facts: &Facts, id: &MemberId) -> bool {
         facts.is_other(id) && !facts.isolated && !facts.sick && !self.is_suspect(id)
     }
 
@@ -447,19 +447,19 @@ impl Health {
         self.suspicions.raise(facts, &mut self.peers, &mut self.rng, members, (reason, replaced_by));
         let is_acting = self.is_acting_checker(facts);
         for id in members {
-            let Some(accusation) = suspicion::as_accusation(facts, &self.peers, id) else { continue };
+            let Some(accusation) = suspect_report::own_report(facts, &self.peers, id) else { continue };
             self.announce(facts, *id, facts.me.id, reason, accusation.silent_for, out);
             if is_acting {
-                final_checks::accuse(facts, &mut self.peers, id, &accusation);
+                checker::add_report(facts, &mut self.peers, id, &accusation);
             }
         }
         self.peers.reconsider();
         self.sweep(facts, out);
-        self.tell(facts, out);
+        self.send_reports(facts, out);
     }
 
     /// Sends the suspect reports that are due.
-    fn tell(&mut self, facts: &Facts, out: &mut Outbox) {
+    fn send_reports(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.suspicions.poll_timeout().is_none_or(|at| facts.now < at) {
             return;
         }
@@ -509,7 +509,7 @@ impl Health {
     }
 
     /// Applies the result of a final check. `by` is the suspect if its own message ended the check.
-    fn conclude(&mut self, facts: &Facts, mut ended: Ended, by: MemberId, out: &mut Outbox) {
+    fn conclude(&mut self, facts: &Facts, mut ended: CheckResult, by: MemberId, out: &mut Outbox) {
         let verdict = ended.evidence.verdict;
         for token in &ended.tokens {
             out.command_done(*token, CommandResult::Checked(verdict));
@@ -522,21 +522,21 @@ impl Health {
         }
         if ended.is_official || self.is_acting_checker(facts) {
             //= docs/protocol.md#fd-25
-            self.peers.of_mut(ended.suspect).verdict = ended.standing.take();
+            self.peers.of_mut(ended.suspect).verdict = ended.in_force.take();
         }
         if ended.is_surely_dead {
-            final_checks::handle_watcher_died(facts, &mut self.peers, &ended.suspect);
+            checker::handle_watcher_died(facts, &mut self.peers, &ended.suspect);
         }
         let member = facts.subject(&ended.suspect);
         out.event(Event::FinalCheckFailed { member, verdict, evidence: ended.evidence });
     }
 
     //= docs/protocol.md#fd-20
-    fn conclude_alive(&mut self, facts: &Facts, ended: &Ended, by: MemberId, out: &mut Outbox) {
+    fn conclude_alive(&mut self, facts: &Facts, ended: &CheckResult, by: MemberId, out: &mut Outbox) {
         let id = ended.suspect;
         let evidence = Arc::clone(&ended.evidence);
         if ended.is_official || !ended.evidence.accusations.is_empty() {
-            large::tell_passed(facts, id, &evidence, out);
+            large::announce_passed(facts, id, &evidence, out);
         }
         out.event(Event::FinalCheckPassed { member: facts.subject(&id), evidence });
         let is_heard = facts.is_heard_lately(&id);

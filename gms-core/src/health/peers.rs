@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use crate::config::Timing;
 use crate::evidence::Reason;
-use crate::health::accusations::Accusations;
 use crate::health::final_check::FinalCheck;
-use crate::health::inquiry::Inquiry;
+use crate::health::heartbeat_request::HeartbeatRequest;
+use crate::health::received_reports::ReceivedReports;
 use crate::health::verdict::VerdictInForce;
 use crate::member::MemberId;
 use crate::message::AccusationId;
@@ -22,11 +22,11 @@ use crate::view::View;
 #[derive(Debug)]
 pub(super) struct Peer {
     /// Our running heartbeat request to it, as its watcher.
-    pub(super) check: Option<Inquiry>,
+    pub(super) check: Option<HeartbeatRequest>,
     /// Why this member suspects it.
     pub(super) suspicion: Option<Suspicion>,
     /// Other members' suspect reports about it.
-    pub(super) accusations: Accusations,
+    pub(super) accusations: ReceivedReports,
     /// Whether the application was told that it is suspected, and not yet that it is cleared.
     pub(super) is_announced: bool,
     /// When it was last cleared, until it has been heard for long enough.
@@ -38,15 +38,15 @@ pub(super) struct Peer {
     /// Whether the link to it has high packet loss.
     pub(super) is_link_degraded: bool,
     /// A probe whose connection was reset, and when to retry it.
-    pub(super) repeated_look: Option<(Timestamp, Look)>,
+    pub(super) probe_retry: Option<(Timestamp, CrashProbe)>,
     /// The earliest time at which a crash signal, such as an ICMP error, starts another probe.
-    pub(super) look_from: Timestamp,
+    pub(super) next_probe_at: Timestamp,
     /// The earliest time at which a suspect report starts another final check.
-    pub(super) accusable_from: Timestamp,
+    pub(super) next_check_at: Timestamp,
     /// The earliest time to suspect it again because another process has its address.
-    pub(super) replaceable_from: Timestamp,
+    pub(super) next_address_report_at: Timestamp,
     /// The earliest time to check it again because a joiner wants its name.
-    pub(super) nameable_from: Timestamp,
+    pub(super) next_name_check_at: Timestamp,
     /// A final check that starts before this time assumes that the peer died with its watcher.
     pub(super) unwatched_until: Timestamp,
 }
@@ -59,17 +59,17 @@ impl Peer {
         Self {
             check: None,
             suspicion: None,
-            accusations: Accusations::new(),
+            accusations: ReceivedReports::new(),
             is_announced: false,
             clearing: None,
             final_check: None,
             verdict: None,
             is_link_degraded: false,
-            repeated_look: None,
-            look_from: Timestamp::ZERO,
-            accusable_from: Timestamp::ZERO,
-            replaceable_from: Timestamp::ZERO,
-            nameable_from: Timestamp::ZERO,
+            probe_retry: None,
+            next_probe_at: Timestamp::ZERO,
+            next_check_at: Timestamp::ZERO,
+            next_address_report_at: Timestamp::ZERO,
+            next_name_check_at: Timestamp::ZERO,
             unwatched_until: Timestamp::ZERO,
         }
     }
@@ -81,14 +81,14 @@ impl Peer {
 
     /// Whether the record can be dropped.
     fn is_blank(&self, now: Timestamp) -> bool {
-        let is_checked = self.check.is_some() || self.final_check.is_some() || self.repeated_look.is_some();
+        let is_checked = self.check.is_some() || self.final_check.is_some() || self.probe_retry.is_some();
         let is_remembered = self.clearing.is_some() || !self.accusations.is_empty();
         let is_told = self.is_announced || self.is_link_degraded;
         let waits = [
-            self.look_from,
-            self.accusable_from,
-            self.replaceable_from,
-            self.nameable_from,
+            self.next_probe_at,
+            self.next_check_at,
+            self.next_address_report_at,
+            self.next_name_check_at,
             self.unwatched_until,
         ];
         !(self.is_suspect() || is_checked || is_remembered || is_told)
@@ -97,7 +97,7 @@ impl Peer {
 
     /// Shifts the times by a pause of this process. Past events move at most to `now`.
     fn handle_pause(&mut self, now: Timestamp, pause: Duration) {
-        self.look_from = self.look_from + pause;
+        self.next_probe_at = self.next_probe_at + pause;
         if let Some(check) = &mut self.check {
             check.move_by(pause);
         }
@@ -140,7 +140,7 @@ pub(super) struct Clearing {
 
 /// A test connection that a crash signal caused, and how often it has been reset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Look {
+pub(super) struct CrashProbe {
     pub(super) member: MemberId,
     pub(super) resets: usize,
 }

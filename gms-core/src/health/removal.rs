@@ -16,7 +16,7 @@ use crate::evidence::{Finding, Verdict, VerifierReport};
 use crate::facts::Facts;
 use crate::health::final_check::verifiers;
 use crate::health::peers::{Peer, Peers};
-use crate::health::verdict::{Ended, VerdictInForce};
+use crate::health::verdict::{CheckResult, VerdictInForce};
 use crate::member::MemberId;
 use crate::time::Timestamp;
 
@@ -43,7 +43,7 @@ pub(super) fn revoke(
     member: MemberId,
     peer: &mut Peer,
     by: Option<MemberId>,
-) -> Option<Ended> {
+) -> Option<CheckResult> {
     let mut evidence = Arc::unwrap_or_clone(peer.verdict.take()?.evidence);
     evidence.verdict = Verdict::Alive;
     evidence.silent_for = facts.contacts.get(&member).map_or(Duration::ZERO, |r| r.silence(facts.now));
@@ -51,12 +51,12 @@ pub(super) fn revoke(
         let report = VerifierReport { by, finding: Some(Finding::Alive) };
         verifiers::note_report(&mut evidence.verifiers, report);
     }
-    Some(Ended {
+    Some(CheckResult {
         suspect: member,
         evidence: Arc::new(evidence),
         is_official: true,
         is_surely_dead: false,
         tokens: Vec::new(),
-        standing: None,
+        in_force: None,
     })
 }

@@ -141,18 +141,18 @@ impl Fixture {
             echo: echo.map(|number| Echo { number, age_us: 0 }),
             ..Head::default()
         };
-        let place = self.view.place(&id(n)).expect("a member");
+        let index = self.view.place(&id(n)).expect("a member");
         let now = self.now;
-        let contact = self.contacts.handle_datagram(place, &head, answers, now);
+        let contact = self.contacts.handle_datagram(index, &head, answers, now);
         self.with(|health, facts, out| health.handle_contact(facts, contact, out));
         contact
     }
 
     /// Something sent to member `n` at this moment; its number can be echoed.
     pub(crate) fn sends(&mut self, n: u8) -> u64 {
-        let place = self.view.place(&id(n)).expect("a member");
+        let index = self.view.place(&id(n)).expect("a member");
         let now = self.now;
-        self.contacts.at_mut(place).next_number(now)
+        self.contacts.at_mut(index).next_number(now)
     }
 
     /// Member `by` accuses `accused` of silence.

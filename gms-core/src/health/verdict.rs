@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::contacts::Contact;
 use crate::evidence::{Evidence, Verdict};
-use crate::health::inquiry::is_proof_of_life;
+use crate::health::heartbeat_request::is_proof_of_life;
 use crate::io::CommandToken;
 use crate::member::MemberId;
 use crate::message::{CheckId, RequestId};
@@ -47,7 +47,7 @@ impl VerdictInForce {
 
 /// A final check that is over.
 #[derive(Debug)]
-pub(super) struct Ended {
+pub(super) struct CheckResult {
     pub(super) suspect: MemberId,
     pub(super) evidence: Arc<Evidence>,
     /// Whether the verdict may remove the suspect, rather than only inform a user.
@@ -57,5 +57,5 @@ pub(super) struct Ended {
     /// The user commands that wait for the verdict.
     pub(super) tokens: Vec<CommandToken>,
     /// The verdict to put in force, unless the member is alive.
-    pub(super) standing: Option<VerdictInForce>,
+    pub(super) in_force: Option<VerdictInForce>,
 }

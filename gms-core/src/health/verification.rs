@@ -12,7 +12,7 @@ use fastrand::Rng;
 use crate::contacts::Contact;
 use crate::evidence::{Finding, ProbeOutcome, Reason};
 use crate::facts::Facts;
-use crate::health::inquiry::{Inquiry, TIMES, finding};
+use crate::health::heartbeat_request::{ATTEMPTS, HeartbeatRequest, finding};
 use crate::io::ProbeId;
 use crate::member::MemberId;
 use crate::message::{CheckId, DatagramBody};
@@ -27,10 +27,10 @@ const VERIFICATIONS_MAX: usize = 64;
 struct Verification {
     checker: MemberId,
     check: CheckId,
-    inquiry: Inquiry,
+    request: HeartbeatRequest,
     finding: Option<Finding>,
     /// Whether the suspect reported that it is hung, which makes further requests pointless.
-    is_sick: bool,
+    is_hung: bool,
 }
 
 /// The verifications that run.
@@ -58,7 +58,7 @@ impl Verifications {
             known.reply(out);
             return;
         }
-        let is_same = |v: &Verification| v.checker == checker && v.inquiry.target == suspect;
+        let is_same = |v: &Verification| v.checker == checker && v.request.target == suspect;
         // A reordered request may belong to an old check, so it must not replace the running one.
         if !contact.fresh && self.running.iter().any(is_same) {
             return;
@@ -67,21 +67,21 @@ impl Verifications {
         if self.running.len() >= VERIFICATIONS_MAX.max(facts.view.len()) {
             return;
         }
-        let inquiry = Inquiry::new(facts, rng, suspect, Reason::Silent);
-        let mut verification = Verification { checker, check, inquiry, finding: None, is_sick: false };
+        let request = HeartbeatRequest::new(facts, rng, suspect, Reason::Silent);
+        let mut verification = Verification { checker, check, request, finding: None, is_hung: false };
         verification.ask(facts, out);
         self.running.push(verification);
     }
 
     /// Whether a verification of `id` is running.
     pub(super) fn is_running(&self, id: &MemberId) -> bool {
-        self.running.iter().any(|v| v.inquiry.target == *id)
+        self.running.iter().any(|v| v.request.target == *id)
     }
 
     /// Reports the sender as alive if it sent the message after its verification started.
     pub(super) fn handle_contact(&mut self, contact: &Contact, out: &mut Outbox) {
-        for v in self.running.iter_mut().filter(|v| v.inquiry.target == contact.from) {
-            if v.inquiry.is_answered_by(contact) {
+        for v in self.running.iter_mut().filter(|v| v.request.target == contact.from) {
+            if v.request.is_answered_by(contact) {
                 v.find(Finding::Alive, out);
             }
         }
@@ -95,62 +95,62 @@ impl Verifications {
         outcome: ProbeOutcome,
         out: &mut Outbox,
     ) -> bool {
-        let Some(v) = self.running.iter_mut().find(|v| v.inquiry.probe == Some(probe)) else { return false };
-        v.inquiry.probe = None;
+        let Some(v) = self.running.iter_mut().find(|v| v.request.probe == Some(probe)) else { return false };
+        v.request.probe = None;
         planted!(ResetIsRefusal => if outcome == ProbeOutcome::Reset { v.find(Finding::Refused, out); return true; });
         match finding(facts, outcome) {
             Some(finding) => v.find(finding, out),
-            None if outcome == ProbeOutcome::Reset => v.inquiry.handle_reset(facts, out),
-            None => v.is_sick |= outcome == ProbeOutcome::Sick,
+            None if outcome == ProbeOutcome::Reset => v.request.handle_reset(facts, out),
+            None => v.is_hung |= outcome == ProbeOutcome::Sick,
         }
         true
     }
 
     /// When to ask again or to end.
     pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
-        self.running.iter().map(|v| v.inquiry.ends.min(v.inquiry.next_at)).min()
+        self.running.iter().map(|v| v.request.ends.min(v.request.next_at)).min()
     }
 
     /// Repeats requests, and reports `Silent` for verifications that time out without a finding.
     pub(super) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
         for v in &mut self.running {
-            if facts.now >= v.inquiry.ends && v.finding.is_none() {
+            if facts.now >= v.request.ends && v.finding.is_none() {
                 v.find(Finding::Silent, out);
-            } else if facts.now < v.inquiry.ends && facts.now >= v.inquiry.next_at {
+            } else if facts.now < v.request.ends && facts.now >= v.request.next_at {
                 v.ask(facts, out);
             }
         }
-        self.end(|v| facts.now >= v.inquiry.ends, out);
+        self.end(|v| facts.now >= v.request.ends, out);
     }
 
     /// Extends the deadlines by a pause of this process.
     //= docs/protocol.md#fd-26
     pub(super) fn handle_pause(&mut self, pause: Duration) {
         for v in &mut self.running {
-            v.inquiry.move_by(pause);
+            v.request.move_by(pause);
         }
     }
 
     /// Ends the verifications whose checker or suspect was removed.
     pub(super) fn handle_view_installed(&mut self, facts: &Facts, out: &mut Outbox) {
-        self.end(|v| !facts.view.contains(&v.checker) || !facts.view.contains(&v.inquiry.target), out);
+        self.end(|v| !facts.view.contains(&v.checker) || !facts.view.contains(&v.request.target), out);
     }
 
     fn end(&mut self, which: impl Fn(&Verification) -> bool, out: &mut Outbox) {
-        self.running.extract_if(.., |v| which(v)).for_each(|mut v| v.inquiry.disconnect(out));
+        self.running.extract_if(.., |v| which(v)).for_each(|mut v| v.request.disconnect(out));
     }
 }
 
 impl Verification {
     /// Sends a heartbeat request and opens a connection, unless the finding is final.
     fn ask(&mut self, facts: &Facts, out: &mut Outbox) {
-        if self.is_sick || self.finding == Some(Finding::Alive) || self.inquiry.sent == TIMES {
-            self.inquiry.skip(facts.now);
+        if self.is_hung || self.finding == Some(Finding::Alive) || self.request.sent == ATTEMPTS {
+            self.request.skip(facts.now);
             return;
         }
-        self.inquiry.ask(facts.now, out);
+        self.request.ask(facts.now, out);
         if self.finding.is_none() {
-            self.inquiry.connect(facts, self.inquiry.ends.since(facts.now), out);
+            self.request.connect(facts, self.request.ends.since(facts.now), out);
         }
     }
 
@@ -160,13 +160,13 @@ impl Verification {
             return;
         }
         self.finding = Some(finding);
-        self.inquiry.disconnect(out);
+        self.request.disconnect(out);
         self.reply(out);
     }
 
     fn reply(&self, out: &mut Outbox) {
         if let Some(finding) = self.finding {
-            let body = DatagramBody::VerifyReply { check: self.check, suspect: self.inquiry.target, finding };
+            let body = DatagramBody::VerifyReply { check: self.check, suspect: self.request.target, finding };
             out.datagram(self.checker, body);
         }
     }

@@ -13,9 +13,9 @@ mod datagrams;
 mod discovery;
 mod frames;
 mod install;
-mod memo;
 mod notes;
 mod one_channel;
+mod snapshot;
 
 use std::sync::Arc;
 
@@ -23,9 +23,9 @@ use crate::channels::Channels;
 use crate::config::Config;
 use crate::event::{ExclusionCause, Lease, MemberRow, MemberStatus, SeedRow, State, Status, StopReason};
 use crate::facts::Facts;
-use crate::health::heartbeats::Heartbeats;
+use crate::health::heartbeat::Heartbeats;
 use crate::health::isolation::Pending;
-use crate::health::standing::Standing;
+use crate::health::quorum_state::QuorumState;
 use crate::health::{Health, quorum_watch};
 use crate::io::Input;
 use crate::member::{Member, canonical};
@@ -70,7 +70,7 @@ pub(super) struct InView {
     // Failure detection.
     pub(super) heartbeats: Heartbeats,
     pub(super) health: Health,
-    standing: Standing,
+    quorum_state: QuorumState,
     pub(super) channels: Channels,
 
     // Deciding the next view.
@@ -114,7 +114,7 @@ impl InView {
         let mut member = Self {
             facts: Facts { clock, ..Facts::new(now, me, Arc::new(first.view)) },
             health: Health::new(rng.u64(..)),
-            standing: Standing::new(now),
+            quorum_state: QuorumState::new(now),
             channels: Channels::default(),
             views: ViewTransfer::default(),
             catch_up: CatchUp::default(),
@@ -141,7 +141,7 @@ impl InView {
         member.roles.handle_view_installed(&member.facts, None);
         member.follow_schedules();
         member.agreement.delay_fence_votes(&member.facts);
-        member.heartbeats.settle_recipients(&mut member.facts);
+        member.heartbeats.update_recipients(&mut member.facts);
         member
     }
 
@@ -227,21 +227,21 @@ impl InView {
         self.heartbeats.recipients()
     }
 
-    /// Takes the ack for the member at `place`. A vote to remove that member withholds it.
+    /// Takes the ack for the member at `index`. A vote to remove that member withholds it.
     //= docs/protocol.md#vw-21
-    pub(super) fn take_echo(&mut self, place: usize) -> Option<Echo> {
-        let is_withheld = self.agreement.fence_votes.withholds_echo(&self.facts.contacts.at(place).id());
-        if is_withheld { None } else { self.facts.contacts.take_echo(place, self.facts.now) }
+    pub(super) fn take_echo(&mut self, index: usize) -> Option<Echo> {
+        let is_withheld = self.agreement.fence_votes.withholds_echo(&self.facts.contacts.at(index).id());
+        if is_withheld { None } else { self.facts.contacts.take_echo(index, self.facts.now) }
     }
 
     /// Whether the application has been notified of the join.
     pub(super) const fn has_joined(&self) -> bool {
-        self.standing.has_joined()
+        self.quorum_state.has_joined()
     }
 
     /// The right to act, if this member has it.
     pub(super) fn lease(&self) -> Option<Lease> {
-        self.standing.lease(self.facts.now)
+        self.quorum_state.lease(self.facts.now)
     }
 
     /// Returns the state that the process keeps when it rejoins under a new id.
@@ -258,16 +258,16 @@ impl InView {
     }
 
     /// Recomputes contact with the majority, and the lease.
-    fn update_standing(&mut self, out: &mut Outbox) {
+    fn update_quorum_state(&mut self, out: &mut Outbox) {
         let me = self.facts.me.id;
         let accepted = self.agreement.acceptor.accepted();
         let pending = accepted.map(|a| Pending { tag: a.digest.tag(), removes_me: a.change.evicts(&me) });
-        self.standing.update(&mut self.facts, pending, out);
+        self.quorum_state.update(&mut self.facts, pending, out);
     }
 
     /// Abandons the view if there is a reason to, such as a majority that has restarted.
-    fn consider_letting_go(&mut self) {
-        let alone_for = self.standing.alone_for(self.facts.now);
+    fn consider_abandoning_view(&mut self) {
+        let alone_for = self.quorum_state.alone_for(self.facts.now);
         let reason = letting_go::reason(&self.facts, &self.seeds, self.has_joined(), alone_for);
         if let Some(cause) = reason {
             self.end.get_or_insert_with(|| End::Excluded(self.facts.view.id(), cause));
@@ -277,9 +277,9 @@ impl InView {
     /// Advances the time, and detects a pause of this process.
     pub(super) fn observe(&mut self, now: Timestamp, out: &mut Outbox) {
         self.facts.now = now;
-        self.facts.isolated = !self.standing.is_connected(now);
+        self.facts.isolated = !self.quorum_state.is_connected(now);
         if self.health.notice_pause(&mut self.facts, out) {
-            self.update_standing(out);
+            self.update_quorum_state(out);
         }
     }
 
@@ -301,32 +301,32 @@ impl InView {
         if beats {
             self.tick(out);
         }
-        if self.standing.poll_timeout(&self.facts).is_some_and(|at| at <= self.facts.now) {
-            self.standing.handle_timeout(&self.facts);
-            self.update_standing(out);
-            if self.has_joined() && self.standing.needs_echoes(&self.facts) {
+        if self.quorum_state.poll_timeout(&self.facts).is_some_and(|at| at <= self.facts.now) {
+            self.quorum_state.handle_timeout(&self.facts);
+            self.update_quorum_state(out);
+            if self.has_joined() && self.quorum_state.needs_acks(&self.facts) {
                 // Explicit requests bring acks sooner than the next heartbeats would.
-                self.health.ask_holders(&self.facts, out);
+                self.health.request_acks(&self.facts, out);
             }
         }
-        if self.standing.is_renewal_due(&self.facts) {
-            self.health.ask_holders(&self.facts, out);
+        if self.quorum_state.is_renewal_due(&self.facts) {
+            self.health.request_acks(&self.facts, out);
         }
         if beats || self.roles.poll_timeout().is_some_and(|at| at <= self.facts.now) {
-            self.look_at_roles(out);
+            self.recheck_roles(out);
         }
         if beats {
-            self.follow_memos();
-            self.fetch_memos(out);
+            self.update_snapshots();
+            self.fetch_snapshots(out);
         }
         self.seeds.look_around(&self.facts, out);
         self.clock_poll.handle_timeout(&self.facts, &self.seeds, out);
-        self.consider_letting_go();
-        self.let_go_if_wedged();
+        self.consider_abandoning_view();
+        self.abandon_view_if_stuck();
         self.health.handle_timeout(&self.facts, out);
         self.agreement.fence_votes.handle_timeout(&self.facts, out);
         self.catch_up.handle_timeout(&self.facts, out);
-        let coordinator = self.health.first_in_office(&self.facts);
+        let coordinator = self.health.acting_coordinator(&self.facts);
         self.own_requests.handle_timeout(&self.facts, coordinator, out);
         self.admission.handle_timeout(&self.facts, out);
         beats
@@ -334,9 +334,9 @@ impl InView {
 
     /// Polls, once per heartbeat interval, the conditions that no event announces.
     fn tick(&mut self, out: &mut Outbox) {
-        self.update_standing(out);
+        self.update_quorum_state(out);
         let missing = self.agreement.missing_voters(&self.facts);
-        self.standing.watch_quorum(&mut self.facts, missing.as_deref(), out);
+        self.quorum_state.watch_quorum(&mut self.facts, missing.as_deref(), out);
         let unfinished = self.agreement.look_for_unfinished(&self.facts);
         self.own_requests.set_unfinished(&self.facts, unfinished);
         self.report_stuck_roles(out);
@@ -357,7 +357,7 @@ impl InView {
 
     /// Finds roles that wait for a view change. Every voter does, as the coordinator may be cut
     /// off.
-    fn look_at_roles(&mut self, out: &mut Outbox) {
+    fn recheck_roles(&mut self, out: &mut Outbox) {
         let facts = &self.facts;
         if facts.view.is_holder(&facts.me.id) {
             self.roles.absences.report_owners(facts, out);
@@ -380,8 +380,8 @@ impl InView {
             return next.get();
         }
         next.note(Some(self.heartbeats.poll_timeout()), WakeReason::Heartbeat);
-        next.note(self.standing.poll_timeout(&self.facts), WakeReason::Isolation);
-        next.note(self.standing.renewal_at(&self.facts), WakeReason::Isolation);
+        next.note(self.quorum_state.poll_timeout(&self.facts), WakeReason::Isolation);
+        next.note(self.quorum_state.renewal_at(&self.facts), WakeReason::Isolation);
         next.note(self.roles.poll_timeout(), WakeReason::Proposal);
         next.note(self.seeds.poll_timeout(&self.facts), WakeReason::Seeds);
         next.note(self.clock_poll.poll_timeout(&self.facts), WakeReason::Seeds);
@@ -412,27 +412,27 @@ impl InView {
     pub(super) fn status(&self, now: Timestamp) -> Status {
         let members = self.facts.view.members();
         let names: Vec<&str> = members.iter().map(|m| m.member.name.as_str()).collect();
-        let is_suspect = |place: usize| self.health.is_suspect(&members[place].member.id);
-        let rows = members.iter().enumerate().map(|(place, m)| {
+        let is_suspect = |index: usize| self.health.is_suspect(&members[index].member.id);
+        let rows = members.iter().enumerate().map(|(index, m)| {
             let is_me = m.member.id == self.facts.me.id;
-            let record = self.facts.contacts.at(place);
+            let record = self.facts.contacts.at(index);
             let link = record.link();
             MemberRow {
                 member: Member::clone(&m.member),
                 joined_in: m.joined_in,
                 status: if is_me { MemberStatus::Alive } else { self.health.status_of(&m.member.id) },
                 silent_for: if is_me { std::time::Duration::ZERO } else { record.silence(now) },
-                watched_by: ring::watcher(members.len(), place, is_suspect).map(|p| names[p].to_owned()),
+                watched_by: ring::watcher(members.len(), index, is_suspect).map(|p| names[p].to_owned()),
                 rtt: link.rtt(),
                 loss_in: link.loss_in(),
                 loss_out: link.loss_out(),
             }
         });
-        let lease = self.standing.lease(now);
+        let lease = self.quorum_state.lease(now);
         let quorum = quorum_watch::report(&self.facts, |id| self.health.is_suspect(id));
         let seeds =
-            self.facts.view.holders().zip(self.seeds.answers(now)).map(|(holder, (name, answer))| SeedRow {
-                member: holder.map(|m| m.name.clone()),
+            self.facts.view.holders().zip(self.seeds.answers(now)).map(|(voter, (name, answer))| SeedRow {
+                member: voter.map(|m| m.name.clone()),
                 // A seed with another cluster key may be heard here, although it can't hear us.
                 is_reachable: !(quorum.unreachable.contains(&name)
                     || self.facts.isolated && answer.is_misfit()),

@@ -258,7 +258,7 @@ impl Node {
             Update::StaggerHeartbeats(stagger) => {
                 self.config.take_turns = stagger;
                 if let Phase::InView(member) = &mut self.phase {
-                    member.heartbeats.set_take_turns(stagger);
+                    member.heartbeats.set_staggered(stagger);
                 }
             }
             Update::MemoStored(outcome) => {
@@ -350,7 +350,7 @@ impl Node {
             Phase::Joining(joining) => match joining.outcome() {
                 None => false,
                 Some(JoinOutcome::Found(first)) => {
-                    self.found(*first);
+                    self.bootstrap(*first);
                     true
                 }
                 Some(JoinOutcome::Failed(failure)) => {
@@ -405,7 +405,7 @@ impl Node {
 
     /// Bootstraps a cluster, and sends its first view to the other members.
     //= docs/protocol.md#st-5
-    fn found(&mut self, first: FirstView) {
+    fn bootstrap(&mut self, first: FirstView) {
         let FirstView { view, rest } = first.clone();
         let others: Vec<Member> =
             view.members().iter().map(|m| Member::clone(&m.member)).filter(|m| m.id != self.me.id).collect();

@@ -28,7 +28,7 @@ const OUTPUTS_KEPT: usize = AUTO_RECIPIENTS_VIEW_MAX + 32;
 
 /// Which counter a header's number comes from.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Channel {
+enum Counter {
     Datagram,
     Stream,
 }
@@ -52,12 +52,12 @@ impl Node {
         while let Some(action) = self.out.pop() {
             let output = match action {
                 Action::Datagram { to, body } => {
-                    let Some((addr, head)) = self.member_head(&to, Channel::Datagram) else { continue };
+                    let Some((addr, head)) = self.member_header(&to, Counter::Datagram) else { continue };
                     self.send_datagram(addr, Datagram { head, body });
                     continue;
                 }
                 Action::DatagramTo { to, recipient, body } => {
-                    let mut head = self.stranger_head(recipient);
+                    let mut head = self.base_header(recipient);
                     //= docs/protocol.md#wr-4
                     // A non-member does not need this, and must not get more bytes than it sent.
                     head.accepted = None;
@@ -71,17 +71,17 @@ impl Node {
                     continue;
                 }
                 Action::Frame { to, body, token } => {
-                    let Some((addr, head)) = self.member_head(&to, Channel::Stream) else { continue };
+                    let Some((addr, head)) = self.member_header(&to, Counter::Stream) else { continue };
                     let frame = Frame { head, body };
                     self.also_in_datagrams(&frame);
                     self.stream(Destination::Address(addr.check_addr), frame, token)
                 }
                 Action::FrameInDatagram { to, body } => {
-                    let Some((to, head)) = self.member_head(&to, Channel::Stream) else { continue };
+                    let Some((to, head)) = self.member_header(&to, Counter::Stream) else { continue };
                     Output::SendFrameInDatagram { to, frame: Box::new(Frame { head, body }) }
                 }
                 Action::FrameTo { to, recipient, body, token } => {
-                    let frame = Frame { head: self.reply_head(recipient), body };
+                    let frame = Frame { head: self.reply_header(recipient), body };
                     // Don't copy a reply, which stays on its request's channel, or the first test
                     // of a stream.
                     if matches!(to, Destination::Address(_))
@@ -118,29 +118,29 @@ impl Node {
     /// Sends a round of heartbeats. It bypasses the action queue, as the hot path of a large view.
     //= docs/protocol.md#fd-4
     pub(super) fn send_heartbeats(&mut self) {
-        let mut head = self.stranger_head(ShortId::default());
+        let mut head = self.base_header(ShortId::default());
         let Phase::InView(member) = &mut self.phase else { return };
         let view = std::sync::Arc::clone(&member.facts.view);
         let few = member.recipients().map(<[usize]>::to_vec);
         let answered = member.heartbeats.take_answered();
         head.wire = view.wire_version();
         let all = if few.is_none() { 0..view.len() } else { 0..0 };
-        for place in few.unwrap_or_default().into_iter().chain(all) {
-            let m = view.at(place);
+        for index in few.unwrap_or_default().into_iter().chain(all) {
+            let m = view.at(index);
             if m.member.id == self.me.id || answered.contains(&m.member.id) {
                 continue;
             }
-            let is_doubted = member.channels.doubts_datagrams(&member.facts, place);
+            let is_doubted = member.channels.doubts_datagrams(&member.facts, index);
             //= docs/protocol.md#lv-13
             if member.heartbeats.skips_distant()
-                && member.facts.contacts.at(place).is_distant()
+                && member.facts.contacts.at(index).is_distant()
                 && !is_doubted
             {
                 continue;
             }
             head.recipient = m.member.id.short();
-            head.echo = member.take_echo(place);
-            head.number = member.facts.contacts.at_mut(place).next_number(self.now);
+            head.echo = member.take_echo(index);
+            head.number = member.facts.contacts.at_mut(index).next_number(self.now);
             let body = DatagramBody::Heartbeat { answers: Answers::Nothing };
             let datagram = Datagram { head: head.clone(), body };
             let copy = is_doubted.then(|| Box::new(datagram.clone()));
@@ -154,7 +154,7 @@ impl Node {
     /// Responds to a heartbeat request during admission. A joiner has no cluster id, so it uses the
     /// sender's.
     pub(super) fn answer_as_joiner(&mut self, to: SocketAddr, asked: &Head, request: RequestId) {
-        let mut head = self.stranger_head(asked.sender);
+        let mut head = self.base_header(asked.sender);
         head.cluster = asked.cluster;
         let body = DatagramBody::Heartbeat { answers: Answers::Request(request) };
         self.outputs.push_back(Output::Send { to, datagram: Datagram { head, body } });
@@ -173,8 +173,8 @@ impl Node {
     /// one number, so one counts.
     fn send_datagram(&mut self, to: Endpoint, datagram: Datagram) {
         let Phase::InView(member) = &self.phase else { return };
-        let place = member.facts.contacts.place_of(datagram.head.recipient);
-        let is_doubted = place.is_some_and(|place| member.channels.doubts_datagrams(&member.facts, place));
+        let index = member.facts.contacts.place_of(datagram.head.recipient);
+        let is_doubted = index.is_some_and(|index| member.channels.doubts_datagrams(&member.facts, index));
         let copy = is_doubted.then(|| Box::new(datagram.clone()));
         self.outputs.push_back(Output::Send { to: to.addr, datagram });
         let (to, deadline) = (to.check_addr, self.member_timeout());
@@ -234,9 +234,9 @@ impl Node {
 
     /// Sends the report of wire version 2 in place of a [`NoteBody::Stuck`], for a driver that
     /// drops notes.
-    pub(crate) fn report_own_absence(&mut self, holder: ShortId) {
-        if let Some(holder) = self.view_in_place().and_then(|view| view.by_short(holder)).map(|m| m.id) {
-            self.out.datagram(holder, DatagramBody::absence_report(self.me.id));
+    pub(crate) fn report_own_absence(&mut self, voter: ShortId) {
+        if let Some(voter) = self.view_in_place().and_then(|view| view.by_short(voter)).map(|m| m.id) {
+            self.out.datagram(voter, DatagramBody::absence_report(self.me.id));
             self.drain_actions();
         }
     }
@@ -249,39 +249,39 @@ impl Node {
     /// Builds a note for another member. Returns `None` for a non-member or too old a wire version.
     fn note_for(&self, to: &MemberId, body: NoteBody) -> Option<(Endpoint, Box<Note>)> {
         let view = self.view_in_place().filter(|view| view.has(Feature::Notes) && *to != self.me.id)?;
-        let head = Head { wire: view.wire_version(), ..self.stranger_head(to.short()) };
+        let head = Head { wire: view.wire_version(), ..self.base_header(to.short()) };
         Some((view.member(to)?.endpoint, Box::new(Note { head, body })))
     }
 
     /// Returns the endpoint and next header for `to`, or `None` if it is not a member.
-    fn member_head(&mut self, to: &MemberId, channel: Channel) -> Option<(Endpoint, Head)> {
-        let mut head = self.stranger_head(to.short());
+    fn member_header(&mut self, to: &MemberId, counter: Counter) -> Option<(Endpoint, Head)> {
+        let mut head = self.base_header(to.short());
         let Phase::InView(member) = &mut self.phase else { return None };
-        let place = member.facts.contacts.place_of(to.short())?;
-        let endpoint = Some(member.facts.view.at(place)).filter(|m| m.member.id == *to)?.member.endpoint;
+        let index = member.facts.contacts.place_of(to.short())?;
+        let endpoint = Some(member.facts.view.at(index)).filter(|m| m.member.id == *to)?.member.endpoint;
         head.wire = member.facts.view.wire_version();
-        head.echo = member.take_echo(place);
-        let record = member.facts.contacts.at_mut(place);
-        head.number = match channel {
-            Channel::Datagram => record.next_number(self.now),
-            Channel::Stream => record.next_frame_number(),
+        head.echo = member.take_echo(index);
+        let record = member.facts.contacts.at_mut(index);
+        head.number = match counter {
+            Counter::Datagram => record.next_number(self.now),
+            Counter::Stream => record.next_frame_number(),
         };
         Some((endpoint, head))
     }
 
     /// Builds the header of a frame for an address or connection. It is numbered if it goes to a
     /// member.
-    fn reply_head(&mut self, recipient: ShortId) -> Head {
+    fn reply_header(&mut self, recipient: ShortId) -> Head {
         let member = match &self.phase {
             Phase::InView(member) => member.facts.view.by_short(recipient).map(|m| m.id),
             Phase::Joining(_) | Phase::Stopped(..) => None,
         };
-        let known = member.and_then(|id| self.member_head(&id, Channel::Stream));
-        known.map_or_else(|| self.stranger_head(recipient), |(_, head)| head)
+        let known = member.and_then(|id| self.member_header(&id, Counter::Stream));
+        known.map_or_else(|| self.base_header(recipient), |(_, head)| head)
     }
 
     /// Builds a header without a sequence number or ack, as non-members get it.
-    fn stranger_head(&self, recipient: ShortId) -> Head {
+    fn base_header(&self, recipient: ShortId) -> Head {
         let mut head = Head { sender: self.me.id.short(), recipient, ..Head::default() };
         if let Phase::InView(member) = &self.phase {
             head.cluster = member.facts.view.cluster().tag();

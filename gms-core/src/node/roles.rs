@@ -180,7 +180,7 @@ impl Node {
             RoleCommand::GiveUp(token) => self.turns.give_up(role, token, &mut events),
             RoleCommand::Quit => self.turns.quit(role, &mut events),
         }
-        self.tell(events);
+        self.emit(events);
         self.followed.is_outdated = true;
     }
 
@@ -223,21 +223,21 @@ impl Node {
                 member.repeat_record();
             }
         }
-        let patience = member.facts.timing().removal_silence();
-        let moments = self.turns.ends().map(|end| end + patience).chain(self.turns.preemptions());
+        let timeout = member.facts.timing().removal_silence();
+        let moments = self.turns.ends().map(|end| end + timeout).chain(self.turns.preemptions());
         self.followed.until = moments.filter(|at| *at > self.now).min();
         self.followed.basis = Some(Basis::of(member));
-        self.tell(events);
+        self.emit(events);
     }
 
     /// Ends all turns, because this member has no view any more.
     pub(super) fn end_turns(&mut self) {
         let mut events = Vec::new();
         self.turns.follow(self.now, None, &mut events);
-        self.tell(events);
+        self.emit(events);
     }
 
-    fn tell(&mut self, events: Vec<Event>) {
+    fn emit(&mut self, events: Vec<Event>) {
         self.outputs.extend(events.into_iter().map(Output::Event));
     }
 }

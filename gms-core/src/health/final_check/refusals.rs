@@ -23,26 +23,26 @@ use super::FinalCheck;
 impl FinalCheck {
     /// Starts the recheck, whose outcome decides.
     //= docs/protocol.md#fd-21
-    pub(super) fn look_again(&mut self, facts: &Facts, out: &mut Outbox) {
-        self.inquiry.disconnect(out);
-        self.inquiry.connect(facts, self.inquiry.step, out);
-        self.looks_again = true;
+    pub(super) fn recheck(&mut self, facts: &Facts, out: &mut Outbox) {
+        self.request.disconnect(out);
+        self.request.connect(facts, self.request.step, out);
+        self.is_rechecking = true;
     }
 
     /// Returns until when this check is likely to end as `Gone`, so that other removals can wait.
     pub(in crate::health) fn proof_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
         let begins = match self.outcome {
-            None => self.inquiry.began,
+            None => self.request.began,
             // A port that refused us will probably refuse the verifiers next.
-            Some(ProbeOutcome::Refused) => self.refused_at.unwrap_or(self.inquiry.began),
+            Some(ProbeOutcome::Refused) => self.refused_at.unwrap_or(self.request.began),
             Some(_) => return None,
         };
-        Some((begins + self.grace(facts) + PROOF_MAX).min(self.inquiry.ends))
+        Some((begins + self.grace(facts) + PROOF_MAX).min(self.request.ends))
     }
 
     fn grace(&self, facts: &Facts) -> Duration {
         let timing = facts.timing();
-        let rtt = facts.contacts.get(&self.inquiry.target).and_then(|r| r.link().rtt()).unwrap_or_default();
+        let rtt = facts.contacts.get(&self.request.target).and_then(|r| r.link().rtt()).unwrap_or_default();
         timing.refused_grace.max(rtt * 4).min(timing.check_timeout)
     }
 
@@ -58,7 +58,7 @@ impl FinalCheck {
 
     /// Records that the suspect's watcher has just died.
     pub(in crate::health) fn handle_watcher_died(&mut self, facts: &Facts) {
-        self.has_lost_watcher |= facts.now < self.inquiry.began + PROOF_MAX;
+        self.has_lost_watcher |= facts.now < self.request.began + PROOF_MAX;
         self.consider_grace(facts);
     }
 
@@ -71,33 +71,33 @@ impl FinalCheck {
     /// Cancels the grace period if a third member has joined and only our connection was refused.
     //= docs/protocol.md#fd-21
     pub(in crate::health) fn handle_view_installed(&mut self, facts: &Facts) {
-        if self.grace_ends.is_some() && !self.is_refused_to_enough(facts) {
+        if self.grace_ends.is_some() && !self.is_refusal_confirmed(facts) {
             self.grace_ends = None;
-            self.looks_again = false;
+            self.is_rechecking = false;
         }
     }
 
     /// Whether another member confirms the refusal, or the cluster has no third member to do so.
-    fn is_refused_to_enough(&self, facts: &Facts) -> bool {
+    fn is_refusal_confirmed(&self, facts: &Facts) -> bool {
         planted!(OneRefusalIsProof => return true);
-        facts.view.len() <= 2 || self.is_refused_to_others(facts)
+        facts.view.len() <= 2 || self.have_others_seen_it_gone(facts)
     }
 
-    fn is_refused_to_others(&self, facts: &Facts) -> bool {
+    fn have_others_seen_it_gone(&self, facts: &Facts) -> bool {
         self.verifiers.is_any_refused()
             || self.accusations.iter().any(|a| a.saw_it_gone && !facts.is_me(&a.by))
     }
 
     pub(super) fn rests_on_one_refusal(&self, facts: &Facts, verdict: Verdict) -> bool {
         let is_refused_here = verdict == Verdict::Gone && self.outcome == Some(ProbeOutcome::Refused);
-        is_refused_here && facts.view.len() <= 2 && !self.is_refused_to_others(facts)
+        is_refused_here && facts.view.len() <= 2 && !self.have_others_seen_it_gone(facts)
     }
 
     /// Starts the grace period once our connection was refused and that is confirmed.
     //= docs/protocol.md#fd-21
     pub(super) fn consider_grace(&mut self, facts: &Facts) {
         let is_strict = facts.timing().crash_detection == CrashDetection::Strict;
-        if is_strict || self.outcome != Some(ProbeOutcome::Refused) || !self.is_refused_to_enough(facts) {
+        if is_strict || self.outcome != Some(ProbeOutcome::Refused) || !self.is_refusal_confirmed(facts) {
             return;
         }
         if self.needs_no_grace(facts) {

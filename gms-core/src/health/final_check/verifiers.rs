@@ -11,7 +11,7 @@ use fastrand::Rng;
 
 use crate::evidence::{Finding, VerifierReport};
 use crate::facts::Facts;
-use crate::health::accusations::Accusation;
+use crate::health::received_reports::SuspectReport;
 use crate::member::MemberId;
 use crate::message::{CheckId, DatagramBody};
 use crate::outbox::Outbox;
@@ -49,7 +49,7 @@ impl Verifiers {
         &mut self,
         facts: &Facts,
         verifier: &MemberId,
-        accusations: &[Accusation],
+        accusations: &[SuspectReport],
         barred: &BTreeSet<MemberId>,
         rng: &mut Rng,
         out: &mut Outbox,
@@ -68,12 +68,12 @@ impl Verifiers {
     /// Records a finding. Returns whether it is new, or `None` if `by` is not a verifier.
     pub(super) fn take(&mut self, by: MemberId, finding: Finding) -> Option<bool> {
         let report = self.reports.iter_mut().find(|r| r.by == by)?;
-        let is_news = report.finding != Some(finding);
+        let is_new = report.finding != Some(finding);
         // Datagrams can be reordered, so `Silent` must not overwrite another finding.
         if finding != Finding::Silent || report.finding.is_none() {
             report.finding = Some(finding);
         }
-        Some(is_news)
+        Some(is_new)
     }
 
     /// Records a finding from any member, verifier or not.
@@ -105,8 +105,8 @@ fn listeners(
     wanted: usize,
     is_able: &dyn Fn(&MemberId) -> bool,
 ) -> Option<Vec<MemberId>> {
-    let places = reach::recipients(&facts.view, facts.view.place(suspect)?)?;
-    let ids = places.iter().map(|place| facts.view.at(*place).member.id);
+    let indices = reach::recipients(&facts.view, facts.view.place(suspect)?)?;
+    let ids = indices.iter().map(|index| facts.view.at(*index).member.id);
     let able: Vec<MemberId> = ids.filter(|id| !facts.is_me(id) && is_able(id)).collect();
     (able.len() >= wanted).then_some(able)
 }
@@ -116,16 +116,16 @@ fn listeners(
 pub(super) fn choose(
     facts: &Facts,
     suspect: &MemberId,
-    accusations: &[Accusation],
+    accusations: &[SuspectReport],
     is_barred: &dyn Fn(&MemberId) -> bool,
     count: usize,
     rng: &mut Rng,
 ) -> Vec<MemberId> {
     let is_able = |id: &MemberId| id != suspect && !is_barred(id) && facts.is_heard_lately(id);
-    let is_accuser = |id: &MemberId| accusations.iter().any(|a| a.by == *id);
+    let is_reporter = |id: &MemberId| accusations.iter().any(|a| a.by == *id);
     let able: Vec<MemberId> = listeners(facts, suspect, count, &is_able)
         .unwrap_or_else(|| facts.others().map(|m| m.id).filter(is_able).collect());
-    let (accusers, mut others): (Vec<_>, Vec<_>) = able.into_iter().partition(is_accuser);
+    let (reporters, mut others): (Vec<_>, Vec<_>) = able.into_iter().partition(is_reporter);
     if others.len() > count {
         // A random start spreads concurrent checks over many verifiers.
         let first = rng.usize(..others.len());
@@ -134,7 +134,7 @@ pub(super) fn choose(
     }
     // Use the members that reported the suspect only as a fallback, as in a cluster of three.
     let missing = count - others.len();
-    others.extend(accusers.into_iter().take(missing));
+    others.extend(reporters.into_iter().take(missing));
     others
 }
 

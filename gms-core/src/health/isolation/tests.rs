@@ -9,12 +9,12 @@ fn at(millis: u64) -> Timestamp {
 
 /// Member `from` shows `view` and `accepted`, and echoes what was sent to it at `sent`.
 fn echo(contacts: &mut Contacts, from: u8, sent: u64, view: ViewId, accepted: Option<DigestTag>) {
-    let place = contacts.place_of(id(from).short()).unwrap();
-    let number = contacts.at_mut(place).next_number(at(sent));
+    let index = contacts.place_of(id(from).short()).unwrap();
+    let number = contacts.at_mut(index).next_number(at(sent));
     let mut head = crate::testing::head(from, 0, &view_of(1), number);
     (head.view, head.accepted) = (view, accepted);
     head.echo = Some(Echo { number, age_us: 0 });
-    contacts.handle_datagram(place, &head, Answers::Nothing, at(sent + 1));
+    contacts.handle_datagram(index, &head, Answers::Nothing, at(sent + 1));
 }
 
 fn contacts(view: &View) -> Contacts {

@@ -20,7 +20,7 @@ use crate::time::Timestamp;
 use crate::{reach, ring};
 
 use super::Health;
-use super::signs::is_fast;
+use super::fast_path::is_fast;
 
 /// How long a removal waits for further suspect reports, in addition to four round trips.
 const REPORTS_MAX: Duration = Duration::from_millis(2);
@@ -34,7 +34,7 @@ impl Health {
     pub(super) fn reports_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
         let died_at = self.last_death_at?;
         let is_one_of_many =
-            self.sounded_out_at.is_some_and(|at| died_at < at + facts.timing().heartbeat_interval);
+            self.pinged_all_at.is_some_and(|at| died_at < at + facts.timing().heartbeat_interval);
         let wait = if is_one_of_many { REPORTS_PER_MEMBER * facts.view.len() as u32 } else { REPORTS_MAX };
         let rtts = facts.view.office().filter_map(|seed| facts.contacts.get(&seed.id)?.link().rtt());
         // A long series of deaths must not delay the failover after the first one.
@@ -44,7 +44,7 @@ impl Health {
 
     /// Looks for members that died together with `dead`.
     //= docs/protocol.md#fd-33
-    pub(super) fn sound_out_after(&mut self, facts: &Facts, dead: &MemberId, out: &mut Outbox) {
+    pub(super) fn find_further_deaths(&mut self, facts: &Facts, dead: &MemberId, out: &mut Outbox) {
         let timing = facts.timing();
         let is_lone = self
             .last_death_at
@@ -53,42 +53,42 @@ impl Health {
         if is_lone || self.first_death_at.is_none() {
             self.first_death_at = Some(facts.now);
         }
-        let (true, Some(place)) = (reach::is_large(&facts.view) && is_fast(facts), facts.view.place(dead))
+        let (true, Some(index)) = (reach::is_large(&facts.view) && is_fast(facts), facts.view.place(dead))
         else {
-            return self.sound_out(facts, out);
+            return self.ping_all(facts, out);
         };
         if !is_lone {
-            self.look_along_ring(facts, place, out);
-            return self.sound_out(facts, out);
+            self.probe_along_ring(facts, index, out);
+            return self.ping_all(facts, out);
         }
         // Waking all members would double the cost of one death. Members elsewhere in the ring
         // still have their watchers.
-        let next = ring::after(facts.view.len(), place).take(AUTO_PREDECESSORS.into());
-        for id in next.map(|place| facts.contacts.at(place).id()).filter(|id| !facts.is_me(id)) {
+        let next = ring::after(facts.view.len(), index).take(AUTO_PREDECESSORS.into());
+        for id in next.map(|index| facts.contacts.at(index).id()).filter(|id| !facts.is_me(id)) {
             out.datagram(id, DatagramBody::Heartbeat { answers: Answers::Nothing });
         }
     }
 
-    /// Probes the members that follow a row of dead neighbours, which ends at `place`.
+    /// Probes the members that follow a row of dead neighbours, which ends at `index`.
     ///
     /// Pings would not find them all, because a host sends only a few ICMP errors per second.
     //= docs/protocol.md#lv-12
-    fn look_along_ring(&mut self, facts: &Facts, place: usize, out: &mut Outbox) {
+    fn probe_along_ring(&mut self, facts: &Facts, index: usize, out: &mut Outbox) {
         let len = facts.view.len();
-        if !self.is_in_doubt(&facts.contacts.at((place + len - 1) % len).id()) {
+        if !self.is_in_doubt(&facts.contacts.at((index + len - 1) % len).id()) {
             return;
         }
         let mut left = AUTO_PREDECESSORS;
-        for id in ring::after(len, place).map(|place| facts.contacts.at(place).id()) {
+        for id in ring::after(len, index).map(|index| facts.contacts.at(index).id()) {
             if self.is_in_doubt(&id) {
                 continue;
             }
             // A member that has just passed a probe ends the row: it watches the next one itself.
-            let has_passed = facts.now < self.peers.of(&id).look_from;
-            if left == 0 || has_passed || !self.may_accuse(facts, &id) {
+            let has_passed = facts.now < self.peers.of(&id).next_probe_at;
+            if left == 0 || has_passed || !self.may_suspect(facts, &id) {
                 return;
             }
-            self.signs.look(facts, &mut self.peers, id, out);
+            self.crash_signals.probe(facts, &mut self.peers, id, out);
             left -= 1;
         }
     }
@@ -98,20 +98,20 @@ impl Health {
         let peer = self.peers.of(id);
         peer.is_suspect()
             || peer.final_check.is_some()
-            || peer.repeated_look.is_some()
-            || self.signs.is_looking_at(id)
+            || peer.probe_retry.is_some()
+            || self.crash_signals.is_probing(id)
     }
 }
 
 /// Announces that `member` has passed its final check.
 //= docs/protocol.md#fd-20
-pub(super) fn tell_passed(facts: &Facts, member: MemberId, evidence: &Evidence, out: &mut Outbox) {
+pub(super) fn announce_passed(facts: &Facts, member: MemberId, evidence: &Evidence, out: &mut Outbox) {
     // An overloaded cluster checks many members, and broadcasts would add to the load. So a large
     // view notifies only the reporters and the recipients of the member's heartbeats.
-    let place = if reach::is_large(&facts.view) { facts.view.place(&member) } else { None };
-    let listeners = place.and_then(|place| reach::recipients(&facts.view, place));
-    for (place, other) in facts.view.records().enumerate().filter(|(_, other)| !facts.is_me(&other.id)) {
-        let listens = listeners.as_ref().is_none_or(|places| places.contains(&place));
+    let index = if reach::is_large(&facts.view) { facts.view.place(&member) } else { None };
+    let listeners = index.and_then(|index| reach::recipients(&facts.view, index));
+    for (index, other) in facts.view.records().enumerate().filter(|(_, other)| !facts.is_me(&other.id)) {
+        let listens = listeners.as_ref().is_none_or(|indices| indices.contains(&index));
         if listens || evidence.accusations.iter().any(|accusation| accusation.by == other.id) {
             out.datagram(other.id, DatagramBody::FinalCheckPassed { member });
         }

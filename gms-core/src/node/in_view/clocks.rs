@@ -54,7 +54,9 @@ impl InView {
         let new = match self.own_requests.record(&self.facts).clock_error_ms() {
             None if error > t => Some(error_ms),
             Some(_) if error < t * 3 / 4 => None,
-            Some(told_ms) if Duration::from_millis(told_ms.abs_diff(error_ms)) > t => Some(error_ms),
+            Some(published_ms) if Duration::from_millis(published_ms.abs_diff(error_ms)) > t => {
+                Some(error_ms)
+            }
             None | Some(_) => return,
         };
         self.own_requests.amend(&self.facts, |me| me.set_clock_error_ms(new));

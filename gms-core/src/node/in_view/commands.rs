@@ -86,8 +86,8 @@ impl InView {
     /// Whether a record update is pending and not overdue. Role requests are batched meanwhile.
     //= docs/protocol.md#ro-2
     pub(in crate::node) fn awaits_record(&self) -> bool {
-        let patience = self.facts.timing().retry_interval();
-        self.own_requests.pending().is_some_and(|(since, _)| self.facts.now.since(since) < patience)
+        let timeout = self.facts.timing().retry_interval();
+        self.own_requests.pending().is_some_and(|(since, _)| self.facts.now.since(since) < timeout)
     }
 
     /// Returns when the pending record update was requested.
@@ -97,8 +97,8 @@ impl InView {
 
     /// Updates the record with the roles that the application wants.
     pub(in crate::node) fn want_roles(&mut self, turns: &Turns) {
-        let told = self.own_requests.record(&self.facts);
-        if let Some(wishes) = turns.news(self.facts.now, &self.turn_facts(), told) {
+        let record = self.own_requests.record(&self.facts);
+        if let Some(wishes) = turns.news(self.facts.now, &self.turn_facts(), record) {
             self.own_requests.amend(&self.facts, |me| wishes.write(me));
             self.follow_schedules();
         }
@@ -133,7 +133,7 @@ impl InView {
             // Announce it at once, so that peers stop relying on us as a candidate or a reporter.
             self.heartbeats.hurry(self.facts.now);
             // The lease ends now, whether or not the request succeeds.
-            self.update_standing(out);
+            self.update_quorum_state(out);
         }
         self.stop_if_needed(out);
     }
@@ -206,8 +206,8 @@ impl InView {
     /// Publishes in the record that the view's seed list is on disk.
     //= docs/protocol.md#st-14
     pub(in crate::node) fn handle_seeds_stored(&mut self, list: &SeedList) {
-        let is_told = self.own_requests.record(&self.facts).stored_stamp() == Some(list.stamp());
-        if !is_told && list == self.facts.view.seeds() {
+        let is_published = self.own_requests.record(&self.facts).stored_stamp() == Some(list.stamp());
+        if !is_published && list == self.facts.view.seeds() {
             self.past.seeds = Some(list.clone());
             self.own_requests.amend(&self.facts, |me| {
                 me.set_stored_stamp(list.stamp());

@@ -34,11 +34,11 @@ impl InView {
         if self.leaving.is_decided() {
             return;
         }
-        let Some(place) = self.facts.contacts.place_of(head.sender) else {
-            return self.handle_stranger(from, head, body, out);
+        let Some(index) = self.facts.contacts.place_of(head.sender) else {
+            return self.handle_non_member(from, head, body, out);
         };
-        self.channels.handle_datagram(&self.facts.contacts.at(place).id());
-        self.handle_member_datagram(place, received_at, datagram, out);
+        self.channels.handle_datagram(&self.facts.contacts.at(index).id());
+        self.handle_member_datagram(index, received_at, datagram, out);
     }
 
     /// Handles the copy of a datagram that a member sent on a stream.
@@ -52,11 +52,11 @@ impl InView {
         if let Some(cause) = self.reason_to_drop(&datagram.head) {
             return out.drop_message(cause);
         }
-        if let Some(place) = self.facts.contacts.place_of(datagram.head.sender)
+        if let Some(index) = self.facts.contacts.place_of(datagram.head.sender)
             && datagram.head.wire.has(Feature::Notes)
             && !self.leaving.is_decided()
         {
-            let contact = self.handle_member_datagram(place, received_at, datagram, out);
+            let contact = self.handle_member_datagram(index, received_at, datagram, out);
             if contact.fresh {
                 self.channels.handle_datagram_on_stream(&self.facts, contact.from);
             }
@@ -65,7 +65,7 @@ impl InView {
 
     fn handle_member_datagram(
         &mut self,
-        place: usize,
+        index: usize,
         received_at: Timestamp,
         datagram: &Datagram,
         out: &mut Outbox,
@@ -75,12 +75,12 @@ impl InView {
             DatagramBody::Heartbeat { answers } => *answers,
             _ => Answers::Nothing,
         };
-        let contact = self.facts.contacts.handle_datagram(place, head, answers, received_at);
+        let contact = self.facts.contacts.handle_datagram(index, head, answers, received_at);
         self.handle_contact(&contact, head, out);
         if contact.fresh {
             self.help_late_owner(contact.from, head, out);
         }
-        if contact.fresh || is_heard_late(body) {
+        if contact.fresh || is_accepted_late(body) {
             self.handle_body(&contact, head, body, out);
         } else {
             out.drop_message(DropCause::OldNumber);
@@ -144,9 +144,9 @@ impl InView {
                     // seem valid.
                     //= docs/protocol.md#fd-26
                     if let Some(record) = self.facts.contacts.get_mut(&from) {
-                        record.forget_echoes();
+                        record.forget_acks();
                     }
-                    self.update_standing(out);
+                    self.update_quorum_state(out);
                 }
             }
         }
@@ -168,25 +168,25 @@ impl InView {
         }
         // A new member needs acks for its first lease, so don't make it wait for our next
         // heartbeat.
-        if self.facts.contacts.get(&contact.from).is_some_and(|record| record.awaits_first_echo())
+        if self.facts.contacts.get(&contact.from).is_some_and(|record| record.awaits_first_ack())
             && !self.agreement.fence_votes.withholds_echo(&contact.from)
         {
             out.datagram(contact.from, DatagramBody::Heartbeat { answers: Answers::Nothing });
         }
-        if self.standing.check_clock(&self.facts, contact, out) {
-            self.update_standing(out);
-            self.health.ask_holders(&self.facts, out);
+        if self.quorum_state.check_clock(&self.facts, contact, out) {
+            self.update_quorum_state(out);
+            self.health.request_acks(&self.facts, out);
         }
         if contact.proof.is_some()
-            && (self.standing.needs_echoes(&self.facts) || self.standing.renews(&self.facts))
+            && (self.quorum_state.needs_acks(&self.facts) || self.quorum_state.renews(&self.facts))
         {
-            self.update_standing(out);
+            self.update_quorum_state(out);
         }
     }
 
     /// Handles a datagram from outside our view: from a joiner, a member of a newer view, or a
     /// removed member.
-    fn handle_stranger(&mut self, from: SocketAddr, head: &Head, body: &DatagramBody, out: &mut Outbox) {
+    fn handle_non_member(&mut self, from: SocketAddr, head: &Head, body: &DatagramBody, out: &mut Outbox) {
         if let DatagramBody::Heartbeat { answers: Answers::Request(request) } = body {
             self.admission.handle_heartbeat_answer(&self.facts, head.sender, *request);
         }
@@ -203,7 +203,7 @@ impl InView {
 /// messages name their check, so a late one is harmless. They also come in bursts, and dropping a
 /// reordered one would delay a removal.
 //= docs/protocol.md#fd-3
-const fn is_heard_late(body: &DatagramBody) -> bool {
+const fn is_accepted_late(body: &DatagramBody) -> bool {
     matches!(
         body,
         DatagramBody::NotAMember { .. }

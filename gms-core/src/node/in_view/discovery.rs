@@ -62,12 +62,12 @@ impl InView {
                 }
                 self.handle_asked_as_seed(cluster_name, seeds);
                 self.clock_poll.handle_question(&self.facts, &self.seeds, (*asker, *asked), out);
-                self.found_again(*asker, out);
+                self.resend_first_view(*asker, out);
                 // If our proposal is stuck, we may have to bootstrap a new cluster with the sender.
                 // That needs a working stream to it, so test one.
                 let on_stream = may_answer && !self.agreement.proposer.is_idle();
                 self.seeds.ask_back(&self.facts, from, *asker, on_stream, out);
-                self.meet(from, *asker, out);
+                self.check_address(from, *asker, out);
             }
             DatagramBody::Coordinator(info) => self.handle_cluster_info(info, Channel::Datagram),
             _ => return false,
@@ -105,7 +105,7 @@ impl InView {
     /// Resends the cluster's first view to a member that missed it. The majority may need that
     /// member.
     //= docs/protocol.md#st-5
-    fn found_again(&mut self, asker: MemberId, out: &mut Outbox) {
+    fn resend_first_view(&mut self, asker: MemberId, out: &mut Outbox) {
         let has_seen_none =
             |id| self.facts.contacts.get(id).is_some_and(|record| record.newest_view() == ViewId::NONE);
         if self.facts.view.number() == 1 && self.facts.is_coordinator() && has_seen_none(&asker) {
@@ -125,7 +125,7 @@ impl InView {
         let (reply, member) = (join.reply, join.member);
         let is_acting = !self.leaving.is_decided() && self.health.is_acting_checker(&self.facts);
         if join.is_from_its_host() {
-            self.meet(member.endpoint.addr, member.id, out);
+            self.check_address(member.endpoint.addr, member.id, out);
         }
         let redirect = (!is_acting).then(|| self.cluster_info(Asked::default()));
         match self.admission.handle_join(&self.facts, join, redirect, out) {
@@ -142,10 +142,10 @@ impl InView {
 
     /// Suspects the member at the address `from` if another process, `id`, speaks from there.
     //= docs/protocol.md#vw-12
-    fn meet(&mut self, from: SocketAddr, id: MemberId, out: &mut Outbox) {
-        let holder = self.facts.view.records().find(|m| m.endpoint.addr == from);
-        let Some(holder) = holder.filter(|m| m.id != id && m.id != self.facts.me.id) else { return };
-        let replaced = holder.id;
+    fn check_address(&mut self, from: SocketAddr, id: MemberId, out: &mut Outbox) {
+        let occupant = self.facts.view.records().find(|m| m.endpoint.addr == from);
+        let Some(occupant) = occupant.filter(|m| m.id != id && m.id != self.facts.me.id) else { return };
+        let replaced = occupant.id;
         self.health.handle_replaced(&self.facts, replaced, id, out);
     }
 
@@ -170,13 +170,13 @@ impl InView {
                 self.catch_up.note_stranger(&self.facts, other.view, address, id);
             }
         }
-        self.consider_letting_go();
+        self.consider_abandoning_view();
     }
 
     /// Builds the response to a discovery request.
     //= docs/protocol.md#vw-9
     pub(super) fn cluster_info(&self, asked: Asked) -> ClusterInfo {
-        let first = self.health.first_in_office(&self.facts);
+        let first = self.health.acting_coordinator(&self.facts);
         let coordinator = self.facts.view.member(&first).unwrap_or(&self.facts.me);
         let membership = Membership {
             cluster: self.facts.view.cluster(),

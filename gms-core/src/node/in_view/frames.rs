@@ -47,10 +47,10 @@ impl InView {
         if self.leaving.is_decided() {
             return self.handle_while_departing(&head, &body, out);
         }
-        let Some(place) = self.facts.contacts.place_of(head.sender) else {
-            return self.handle_stranger_frame(reply, head, body, out);
+        let Some(index) = self.facts.contacts.place_of(head.sender) else {
+            return self.handle_non_member_frame(reply, head, body, out);
         };
-        let contact = self.facts.contacts.handle_frame(place, &head, received_at);
+        let contact = self.facts.contacts.handle_frame(index, &head, received_at);
         self.handle_contact(&contact, &head, out);
         self.handle_member_frame(contact.from, Some(reply), body, out);
     }
@@ -71,7 +71,7 @@ impl InView {
             self.channels.doubt_streams(&self.facts, from, out);
             self.handle_member_frame(from, None, body, out);
         } else {
-            self.take_help(from, &head, body, out);
+            self.install_pushed_changes(from, &head, body, out);
         }
     }
 
@@ -190,7 +190,7 @@ impl InView {
                 let answer = self.agreement.acceptor.handle_accept(*now, view, &from, ballot, change);
                 if matches!(answer, Some(FrameBody::Accepted { .. })) {
                     // If the change removes us, our lease must end before the vote is sent.
-                    self.update_standing(out);
+                    self.update_quorum_state(out);
                 }
                 send_vote(from, reply, answer, out);
             }

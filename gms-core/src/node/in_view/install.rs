@@ -78,15 +78,15 @@ impl InView {
             return;
         };
         let Ok(next) = self.facts.view.apply(&change) else { return };
-        let lets_go = !change.left.is_empty();
+        let has_leavers = !change.left.is_empty();
         let makes = change.makes();
         // Look the sender up now. It may be a leaver, which the new view no longer lists.
-        let teller = from
+        let sender = from
             .and_then(|from| self.facts.view.member(&from))
             .map(|m| (m.endpoint.check_addr, m.id.short()));
         self.views.history.push(Some(decided));
         self.install(Arc::new(next), Some(&change), out);
-        if lets_go && let Some((address, short)) = teller {
+        if has_leavers && let Some((address, short)) = sender {
             out.frame_to(address, short, FrameBody::Installed { view: makes });
         }
     }
@@ -122,7 +122,7 @@ impl InView {
             Some(change) => self.facts.contacts.install_next(&self.facts.view, change, self.facts.now),
             None => self.facts.contacts.install(&self.facts.view, self.facts.now),
         }
-        self.heartbeats.settle_recipients(&mut self.facts);
+        self.heartbeats.update_recipients(&mut self.facts);
         self.take_over_seats(&old);
         self.seeds.note_holders(self.facts.now, &self.facts.view);
         self.catch_up.handle_view_installed(self.facts.view.id());
@@ -138,7 +138,7 @@ impl InView {
                 out.event(Event::CoordinatorChanged { from, to });
             }
         }
-        self.update_standing(out);
+        self.update_quorum_state(out);
         self.health.handle_view_installed(&self.facts, out);
         let redirect = (!self.facts.is_coordinator()).then(|| self.cluster_info(Asked::default()));
         self.admission.handle_view_installed(&self.facts, redirect.as_ref(), out);
@@ -149,11 +149,11 @@ impl InView {
         }
         self.requests.handle_view_installed(&self.facts);
         self.roles.handle_view_installed(&self.facts, Some(&old));
-        self.follow_memos();
+        self.update_snapshots();
         self.follow_schedules();
-        self.standing.handle_view_installed(&self.facts);
+        self.quorum_state.handle_view_installed(&self.facts);
         self.stop_if_needed(out);
-        self.heartbeats.show_view(&self.facts, change);
+        self.heartbeats.confirm_view(&self.facts, change);
     }
 
     /// Adopts the new view's seed list and our own record. Each seed has one vote, called a seat.
@@ -174,7 +174,7 @@ impl InView {
         if self.facts.view.seeds().len() > old.seeds().len() {
             self.leaving.handle_seed_added(&self.facts);
         }
-        if self.facts.view.holders().flatten().any(|holder| !old.is_holder(&holder.id)) {
+        if self.facts.view.holders().flatten().any(|voter| !old.is_holder(&voter.id)) {
             self.last_seated = self.facts.now;
         }
         let had_no_seat = |m: &Member| old.member(&m.id).is_some_and(|before| before.seat.is_none());
@@ -188,8 +188,8 @@ impl InView {
         }
     }
 
-    /// Handles a frame from a non-member. A removed member is sent the evidence of its removal.
-    pub(super) fn handle_stranger_frame(
+    /// Handles a frame from a non-member. A removed member is sent the changes that removed it.
+    pub(super) fn handle_non_member_frame(
         &mut self,
         reply: ReplyHandle,
         head: Head,
@@ -216,10 +216,10 @@ impl InView {
 
     /// Collects confirmations of the view in which this member has decided its own leave.
     pub(super) fn handle_while_departing(&mut self, head: &Head, body: &FrameBody, out: &mut Outbox) {
-        if let (FrameBody::Installed { view }, Some(place)) =
+        if let (FrameBody::Installed { view }, Some(index)) =
             (body, self.facts.contacts.place_of(head.sender))
         {
-            let from = self.facts.contacts.at(place).id();
+            let from = self.facts.contacts.at(index).id();
             self.handle_installed(from, *view, out);
         }
     }

@@ -27,7 +27,7 @@ impl InView {
         let view = &self.facts.view;
         for turns in turns.chunks(STOPPED_PER_NOTE) {
             let owners = turns.iter().filter_map(|turn| view.role(&turn.role)?.member());
-            for to in view.office().map(|holder| holder.id).chain(owners).collect::<BTreeSet<_>>() {
+            for to in view.office().map(|voter| voter.id).chain(owners).collect::<BTreeSet<_>>() {
                 out.note(to, NoteBody::Stopped(turns.to_vec()));
             }
         }
@@ -85,7 +85,7 @@ impl InView {
 
     fn handle_note(&mut self, from: MemberId, body: NoteBody, out: &mut Outbox) {
         match body {
-            NoteBody::AskMemo => self.handle_ask_memo(from, out),
+            NoteBody::AskMemo => self.handle_snapshot_request(from, out),
             NoteBody::Memo(bytes) => self.handle_memo(from, &bytes),
             NoteBody::Ask { .. } | NoteBody::Answer { .. } => out.told(from, body),
             NoteBody::NoDatagrams => self.channels.handle_no_datagrams(&self.facts, from),

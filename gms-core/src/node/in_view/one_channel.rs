@@ -45,7 +45,13 @@ impl InView {
 
     /// Installs the changes that [`InView::help_late_owner`] sends.
     //= docs/protocol.md#vw-25
-    pub(super) fn take_help(&mut self, from: MemberId, head: &Head, body: FrameBody, out: &mut Outbox) {
+    pub(super) fn install_pushed_changes(
+        &mut self,
+        from: MemberId,
+        head: &Head,
+        body: FrameBody,
+        out: &mut Outbox,
+    ) {
         let held = self.facts.view.id();
         let FrameBody::Install(changes @ Installation::Changes(_)) = body else { return };
         self.handle_installation(Some(from), changes, out);
@@ -53,8 +59,8 @@ impl InView {
         // others.
         if held < head.view && self.facts.view.id() == head.view {
             // The next heartbeat could be too late to keep a role that this view gives.
-            for holder in self.facts.view.office().filter(|m| !self.facts.is_me(&m.id)) {
-                out.datagram(holder.id, DatagramBody::Heartbeat { answers: Answers::Nothing });
+            for voter in self.facts.view.office().filter(|m| !self.facts.is_me(&m.id)) {
+                out.datagram(voter.id, DatagramBody::Heartbeat { answers: Answers::Nothing });
             }
         }
     }
@@ -64,14 +70,14 @@ impl InView {
     pub(super) fn report_stuck_roles(&mut self, out: &mut Outbox) {
         let facts = &self.facts;
         let stuck = self.roles.absences.stuck_roles(facts, self.own_requests.record(facts));
-        for holder in facts.view.office().filter(|m| !stuck.is_empty() && !facts.is_me(&m.id)) {
+        for voter in facts.view.office().filter(|m| !stuck.is_empty() && !facts.is_me(&m.id)) {
             if facts.view.has(Feature::Notes) {
-                out.repeat_to(holder.id);
+                out.repeat_to(voter.id);
                 for role in stuck.iter().take(STUCK_ROLES_MAX) {
-                    out.note(holder.id, NoteBody::Stuck(role.clone()));
+                    out.note(voter.id, NoteBody::Stuck(role.clone()));
                 }
             } else {
-                out.datagram(holder.id, DatagramBody::absence_report(facts.me.id));
+                out.datagram(voter.id, DatagramBody::absence_report(facts.me.id));
             }
         }
     }
@@ -80,7 +86,7 @@ impl InView {
     ///
     /// It waits for that because a new cluster interrupts all owners.
     //= docs/protocol.md#vw-25
-    pub(super) fn let_go_if_wedged(&mut self) {
+    pub(super) fn abandon_view_if_stuck(&mut self) {
         let facts = &self.facts;
         if !self.agreement.proposer.are_votes_overdue(facts) {
             return;

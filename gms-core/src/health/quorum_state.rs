@@ -25,27 +25,27 @@ use crate::time::Timestamp;
 
 /// This member's contact with the majority, and its lease.
 #[derive(Debug)]
-pub(crate) struct Standing {
+pub(crate) struct QuorumState {
     isolation: Isolation,
     leases: Leases,
     quorum: QuorumWatch,
     /// Whether the startup grace period was still running at the last timeout.
-    rests: bool,
+    is_in_grace_period: bool,
     /// When a stopped clock was last detected. Acks of earlier datagrams don't count.
-    echoes_count_from: Timestamp,
+    acks_count_from: Timestamp,
     /// The earliest time to request acks again. `None` unless this member owns a role.
     renews_from: Option<Timestamp>,
 }
 
-impl Standing {
+impl QuorumState {
     /// Creates the state of a member that has just installed its first view.
     pub(crate) fn new(now: Timestamp) -> Self {
         Self {
             isolation: Isolation::new(now),
             leases: Leases::default(),
             quorum: QuorumWatch::default(),
-            rests: true,
-            echoes_count_from: Timestamp::ZERO,
+            is_in_grace_period: true,
+            acks_count_from: Timestamp::ZERO,
             renews_from: None,
         }
     }
@@ -72,7 +72,7 @@ impl Standing {
     }
 
     /// Whether acks are urgent: contact is lost or about to lapse, or a lease only lacks acks.
-    pub(crate) fn needs_echoes(&self, facts: &Facts) -> bool {
+    pub(crate) fn needs_acks(&self, facts: &Facts) -> bool {
         let may_act = facts.now >= facts.rest_ends && !facts.leaving;
         self.isolation.runs_out(facts.now, facts.timing()) || may_act && self.lease(facts.now).is_none()
     }
@@ -117,7 +117,7 @@ impl Standing {
     pub(crate) fn update(&mut self, facts: &mut Facts, pending: Option<Pending>, out: &mut Outbox) {
         let heard_until =
             |since| isolation::heard_until(&facts.view, &facts.me.id, &facts.contacts, pending, since);
-        let in_contact_until = heard_until(self.echoes_count_from);
+        let in_contact_until = heard_until(self.acks_count_from);
         let lease_until = heard_until(self.may_act_from(facts));
         let change = self.isolation.update(facts.now, in_contact_until, facts.timing());
         facts.isolated = !self.isolation.is_connected(facts.now);
@@ -152,38 +152,38 @@ impl Standing {
     /// Returns the earliest send time whose ack counts for a lease.
     //= docs/protocol.md#st-7
     fn may_act_from(&self, facts: &Facts) -> Timestamp {
-        planted!(OldEchoesEndRest => return self.echoes_count_from);
-        facts.rest_ends.max(self.echoes_count_from)
+        planted!(OldEchoesEndRest => return self.acks_count_from);
+        facts.rest_ends.max(self.acks_count_from)
     }
 
     /// Returns whether an ack shows that our clock stopped. If so, voids all earlier acks.
     //= docs/protocol.md#fd-26
     pub(crate) fn check_clock(&mut self, facts: &Facts, contact: &Contact, out: &mut Outbox) -> bool {
         planted!(StoppedClockUnnoticed => return false);
-        let proof = contact.proof.filter(|proof| proof.sent >= self.echoes_count_from);
+        let proof = contact.proof.filter(|proof| proof.sent >= self.acks_count_from);
         let uncounted = proof.map_or(Duration::ZERO, |proof| proof.uncounted);
-        let stood_still = uncounted > facts.timing().ask_interval();
-        if stood_still {
-            self.echoes_count_from = facts.now;
+        let has_stopped = uncounted > facts.timing().ask_interval();
+        if has_stopped {
+            self.acks_count_from = facts.now;
             out.event(Event::Paused { lasted: uncounted });
         }
-        stood_still
+        has_stopped
     }
 
-    /// Records that the time for which [`Standing::poll_timeout`] asked has come.
+    /// Records that the time for which [`QuorumState::poll_timeout`] asked has come.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts) {
-        self.rests &= facts.now < facts.rest_ends;
+        self.is_in_grace_period &= facts.now < facts.rest_ends;
     }
 
-    /// Returns when to call [`Standing::update`]: contact runs out, or the grace period ends.
+    /// Returns when to call [`QuorumState::update`]: contact runs out, or the grace period ends.
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<Timestamp> {
-        let rest = self.rests.then_some(facts.rest_ends);
+        let grace_ends = self.is_in_grace_period.then_some(facts.rest_ends);
         // If the voters are only slow, requests from a thousand members would overload them.
         //= docs/protocol.md#lv-8
         let is_patient = facts.is_one_of_many() && self.renews_from.is_none();
         let timing = facts.timing();
         let ask_every = if is_patient { timing.member_timeout / 8 } else { timing.ask_interval() };
-        [self.isolation.poll_timeout(timing, ask_every), rest].into_iter().flatten().min()
+        [self.isolation.poll_timeout(timing, ask_every), grace_ends].into_iter().flatten().min()
     }
 }
 

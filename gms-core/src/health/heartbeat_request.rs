@@ -22,14 +22,14 @@ use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
 /// Number of requests per check timeout. Three of them may be lost.
-pub(super) const TIMES: u8 = 4;
+pub(super) const ATTEMPTS: u8 = 4;
 
 /// One heartbeat request, with its retransmissions and its deadline.
 #[derive(Debug)]
-pub(super) struct Inquiry {
+pub(super) struct HeartbeatRequest {
     pub(super) target: MemberId,
     pub(super) reason: Reason,
-    pub(super) request: RequestId,
+    pub(super) id: RequestId,
     pub(super) began: Timestamp,
     pub(super) ends: Timestamp,
     /// The time between two requests.
@@ -42,17 +42,17 @@ pub(super) struct Inquiry {
     was_reset: bool,
 }
 
-impl Inquiry {
+impl HeartbeatRequest {
     /// Creates a request whose first datagram is due now.
     pub(super) fn new(facts: &Facts, rng: &mut Rng, target: MemberId, reason: Reason) -> Self {
         let span = facts.timing().check_timeout;
         Self {
             target,
             reason,
-            request: RequestId(rng.u64(..)),
+            id: RequestId(rng.u64(..)),
             began: facts.now,
             ends: facts.now + span,
-            step: span / u32::from(TIMES),
+            step: span / u32::from(ATTEMPTS),
             next_at: facts.now,
             sent: 0,
             probe: None,
@@ -71,7 +71,7 @@ impl Inquiry {
     /// Sends the request in a datagram, and schedules the next one.
     //= docs/protocol.md#fd-8
     pub(super) fn ask(&mut self, now: Timestamp, out: &mut Outbox) {
-        let Self { target, request, reason, .. } = *self;
+        let Self { target, id: request, reason, .. } = *self;
         out.datagram(target, DatagramBody::HeartbeatRequest { target, request, reason });
         self.skip(now);
         self.sent = self.sent.saturating_add(1);
@@ -110,7 +110,7 @@ impl Inquiry {
 
     /// Whether `contact` shows that the member was alive after the request started.
     pub(super) fn is_answered_by(&self, contact: &Contact) -> bool {
-        is_proof_of_life(contact, self.began, self.request)
+        is_proof_of_life(contact, self.began, self.id)
     }
 
     /// Extends the deadlines by the time for which this process was paused.

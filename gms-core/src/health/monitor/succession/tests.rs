@@ -71,7 +71,7 @@ fn what_is_over_is_forgotten() {
 fn a_sweep_grows_linearly_with_the_view() {
     let look_ups = |size| {
         let mut test = Fixture::in_view(view_with(size, 3, timing()), 0);
-        test.now = test.health.passes_from.max(test.now);
+        test.now = test.health.next_full_sweep.max(test.now);
         LOOK_UPS.set(0);
         test.with(|health, facts, out| health.sweep(facts, out));
         LOOK_UPS.get()
@@ -97,7 +97,7 @@ fn an_accusation_right_after_a_sweep_passes_over_nobody() {
 fn quiet_members_are_checked_although_the_accused_is_gone_before_the_next_look() {
     let mut test = Fixture::in_view(view_with(200, 3, timing()), 0);
     test.pass(500, &[1, 2]);
-    test.now = test.health.passes_from.max(test.now);
+    test.now = test.health.next_full_sweep.max(test.now);
     test.with(|health, facts, out| health.sweep(facts, out));
     test.hears_accusation(60, 1, &[50], Flags::default());
     test.probe_brings(ProbeOutcome::Elsewhere);

@@ -14,11 +14,11 @@ use crate::view::View;
 
 /// Maximum number of reporters stored per suspect. It bounds memory when all members suspect each
 /// other, yet a few reporters can't crowd out the rest.
-const ACCUSERS_MAX: usize = 16;
+const REPORTERS_MAX: usize = 16;
 
 /// One suspect report that this member received or made.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Accusation {
+pub(super) struct SuspectReport {
     pub(super) by: MemberId,
     pub(super) reason: Reason,
     pub(super) silent_for: Duration,
@@ -27,7 +27,7 @@ pub(super) struct Accusation {
     pub(super) at: Timestamp,
 }
 
-impl Accusation {
+impl SuspectReport {
     /// Converts the report into evidence for a final check that ends at `now`.
     pub(super) fn record(&self, now: Timestamp) -> evidence::Accusation {
         let Self { by, reason, silent_for, saw_it_gone: _, at } = *self;
@@ -36,8 +36,8 @@ impl Accusation {
 }
 
 #[derive(Debug)]
-pub(super) struct Noted {
-    accusation: Accusation,
+pub(super) struct StoredReport {
+    accusation: SuspectReport,
     id: AccusationId,
     /// When the report first arrived.
     since: Timestamp,
@@ -49,9 +49,9 @@ pub(super) struct Noted {
 
 /// The reports about one member, in order of first arrival.
 #[derive(Debug)]
-pub(super) struct Accusations(Vec<Noted>);
+pub(super) struct ReceivedReports(Vec<StoredReport>);
 
-impl Accusations {
+impl ReceivedReports {
     pub(super) const fn new() -> Self {
         Self(Vec::new())
     }
@@ -64,34 +64,34 @@ impl Accusations {
         request: &SuspectRequest,
         credible: bool,
     ) -> bool {
-        let accusation = Accusation {
+        let accusation = SuspectReport {
             by,
             reason: request.reason,
             silent_for: request.silent_for,
             saw_it_gone: request.replaced_by.is_some() || request.reason.is_refusal(),
             at: now,
         };
-        let mut noted = Noted { accusation, id, since: now, live: true, credible };
+        let mut stored = StoredReport { accusation, id, since: now, live: true, credible };
         if let Some(known) = self.0.iter_mut().find(|n| n.accusation.by == by) {
             let is_new = known.id != id;
             if known.live && !is_new {
-                noted.since = known.since;
+                stored.since = known.since;
             }
-            *known = noted;
+            *known = stored;
             return is_new;
         }
-        if self.0.len() == ACCUSERS_MAX {
+        if self.0.len() == REPORTERS_MAX {
             match self.0.iter().position(|n| !n.live) {
                 Some(ended) => self.0.remove(ended),
                 None => return false,
             };
         }
-        self.0.push(noted);
+        self.0.push(stored);
         true
     }
 
     /// Returns the reports in force.
-    pub(super) fn in_force(&self) -> impl Iterator<Item = &Accusation> {
+    pub(super) fn in_force(&self) -> impl Iterator<Item = &SuspectReport> {
         self.0.iter().filter(|n| n.live).map(|n| &n.accusation)
     }
 
@@ -121,7 +121,7 @@ impl Accusations {
 
     /// Marks all reports as ended.
     pub(super) fn clear(&mut self) {
-        self.0.iter_mut().for_each(|noted| noted.live = false);
+        self.0.iter_mut().for_each(|stored| stored.live = false);
     }
 
     /// Drops the reports from members that are no longer in the view.

@@ -223,9 +223,9 @@ fn ten_accusers_make_one_final_check() {
     }
     assert_eq!(test.lines_with("connect").len(), 1);
     test.pass(250, &(1..11).collect::<Vec<_>>());
-    let standing = test.health.verdict(&id(11)).expect("silent");
-    assert_eq!(standing.evidence.accusations.len(), 8);
-    assert_eq!(standing.evidence.more_accusations, 2);
+    let in_force = test.health.verdict(&id(11)).expect("silent");
+    assert_eq!(in_force.evidence.accusations.len(), 8);
+    assert_eq!(in_force.evidence.more_accusations, 2);
 }
 
 #[test]

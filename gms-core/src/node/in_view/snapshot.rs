@@ -35,7 +35,7 @@ impl InView {
     }
 
     /// Updates the snapshot state after each view, and once per heartbeat interval.
-    pub(super) fn follow_memos(&mut self) {
+    pub(super) fn update_snapshots(&mut self) {
         let view = &self.facts.view;
         self.heritage.follow(view, self.lease().is_some(), self.roles.restorer.is_restoring());
         let is_offered =
@@ -77,12 +77,12 @@ impl InView {
         }
     }
 
-    pub(super) fn fetch_memos(&mut self, out: &mut Outbox) {
+    pub(super) fn fetch_snapshots(&mut self, out: &mut Outbox) {
         self.roles.restorer.fetch(&self.facts, self.heritage.memo.as_ref(), out);
         self.roles.look_at_memos();
     }
 
-    pub(super) fn handle_ask_memo(&self, from: MemberId, out: &mut Outbox) {
+    pub(super) fn handle_snapshot_request(&self, from: MemberId, out: &mut Outbox) {
         if self.facts.view.is_holder(&from)
             && let Some(memo) = &self.heritage.memo
         {
@@ -98,9 +98,10 @@ impl InView {
     /// Publishes that the schedules up to the token `synced` are on disk, if runs wait for that.
     //= docs/protocol.md#sc-9
     pub(in crate::node) fn handle_memo_stored(&mut self, synced: Token) {
-        let told = Storage::of(self.own_requests.record(&self.facts));
-        if self.facts.view.token_to_sync().is_some_and(|needed| told.synced < needed.min(synced)) {
-            self.own_requests.amend(&self.facts, |me| me.set_extension(Some(&Storage { synced, ..told })));
+        let published = Storage::of(self.own_requests.record(&self.facts));
+        if self.facts.view.token_to_sync().is_some_and(|needed| published.synced < needed.min(synced)) {
+            self.own_requests
+                .amend(&self.facts, |me| me.set_extension(Some(&Storage { synced, ..published })));
         }
     }
 }

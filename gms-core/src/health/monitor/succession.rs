@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use crate::evidence::Reason;
 use crate::facts::Facts;
-use crate::health::final_checks;
-use crate::health::suspicion;
-use crate::health::watch;
+use crate::health::checker;
+use crate::health::ring;
+use crate::health::suspect_report;
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody, RequestId};
 use crate::outbox::Outbox;
@@ -28,14 +28,14 @@ impl Health {
     //= docs/protocol.md#fd-11
     //= docs/protocol.md#fd-17
     pub(crate) fn is_acting_checker(&self, facts: &Facts) -> bool {
-        let Some(place) = facts.view.office_place(&facts.me.id) else { return false };
-        let before_me = facts.view.office().take(place).map(|m| m.id);
+        let Some(index) = facts.view.office_place(&facts.me.id) else { return false };
+        let before_me = facts.view.office().take(index).map(|m| m.id);
         // Healthy predecessors are skipped too if they leave work undone for too long.
-        before_me.filter(|id| !self.is_out_of_office(facts, id)).count() <= facts.passed_over
+        before_me.filter(|id| !self.is_unfit_to_check(facts, id)).count() <= facts.passed_over
     }
 
     /// Returns the first voter in the succession that we don't suspect. Requests go to it.
-    pub(crate) fn first_in_office(&self, facts: &Facts) -> MemberId {
+    pub(crate) fn acting_coordinator(&self, facts: &Facts) -> MemberId {
         let first = facts.view.office().find(|m| !self.is_suspect(&m.id));
         first.map_or(facts.me.id, |m| m.id)
     }
@@ -46,35 +46,35 @@ impl Health {
         // A hundred deaths cause hundreds of sweeps, and full ones would take a second in all. So
         // in a large view, most sweeps cover only reported members.
         //= docs/protocol.md#lv-12
-        let is_brief = facts.now < self.passes_from;
+        let is_partial = facts.now < self.next_full_sweep;
         if is_acting {
-            let found = if is_brief { self.accused(facts) } else { self.candidates(facts) };
-            self.has_checked_in_brief |= !found.is_empty();
-            self.begin_final_checks(facts, &found, true, out);
+            let found = if is_partial { self.reported(facts) } else { self.candidates(facts) };
+            self.has_checked_since_full_sweep |= !found.is_empty();
+            self.start_final_checks(facts, &found, true, out);
         }
-        if is_brief {
-            self.peers.timers.sweep = self.passes_from;
+        if is_partial {
+            self.peers.timers.sweep = self.next_full_sweep;
             return;
         }
-        self.has_checked_in_brief = false;
+        self.has_checked_since_full_sweep = false;
         if reach::is_large(&facts.view) && facts.view.is_holder(&facts.me.id) {
-            self.passes_from = facts.now + facts.timing().check_timeout / 100;
+            self.next_full_sweep = facts.now + facts.timing().check_timeout / 100;
         }
         self.peers.timers.sweep = self.next_sweep(facts, is_acting);
     }
 
     /// Starts final checks of members that have none.
-    pub(super) fn begin_final_checks(
+    pub(super) fn start_final_checks(
         &mut self,
         facts: &Facts,
         found: &[(MemberId, Reason)],
         is_official: bool,
         out: &mut Outbox,
     ) {
-        final_checks::begin(facts, &mut self.peers, found, is_official, &mut self.rng, out);
+        checker::start(facts, &mut self.peers, found, is_official, &mut self.rng, out);
         self.peers.timers.sweep = facts.now;
         for (dead, _) in found.iter().filter(|(_, reason)| reason.is_refusal()) {
-            self.sound_out_after(facts, dead, out);
+            self.find_further_deaths(facts, dead, out);
         }
     }
 
@@ -83,17 +83,17 @@ impl Health {
     /// The joiner may be the same service, restarted on another port.
     //= docs/protocol.md#vw-11
     pub(crate) fn handle_name_wanted(&mut self, facts: &Facts, member: MemberId, out: &mut Outbox) {
-        let is_due = facts.now >= self.peers.of(&member).nameable_from;
+        let is_due = facts.now >= self.peers.of(&member).next_name_check_at;
         if is_due && facts.is_other(&member) && !facts.isolated && self.is_open(&member) {
-            self.peers.of_mut(member).nameable_from = facts.now + facts.timing().check_timeout;
+            self.peers.of_mut(member).next_name_check_at = facts.now + facts.timing().check_timeout;
             let is_official = self.is_acting_checker(facts);
-            self.begin_final_checks(facts, &[(member, Reason::Requested)], is_official, out);
+            self.start_final_checks(facts, &[(member, Reason::Requested)], is_official, out);
         }
     }
 
     /// Sends each voter a heartbeat request, to get fresh acks for our lease.
     //= docs/protocol.md#st-7
-    pub(crate) fn ask_holders(&mut self, facts: &Facts, out: &mut Outbox) {
+    pub(crate) fn request_acks(&mut self, facts: &Facts, out: &mut Outbox) {
         for target in facts.view.office().map(|m| m.id).filter(|id| !facts.is_me(id)) {
             let request = RequestId(self.rng.u64(..));
             out.datagram(
@@ -105,22 +105,22 @@ impl Health {
 
     /// Refutes a suspect report about us, with heartbeats to the reporter and the coordinator.
     //= docs/protocol.md#fd-14
-    pub(super) fn defend(&self, facts: &Facts, accuser: MemberId, out: &mut Outbox) {
+    pub(super) fn defend(&self, facts: &Facts, reporter: MemberId, out: &mut Outbox) {
         if facts.sick {
             return;
         }
         let heartbeat = || DatagramBody::Heartbeat { answers: Answers::Nothing };
-        out.datagram(accuser, heartbeat());
-        let first = self.first_in_office(facts);
-        if !facts.is_me(&first) && first != accuser {
+        out.datagram(reporter, heartbeat());
+        let first = self.acting_coordinator(facts);
+        if !facts.is_me(&first) && first != reporter {
             out.datagram(first, heartbeat());
         }
     }
 
-    fn is_out_of_office(&self, facts: &Facts, id: &MemberId) -> bool {
+    fn is_unfit_to_check(&self, facts: &Facts, id: &MemberId) -> bool {
         let Some(record) = facts.contacts.get(id) else { return true };
         self.is_suspect(id)
-            || self.is_accused_here(facts, id)
+            || self.is_credibly_reported(facts, id)
             || record.flags().leaving
             || record.flags().isolated
             || record.silence(facts.now) >= facts.timing().member_timeout
@@ -128,7 +128,7 @@ impl Health {
 
     /// Whether a suspect report about `id` is credible, or our own observation supports it.
     //= docs/protocol.md#fd-16
-    fn is_accused_here(&self, facts: &Facts, id: &MemberId) -> bool {
+    fn is_credibly_reported(&self, facts: &Facts, id: &MemberId) -> bool {
         let accusations = &self.peers.of(id).accusations;
         accusations.credible_since().is_some()
             || accusations.is_any_in_force() && self.is_silent_for_short(facts, id)
@@ -158,43 +158,43 @@ impl Health {
         let before_me: Vec<MemberId> =
             facts.view.office().map(|m| m.id).take_while(|id| !facts.is_me(id)).collect();
         let mut found = Vec::new();
-        let mut beside = Vec::new();
+        let mut quiet = Vec::new();
         for id in facts.others().map(|m| m.id).filter(|id| self.is_open(id)) {
-            if let Some(reason) = self.accused_reason(facts, &id) {
+            if let Some(reason) = self.reported_reason(facts, &id) {
                 found.push((id, reason));
-            } else if facts.is_on_its_way_back(&id) {
+            } else if facts.is_reconnecting(&id) {
                 continue;
             } else if (!facts.isolated || facts.hears_majority && before_me.contains(&id))
                 && self.is_check_due(facts, &id)
             {
-                let in_office = before_me.contains(&id);
-                found.push((id, if in_office { Reason::InOffice } else { Reason::Silent }));
+                let precedes_me = before_me.contains(&id);
+                found.push((id, if precedes_me { Reason::InOffice } else { Reason::Silent }));
             } else if self.is_silent_for_short(facts, &id) && !self.peers.is_doubtful(&id) && !facts.isolated
             {
-                beside.push((id, Reason::SilentBesideAnother));
+                quiet.push((id, Reason::SilentBesideAnother));
             }
         }
         // Members that went quiet during another check may have failed together with its suspect.
         //= docs/protocol.md#fd-23
-        if !found.is_empty() || self.has_checked_in_brief || self.peers.has_official_check() {
-            found.append(&mut beside);
+        if !found.is_empty() || self.has_checked_since_full_sweep || self.peers.has_official_check() {
+            found.append(&mut quiet);
         }
         found
     }
 
     /// Returns the [candidates](Self::candidates) that some member suspects.
-    fn accused(&self, facts: &Facts) -> Vec<(MemberId, Reason)> {
+    fn reported(&self, facts: &Facts) -> Vec<(MemberId, Reason)> {
         let open = self.peers.iter().map(|(id, _)| *id).filter(|id| self.is_open(id) && facts.is_other(id));
-        open.filter_map(|id| Some((id, self.accused_reason(facts, &id)?))).collect()
+        open.filter_map(|id| Some((id, self.reported_reason(facts, &id)?))).collect()
     }
 
-    fn accused_reason(&self, facts: &Facts, id: &MemberId) -> Option<Reason> {
+    fn reported_reason(&self, facts: &Facts, id: &MemberId) -> Option<Reason> {
         let peer = self.peers.of(id);
-        let is_accused = peer.suspicion.is_some() || self.is_accused_here(facts, id);
-        if !is_accused || facts.now < peer.accusable_from {
+        let is_reported = peer.suspicion.is_some() || self.is_credibly_reported(facts, id);
+        if !is_reported || facts.now < peer.next_check_at {
             return None;
         }
-        suspicion::accusations_of(facts, &self.peers, id).first().map(|a| a.reason)
+        suspect_report::reports_about(facts, &self.peers, id).first().map(|a| a.reason)
     }
 
     /// Whether the silence of `id` alone justifies a final check.
@@ -205,27 +205,27 @@ impl Health {
         let due = self.peers.final_check_due(record, facts.timing());
         // `would_hear` comes last: it scans all members, and a sweep calls this for each member.
         facts.now >= due + facts.timing().check_timeout
-            || facts.now >= due && watch::would_hear(facts, &self.peers, id)
+            || facts.now >= due && ring::would_hear(facts, &self.peers, id)
     }
 
     /// Returns the next time at which a member will have been silent long enough for a check.
     fn next_sweep(&self, facts: &Facts, is_acting: bool) -> Timestamp {
-        let look_beside = is_acting && !facts.isolated && self.peers.has_official_check();
+        let checks_quiet_members = is_acting && !facts.isolated && self.peers.has_official_check();
         // Poll while a check is overdue, because no message announces that we became the checker.
         let soon = facts.now + facts.timing().heartbeat_interval;
         let short = facts.timing().short_silence();
         let mut peers = self.peers.iter();
-        let is_accused = peers.any(|(id, peer)| {
-            self.is_open(id) && (peer.suspicion.is_some() || self.is_accused_here(facts, id))
+        let is_reported = peers.any(|(id, peer)| {
+            self.is_open(id) && (peer.suspicion.is_some() || self.is_credibly_reported(facts, id))
         });
-        let mut next = if is_accused { soon } else { Timestamp::FAR_FUTURE };
+        let mut next = if is_reported { soon } else { Timestamp::FAR_FUTURE };
         for (_, record) in facts.contacts.expected() {
             let id = record.id();
             if facts.is_me(&id) || !self.is_open(&id) {
                 continue;
             }
             let mut at = self.peers.final_check_due(record, facts.timing());
-            if look_beside && !self.peers.is_doubtful(&id) {
+            if checks_quiet_members && !self.peers.is_doubtful(&id) {
                 at = at.min(self.peers.watched_since(record) + short + Duration::from_nanos(1));
             }
             next = next.min(if at <= facts.now { soon } else { at });

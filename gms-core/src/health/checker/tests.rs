@@ -20,7 +20,7 @@ fn checking() -> Fixture {
 }
 
 fn verdict(test: &Fixture, n: u8) -> Option<Verdict> {
-    test.health.verdict(&id(n)).map(|standing| standing.evidence.verdict)
+    test.health.verdict(&id(n)).map(|in_force| in_force.evidence.verdict)
 }
 
 const PASSED: [&str; 6] = [
@@ -228,8 +228,8 @@ fn a_sick_member_is_silent_after_r() {
     assert!(test.lines().is_empty());
     test.pass(1, &[1, 2, 4]);
     assert_eq!(test.lines(), ["1250 ! m3 silent"]);
-    let standing = test.health.verdict(&id(3)).expect("silent");
-    assert_eq!(standing.evidence.probe, Some(ProbeOutcome::Sick));
+    let in_force = test.health.verdict(&id(3)).expect("silent");
+    assert_eq!(in_force.evidence.probe, Some(ProbeOutcome::Sick));
 }
 
 #[test]
@@ -269,9 +269,9 @@ fn a_second_accusation_joins_the_check_that_runs() {
     test.hears_accusation(2, 1, &[3], Flags::default());
     assert!(test.lines_with("connect").is_empty());
     test.pass(250, &[1, 2, 4]);
-    let standing = test.health.verdict(&id(3)).expect("silent");
-    let accusers: Vec<_> = standing.evidence.accusations.iter().map(|a| a.by).collect();
-    assert_eq!(accusers, [id(2), id(4)]);
+    let in_force = test.health.verdict(&id(3)).expect("silent");
+    let reporters: Vec<_> = in_force.evidence.accusations.iter().map(|a| a.by).collect();
+    assert_eq!(reporters, [id(2), id(4)]);
 }
 
 #[test]

@@ -199,15 +199,15 @@ fn looks_are_bounded_however_many_errors_are_forged() {
     (1..64).for_each(|n| test.finds_nobody_at(n));
     (1..64).for_each(|n| test.finds_nobody_at(n));
     assert_eq!(test.lines_with("connect").len(), 63);
-    let (mut signs, mut peers) = (super::Signs::default(), Peers::default());
+    let (mut crash_signals, mut peers) = (super::CrashSignals::default(), Peers::default());
     let view = view_with(200, 3, timing());
     let mut other = Fixture::in_view(view.clone(), 0);
     other.with(|_, facts, out| {
         for member in view.members().iter().skip(1) {
-            signs.look(facts, &mut peers, member.member.id, out);
+            crash_signals.probe(facts, &mut peers, member.member.id, out);
         }
     });
-    assert_eq!(other.lines_with("connect").len(), super::LOOKS_MAX);
+    assert_eq!(other.lines_with("connect").len(), super::PROBES_MAX);
 }
 
 #[test]
@@ -301,7 +301,7 @@ fn processes_that_died_together_are_found_together() {
 }
 
 fn verdict(test: &Fixture, n: u8) -> Option<Verdict> {
-    test.health.verdict(&id(n)).map(|standing| standing.evidence.verdict)
+    test.health.verdict(&id(n)).map(|in_force| in_force.evidence.verdict)
 }
 
 #[test]

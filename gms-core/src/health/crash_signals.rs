@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use crate::evidence::{Finding, ProbeOutcome};
 use crate::facts::Facts;
-use crate::health::inquiry::{check_target, finding};
-use crate::health::peers::{Look, Peer, Peers};
+use crate::health::heartbeat_request::{check_target, finding};
+use crate::health::peers::{CrashProbe, Peer, Peers};
 use crate::io::{ProbeId, WatchId};
 use crate::member::MemberId;
 use crate::outbox::Outbox;
@@ -23,13 +23,13 @@ use crate::wire::Feature;
 
 /// Maximum number of concurrent probes. It covers most mass failures, but keeps forged ICMP errors
 /// from making a member connect to a whole large cluster.
-const LOOKS_MAX: usize = 64;
+const PROBES_MAX: usize = 64;
 
 /// Delays between the retries of a probe that was reset.
 ///
 /// A kernel closes a killed process's connections before its listener, and resets those that it
 /// accepted in between. So the first retry usually finds the port closed.
-const AGAIN_AFTER_MS: [u64; 7] = [0, 1, 2, 4, 8, 16, 32];
+const RETRY_DELAYS_MS: [u64; 7] = [0, 1, 2, 4, 8, 16, 32];
 
 /// The watched member and the connection to it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,14 +43,14 @@ struct Watched {
 
 /// The watch connection, and the probes that crash signals have started.
 #[derive(Debug, Default)]
-pub(super) struct Signs {
+pub(super) struct CrashSignals {
     watched: Option<Watched>,
-    looks: BTreeMap<ProbeId, Look>,
+    probes: BTreeMap<ProbeId, CrashProbe>,
     /// What ended watch connections prove about members that have not responded since.
     proofs: BTreeMap<MemberId, Result<(), NoProof>>,
 }
 
-impl Signs {
+impl CrashSignals {
     /// Points the watch connection at `subject`, and reopens it when that is due.
     //= docs/protocol.md#fd-29
     pub(super) fn follow(&mut self, facts: &Facts, subject: Option<MemberId>, out: &mut Outbox) {
@@ -112,32 +112,33 @@ impl Signs {
     }
 
     /// Probes `member`, at most once per heartbeat interval.
-    pub(super) fn look(&mut self, facts: &Facts, peers: &mut Peers, member: MemberId, out: &mut Outbox) {
+    pub(super) fn probe(&mut self, facts: &Facts, peers: &mut Peers, member: MemberId, out: &mut Outbox) {
         let peer = peers.of_mut(member);
-        let is_looking = self.is_looking_at(&member);
+        let is_probing = self.is_probing(&member);
         // The rate limit guards against forged signals, so proof of death bypasses it.
-        if !is_looking && self.has_room() && (facts.now >= peer.look_from || self.proof(&member).is_ok()) {
-            peer.look_from = facts.now + facts.timing().heartbeat_interval;
-            self.connect(facts, Look { member, resets: 0 }, out);
+        if !is_probing && self.has_room() && (facts.now >= peer.next_probe_at || self.proof(&member).is_ok())
+        {
+            peer.next_probe_at = facts.now + facts.timing().heartbeat_interval;
+            self.connect(facts, CrashProbe { member, resets: 0 }, out);
         }
     }
 
     fn has_room(&self) -> bool {
-        self.looks.len() < LOOKS_MAX
+        self.probes.len() < PROBES_MAX
     }
 
-    pub(super) fn is_looking_at(&self, member: &MemberId) -> bool {
-        self.looks.values().any(|look| look.member == *member)
+    pub(super) fn is_probing(&self, member: &MemberId) -> bool {
+        self.probes.values().any(|probe| probe.member == *member)
     }
 
     /// Opens a probe's connection, unless too many are open or the member already has one.
-    pub(super) fn connect(&mut self, facts: &Facts, look: Look, out: &mut Outbox) {
-        if !self.has_room() || self.is_looking_at(&look.member) {
+    pub(super) fn connect(&mut self, facts: &Facts, probe: CrashProbe, out: &mut Outbox) {
+        if !self.has_room() || self.is_probing(&probe.member) {
             return;
         }
-        let Some(target) = check_target(facts, &look.member) else { return };
-        let probe = out.start_probe(target, facts.timing().check_timeout);
-        self.looks.insert(probe, look);
+        let Some(target) = check_target(facts, &probe.member) else { return };
+        let id = out.start_probe(target, facts.timing().check_timeout);
+        self.probes.insert(id, probe);
     }
 
     /// Returns the probed member and the finding, or `None` if the probe was started elsewhere.
@@ -146,15 +147,15 @@ impl Signs {
         &mut self,
         facts: &Facts,
         peers: &mut Peers,
-        probe: ProbeId,
+        id: ProbeId,
         outcome: ProbeOutcome,
     ) -> Option<(MemberId, Option<Finding>)> {
-        let Look { member, resets } = self.looks.remove(&probe)?;
+        let CrashProbe { member, resets } = self.probes.remove(&id)?;
         if outcome == ProbeOutcome::Reset
-            && let Some(pause) = AGAIN_AFTER_MS.get(resets)
+            && let Some(pause) = RETRY_DELAYS_MS.get(resets)
         {
             let at = facts.now + Duration::from_millis(*pause);
-            peers.of_mut(member).repeated_look = Some((at, Look { member, resets: resets + 1 }));
+            peers.of_mut(member).probe_retry = Some((at, CrashProbe { member, resets: resets + 1 }));
         }
         if outcome == ProbeOutcome::Ok
             && let Some(watched) = self.watched.as_mut().filter(|w| w.member == member)
@@ -170,15 +171,15 @@ impl Signs {
     /// Returns when to reopen the watch connection or retry a probe.
     pub(super) fn poll_timeout(&self, peers: &Peers) -> Option<Timestamp> {
         let reopen = self.watched.filter(|w| w.watch.is_none()).map(|w| w.reopen_at);
-        peers.iter().filter_map(|(_, peer)| peer.repeated_look).map(|(at, _)| at).chain(reopen).min()
+        peers.iter().filter_map(|(_, peer)| peer.probe_retry).map(|(at, _)| at).chain(reopen).min()
     }
 
     /// Drops the connections and proofs of removed members.
     pub(super) fn handle_view_installed(&mut self, facts: &Facts, out: &mut Outbox) {
-        self.looks.retain(|probe, look| {
-            let stays = facts.view.contains(&look.member);
+        self.probes.retain(|id, probe| {
+            let stays = facts.view.contains(&probe.member);
             if !stays {
-                out.stop_probe(*probe);
+                out.stop_probe(*id);
             }
             stays
         });
@@ -192,9 +193,9 @@ impl Signs {
 
 /// Takes the probes whose retry is due.
 //= docs/protocol.md#fd-29
-pub(super) fn take_due(now: Timestamp, peers: &mut Peers) -> Vec<Look> {
+pub(super) fn take_due(now: Timestamp, peers: &mut Peers) -> Vec<CrashProbe> {
     let due = |(_, peer): (&MemberId, &mut Peer)| {
-        peer.repeated_look.take_if(|(at, _)| *at <= now).map(|(_, look)| look)
+        peer.probe_retry.take_if(|(at, _)| *at <= now).map(|(_, probe)| probe)
     };
     peers.iter_mut().filter_map(due).collect()
 }

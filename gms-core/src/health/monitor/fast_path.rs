@@ -16,7 +16,7 @@ use crate::config::{AUTO_RECIPIENTS_VIEW_MAX, CrashDetection};
 use crate::evidence::{Finding, ProbeOutcome, Reason};
 use crate::facts::Facts;
 use crate::health::verdict::PROOF_MAX;
-use crate::health::{final_checks, signs, watch};
+use crate::health::{checker, crash_signals, ring};
 use crate::io::{ProbeId, WatchId};
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody, RequestId};
@@ -39,10 +39,10 @@ impl Health {
         report: WatchReport,
         out: &mut Outbox,
     ) {
-        let Some(member) = self.signs.handle_watch_ended(facts, watch, report) else { return };
+        let Some(member) = self.crash_signals.handle_watch_ended(facts, watch, report) else { return };
         // Go on even if others have reported the member: only its watcher can have proof.
-        if self.may_accuse(facts, &member) {
-            self.signs.look(facts, &mut self.peers, member, out);
+        if self.may_suspect(facts, &member) {
+            self.crash_signals.probe(facts, &mut self.peers, member, out);
         } else if self.may_prove(facts, &member) {
             self.raise(facts, &[member], Reason::Disconnected, None, out);
         }
@@ -50,21 +50,21 @@ impl Health {
 
     /// The incarnation that the handshake of `watch` must reach, if it has a handshake.
     pub(crate) fn handshake_of(&self, watch: WatchId) -> Option<MemberId> {
-        self.signs.handshake_of(watch)
+        self.crash_signals.handshake_of(watch)
     }
 
     /// Why this member's own watch connection gave the coordinator no proof against `member`.
     pub(crate) fn missing_proof(&self, member: &MemberId) -> NoProof {
-        self.signs.proof(member).err().unwrap_or(NoProof::Unreported)
+        self.crash_signals.proof(member).err().unwrap_or(NoProof::Unreported)
     }
 
     /// Whether this member has proof against `member`, has not reported it yet, and may do so.
     //= docs/protocol.md#fd-34
     fn may_prove(&self, facts: &Facts, member: &MemberId) -> bool {
-        let may_accuse_again = self.awaits_proof(member) && !facts.isolated && !facts.sick;
+        let may_report_again = self.awaits_proof(member) && !facts.isolated && !facts.sick;
         facts.view.has(Feature::ProofOfDeath)
-            && self.signs.proof(member).is_ok()
-            && (self.may_accuse(facts, member) || may_accuse_again)
+            && self.crash_signals.proof(member).is_ok()
+            && (self.may_suspect(facts, member) || may_report_again)
     }
 
     /// Whether this member has reported `member` without proof of death.
@@ -80,36 +80,36 @@ impl Health {
             return;
         }
         let Some(member) = facts.others().find(|m| m.endpoint.addr == to).map(|m| m.id) else { return };
-        if let Some(ended) = final_checks::handle_unreachable(facts, &mut self.peers, &member, out) {
+        if let Some(ended) = checker::handle_unreachable(facts, &mut self.peers, &member, out) {
             return self.conclude(facts, ended, facts.me.id, out);
         }
-        if self.is_worth_a_look(facts, member) {
-            self.signs.look(facts, &mut self.peers, member, out);
+        if self.should_probe(facts, member) {
+            self.crash_signals.probe(facts, &mut self.peers, member, out);
         }
     }
 
     /// Points the watch connection at the member that we now watch.
-    pub(super) fn follow_subject(&mut self, facts: &Facts, out: &mut Outbox) {
+    pub(super) fn update_watch_connection(&mut self, facts: &Facts, out: &mut Outbox) {
         // A dying process may close its listener first, or fall silent while its program stops.
         // Moving on would lose the proof that follows.
-        if self.signs.connected_to().is_some_and(|member| self.awaits_proof(&member)) {
+        if self.crash_signals.connected_to().is_some_and(|member| self.awaits_proof(&member)) {
             return;
         }
-        let subject = if is_fast(facts) { watch::subject(facts, &self.peers) } else { None };
-        let subject = subject.map(|place| facts.contacts.at(place).id());
-        self.signs.follow(facts, subject, out);
+        let subject = if is_fast(facts) { ring::watched_index(facts, &self.peers) } else { None };
+        let subject = subject.map(|index| facts.contacts.at(index).id());
+        self.crash_signals.follow(facts, subject, out);
     }
 
     /// Acts on a probe's outcome. Returns `false` if no crash signal started that probe.
     //= docs/protocol.md#fd-29
-    pub(super) fn handle_look_done(
+    pub(super) fn handle_crash_probe_done(
         &mut self,
         facts: &Facts,
         probe: ProbeId,
         outcome: ProbeOutcome,
         out: &mut Outbox,
     ) -> bool {
-        let found = self.signs.handle_probe_done(facts, &mut self.peers, probe, outcome);
+        let found = self.crash_signals.handle_probe_done(facts, &mut self.peers, probe, outcome);
         let Some((member, finding)) = found else { return false };
         match finding {
             Some(Finding::Alive) => self.peers.reconsider(),
@@ -117,24 +117,24 @@ impl Health {
                 self.raise(facts, &[member], Reason::Disconnected, None, out);
             }
             Some(Finding::Other(other)) => self.handle_replaced(facts, member, other, out),
-            Some(Finding::Refused) if self.may_accuse(facts, &member) => {
+            Some(Finding::Refused) if self.may_suspect(facts, &member) => {
                 self.raise(facts, &[member], Reason::Refused, None, out);
             }
             Some(Finding::Refused | Finding::Silent) => {}
             // The probe was inconclusive, so fall back on heartbeat requests.
-            None => watch::begin_at_once(facts, &mut self.peers, member, &mut self.rng, out),
+            None => ring::start_check_now(facts, &mut self.peers, member, &mut self.rng, out),
         }
         true
     }
 
     /// Pings all members after a crash. Datagrams to other dead processes cause ICMP errors.
     //= docs/protocol.md#fd-33
-    pub(super) fn sound_out(&mut self, facts: &Facts, out: &mut Outbox) {
+    pub(super) fn ping_all(&mut self, facts: &Facts, out: &mut Outbox) {
         let is_recent = |at| facts.now.since(at) < facts.timing().heartbeat_interval;
-        if !is_fast(facts) || self.sounded_out_at.is_some_and(is_recent) {
+        if !is_fast(facts) || self.pinged_all_at.is_some_and(is_recent) {
             return;
         }
-        self.sounded_out_at = Some(facts.now);
+        self.pinged_all_at = Some(facts.now);
         let request = RequestId(self.rng.u64(..));
         for target in facts.others().map(|m| m.id).filter(|id| !self.is_suspect(id)) {
             // In a large view, reading all answers would take longer than the wait that they end.
@@ -152,10 +152,10 @@ impl Health {
     /// Returns until when a removal waits for pinged members that have not responded.
     //= docs/protocol.md#vw-1
     pub(super) fn answers_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
-        let asked = self.sounded_out_at.filter(|at| facts.now.since(*at) < facts.timing().check_timeout)?;
+        let asked = self.pinged_all_at.filter(|at| facts.now.since(*at) < facts.timing().check_timeout)?;
         let until = |id: MemberId| {
             let record = facts.contacts.get(&id).filter(|record| record.echoed(|_| true) < Some(asked))?;
-            let wait = if self.signs.is_looking_at(&id) { PROOF_MAX } else { ANSWER_MAX };
+            let wait = if self.crash_signals.is_probing(&id) { PROOF_MAX } else { ANSWER_MAX };
             Some(
                 asked
                     + (record.link().rtt().unwrap_or_default() * 4 + wait).min(facts.timing().check_timeout),
@@ -170,21 +170,21 @@ impl Health {
     }
 
     /// Retries the probes that were reset and are due again.
-    pub(super) fn repeat_looks(&mut self, facts: &Facts, out: &mut Outbox) {
-        for again in signs::take_due(facts.now, &mut self.peers) {
-            if self.is_worth_a_look(facts, again.member) {
-                self.signs.connect(facts, again, out);
+    pub(super) fn retry_probes(&mut self, facts: &Facts, out: &mut Outbox) {
+        for again in crash_signals::take_due(facts.now, &mut self.peers) {
+            if self.should_probe(facts, again.member) {
+                self.crash_signals.connect(facts, again, out);
             }
         }
     }
 
     /// Whether to probe `member`. A running check or a recent report makes that unnecessary.
-    fn is_worth_a_look(&self, facts: &Facts, member: MemberId) -> bool {
+    fn should_probe(&self, facts: &Facts, member: MemberId) -> bool {
         let peer = self.peers.of(&member);
         let is_checked = peer.final_check.is_some() || self.verifications.is_running(&member);
-        let is_accused = peer.accusations.is_any_recent(facts.now, facts.timing().heartbeat_interval);
+        let is_reported = peer.accusations.is_any_recent(facts.now, facts.timing().heartbeat_interval);
         // Only the watcher can bring proof, so it goes on whatever the others do.
-        self.may_prove(facts, &member) || self.may_accuse(facts, &member) && !is_checked && !is_accused
+        self.may_prove(facts, &member) || self.may_suspect(facts, &member) && !is_checked && !is_reported
     }
 }
 

@@ -3,7 +3,7 @@
 //! A [`FinalCheck`] is the last test of one suspect before its removal. The checker is normally
 //! the coordinator. It runs at most one check per suspect, and later suspect reports join that
 //! check. A check is *official* if its verdict may remove the suspect, rather than only inform a
-//! user. A function returns [`Ended`] when its event decides a check or revokes a verdict.
+//! user. A function returns [`CheckResult`] when its event decides a check or revokes a verdict.
 //!
 //! Members often die together, so checks affect each other. No suspect may serve as a *verifier*,
 //! one of the two members that test another suspect on the checker's behalf.
@@ -16,12 +16,12 @@ use crate::contacts::Contact;
 use crate::event::Event;
 use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
-use crate::health::accusations::Accusation;
 use crate::health::final_check::FinalCheck;
 use crate::health::peers::{Peer, Peers};
+use crate::health::received_reports::SuspectReport;
 use crate::health::removal::revoke;
-use crate::health::suspicion;
-use crate::health::verdict::{Ended, PROOF_MAX};
+use crate::health::suspect_report;
+use crate::health::verdict::{CheckResult, PROOF_MAX};
 use crate::io::ProbeId;
 use crate::member::MemberId;
 use crate::message::CheckId;
@@ -35,7 +35,7 @@ pub(super) fn handle_contact(
     peers: &mut Peers,
     contact: &Contact,
     out: &mut Outbox,
-) -> Option<Ended> {
+) -> Option<CheckResult> {
     let peer = peers.known(&contact.from)?;
     if let Some(check) = &peer.final_check {
         return if check.is_alive_by(contact) { end(facts, peer, Verdict::Alive, out) } else { None };
@@ -51,12 +51,12 @@ pub(super) fn handle_unreachable(
     peers: &mut Peers,
     member: &MemberId,
     out: &mut Outbox,
-) -> Option<Ended> {
+) -> Option<CheckResult> {
     let peer = peers.known(member)?;
     let check = peer.final_check.as_mut()?;
     check.handle_unreachable(facts);
     // During the recheck this is as good as a refused connection. Over QUIC it is the same thing.
-    if check.looks_again() {
+    if check.is_rechecking() {
         return end(facts, peer, Verdict::Gone, out);
     }
     let due = check.due(facts);
@@ -67,8 +67,8 @@ pub(super) fn handle_unreachable(
 /// Records that `watcher` is dead, and so can't prove the death of the next member in the ring.
 //= docs/protocol.md#fd-21
 pub(super) fn handle_watcher_died(facts: &Facts, peers: &mut Peers, watcher: &MemberId) {
-    let next = facts.view.place(watcher).and_then(|place| ring::after(facts.view.len(), place).next());
-    let Some(next) = next.map(|place| facts.contacts.at(place).id()).filter(|id| !facts.is_me(id)) else {
+    let next = facts.view.place(watcher).and_then(|index| ring::after(facts.view.len(), index).next());
+    let Some(next) = next.map(|index| facts.contacts.at(index).id()).filter(|id| !facts.is_me(id)) else {
         return;
     };
     let peer = peers.of_mut(next);
@@ -87,7 +87,7 @@ pub(super) fn handle_heard(
     member: MemberId,
     by: MemberId,
     out: &mut Outbox,
-) -> Option<Ended> {
+) -> Option<CheckResult> {
     let peer = peers.known(&member)?;
     if let Some(check) = &mut peer.final_check {
         check.note_finding(by, Finding::Alive);
@@ -100,7 +100,7 @@ pub(super) fn handle_heard(
 /// Starts a final check of each member in `found`. None of them may have one already.
 //= docs/protocol.md#fd-16
 //= docs/protocol.md#fd-24
-pub(super) fn begin(
+pub(super) fn start(
     facts: &Facts,
     peers: &mut Peers,
     found: &[(MemberId, Reason)],
@@ -114,10 +114,10 @@ pub(super) fn begin(
     barred.extend(peers.those(is_doubtful));
     for (suspect, reason) in found {
         out.event(Event::FinalCheckStarted { member: facts.subject(suspect), reason: *reason });
-        let accusations = suspicion::accusations_of(facts, peers, suspect);
+        let accusations = suspect_report::reports_about(facts, peers, suspect);
         if !accusations.is_empty() {
             // Reports start at most one check per suspect and check timeout.
-            peers.of_mut(*suspect).accusable_from = facts.now + facts.timing().check_timeout;
+            peers.of_mut(*suspect).next_check_at = facts.now + facts.timing().check_timeout;
         }
         for check in peers.iter_mut().filter_map(|(_, peer)| peer.final_check.as_mut()) {
             check.replace_verifier(facts, suspect, &barred, rng, out);
@@ -134,9 +134,9 @@ pub(super) fn begin(
 
 /// Adds a suspect report to the running check, if any, which makes that check official.
 //= docs/protocol.md#fd-24
-pub(super) fn accuse(facts: &Facts, peers: &mut Peers, suspect: &MemberId, accusation: &Accusation) {
+pub(super) fn add_report(facts: &Facts, peers: &mut Peers, suspect: &MemberId, accusation: &SuspectReport) {
     if let Some(check) = peers.known(suspect).and_then(|peer| peer.final_check.as_mut()) {
-        check.accuse(facts, accusation.clone());
+        check.add_report(facts, accusation.clone());
         let due = check.due(facts);
         peers.continue_final_checks(due);
     }
@@ -150,7 +150,7 @@ pub(super) fn handle_verify_reply(
     suspect: &MemberId,
     finding: Finding,
     out: &mut Outbox,
-) -> Option<Ended> {
+) -> Option<CheckResult> {
     let peer = peers.known(suspect)?;
     let check = peer.final_check.as_mut().filter(|check| check.id() == id)?;
     if !check.handle_finding(facts, from, finding, out) {
@@ -169,7 +169,7 @@ pub(super) fn handle_probe_done(
     probe: ProbeId,
     outcome: ProbeOutcome,
     out: &mut Outbox,
-) -> Option<Option<Ended>> {
+) -> Option<Option<CheckResult>> {
     let is_probed = |peer: &Peer| peer.final_check.as_ref().is_some_and(|check| check.is_probed_by(probe));
     let peer = peers.iter_mut().map(|(_, peer)| peer).find(|peer| is_probed(peer))?;
     let check = peer.final_check.as_mut()?;
@@ -181,7 +181,7 @@ pub(super) fn handle_probe_done(
 }
 
 /// Repeats the requests that are due, and ends the checks that have timed out.
-pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> Vec<Ended> {
+pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> Vec<CheckResult> {
     if facts.now < peers.timers.final_checks {
         return Vec::new();
     }
@@ -211,7 +211,7 @@ pub(super) fn handle_view_installed(facts: &Facts, peers: &mut Peers) {
     }
 }
 
-fn end(facts: &Facts, peer: &mut Peer, verdict: Verdict, out: &mut Outbox) -> Option<Ended> {
+fn end(facts: &Facts, peer: &mut Peer, verdict: Verdict, out: &mut Outbox) -> Option<CheckResult> {
     peer.final_check.take().map(|check| check.end(facts, verdict, out))
 }
 

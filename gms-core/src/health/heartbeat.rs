@@ -29,9 +29,9 @@ const GROUPS: u32 = 50;
 #[derive(Debug)]
 pub(crate) struct Heartbeats {
     at: Timestamp,
-    takes_turns: bool,
+    staggers: bool,
     /// Whether staggering starts after the next round, which all members send together.
-    turns_begin: bool,
+    starts_staggering: bool,
     /// View indices of the recipients, or `None` for all members.
     recipients: Option<Vec<usize>>,
     /// Members that already got their next heartbeat, as a response to theirs.
@@ -44,11 +44,11 @@ pub(crate) struct Heartbeats {
 
 impl Heartbeats {
     /// Creates a schedule whose first round is due at once.
-    pub(crate) const fn new(now: Timestamp, takes_turns: bool) -> Self {
+    pub(crate) const fn new(now: Timestamp, staggers: bool) -> Self {
         Self {
             at: now,
-            takes_turns,
-            turns_begin: takes_turns,
+            staggers,
+            starts_staggering: staggers,
             recipients: None,
             answered: BTreeSet::new(),
             has_distant: false,
@@ -70,7 +70,7 @@ impl Heartbeats {
     //= docs/protocol.md#lv-10
     pub(crate) fn answers(&mut self, facts: &Facts, from: MemberId) -> bool {
         reach::is_large(&facts.view)
-            && !self.takes_turns
+            && !self.staggers
             && facts.view.is_holder(&facts.me.id)
             && !facts.view.is_holder(&from)
             // A second heartbeat in one interval arrives just before our round, so leave it to
@@ -87,13 +87,13 @@ impl Heartbeats {
     /// Whether this round skips distant members. Staggered rounds don't, as they detect crashes.
     //= docs/protocol.md#lv-13
     pub(crate) fn skips_distant(&self) -> bool {
-        self.rounds_skipped.is_some_and(|rounds| rounds > 0) && !self.takes_turns
+        self.rounds_skipped.is_some_and(|rounds| rounds > 0) && !self.staggers
     }
 
     /// Turns staggering on after the next round, or off. The next view realigns the members.
-    pub(crate) const fn set_take_turns(&mut self, takes_turns: bool) {
-        if self.takes_turns != takes_turns {
-            (self.takes_turns, self.turns_begin) = (takes_turns, takes_turns);
+    pub(crate) const fn set_staggered(&mut self, staggers: bool) {
+        if self.staggers != staggers {
+            (self.staggers, self.starts_staggering) = (staggers, staggers);
         }
     }
 
@@ -123,45 +123,45 @@ impl Heartbeats {
     fn next_after(&mut self, facts: &Facts) -> Duration {
         let interval = facts.timing().heartbeat_interval;
         //= docs/protocol.md#lv-14
-        if facts.is_one_of_many() && !self.takes_turns {
+        if facts.is_one_of_many() && !self.staggers {
             return until_group(facts, interval / GROUPS);
         }
-        if self.has_distant && !self.takes_turns {
+        if self.has_distant && !self.staggers {
             let wait = until_group(facts, interval);
             // A member whose wall clock is a little slow would otherwise send each round twice.
             return if wait < interval / GROUPS { interval } else { wait };
         }
-        if !std::mem::take(&mut self.turns_begin) {
+        if !std::mem::take(&mut self.starts_staggering) {
             return interval;
         }
         // All members have just sent together. Spread their next rounds evenly over the interval.
-        let place = facts.view.place(&facts.me.id).expect("a member installs only views that contain it");
+        let index = facts.view.place(&facts.me.id).expect("a member installs only views that contain it");
         let [position, members] =
-            [place + 1, facts.view.len()].map(|n| u32::try_from(n).expect("views have fewer members"));
+            [index + 1, facts.view.len()].map(|n| u32::try_from(n).expect("views have fewer members"));
         interval * position / members
     }
 
     /// Computes from a new view which members get our heartbeats, and which send theirs to us.
     //= docs/protocol.md#lv-1
     //= docs/protocol.md#lv-4
-    pub(crate) fn settle_recipients(&mut self, facts: &mut Facts) {
+    pub(crate) fn update_recipients(&mut self, facts: &mut Facts) {
         let me = facts.view.place(&facts.me.id).expect("a member installs only views that contain it");
         self.recipients = reach::recipients(&facts.view, me);
         facts.contacts.expect(reach::senders(&facts.view, me), facts.now);
         let had_distant = std::mem::replace(&mut self.has_distant, reach::has_distant_members(&facts.view));
         if had_distant || self.has_distant {
-            for place in 0..facts.view.len() {
+            for index in 0..facts.view.len() {
                 facts
                     .contacts
-                    .at_mut(place)
-                    .set_distant(reach::are_distant(&facts.view, me, place), facts.now);
+                    .at_mut(index)
+                    .set_distant(reach::are_distant(&facts.view, me, index), facts.now);
             }
         }
     }
 
     /// Schedules the round that confirms a newly installed view. Joiners and leavers wait for it.
     //= docs/protocol.md#fd-4
-    pub(crate) fn show_view(&mut self, facts: &Facts, decided: Option<&Change>) {
+    pub(crate) fn confirm_view(&mut self, facts: &Facts, decided: Option<&Change>) {
         if reach::is_large(&facts.view) && decided.is_some_and(|change| !is_awaited(facts, change)) {
             return;
         }
@@ -172,10 +172,10 @@ impl Heartbeats {
             && decided.is_some_and(|change| !change.is_empty() && !is_awaited(facts, change));
         // A round from all members after each of many joins would overload a cluster that forms.
         //= docs/protocol.md#lv-13
-        if is_bystander && !self.takes_turns && decided.is_some_and(only_adds_bystanders) {
+        if is_bystander && !self.staggers && decided.is_some_and(only_adds_bystanders) {
             return;
         }
-        self.turns_begin = self.takes_turns;
+        self.starts_staggering = self.staggers;
         self.rounds_skipped = None;
         self.answered.clear();
         // If no member waits, delay the round: n² heartbeats would slow down the view's delivery.
@@ -231,7 +231,7 @@ mod tests {
             let facts = Facts::of(view_with(size, 3, timing()), me);
             let mut heartbeats = Heartbeats::new(facts.now, false);
             assert!(heartbeats.are_due(&facts));
-            heartbeats.show_view(
+            heartbeats.confirm_view(
                 &facts,
                 Some(&Change { left: vec![id(201)], ..Change::empty(&facts.view, id(0)) }),
             );
@@ -242,12 +242,12 @@ mod tests {
     //= docs/protocol.md#lv-14
     #[test]
     fn a_large_view_sends_in_groups() {
-        for (size, me, takes_turns, next) in
+        for (size, me, staggers, next) in
             [(129, 5, false, 197), (129, 1, false, 200), (129, 128, true, 200), (32, 5, false, 200)]
         {
             let mut facts = Facts::of(large_view(size, 3, 3), me);
             facts.clock = WallClock::new(facts.view.epoch + 1_003_000, facts.now);
-            let mut heartbeats = Heartbeats::new(facts.now, takes_turns);
+            let mut heartbeats = Heartbeats::new(facts.now, staggers);
             assert!(heartbeats.are_due(&facts));
             assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next));
         }
@@ -261,7 +261,7 @@ mod tests {
             let mut facts = Facts::of(view_with(size, 3, timing()), 5);
             facts.clock = WallClock::new(facts.view.epoch + since * 1_000, facts.now);
             let mut heartbeats = Heartbeats::new(facts.now, false);
-            heartbeats.settle_recipients(&mut facts);
+            heartbeats.update_recipients(&mut facts);
             assert!(heartbeats.are_due(&facts));
             assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next), "{size} at {since}");
         }
@@ -277,7 +277,8 @@ mod tests {
             let mut heartbeats = Heartbeats::new(facts.now, false);
             assert!(heartbeats.are_due(&facts));
             let (joined, left) = (vec![member(200).into()], Vec::from_iter(leaver));
-            heartbeats.show_view(&facts, Some(&Change { joined, left, ..Change::empty(&facts.view, id(0)) }));
+            heartbeats
+                .confirm_view(&facts, Some(&Change { joined, left, ..Change::empty(&facts.view, id(0)) }));
             assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next));
         }
     }

@@ -13,8 +13,8 @@ use fastrand::Rng;
 
 use crate::evidence::Reason;
 use crate::facts::Facts;
-use crate::health::accusations::Accusation;
 use crate::health::peers::{Peers, Suspicion};
+use crate::health::received_reports::SuspectReport;
 use crate::member::MemberId;
 use crate::message::{AccusationId, DatagramBody, FrameBody, SUSPECT_REQUESTS_PER_DATAGRAM, SuspectRequest};
 use crate::outbox::Outbox;
@@ -25,7 +25,7 @@ const EVERYONE_VIEW_MAX: usize = 9;
 
 /// One report, for all members that became suspects at the same time.
 #[derive(Debug)]
-struct Round {
+struct OutgoingReport {
     id: AccusationId,
     repeat_at: Timestamp,
     /// Whether a checker has acked the report since it was last sent.
@@ -33,9 +33,9 @@ struct Round {
 }
 
 /// Returns our own suspicion of `id` in the form of a report.
-pub(super) fn as_accusation(facts: &Facts, peers: &Peers, id: &MemberId) -> Option<Accusation> {
+pub(super) fn own_report(facts: &Facts, peers: &Peers, id: &MemberId) -> Option<SuspectReport> {
     let suspicion = peers.of(id).suspicion?;
-    Some(Accusation {
+    Some(SuspectReport {
         by: facts.me.id,
         reason: suspicion.reason,
         silent_for: silence(facts, id, suspicion.since),
@@ -45,15 +45,15 @@ pub(super) fn as_accusation(facts: &Facts, peers: &Peers, id: &MemberId) -> Opti
 }
 
 /// Returns all reports in force about `id`, our own first.
-pub(super) fn accusations_of(facts: &Facts, peers: &Peers, id: &MemberId) -> Vec<Accusation> {
-    let own = as_accusation(facts, peers, id);
+pub(super) fn reports_about(facts: &Facts, peers: &Peers, id: &MemberId) -> Vec<SuspectReport> {
+    let own = own_report(facts, peers, id);
     own.into_iter().chain(peers.of(id).accusations.in_force().cloned()).collect()
 }
 
 /// The reports that this member keeps sending.
 #[derive(Debug, Default)]
 pub(super) struct Suspicions {
-    rounds: Vec<Round>,
+    rounds: Vec<OutgoingReport>,
 }
 
 impl Suspicions {
@@ -71,7 +71,7 @@ impl Suspicions {
         for id in members {
             peers.of_mut(*id).suspicion = Some(Suspicion { since: facts.now, reason, replaced_by, round });
         }
-        self.rounds.push(Round { id: round, repeat_at: facts.now, is_answered: false });
+        self.rounds.push(OutgoingReport { id: round, repeat_at: facts.now, is_answered: false });
         self.drop_empty_rounds(peers);
     }
 
@@ -101,10 +101,10 @@ impl Suspicions {
             }
             let requests = requests(facts, peers, round.id);
             for request in &requests {
-                tell(request.member, round.id, std::slice::from_ref(request), out);
+                send(request.member, round.id, std::slice::from_ref(request), out);
             }
             if !is_acting {
-                round.tell(facts, peers, &requests, out);
+                round.send(facts, peers, &requests, out);
             }
         }
     }
@@ -118,24 +118,24 @@ impl Suspicions {
 
     /// Drops the reports that have no suspect left.
     pub(super) fn drop_empty_rounds(&mut self, peers: &Peers) {
-        let is_open = |round: &Round| {
+        let is_open = |round: &OutgoingReport| {
             peers.iter().any(|(_, peer)| peer.suspicion.is_some_and(|suspicion| suspicion.round == round.id))
         };
         self.rounds.retain(is_open);
     }
 }
 
-impl Round {
+impl OutgoingReport {
     /// Sends the report to the voters. In a small view all members get it, so each can explain a
     /// check.
-    fn tell(&mut self, facts: &Facts, peers: &Peers, requests: &[SuspectRequest], out: &mut Outbox) {
+    fn send(&mut self, facts: &Facts, peers: &Peers, requests: &[SuspectRequest], out: &mut Outbox) {
         let by_frame = !self.is_answered;
         let is_small = facts.view.len() <= EVERYONE_VIEW_MAX;
-        let told = |id: &MemberId| {
+        let is_recipient = |id: &MemberId| {
             !facts.is_me(id) && !peers.is_suspect(id) && (is_small || facts.view.is_holder(id))
         };
-        for to in facts.view.records().map(|m| m.id).filter(told) {
-            tell(to, self.id, &requests[..requests.len().min(SUSPECT_REQUESTS_PER_DATAGRAM)], out);
+        for to in facts.view.records().map(|m| m.id).filter(is_recipient) {
+            send(to, self.id, &requests[..requests.len().min(SUSPECT_REQUESTS_PER_DATAGRAM)], out);
             if by_frame {
                 out.frame(to, FrameBody::SuspectMembers { accusation: self.id, requests: requests.to_vec() });
             }
@@ -162,7 +162,7 @@ fn requests(facts: &Facts, peers: &Peers, round: AccusationId) -> Vec<SuspectReq
     of_round.map(request).collect()
 }
 
-fn tell(to: MemberId, accusation: AccusationId, requests: &[SuspectRequest], out: &mut Outbox) {
+fn send(to: MemberId, accusation: AccusationId, requests: &[SuspectRequest], out: &mut Outbox) {
     out.datagram(to, DatagramBody::SuspectMembers { accusation, requests: requests.to_vec() });
 }
 

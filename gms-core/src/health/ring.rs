@@ -15,7 +15,7 @@ use fastrand::Rng;
 use crate::contacts::Record;
 use crate::evidence::Reason;
 use crate::facts::Facts;
-use crate::health::inquiry::{Inquiry, TIMES};
+use crate::health::heartbeat_request::{ATTEMPTS, HeartbeatRequest};
 use crate::health::peers::Peers;
 use crate::member::{Member, MemberId};
 use crate::outbox::Outbox;
@@ -30,17 +30,19 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
         let Some(check) = &mut peer.check else { continue };
         if facts.now >= check.ends {
             ended.push(*id);
-        } else if facts.now >= check.next_at && check.sent < TIMES {
+        } else if facts.now >= check.next_at && check.sent < ATTEMPTS {
             check.ask(facts.now, out);
         }
     }
     let failed: Vec<MemberId> = ended.iter().copied().filter(|id| has_failed(facts, peers, id)).collect();
-    let is_accusable = |id: &MemberId| can_judge(facts) && would_hear(facts, peers, id);
-    let accused: Vec<MemberId> = failed.iter().copied().filter(is_accusable).collect();
-    let subject = subject(facts, peers).map(|place| facts.contacts.at(place).id());
+    let may_report = |id: &MemberId| can_judge(facts) && would_hear(facts, peers, id);
+    let reported: Vec<MemberId> = failed.iter().copied().filter(may_report).collect();
+    let watched_index = watched_index(facts, peers).map(|index| facts.contacts.at(index).id());
     for id in ended {
-        let is_watched =
-            failed.contains(&id) && !accused.contains(&id) && subject == Some(id) && !rests(facts);
+        let is_watched = failed.contains(&id)
+            && !reported.contains(&id)
+            && watched_index == Some(id)
+            && !is_suspended(facts);
         let check = &mut peers.of_mut(id).check;
         match check {
             // We may not suspect the silent member, so keep checking it.
@@ -51,26 +53,26 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
             _ => *check = None,
         }
     }
-    accused
+    reported
 }
 
 /// Starts a check of the watched member if it has been silent too long, and sets the next timer.
 //= docs/protocol.md#fd-8
-pub(super) fn begin_checks(facts: &Facts, peers: &mut Peers, rng: &mut Rng, out: &mut Outbox) {
+pub(super) fn start_checks(facts: &Facts, peers: &mut Peers, rng: &mut Rng, out: &mut Outbox) {
     let mut silent_at = Timestamp::FAR_FUTURE;
-    if rests(facts) {
+    if is_suspended(facts) {
         silent_at = facts.now + facts.timing().member_timeout;
-    } else if let Some(place) = subject(facts, peers) {
-        let record = facts.contacts.at(place);
-        let patience = peers.patience(&record.id(), facts.timing());
+    } else if let Some(index) = watched_index(facts, peers) {
+        let record = facts.contacts.at(index);
+        let timeout = peers.timeout(&record.id(), facts.timing());
         let is_checked = peers.of(&record.id()).check.is_some();
-        if facts.is_on_its_way_back(&record.id()) {
+        if facts.is_reconnecting(&record.id()) {
             silent_at = facts.now + facts.timing().member_timeout / 2;
-        } else if !is_checked && silence(facts, peers, place) >= patience {
-            begin(facts, peers, record.id(), rng, out);
-            begin_beside(facts, peers, place, rng, out);
+        } else if !is_checked && silence(facts, peers, index) >= timeout {
+            start_check(facts, peers, record.id(), rng, out);
+            check_silent_successors(facts, peers, index, rng, out);
         } else if !is_checked {
-            silent_at = peers.watched_since(record) + patience;
+            silent_at = peers.watched_since(record) + timeout;
         }
     }
     peers.timers.watch = silent_at.min(next_check(peers));
@@ -78,9 +80,15 @@ pub(super) fn begin_checks(facts: &Facts, peers: &mut Peers, rng: &mut Rng, out:
 
 /// Starts a check of `id` without waiting for T, after an inconclusive sign of a crash.
 //= docs/protocol.md#fd-29
-pub(super) fn begin_at_once(facts: &Facts, peers: &mut Peers, id: MemberId, rng: &mut Rng, out: &mut Outbox) {
+pub(super) fn start_check_now(
+    facts: &Facts,
+    peers: &mut Peers,
+    id: MemberId,
+    rng: &mut Rng,
+    out: &mut Outbox,
+) {
     if peers.of(&id).check.is_none() && !peers.is_suspect(&id) {
-        begin(facts, peers, id, rng, out);
+        start_check(facts, peers, id, rng, out);
         peers.timers.watch = peers.timers.watch.min(next_check(peers));
     }
 }
@@ -90,24 +98,24 @@ pub(super) fn begin_at_once(facts: &Facts, peers: &mut Peers, id: MemberId, rng:
 /// When the voters stall, all members are isolated and seem silent to each other. Their requests
 /// would double the load, and none of them could report a suspect.
 //= docs/protocol.md#lv-11
-fn rests(facts: &Facts) -> bool {
+fn is_suspended(facts: &Facts) -> bool {
     facts.isolated && facts.is_one_of_many()
 }
 
-fn silence(facts: &Facts, peers: &Peers, place: usize) -> Duration {
-    facts.now.since(peers.watched_since(facts.contacts.at(place)))
+fn silence(facts: &Facts, peers: &Peers, index: usize) -> Duration {
+    facts.now.since(peers.watched_since(facts.contacts.at(index)))
 }
 
 fn next_check(peers: &Peers) -> Timestamp {
     let checks = peers.iter().filter_map(|(_, peer)| peer.check.as_ref());
     checks
-        .map(|check| if check.sent < TIMES { check.ends.min(check.next_at) } else { check.ends })
+        .map(|check| if check.sent < ATTEMPTS { check.ends.min(check.next_at) } else { check.ends })
         .min()
         .unwrap_or(Timestamp::FAR_FUTURE)
 }
 
-fn begin(facts: &Facts, peers: &mut Peers, id: MemberId, rng: &mut Rng, out: &mut Outbox) {
-    let mut check = Inquiry::new(facts, rng, id, Reason::Silent);
+fn start_check(facts: &Facts, peers: &mut Peers, id: MemberId, rng: &mut Rng, out: &mut Outbox) {
+    let mut check = HeartbeatRequest::new(facts, rng, id, Reason::Silent);
     check.ask(facts.now, out);
     peers.of_mut(id).check = Some(check);
 }
@@ -117,18 +125,18 @@ fn begin(facts: &Facts, peers: &mut Peers, id: MemberId, rng: &mut Rng, out: &mu
 /// Neighbours often fail together. Checking them one after another would cost a timeout each.
 //= docs/protocol.md#fd-9
 //= docs/protocol.md#lv-4
-fn begin_beside(facts: &Facts, peers: &mut Peers, first: usize, rng: &mut Rng, out: &mut Outbox) {
+fn check_silent_successors(facts: &Facts, peers: &mut Peers, first: usize, rng: &mut Rng, out: &mut Outbox) {
     // An isolated or hung member can't trust the silence, and might check the whole ring.
     if facts.isolated || facts.sick {
         return;
     }
     let len = facts.view.len();
     let Some(me) = facts.view.place(&facts.me.id) else { return };
-    let is_suspect = |place: usize| peers.is_suspect(&facts.contacts.at(place).id());
-    let is_expected = |place: usize| facts.contacts.at(place).is_expected();
-    let is_silent = |place| {
-        let is_quiet = silence(facts, peers, place) > facts.contacts.at(place).short_silence(facts.timing());
-        is_suspect(place) || is_expected(place) && is_quiet
+    let is_suspect = |index: usize| peers.is_suspect(&facts.contacts.at(index).id());
+    let is_expected = |index: usize| facts.contacts.at(index).is_expected();
+    let is_silent = |index| {
+        let is_quiet = silence(facts, peers, index) > facts.contacts.at(index).short_silence(facts.timing());
+        is_suspect(index) || is_expected(index) && is_quiet
     };
     let run: Vec<usize> = if is_expected(first) {
         ring::silent_run(len, me, first, is_silent).collect()
@@ -137,12 +145,12 @@ fn begin_beside(facts: &Facts, peers: &mut Peers, first: usize, rng: &mut Rng, o
         // Check as many as we have already passed, which doubles the batch each time.
         let passed = (first + len - me - 1) % len;
         let width = passed.max(reach::predecessors(&facts.view).unwrap_or(1));
-        let unheard = ring::after(len, first).take_while(|place| *place != me).take(width - 1);
-        unheard.filter(|place| !is_expected(*place)).collect()
+        let unheard = ring::after(len, first).take_while(|index| *index != me).take(width - 1);
+        unheard.filter(|index| !is_expected(*index)).collect()
     };
-    for id in run.into_iter().map(|place| facts.contacts.at(place).id()) {
-        if !peers.is_suspect(&id) && peers.of(&id).check.is_none() && !facts.is_on_its_way_back(&id) {
-            begin(facts, peers, id, rng, out);
+    for id in run.into_iter().map(|index| facts.contacts.at(index).id()) {
+        if !peers.is_suspect(&id) && peers.of(&id).check.is_none() && !facts.is_reconnecting(&id) {
+            start_check(facts, peers, id, rng, out);
         }
     }
 }
@@ -184,9 +192,9 @@ pub(super) fn would_hear(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
 
 /// Returns the view index of the member that we watch.
 //= docs/protocol.md#fd-7
-pub(super) fn subject(facts: &Facts, peers: &Peers) -> Option<usize> {
+pub(super) fn watched_index(facts: &Facts, peers: &Peers) -> Option<usize> {
     let me = facts.view.place(&facts.me.id)?;
-    ring::watched(facts.view.len(), me, |place| peers.is_suspect(&facts.contacts.at(place).id()))
+    ring::watched(facts.view.len(), me, |index| peers.is_suspect(&facts.contacts.at(index).id()))
 }
 
 #[cfg(test)]
