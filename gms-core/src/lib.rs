@@ -1,31 +1,62 @@
-//! GMS runs a job on exactly one host of a cluster, and moves it when that host fails. It also gives every process
-//! the same list of who is alive.
+//! GMS is a health monitor for a group of processes. It detects which ones have died, and gives
+//! every survivor the same list of who is alive. It builds on Apache Geode's failure detector.
 //!
-//! [`Gms::role`] runs a job, and [`Gms::lock`] takes a lock across hosts.
+//! That list is a [`View`], and views are numbered. When a process joins, leaves or dies, the
+//! members agree on the next view. The *seeds*, usually three or five members, vote on it.
 //!
-//! The list is a [`View`], and views are numbered. When a process joins, leaves or dies, the members agree on the next
-//! view. A member that loses contact with the majority learns it before the others go on without it.
+//! # Crates and transports
 //!
-//! # Start here
+//! | crate | what it is |
+//! | --- | --- |
+//! | `gms-core` | This crate: the protocol, and a runtime that drives it over any [`Transport`]. |
+//! | `gms-udp` | The UDP and TCP transport. Choose it for the lowest cost and one shared key. |
+//! | `gms-quic` | The QUIC transport. Choose it for certificates, or if TCP is blocked. |
+//! | `gms-cli` | The `gms` program, which runs a member and inspects a cluster. |
 //!
-//! [`Gms::builder`] describes a member, and [`Builder::start`] runs it over a [`Transport`], such as `UdpTransport` of
-//! the crate `gms-udp`. You get a handle, [`Gms`], and a stream of [`Event`]s:
+//! # Follow who is alive
+//!
+//! [`Gms::builder`] describes a member, and [`Builder::start`] runs it over a [`Transport`], such
+//! as `UdpTransport` of the crate `gms-udp`. You get a handle, [`Gms`], and a stream of [`Event`]s:
 //!
 #![cfg_attr(not(doctest), doc = include_str!("example.md"))]
 //!
 //! Two events matter most. [`ViewInstalled`](Event::ViewInstalled) says who is in the cluster.
 //! [`Isolated`](Event::Isolated) says that the others may act in this member's place from now on.
 //!
+//! # How a death is found
+//!
+//! 1. The members form a ring, and each one watches the heartbeats of its successor.
+//! 2. If the successor is silent for the member timeout (5 s by default), its watcher sends it a
+//!    heartbeat request.
+//! 3. If no response comes, the watcher sends a suspect report to the *coordinator*, the seed that
+//!    proposes views.
+//! 4. The coordinator makes a final check, with datagrams and a new connection. It doesn't wait for
+//!    the report if it notices the silence itself.
+//! 5. If that check fails, a majority of the seeds agrees on a view without the suspect.
+//!
+//! A lost host is removed after about 1.25 member timeouts. A killed process is removed within
+//! milliseconds if its host still refuses TCP connections. A member that is only cut off loses its
+//! [`Lease`] before the others can remove it for silence.
+//!
+//! # What is built on that
+//!
+//! - [`Gms::role`] runs a job on exactly one member, and moves it when that member fails.
+//! - [`Gms::lock`] takes a lock across hosts.
+//! - [`Gms::shards`] spreads numbered pieces of work over the members.
+//!
+//! Each gives you a [`Turn`]: one term of ownership, with a fencing [`Token`].
+//!
 //! # Old paths
 //!
-//! The modules `codec`, `input`, `message`, `node`, `output`, `quorum`, `ring`, `runtime`, `time` and `timer` keep
-//! old code compiling. New code finds their items at the root or in [`protocol`].
+//! The modules `codec`, `input`, `message`, `node`, `output`, `quorum`, `ring`, `runtime`, `time`
+//! and `timer` keep old code compiling. New code finds their items at the root or in [`protocol`].
 //!
 //! # Features
 //!
-//! - `runtime` (default): everything that needs threads and a clock. Without it, only the state machine in [`protocol`]
-//!   and its data types are left.
-//! - `metrics`: `metrics::Publisher` passes the member's metrics to the recorder of the crate `metrics`.
+//! - `runtime` (default): everything that needs threads and a clock. Without it, only the state
+//!   machine in [`protocol`] and its data types are left.
+//! - `metrics`: `metrics::Publisher` passes the member's metrics to the recorder of the crate
+//!   `metrics`.
 //! - `testing`: `transport::memory`, a network in memory for your tests.
 //! - `planted`: switches that break one rule of the protocol each, for the project's own tests.
 
@@ -67,8 +98,9 @@ mod rejoin;
 mod seat_clocks;
 mod token;
 
-// Public only because an earlier release exported these paths. `#[deprecated]` on a module would also mark its
-// items under their current paths, and with `#[doc(hidden)]` cargo-semver-checks takes `Transport` for sealed.
+// Public only because an earlier release exported these paths. `#[deprecated]` on a module would
+// also mark its items under their current paths, and with `#[doc(hidden)]` cargo-semver-checks
+// takes `Transport` for sealed.
 pub mod codec;
 pub mod message;
 pub mod node;
