@@ -1,4 +1,11 @@
 //! Chooses the address at which others reach this member.
+//!
+//! A transport that is bound to a wildcard has no address to advertise. So the member asks the
+//! kernel which source address it would use to reach the seeds (the voting members). It falls back
+//! to the default route, and then to loopback.
+//!
+//! The choice may be repeated, because a host can start before its network does. A change forces a
+//! rejoin, so the current address stays as long as it leads to any seed.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
@@ -9,7 +16,7 @@ use crate::member::{Endpoint, canonical};
 pub struct Advertise {
     /// The IP address to advertise.
     pub ip: IpAddr,
-    /// The port, where a translator maps it to another; for datagrams and connections alike.
+    /// The external port, if NAT maps it. It applies to both datagrams and connections.
     pub port: Option<u16>,
 }
 
@@ -20,7 +27,8 @@ impl From<SocketAddr> for Advertise {
     }
 }
 
-/// Documentation addresses (RFC 5737, RFC 3849): nobody's, so that the default route answers for them.
+/// Documentation addresses (RFC 5737, RFC 3849). No network uses them, so they select the default
+/// route.
 const ANYWHERE_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
 const ANYWHERE_V6: SocketAddr =
     SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9);
@@ -64,15 +72,15 @@ fn better_ip(
     route: &dyn Fn(SocketAddr) -> Option<IpAddr>,
 ) -> Option<IpAddr> {
     let sources = sources(unspecified, seeds, route);
-    // The way to any seed will do. Otherwise the order of lookups would move a host with two networks.
+    // Keep an address that leads to any seed. Otherwise, on a host with two networks, the choice
+    // would change with the order of DNS results.
     if usable.is_some_and(|ip| sources.is_empty() || sources.contains(&ip)) {
         return None;
     }
     Some(reachable_ip(unspecified, seeds, route)).filter(|ip| !ip.is_loopback())
 }
 
-/// An address for a socket bound to `unspecified`, in a family that it speaks. A seed that leads to loopback says nothing as long
-/// as another does not: many systems resolve their own host name so.
+/// Picks an address for a socket bound to the wildcard `unspecified`, in a family that it supports.
 fn reachable_ip(
     unspecified: IpAddr,
     seeds: &[SocketAddr],
@@ -80,6 +88,8 @@ fn reachable_ip(
 ) -> IpAddr {
     let loopbacks = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
     let works = |ip: &IpAddr| speaks(unspecified, *ip) && route(SocketAddr::new(*ip, 9)).is_some();
+    // Loopback seeds count only if there are no others: many hosts resolve their own name to
+    // loopback.
     let chosen = if !seeds.is_empty() && seeds.iter().all(|seed| loopbacks.contains(&seed.ip())) {
         seeds.iter().map(SocketAddr::ip).find(works)
     } else {
@@ -88,7 +98,7 @@ fn reachable_ip(
     chosen.or_else(|| loopbacks.into_iter().find(works)).unwrap_or(loopbacks[0])
 }
 
-/// This host's addresses towards those `targets` that are on a network.
+/// Returns this host's source addresses for the non-loopback `targets`.
 fn sources(
     unspecified: IpAddr,
     targets: &[SocketAddr],
@@ -116,19 +126,21 @@ pub(super) fn prefer_ipv4(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     addresses
 }
 
-/// Whether no other host can find this one at `addr`.
+/// Returns whether `addr` is useless to other hosts: it is loopback, or this host no longer has it.
 pub(super) fn is_lost(addr: SocketAddr) -> bool {
     addr.ip().is_loopback() || !is_local(addr)
 }
 
-/// Whether this host has the address. With `ip_nonlocal_bind` any address can be bound, but not connected from. Nothing is sent.
+/// Returns whether this host has the address. Sends nothing.
 pub(super) fn is_local(addr: SocketAddr) -> bool {
     let mut any_port = addr;
     any_port.set_port(0);
+    // Also connect, because with `ip_nonlocal_bind` any address can be bound.
     UdpSocket::bind(any_port).and_then(|socket| socket.connect(addr)).is_ok()
 }
 
-/// The source address that the system would use towards `target`. Connecting a datagram socket sends nothing.
+/// The source address that the system would use towards `target`. Connecting a datagram socket
+/// sends nothing.
 fn route_to(target: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr =
         if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

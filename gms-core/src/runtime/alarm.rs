@@ -1,4 +1,7 @@
-//! Sleeping on the application's executor, which may have no timers.
+//! Timers for futures that the application awaits, such as the end of a lease.
+//!
+//! The application's executor may have no timers, and those of the member's event loop stop if that
+//! loop is stuck. So these run on a separate thread.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -6,7 +9,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::time::Sleep;
 
-/// Timers on a thread of their own. Those of a member's loop stand still whenever the loop does.
+/// The timer thread's runtime, or `None` if it could not start.
 static TIMERS: LazyLock<Option<Handle>> = LazyLock::new(|| {
     let (started, handle) = std::sync::mpsc::channel();
     let run = move || {
@@ -23,14 +26,14 @@ pub(super) fn start() {
     LazyLock::force(&TIMERS);
 }
 
-/// Has the thread call `task` soon.
+/// Schedules `task` on the timer thread.
 pub(super) fn run(task: fn()) {
     if let Some(timers) = &*TIMERS {
         timers.spawn(async move { task() });
     }
 }
 
-/// Waits for `span`. Uses the caller's timers only if the system gives no thread.
+/// Waits for `span`. Falls back to the caller's timers if the thread could not start.
 pub(super) fn sleep(span: Duration) -> Sleep {
     let _timers = TIMERS.as_ref().map(Handle::enter);
     tokio::time::sleep(span)

@@ -1,4 +1,6 @@
-//! The builder: settings of a member, their check, and the start of its thread.
+//! [`Builder`] collects and validates a member's settings, opens its files, and starts its thread.
+//!
+//! The *seeds* are both the addresses through which members join and the cluster's voting members.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -27,9 +29,9 @@ use crate::seeds::{SeedList, SeedName};
 use crate::token::Token;
 use crate::transport::Transport;
 
-/// How long a transport may take to close behind a loop that died.
+/// How long to wait for the transport to close after the event loop has panicked.
 const CLOSING: Duration = Duration::from_secs(1);
-/// The member's address until the transport is there: nobody uses it.
+/// A placeholder for the member's address until the transport is known.
 const NOWHERE: Endpoint = Endpoint::single(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1));
 
 /// Configures and starts a member.
@@ -102,7 +104,7 @@ impl Builder {
 
     /// Sets how long a member may be silent before the others check it.
     ///
-    /// Defaults to the cluster's value, or to 5 s in a new cluster. A cluster refuses a member that
+    /// Defaults to the cluster's value, or to 5 s in a new cluster. A cluster rejects a member that
     /// sets a different value. This overrides the value in [`Builder::timing`].
     pub const fn member_timeout(mut self, timeout: Duration) -> Self {
         self.member_timeout = Some(timeout);
@@ -123,9 +125,10 @@ impl Builder {
         self
     }
 
-    /// Names the entry of the seed list that leads to this member.
+    /// Names this member's vote: the entry of the seed list that leads to it.
     ///
     /// A seed needs this only if it can't reach itself under that name, as behind NAT.
+    #[doc(alias = "vote")]
     pub fn seat(mut self, name: impl Into<String>) -> Self {
         self.seat = Some(name.into());
         self
@@ -145,7 +148,8 @@ impl Builder {
         self
     }
 
-    /// Stores the cluster's seed list, timing, tokens and schedules in this directory, which is created if it is missing.
+    /// Stores the cluster's seed list, timing, tokens and schedules in this directory, which is
+    /// created if it is missing.
     ///
     /// A stored list wins over [`join`](Self::join), so [`Gms::step_seeds`] needs no restarts. Each
     /// member needs its own directory, on a disk that outlasts a reboot.
@@ -158,7 +162,8 @@ impl Builder {
     /// Asks for schedules that survive a restart of every member and a power cut. This needs a
     /// [state directory](Self::state_dir).
     ///
-    /// It holds once a majority of the seeds asks for it. Each scheduled run then waits until a majority has synced it.
+    /// It takes effect once a majority of the seeds enables it. Each scheduled run then waits until
+    /// a majority has synced it.
     pub const fn durable_schedules(mut self, durable: bool) -> Self {
         self.setup.durable_schedules = durable;
         self
@@ -225,16 +230,16 @@ impl Builder {
         self
     }
 
-    /// Sets whether a seed raises its threads' priority once more than 16 members are in its cluster, or wait to join.
-    /// Defaults to `false`.
+    /// Sets whether a seed raises its threads' priority once more than 16 members are in its
+    /// cluster, or wait to join. Defaults to `false`.
     ///
-    /// Use it if the seeds' hosts can be busy: while the seeds stall, all members lose their leases.
-    /// The threads of GMS and of its transport then keep the nice value -20, unless theirs was not 0.
-    /// The application's threads stay as they are. A thread or process that a trace sink or log
-    /// subscriber starts from one of ours inherits the value.
+    /// Use it if the seeds' hosts can be busy: while the seeds stall, all members lose their
+    /// leases. The threads of GMS and of its transport then keep the nice value -20, unless theirs
+    /// was not 0. The application's threads stay as they are. A thread or process that a trace sink
+    /// or log subscriber starts from one of ours inherits the value.
     ///
-    /// This needs Linux, and `CAP_SYS_NICE` or systemd's `LimitNICE=-20`. Under a tighter limit, the
-    /// seed takes what it may, and logs a warning once its cluster has more than 128 members.
+    /// This needs Linux, and `CAP_SYS_NICE` or systemd's `LimitNICE=-20`. Under a tighter limit,
+    /// the seed takes what it may, and logs a warning once its cluster has more than 128 members.
     pub const fn raise_seed_priority(mut self, raise: bool) -> Self {
         self.raises_seed_priority = raise;
         self
@@ -289,7 +294,7 @@ impl Builder {
         result
     }
 
-    /// The member's thread.
+    /// Runs the member on the current thread until it stops.
     fn run(
         self,
         transport: Arc<dyn Transport>,
@@ -308,18 +313,19 @@ impl Builder {
         });
         match prepared {
             Ok((runtime, driver, gms, events)) => {
-                // Where the caller is gone already, the handle is dropped here and the member leaves.
+                // If the caller is gone, the handle is dropped here and the member leaves.
                 let _ = ready.send(Ok((gms, events)));
                 let has_sockets = io.map(|io| runtime.spawn(io)).is_some();
-                // As a task, the driver follows the reader of the sockets without a system call in between.
+                // Spawn the driver as a task, so that it runs right after the socket reader,
+                // without a system call in between.
                 if let Err(error) = runtime.block_on(runtime.spawn(driver.run(has_sockets))) {
-                    // Others must not find a listener without a loop behind it.
+                    // The driver panicked. Close the port, so that peers see a crash.
                     runtime.block_on(async { timeout(CLOSING, kept.close()).await.ok() });
                     resume_unwind(error.into_panic());
                 }
             }
             Err(error) => {
-                // Dropping the transport waits for the end of this.
+                // Drop the I/O future first, because dropping the transport waits for it.
                 drop(io);
                 let _ = ready.send(Err(error));
             }
@@ -356,7 +362,7 @@ impl Builder {
         Ok((driver, gms, events))
     }
 
-    /// The settings with what was kept as text, and checked. Only the address is missing.
+    /// Parses and validates the settings. The result still has the placeholder address.
     fn complete_setup(&self) -> Result<Setup, StartError> {
         let names = self.seeds.iter().map(|seed| SeedName::parse(seed)).collect::<Result<Vec<_>, _>>()?;
         let mut setup = self.setup.clone();

@@ -1,4 +1,9 @@
-//! A server's handles for the claims and sessions of clients.
+//! Handles with which a server, such as `gms run`, acquires roles for other programs (its clients).
+//!
+//! A *role* is a job or lock with one owner at a time. A *claim* is a client's registration for
+//! one, and a *turn* is one term of ownership. A client holds each turn under a lease that it must
+//! renew. A client that disappears may still be working, so its role moves only when that lease has
+//! expired.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -38,10 +43,10 @@ impl Gms {
         }
     }
 
-    /// Passes on a client's word that these turns have stopped, whichever member lent them.
+    /// Releases turns in which a client has stopped working, even if another member granted them.
     ///
-    /// Their roles then need not wait for a member that has died. A word with a wrong secret does nothing.
-    /// Returns `false` if too many words wait here, so that the client should try again.
+    /// Their roles then need not wait for a member that has died. A release with a wrong secret
+    /// does nothing. Returns `false` if too many releases are queued; the client should then retry.
     ///
     /// # Errors
     ///
@@ -51,7 +56,7 @@ impl Gms {
         call.await.ok_or(ClaimError::Stopped)
     }
 
-    /// Begins a session, in which a client renews many claims at once.
+    /// Starts a session, in which a client renews many claims at once.
     #[doc(hidden)]
     pub fn session(&self) -> ClientSession {
         static SESSIONS: AtomicU64 = AtomicU64::new(0);
@@ -74,8 +79,8 @@ impl Gms {
 /// A turn is named by its role and token. All methods are cancel safe. Calls wait in their own
 /// tasks while the member is busy, so no number of them delays its heartbeats.
 ///
-/// Dropping the claim says nothing about the client's work. The client gets no more turns, and
-/// those that it has pass on when their time has run out.
+/// Dropping the claim does not mean that the client has stopped. It gets no more turns, and its
+/// roles move when its leases expire.
 #[derive(Debug)]
 pub struct ClientClaim {
     ticket: Arc<Ticket>,
@@ -89,7 +94,7 @@ impl ClientClaim {
         self.ticket.id
     }
 
-    /// Keeps the claim alive, and gives the client time in these turns.
+    /// Keeps the claim alive, and extends the client's lease on these turns.
     ///
     /// A claim expires 1.25 member timeouts after its last renewal. It also expires if no renewal
     /// names an offered turn within half a member timeout.
@@ -101,7 +106,7 @@ impl ClientClaim {
         self.call(turns.len(), ClaimCall::Renew(turns)).await
     }
 
-    /// Replaces the client's report. It renews nothing.
+    /// Replaces the client's health report, without renewing the claim.
     ///
     /// # Errors
     ///
@@ -110,7 +115,8 @@ impl ClientClaim {
         self.call(0, ClaimCall::Report(report)).await
     }
 
-    /// Publishes a text with the turns in which the client works, in place of its address. It renews nothing.
+    /// Publishes a text with the turns in which the client works, in place of its address. It
+    /// renews nothing.
     ///
     /// # Errors
     ///
@@ -119,7 +125,8 @@ impl ClientClaim {
         self.call(0, ClaimCall::Publish(text)).await
     }
 
-    /// Passes an entry for the client's turn on to the cluster. A later state has the new progress.
+    /// Proposes a job update, such as the result of a scheduled run. A later state shows the new
+    /// progress.
     ///
     /// # Errors
     ///
@@ -128,7 +135,7 @@ impl ClientClaim {
         self.call(0, ClaimCall::Propose(entry)).await
     }
 
-    /// Returns the newest state. It gives no time.
+    /// Returns the newest state, without extending any lease.
     ///
     /// # Errors
     ///
@@ -137,7 +144,8 @@ impl ClientClaim {
         self.update.borrow().clone()
     }
 
-    /// Waits for a state that is newer than the version `seen`. It gives no time and renews nothing.
+    /// Waits for a state that is newer than the version `seen`, without renewing the claim or any
+    /// lease.
     ///
     /// # Errors
     ///
@@ -153,7 +161,8 @@ impl ClientClaim {
         self.changed(u64::MAX).await.err().unwrap_or(ClaimError::Stopped)
     }
 
-    /// Says that the client has stopped working in these turns. Others than its own are ignored.
+    /// Reports that the client has stopped working in these turns. Other clients' turns are
+    /// ignored.
     ///
     /// A claim for one turn ends, and any other waits for its next. This returns when the cluster
     /// knows, or after a quarter of the member timeout.
@@ -173,7 +182,8 @@ impl ClientClaim {
 
     /// Ends the claim of a client that is provably dead. A closed connection alone is no proof.
     ///
-    /// Unlike after [`close`](Self::close), the cluster remembers a role that has no other candidate.
+    /// Unlike after [`close`](Self::close), the cluster remembers a role that has no other
+    /// candidate.
     pub async fn close_dead(&self) {
         self.stop(0, ClaimRelease::Dead).await;
     }
@@ -186,7 +196,7 @@ impl ClientClaim {
         let call = |reply| ClientCall::Call { id: self.ticket.id, call, reply };
         match self.ticket.requests.call(turns + self.size()?, call).await {
             Some(answer @ (Ok(_) | Err(ClaimError::Options(_) | ClaimError::Address(_)))) => answer,
-            // The member forgets a claim at once, so only the update has the true reason.
+            // The engine forgets an ended claim at once, so only the update channel has the reason.
             Some(Err(_)) | None => Err(self.ended().await),
         }
     }
@@ -205,13 +215,14 @@ pub struct ClientSession {
 }
 
 impl ClientSession {
-    /// Waits until a renewal would have something to tell.
+    /// Waits until a renewal would return an update.
     pub async fn news(&mut self) {
         // If the member has stopped, the renewal says so.
         drop(self.has_news.wait_for(|has_news| *has_news).await);
     }
 
-    /// Renews the claims. `None` if another session has taken one. Drop the session if you cancel this.
+    /// Renews the claims. Returns `None` if another session has taken one over. Drop the session if
+    /// you cancel this.
     ///
     /// # Errors
     ///

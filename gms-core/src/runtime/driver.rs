@@ -1,7 +1,16 @@
-//! The loop: reads the transport, hands arrivals to the engine, carries out what it wants, publishes where it stands.
+//! The member's event loop, which connects the sans-IO [`Engine`] to the transport and the
+//! application.
 //!
-//! It waits for nobody. An iteration is: wait for anything; read all that is queued; hand it over; let the engine look at the
-//! clock; publish; carry out. The clock is believed, not the alarm: the engine gets a fresh reading, never the deadline.
+//! Each iteration waits for work, passes queued input to the engine, runs its timers, publishes its
+//! state, and performs its outputs. The loop never blocks on a peer, a disk or the application.
+//!
+//! The order matters. Input comes before timers, so that after a pause unread heartbeats don't look
+//! like silence. State is published before messages go out, so that the application learns of a
+//! lost lease before peers act on it. The engine always gets the current time, never the planned
+//! deadline.
+//!
+//! An *incarnation* is one member id; a removed member rejoins under a new one. A *claim* is a
+//! registration for a role or lock, and a *turn* is one term of owning it.
 
 mod addresses;
 mod nap;
@@ -48,30 +57,31 @@ use crate::view::View;
 use addresses::Addresses;
 use nap::Nap;
 
-/// Batches read in one iteration before timers are looked at, so that a flood does not keep them from it.
+/// The maximum number of batches read in one iteration, so that a flood can't starve the timers.
 const RECEIVES_PER_ITERATION: usize = 32;
-/// Requests of handles taken in one iteration.
+/// The maximum number of application requests handled in one iteration.
 const REQUESTS_PER_ITERATION: usize = 256;
-/// A delay of the loop from which on the whole process counts as having stood still.
+/// If the loop wakes this late, the whole process is assumed to have been paused.
 const STOOD_STILL: Duration = Duration::from_millis(100);
 
 /// One member's loop, over all its incarnations.
 pub(super) struct Driver {
     engine: Engine,
-    /// Feeds each incarnation, and the waits between them.
+    /// Seeds each incarnation's generator, and randomises the rejoin backoff.
     rng: fastrand::Rng,
     me: Arc<Member>,
     transport: Arc<dyn Transport>,
     effects: Effects,
     shared: Arc<Shared>,
     listeners: BTreeMap<ClaimId, Listener>,
-    /// Tells each session whether it has news.
+    /// Signals to each client session whether it has updates.
     sessions: BTreeMap<SessionId, watch::Sender<bool>>,
-    /// The application's new turns. Each waits for its place among the events of this iteration.
+    /// The application's new turns. Each is held back until its `RoleAcquired` event, to keep them
+    /// in order.
     granted: BTreeMap<(String, Token), (GrantSender, Grant)>,
-    /// How many names of locks and clients the handles know. Most iterations need no lock to see that they are right.
+    /// The length of `Names::others`, cached so that most iterations need not take its lock.
     other_names: usize,
-    /// The view of the node's last event about one.
+    /// The view in the last `ViewInstalled` event.
     installed: Option<Arc<View>>,
     views: watch::Sender<Option<Arc<View>>>,
     events: EventSink,
@@ -90,7 +100,7 @@ pub(super) struct Driver {
     /// The seeds that the resolver follows.
     resolved: Vec<SeedName>,
     token_file: Option<TokenFile>,
-    /// Who waits for which result.
+    /// The callers that wait for the result of a check.
     awaiting: BTreeMap<CommandToken, Reply<Result<Verdict, CommandError>>>,
     orders: BTreeMap<OrderId, Reply<Result<Progress, OrderError>>>,
     commands: u64,
@@ -98,17 +108,17 @@ pub(super) struct Driver {
     incoming: Vec<Incoming>,
     reports: Vec<Report>,
     asked: Vec<Request>,
-    /// Whether a name among the seeds may lead elsewhere than the node was told.
+    /// Whether the node's addresses for the seeds (the voting members) may be out of date.
     seeds_changed: bool,
-    /// Whether a turn of the application may have ended since the kill timer last looked.
+    /// Whether one of the application's turns may have ended since the kill timer was last updated.
     turns_changed: bool,
-    /// Set when the member has stopped for good.
+    /// Set when the member has stopped permanently.
     ended: Option<StopReason>,
     finished: bool,
 }
 
 impl Driver {
-    /// The loop of a member, and what its application holds of it.
+    /// Creates the driver, and the application's handle and event stream.
     pub(super) fn new(
         mut setup: Setup,
         transport: Arc<dyn Transport>,
@@ -176,7 +186,8 @@ impl Driver {
         Ok((driver, gms, stream))
     }
 
-    /// Runs until the member has stopped. `has_sockets` says that the same thread polls those of the transport.
+    /// Runs until the member has stopped. `has_sockets` is true if this thread also polls the
+    /// transport's sockets.
     pub(super) async fn run(mut self, has_sockets: bool) {
         let mut nap = if has_sockets { Nap::beside_sockets() } else { Nap::default() };
         let reason = loop {
@@ -195,14 +206,15 @@ impl Driver {
         let before = clock::now();
         let planned = self.deadline().max(before);
         if planned == before || !self.wait(nap, planned).await? {
-            // Frames, probes and perhaps the sockets are tasks: they get their turn even if work never ends.
+            // Frames, probes and perhaps the sockets are tasks on this thread. Let them run even
+            // under constant load.
             tokio::task::yield_now().await;
         }
         self.read().await?;
         self.shared.counters.turns.add_one();
         let now = self.now();
         self.note_delay(now.since(planned));
-        // Before any input: each may found a cluster, whose tokens begin at the wall clock.
+        // Set the wall clock first: any input may bootstrap a cluster, whose tokens start there.
         self.engine.handle(now, Input::Update(Update::WallClock(clock::unix_us())));
         self.engine
             .handle(now, Input::Update(Update::StaggerHeartbeats(!self.transport.watch_shows_crashes())));
@@ -230,7 +242,7 @@ impl Driver {
         engine.min(self.watch.deadline()).min(self.addresses.deadline())
     }
 
-    /// Waits until something arrives or `until` is there. Returns whether it slept until the transport brought something.
+    /// Waits for work, at most until `until`. Returns `true` if it slept and the transport woke it.
     async fn wait(&mut self, nap: &mut Nap, until: Timestamp) -> Result<bool, TransportError> {
         let Self { transport, effects, resolver, requests, incoming, reports, asked, .. } = self;
         let (mut receive, mut polls) = (transport.receive(incoming), 0);
@@ -251,7 +263,7 @@ impl Driver {
         Ok(false)
     }
 
-    /// Reads all that is queued, before any timer is believed.
+    /// Collects queued messages, I/O results and requests, without waiting.
     async fn read(&mut self) -> Result<(), TransportError> {
         for _ in 0..RECEIVES_PER_ITERATION {
             let before = self.incoming.len();
@@ -272,7 +284,7 @@ impl Driver {
         Ok(())
     }
 
-    /// The clock, which the node never sees step back.
+    /// Returns the current time, which never decreases.
     fn now(&mut self) -> Timestamp {
         self.last_now = self.last_now.max(clock::now());
         self.last_now
@@ -364,7 +376,7 @@ impl Driver {
         Input::Note(note)
     }
 
-    /// The driver's own deadlines.
+    /// Checks the application's watchdogs, and rejoins if that is due.
     fn look_after(&mut self, now: Timestamp) {
         if let Some(sick) = self.watch.look(now) {
             self.hand_over(now, Input::Command(Command::SetSick(sick)));
@@ -422,12 +434,12 @@ impl Driver {
         self.reports = reports;
     }
 
-    /// Tells handles where the member stands: before anything of this iteration goes out, so that it is isolated for its
-    /// application before others can act on what it says.
+    /// Publishes the member's state to the handles. Call it before sending, so that the application
+    /// sees its isolation before peers can act on it.
     //= docs/protocol.md#st-3
     fn publish(&mut self) {
         let state = self.engine.state();
-        let view = self.engine.node().view().filter(|_| state != State::Excluded);
+        let view = if state == State::Excluded { None } else { self.engine.node().view() };
         let known = self.shared.published().view.clone();
         let is_new = |view: &&Arc<View>| !known.is_some_and(|known| Arc::ptr_eq(&known, view));
         if let Some(view) = view.filter(is_new) {
@@ -468,12 +480,12 @@ impl Driver {
         while let Some(id) = self.engine.poll_woken_session() {
             self.tell_session(id);
         }
-        // Locks have no events.
+        // Deliver the remaining turns: those of locks have no `RoleAcquired` event.
         std::mem::take(&mut self.granted).into_values().for_each(deliver);
         self.shared.kill_timer.renew(std::mem::take(&mut self.turns_changed));
         self.effects.flush().await?;
         if self.engine.is_running() && self.engine.node().is_stopped() && self.ended.is_none() {
-            // A stopped node that did not say why would hang its user.
+            // The node stopped without `Output::Ended`. Don't leave the application waiting.
             self.node_ended(now, StopReason::Aborted);
         }
         if !self.engine.is_running() {
@@ -523,7 +535,7 @@ impl Driver {
         }
     }
 
-    /// Carries out what is no message to a member.
+    /// Performs an output that is not a message between members.
     fn carry_out_other(&mut self, now: Timestamp, output: Output) {
         let counters = &self.shared.counters;
         match output {
@@ -556,7 +568,7 @@ impl Driver {
             Output::Event(event) if self.is_lock_traffic(&event) => {}
             Output::Event(event) => self.announce(now, event),
             Output::CommandDone { token, result } => self.answer_command(token, result),
-            // The thread that writes ends only with its sender.
+            // Sending can't fail: the writer thread runs until this sender is dropped.
             Output::StoreSeeds(list) => {
                 drop(self.state_writer.as_ref().map(|to| to.send(Write::Seeds(list))))
             }
@@ -589,7 +601,7 @@ impl Driver {
         self.events.publish(event);
     }
 
-    /// The node has ended: the member has stopped, or another incarnation follows.
+    /// Handles the end of an incarnation: plans a rejoin, or stops the member.
     fn node_ended(&mut self, now: Timestamp, reason: StopReason) {
         if !self.engine.is_running() || self.ended.is_some() {
             return;
@@ -609,11 +621,12 @@ impl Driver {
         }
     }
 
-    /// Hands over the last frames, closes the transport, and tells everybody that the member has stopped.
+    /// Sends the last frames, closes the transport, and notifies the handles that the member has
+    /// stopped.
     async fn finish(&mut self, reason: StopReason) {
         self.publish_out(final_state(&reason), None);
         if !matches!(reason, StopReason::Aborted | StopReason::TransportFailed(_)) {
-            // What is not handed over by then is lost, like anything on a network.
+            // Frames that miss this deadline are lost, which the protocol tolerates.
             let _ = timeout(LAST_FRAMES, self.effects.finish_frames()).await;
         }
         self.effects.reset();
@@ -626,7 +639,8 @@ impl Driver {
         self.stop(reason);
     }
 
-    /// The process may exit next, and its last memo may have the only copy of a result.
+    /// Waits for pending disk writes. The process may exit next, and its last snapshot may hold the
+    /// only copy of a job's result.
     //= docs/protocol.md#sc-17
     async fn flush_state(&mut self) {
         let Some(writer) = self.state_writer.take() else { return };
@@ -648,7 +662,8 @@ impl Driver {
     }
 }
 
-/// If nobody waits any more, the turn is dropped here, and so given up.
+/// Sends a turn to the application. If the receiver is gone, the turn is dropped, which releases
+/// it.
 fn deliver((to, grant): (GrantSender, Grant)) {
     drop(to.send(Ok(grant)));
 }
@@ -667,11 +682,11 @@ const LAST_WRITES: Duration = Duration::from_secs(5);
 /// How long it waits for its transport to close.
 const CLOSING: Duration = Duration::from_secs(1);
 
-/// A loop that dies leaves nobody waiting.
+/// Wakes all waiting handles if the loop panics.
 impl Drop for Driver {
     fn drop(&mut self) {
         if !self.finished {
-            // The sink may be what died.
+            // The trace sink may be what panicked.
             self.trace = Tracer::default();
             self.stop(StopReason::Aborted);
         }

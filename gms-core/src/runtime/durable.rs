@@ -15,11 +15,12 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
     sync_folder_of(path)
 }
 
-/// Until the folder is on disk, a power cut can undo a rename.
+/// Syncs the directory that contains `file`. Until then, a power cut can undo a rename.
 pub(super) fn sync_folder_of(file: &Path) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     match File::open(file.with_file_name(".")).and_then(|folder| folder.sync_all()) {
-        // Some file systems can't sync a folder, and a folder may be writable without being readable.
+        // Some file systems can't sync a folder, and a folder may be writable without being
+        // readable.
         Err(error) if matches!(error.kind(), InvalidInput | Unsupported | PermissionDenied) => Ok(()),
         result => result,
     }

@@ -1,4 +1,11 @@
-//! What outputs ask of the transport: datagrams in one batch an iteration, frames and probes as tasks beside the loop.
+//! Performs the protocol's network I/O without blocking the event loop.
+//!
+//! Datagrams are sent in one batch for each iteration. Everything that waits for a peer is a
+//! background task: *frames* (messages on streams), *probes* (checks over a new connection) and
+//! *watches* (idle connections whose end signals a crash). Results come back as [`Report`]s.
+//!
+//! Frames in flight are limited. Those to dead hosts pile up until they time out, so each
+//! destination has a small reserve that keeps live peers reachable.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,20 +25,21 @@ use crate::message::{CheckAnswer, CheckRequest, DATAGRAM_BYTES_MAX, Datagram, Fr
 use crate::proof::{NoProof, WatchReport};
 use crate::transport::{Outgoing, ProbeReply, Transport, TransportError, Watch, WatchEnd};
 
-/// Most frames on their way at once: a proposal to each member of the largest view, twice.
+/// The limit on frames in flight: two proposals to each member of the largest cluster.
 const FRAMES_IN_FLIGHT_MAX: usize = 2048;
-/// So many frames to each destination go out beyond that bound. With busy locks, two lost hosts reach it within a second.
+/// Frames that each destination may have in flight despite that limit. With busy locks, two lost
+/// hosts reach the limit within a second.
 const FRAMES_RESERVED: usize = 8;
-/// Most bytes of all frames: a whole view to each of a thousand members.
+/// The limit on bytes in flight: a whole view for each of a thousand members.
 const FRAME_BYTES_IN_FLIGHT_MAX: usize = 256 << 20;
-/// Most answers to checks on their way at once; a checker whose question is dropped asks again.
+/// The limit on check responses in flight. A checker retries if its request is dropped.
 const ANSWERS_IN_FLIGHT_MAX: usize = 1024;
-/// How much longer than its deadline a transport may take before it is not waited for.
+/// How far a transport may overrun a deadline before the call is cancelled.
 const SLACK: Duration = Duration::from_millis(100);
-/// How long a watch connection is kept that the other side could not share.
+/// How long to keep a watch that can't prove a death because of [`NoProof::NotShared`].
 const UNSHARED_WATCH_MAX: Duration = Duration::from_secs(5);
 
-/// What became of something that the node asked for.
+/// The result of I/O that the protocol requested.
 #[derive(Debug)]
 pub(super) enum Report {
     /// A frame was not delivered.
@@ -42,7 +50,7 @@ pub(super) enum Report {
     WatchEnded { watch: WatchId, address: SocketAddr, report: WatchReport },
 }
 
-/// How a task beside the loop ended.
+/// The result of a background task.
 enum Done {
     Frame { to: Destination, bytes: usize, failed: Option<Report> },
     Probe { probe: ProbeId, report: Report },
@@ -50,21 +58,22 @@ enum Done {
     Answer,
 }
 
-/// The driver's hands.
+/// All of a member's network I/O in progress.
 pub(super) struct Effects {
     transport: Arc<dyn Transport>,
     tasks: JoinSet<Done>,
-    /// Names are never used twice, so that none takes the place of another.
+    /// The running probes. Ids are never reused, so an insert replaces nothing.
     probes: BTreeMap<ProbeId, AbortHandle>,
     watches: BTreeMap<WatchId, AbortHandle>,
     frames: usize,
     frames_to: BTreeMap<Destination, usize>,
     frame_bytes: usize,
     answers: usize,
-    /// Frames that were never on their way; reported in the next iteration.
+    /// Frames that could not be queued. They are reported in the next iteration.
     refused: Vec<Report>,
-    /// This iteration's datagrams, one after the other, and whose they are.
+    /// This iteration's encoded datagrams, concatenated.
     datagrams: Vec<u8>,
+    /// The destination and byte range of each one.
     places: Vec<(SocketAddr, Range<usize>)>,
     batch: Vec<Outgoing>,
 }
@@ -126,8 +135,8 @@ impl Effects {
         self.transport.send(&mut self.batch).await
     }
 
-    /// Sends a frame beside the loop. Tasks first run in the order in which they were spawned, so that frames to one
-    /// destination reach the transport in order.
+    /// Sends a frame in the background. Tasks first run in the order in which they were spawned, so
+    /// that frames to one destination reach the transport in order.
     pub(super) fn send_frame(
         &mut self,
         token: FrameToken,
@@ -144,13 +153,13 @@ impl Effects {
         }
     }
 
-    /// Sends a note beside the loop, in order with frames. Nobody asks what became of it.
+    /// Sends a note (an auxiliary message) in order with frames. Failures are not reported.
     pub(super) fn send_note(&mut self, to: SocketAddr, note: &Note, deadline: Duration) {
         let _ =
             self.stream(Destination::Address(to), deadline, |out| codec::encode_note(note, out), |_| None);
     }
 
-    /// The same for the copy of a datagram.
+    /// Sends a copy of a datagram on a stream. Failures are not reported.
     pub(super) fn send_datagram_on_stream(
         &mut self,
         to: SocketAddr,
@@ -196,7 +205,7 @@ impl Effects {
         Ok(())
     }
 
-    /// Makes a fresh connection beside the loop.
+    /// Starts a probe in the background.
     pub(super) fn start_probe(&mut self, probe: ProbeId, target: CheckTarget, deadline: Duration) {
         let transport = Arc::clone(&self.transport);
         let question = Bytes::from(codec::encode_check_request(&target.request));
@@ -209,14 +218,14 @@ impl Effects {
         self.probes.insert(probe, task);
     }
 
-    /// Drops a probe; nothing is reported of it.
+    /// Cancels a probe without reporting a result.
     pub(super) fn stop_probe(&mut self, probe: ProbeId) {
         if let Some(running) = self.probes.remove(&probe) {
             running.abort();
         }
     }
 
-    /// Opens a watch connection beside the loop, with a handshake if `member` is given.
+    /// Opens a watch connection in the background, with a handshake if `member` is given.
     pub(super) fn start_watch(&mut self, watch: WatchId, address: SocketAddr, member: Option<MemberId>) {
         let transport = Arc::clone(&self.transport);
         let task = self.tasks.spawn(async move {
@@ -229,14 +238,14 @@ impl Effects {
         self.watches.insert(watch, task);
     }
 
-    /// Closes a watch connection; nothing is reported of it.
+    /// Closes a watch connection without reporting its end.
     pub(super) fn stop_watch(&mut self, watch: WatchId) {
         if let Some(open) = self.watches.remove(&watch) {
             open.abort();
         }
     }
 
-    /// Answers a check beside the loop. Says whether it is on its way.
+    /// Responds to a check in the background. Returns `false` if too many responses are in flight.
     pub(super) fn answer_check(&mut self, handle: CheckHandle, answer: &CheckAnswer) -> bool {
         if self.answers >= ANSWERS_IN_FLIGHT_MAX {
             return false;
@@ -261,7 +270,7 @@ impl Effects {
         !self.tasks.is_empty()
     }
 
-    /// Waits until a task ends. May be cancelled without losing anything.
+    /// Waits until a task ends. This method is cancel safe.
     pub(super) async fn wait(&mut self) -> Option<Report> {
         match self.tasks.join_next().await {
             Some(ended) => self.report(ended),
@@ -269,7 +278,7 @@ impl Effects {
         }
     }
 
-    /// All reports that are there.
+    /// Appends all available results to `into`, without waiting.
     pub(super) fn take(&mut self, into: &mut Vec<Report>) {
         into.append(&mut self.refused);
         while let Some(ended) = self.tasks.try_join_next() {
@@ -284,7 +293,7 @@ impl Effects {
         }
     }
 
-    /// Drops everything under way; nothing is reported of it.
+    /// Cancels all I/O without reporting results.
     pub(super) fn reset(&mut self) {
         *self = Self::new(Arc::clone(&self.transport));
     }
@@ -303,7 +312,7 @@ impl Effects {
                 self.frame_bytes -= bytes;
                 failed
             }
-            // One that was stopped as it ended is not wanted any more.
+            // Discard the result of a task that was cancelled just as it finished.
             Done::Probe { probe, report } => self.probes.remove(&probe).map(|_| report),
             Done::Watch { watch, report } => self.watches.remove(&watch).map(|_| report),
             Done::Answer => {
@@ -323,17 +332,18 @@ impl std::fmt::Debug for Effects {
     }
 }
 
-/// Waits for the end of a watch. One that the other side could not share ends early, because the
-/// cause may pass, and the next one can then bring proof.
+/// Waits for the end of a watch.
 async fn hold(watch: Watch<'_>) -> WatchReport {
     if watch.handshake() != Err(NoProof::NotShared) {
         return watch.ended().await;
     }
+    // The peer could not share this connection with its jobs' processes, so its end proves nothing.
+    // The cause may pass, so close it early and let the node open another.
     let given_up = WatchReport::unproved(WatchEnd::Failed, NoProof::NotShared);
     timeout(UNSHARED_WATCH_MAX, watch.ended()).await.unwrap_or(given_up)
 }
 
-/// What the bytes that came back mean, compared with what was asked.
+/// Decodes a probe's reply, and checks it against the request.
 fn outcome_of(reply: &ProbeReply, request: &CheckRequest) -> ProbeOutcome {
     match reply {
         ProbeReply::Answer(bytes) => match codec::decode_check_answer(bytes) {

@@ -1,4 +1,8 @@
-//! The event stream: a bounded ring that slow readers fall out of and that never slows the loop.
+//! Delivers a member's events to any number of readers, through a bounded ring buffer.
+//!
+//! The event loop never waits for a reader, so a slow one loses events. If it lost a view (a new
+//! member list), its own list would be wrong from then on. So each buffered event also points to
+//! the last view before it, and a lagging reader gets one event that sums up the views it missed.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -19,7 +23,7 @@ use crate::view::View;
 
 /// How many events a reader may be behind, unless the builder sets it.
 pub(super) const CAPACITY_DEFAULT: usize = 1024;
-/// Most events that a ring holds.
+/// The largest allowed capacity of the buffer.
 const CAPACITY_MAX: usize = 1 << 20;
 
 /// An event, and when the member reported it.
@@ -29,11 +33,13 @@ pub struct StampedEvent {
     pub at: SystemTime,
     /// The member's name.
     pub me: String,
-    /// The member's events are counted from 1. [`Event::Lagged`] has the number of the first missing one.
+    /// The member's events are counted from 1. [`Event::Lagged`] has the number of the first
+    /// missing one.
     pub sequence: u64,
     /// What happened.
     pub event: Event,
-    /// For a suspicion that this member's user asked for: the reason given to [`Gms::suspect`](crate::Gms::suspect).
+    /// For a suspicion that this member's user asked for: the reason given to
+    /// [`Gms::suspect`](crate::Gms::suspect).
     pub note: Option<String>,
 }
 
@@ -47,19 +53,19 @@ impl StampedEvent {
 /// The last [`Event::ViewInstalled`] up to some point.
 type Installed = Option<Arc<StampedEvent>>;
 
-/// What the ring holds.
+/// An event in the ring buffer.
 #[derive(Clone, Debug)]
 struct Entry {
     stamped: Arc<StampedEvent>,
-    /// For a reader that has missed the events before this one.
+    /// The last view before this event, from which a lagging reader catches up.
     installed_before: Installed,
 }
 
 /// A member's events. Call [`next`](Self::next), or use it as a [`Stream`].
 ///
-/// It ends after [`Event::Stopped`]. A reader that is slower than the events come gets [`Event::Lagged`] with the
-/// number of those that it missed, and goes on with the oldest one that is left. If it has missed views, it first
-/// gets one [`Event::ViewInstalled`] that sums them up.
+/// It ends after [`Event::Stopped`]. A reader that is slower than the events come gets
+/// [`Event::Lagged`] with the number of those that it missed, and goes on with the oldest one that
+/// is left. If it has missed views, it first gets one [`Event::ViewInstalled`] that sums them up.
 pub struct EventStream {
     name: Arc<str>,
     next_sequence: u64,
@@ -69,12 +75,12 @@ pub struct EventStream {
 }
 
 impl EventStream {
-    /// The next event, or `None` after the last. May be cancelled without losing anything.
+    /// The next event, or `None` after the last. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Event> {
         self.next_stamped().await.map(|stamped| stamped.event)
     }
 
-    /// The next event with its stamp, or `None` after the last. May be cancelled without losing anything.
+    /// The next event with its stamp, or `None` after the last. This method is cancel safe.
     pub async fn next_stamped(&mut self) -> Option<StampedEvent> {
         poll_fn(|context| self.poll_stamped(context)).await
     }
@@ -112,7 +118,7 @@ impl EventStream {
         })
     }
 
-    /// Repeats the last view that the reader has missed, as the difference to the one that it knows.
+    /// Queues the newest view that the reader missed, as a difference from the last one it saw.
     fn catch_up(&mut self, installed: Installed) {
         let known = self.installed.as_deref();
         let Some(missed) = installed.filter(|it| known.is_none_or(|known| known.sequence < it.sequence))
@@ -131,7 +137,8 @@ impl EventStream {
 }
 
 impl Stream for EventStream {
-    // `next` may resolve to the inherent method or to that of `StreamExt`, so both must yield the same type.
+    // `next` may resolve to the inherent method or to that of `StreamExt`, so both must yield the
+    // same type.
     type Item = Event;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Event>> {
@@ -153,18 +160,20 @@ type Received = (Result<Entry, RecvError>, Receiver);
 /// The wrapper and the bounds keep the auto traits that released programs may rely on.
 type Receiving = AssertUnwindSafe<Pin<Box<dyn Future<Output = Received> + Send + Sync>>>;
 
-/// Waits for one event. A broadcast receiver can't be polled, so this future owns it and hands it back.
+/// Waits for one event. A broadcast receiver can't be polled, so this future owns it and hands it
+/// back.
 fn receive(mut receiver: Receiver) -> Receiving {
     AssertUnwindSafe(Box::pin(async move { (receiver.recv().await, receiver) }))
 }
 
-/// Where further streams begin; ends with the loop.
+/// Creates new event streams, until the event loop ends.
 #[derive(Debug)]
 pub(super) struct Subscriptions {
     name: Arc<str>,
-    /// Held for a moment by subscribers, and by the loop once, at its end.
+    /// `None` once the loop has ended. Subscribers lock it briefly, and the loop only at its end.
     sender: Mutex<Option<broadcast::Sender<Entry>>>,
-    /// Held while an event is sent or a stream begins, so that each stream knows the view before its first event.
+    /// Held while an event is sent or a stream starts, so that each stream knows the view before
+    /// its first event.
     installed: Mutex<Installed>,
     /// The last suspicion that the user asked for. The protocol does not carry the reason.
     requested: Mutex<Option<(MemberId, String)>>,
@@ -180,7 +189,7 @@ impl Subscriptions {
         let Event::MemberSuspected { member, by, reason: Reason::Requested, .. } = event else { return None };
         let mut requested = self.requested.lock().unwrap_or_else(PoisonError::into_inner);
         let is_it = by.name == *self.name && requested.as_ref().is_some_and(|(id, _)| *id == member.id);
-        requested.take_if(|_| is_it).map(|(_, reason)| reason)
+        if is_it { requested.take().map(|(_, reason)| reason) } else { None }
     }
 
     pub(super) fn subscribe(&self) -> EventStream {
@@ -197,13 +206,14 @@ impl Subscriptions {
     }
 }
 
-/// The loop's end of the events.
+/// The sending side of the event streams, owned by the event loop.
 #[derive(Debug)]
 pub(super) struct EventSink {
     sender: broadcast::Sender<Entry>,
     subscriptions: Arc<Subscriptions>,
     sequence: u64,
-    /// Whether the next view is the first of a new incarnation, whose node knows of no view before.
+    /// Whether the next view is the first after a rejoin. The new node knows no earlier view, so
+    /// the sink must add the departed members.
     has_rejoined: bool,
 }
 
@@ -235,7 +245,7 @@ impl EventSink {
             && std::mem::take(&mut self.has_rejoined)
             && let Some(old) = installed.as_deref().and_then(StampedEvent::installed_view)
         {
-            // `joined` still lists everybody, for readers that empty their list at an exclusion.
+            // `joined` still lists all members, for readers that clear their list at an exclusion.
             let gone = ViewChange::between(old, &change.view, None).gone;
             Arc::make_mut(change).gone = gone;
         }
@@ -243,7 +253,7 @@ impl EventSink {
         if stamped.installed_view().is_some() {
             *installed = Some(Arc::clone(&stamped));
         }
-        // An error says that nobody listens.
+        // Sending fails only if there is no reader.
         let _ = self.sender.send(Entry { stamped, installed_before });
     }
 }

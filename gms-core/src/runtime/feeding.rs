@@ -1,4 +1,8 @@
-//! When each watchdog was last fed, and whether that makes the member sick.
+//! Detects a hung application from its watchdogs.
+//!
+//! Heartbeats come from the member's own thread, so they continue if the application hangs. An
+//! application can therefore create watchdogs, and must feed each within its timeout. While one is
+//! overdue, the member reports itself as hung. A pause of the whole process extends the deadlines.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -7,7 +11,7 @@ use std::time::Duration;
 use crate::clock;
 use crate::time::Timestamp;
 
-/// What the watchdog and the loop share.
+/// One watchdog's state, shared between its handle and the event loop.
 #[derive(Debug)]
 pub(super) struct Feeding {
     timeout: Duration,
@@ -27,7 +31,7 @@ impl Feeding {
         }
     }
 
-    /// Records a feeding, and returns whether the watchdog was hungry.
+    /// Records a feeding, and returns whether the watchdog was overdue.
     pub(super) fn feed(&self) -> bool {
         self.fed_at.store(clock::now().as_nanos(), Ordering::Release);
         self.hungry.load(Ordering::Acquire)
@@ -42,7 +46,7 @@ impl Feeding {
     }
 }
 
-/// The loop's watch over all watchdogs.
+/// All of a member's watchdogs, owned by the event loop.
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     dogs: Vec<Arc<Feeding>>,
@@ -54,23 +58,25 @@ impl Watch {
         self.dogs.push(feeding);
     }
 
-    /// Whether the application is sick.
+    /// Whether the application is hung.
     pub(super) const fn is_sick(&self) -> bool {
         self.sick
     }
 
-    /// When to look next.
+    /// Returns when the next watchdog expires.
     pub(super) fn deadline(&self) -> Timestamp {
         let waiting = self.dogs.iter().filter(|dog| !dog.hungry.load(Ordering::Acquire));
         waiting.map(|dog| dog.deadline()).min().unwrap_or(Timestamp::FAR_FUTURE)
     }
 
-    /// Looks at all; the new state, if it changed.
+    /// Checks all watchdogs. Returns whether the application is hung, or `None` if that is
+    /// unchanged.
     pub(super) fn look(&mut self, now: Timestamp) -> Option<bool> {
         self.dogs.retain(|dog| !dog.detached.load(Ordering::Acquire));
         let mut sick = false;
         for dog in &self.dogs {
-            // Set before the feeding is read again: a feed in between sees it and wakes the loop.
+            // Set the flag before reading the deadline, so that a concurrent feed sees it and wakes
+            // the loop.
             dog.hungry.store(true, Ordering::SeqCst);
             let hungry = now >= dog.deadline();
             dog.hungry.store(hungry, Ordering::SeqCst);
@@ -81,7 +87,7 @@ impl Watch {
         changed.then_some(sick)
     }
 
-    /// The process stood still for this long: no watchdog could be fed.
+    /// Extends all deadlines by a pause of the process, in which no watchdog could be fed.
     pub(super) fn forgive(&self, pause: Duration) {
         let nanos = u64::try_from(pause.as_nanos()).unwrap_or(u64::MAX);
         for dog in &self.dogs {

@@ -1,4 +1,8 @@
-//! The handle that the application holds.
+//! [`Gms`], the application's handle. It reads the state that the event loop publishes, and sends
+//! it requests.
+//!
+//! The *view* is the agreed member list, and the *seeds* are the voting members. A *role* is a job
+//! with one owner at a time, and a *turn* is one term of ownership.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +65,8 @@ impl Gms {
         &self.inner.cluster
     }
 
-    /// Returns this member's record, as the current view has it. Its id changes each time the member rejoins.
+    /// Returns this member's record, as the current view has it. Its id changes each time the
+    /// member rejoins.
     pub fn me(&self) -> Arc<Member> {
         let published = self.inner.shared.published();
         let in_view = published.view.as_ref().and_then(|view| view.record(&published.me.id));
@@ -125,10 +130,11 @@ impl Gms {
 
     /// The installed view while the member has a lease, and `None` otherwise. Takes no lock.
     ///
-    /// Use it to look up who owns a role: [`Gms::view`] keeps the last view of a member that is cut off.
+    /// Use it to look up who owns a role: [`Gms::view`] keeps the last view of a member that is cut
+    /// off.
     pub fn current_view(&self) -> Option<Arc<View>> {
         let published = self.inner.shared.published();
-        published.view.clone().filter(|_| published.has_lease())
+        if published.has_lease() { published.view.clone() } else { None }
     }
 
     /// Returns the member that owns the [shard of `key`](View::shard_of) in `group`. Never blocks.
@@ -152,7 +158,7 @@ impl Gms {
     ///
     /// # Errors
     ///
-    /// Fails if the member is refused, times out or stops.
+    /// Fails if the member is rejected, times out or stops.
     pub async fn joined(&self) -> Result<Arc<View>, JoinError> {
         let end = |published: &Published| match (&published.stopped, &published.view) {
             (Some(StopReason::JoinFailed(failure)), _) => Some(Err(JoinError::Failed(failure.clone()))),
@@ -171,14 +177,15 @@ impl Gms {
         self.inner.requests.ask(Request::Status).await
     }
 
-    /// What needs an operator at this moment, as far as this member can see: at most 16 warnings of each kind.
+    /// Returns the problems that need an operator, as far as this member can see: at most 16 of
+    /// each kind.
     ///
     /// # Errors
     ///
     /// [`CommandError::Stopped`].
     pub async fn warnings(&self) -> Result<Vec<Warning>, CommandError> {
         let mut warnings = self.inner.requests.ask(Request::Warnings).await?;
-        // Here, so that the loop does not compare thousands of names.
+        // Compare role names in the caller's task: thousands of them would delay the event loop.
         warnings.extend(self.current_view().iter().flat_map(|view| similar_roles(view)));
         if let Some(seen) = self.certificate_status() {
             warnings.extend(certificates(&seen, &self.me(), self.view().as_deref(), crate::clock::wall()));
@@ -264,7 +271,8 @@ impl Gms {
         self.change_tags(Vec::new(), vec![key.into()]).await.map(drop)
     }
 
-    /// Removes some tags and then sets others, in one step. Returns all tags that the member will have.
+    /// Removes some tags and then sets others, in one step. Returns all tags that the member will
+    /// have.
     ///
     /// Each change builds on those before it, even if no view shows them yet.
     ///
@@ -330,7 +338,7 @@ impl Gms {
         self.inner.requests.ask(|reply| Request::ChangeSeeds { change, confirmed, reply }).await?
     }
 
-    /// Starts a new cluster with the surviving seeds, after a majority was lost for good.
+    /// Starts a new cluster with the surviving seeds, after a majority was lost permanently.
     ///
     /// **Make sure that the `lost` seeds are off.** If they still run behind a partition, there
     /// will be two clusters.
@@ -345,8 +353,9 @@ impl Gms {
 
     /// Leaves the cluster, and waits until the member has stopped.
     ///
-    /// This takes little more than the [leave timeout](crate::Builder::leave_timeout) at worst, and 5 s
-    /// more if the state directory hangs. Drop your turns first, or their roles wait for 1.25 member timeouts.
+    /// This takes little more than the [leave timeout](crate::Builder::leave_timeout) at worst, and
+    /// 5 s more if the state directory hangs. Drop your turns first, or their roles wait for 1.25
+    /// member timeouts.
     pub async fn leave(&self) -> StopReason {
         self.inner.requests.tell(Request::Leave);
         self.stopped().await
@@ -364,7 +373,7 @@ impl Gms {
 
     /// Creates a watchdog that you must [feed](Watchdog::feed) at least once per `timeout`.
     ///
-    /// Otherwise the member reports itself as sick, and the cluster removes it.
+    /// Otherwise the member reports itself as hung, and the cluster removes it.
     pub fn watchdog(&self, timeout: Duration) -> Watchdog {
         Watchdog::new(timeout, &self.inner.requests)
     }
@@ -379,12 +388,14 @@ impl Gms {
         self.inner.shared.counters.snapshot(self.inner.shared.transport.stats())
     }
 
-    /// Returns the certificates of this member and its peers, or `None` if its transport checks none.
+    /// Returns the certificates of this member and its peers, or `None` if its transport checks
+    /// none.
     pub fn certificate_status(&self) -> Option<CertificateStatus> {
         self.inner.shared.transport.certificate_status()
     }
 
-    /// Asks the application of `member`, which may be this one, and waits for its answer. The question may arrive twice.
+    /// Sends a request to the application of `member`, which may be this one, and waits for the
+    /// response. The request may arrive twice.
     ///
     /// # Errors
     ///
@@ -411,7 +422,8 @@ impl Gms {
         answered.map_err(|_| AskError::TimedOut)?.map_err(|_| AskError::Stopped)
     }
 
-    /// Returns the questions of members from now on. It ends when the member stops, or at the next call.
+    /// Returns a receiver for the requests that members send with [`Gms::ask`]. It closes when the
+    /// member stops, or at the next call.
     ///
     /// Questions beyond 32 unread ones are dropped.
     #[doc(hidden)]
@@ -423,7 +435,7 @@ impl Gms {
         questions
     }
 
-    /// What other handles of this member are made of.
+    /// Returns the shared state and the request queue, from which other handles are built.
     pub(super) fn parts(&self) -> (&Arc<Shared>, &Requests) {
         (&self.inner.shared, &self.inner.requests)
     }

@@ -1,7 +1,15 @@
 //! The kernel timer behind [`RoleOptions::kill_if_late`](crate::RoleOptions::kill_if_late).
 //!
-//! A member has one timer, set to the earliest deadline of the guarded turns that the application holds. The kernel
-//! sends SIGKILL when it expires, so no thread of the process has to run.
+//! When a *turn* (one term of owning a role) ends, the application must stop its work and drop the
+//! turn before the next owner starts. A stuck process can't do that. So each member has one kernel
+//! timer that sends SIGKILL, for which no thread of the process has to run.
+//!
+//! The timer is set to the earliest deadline of the guarded turns. For a running turn, that is the
+//! end of the member's lease plus a grace period. Once a turn ends, its deadline is fixed.
+//!
+//! One protocol step can both renew the lease and end a turn, which must not gain time from the
+//! renewal. So [`KillTimer::follow`] only records a renewal, and [`KillTimer::renew`] applies it
+//! later.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
@@ -15,6 +23,7 @@ use crate::time::Timestamp;
 /// The lease under which turns run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cover {
+    /// Identifies the lease by member id and lease number.
     pub(super) name: (MemberId, u64),
     pub(super) until: Timestamp,
     /// How long the application has to drop a turn that has ended.
@@ -27,11 +36,12 @@ type IsOver = Box<dyn Fn() -> bool + Send>;
 #[derive(Default)]
 struct State {
     cover: Option<Cover>,
-    /// The end of the same lease after a renewal that the timer does not follow yet.
+    /// The lease's new end, after a renewal that is not applied yet.
     renewed_until: Option<Timestamp>,
-    /// The guarded turns that go on. They share one deadline, so a renewal costs the same for any number of them.
+    /// The running turns, by guard number. They share one deadline, so a renewal takes constant
+    /// time.
     running: BTreeMap<u64, IsOver>,
-    /// Those that have ended, each with its deadline.
+    /// The turns that have ended but are not dropped yet, each with its deadline.
     ended: BTreeMap<u64, Timestamp>,
     guards: u64,
     /// What the kernel's timer is set to.
@@ -45,7 +55,7 @@ impl State {
         self.ended.values().copied().chain(cover.map(|it| it.until + it.grace)).min()
     }
 
-    /// Fixes the deadline of the running turns that `pick` selects.
+    /// Marks the running turns that `pick` selects as ended, which freezes their deadline.
     fn end(&mut self, pick: impl Fn(&IsOver) -> bool) {
         let Some(cover) = self.cover else { return };
         // A lease may have run out long before the driver gets to say so.
@@ -81,8 +91,10 @@ impl Inner {
         }
     }
 
-    /// The thread that owns the timer. Safe code can't send a timer to another thread, and the driver's won't do: a
-    /// turn can outlive it, and dropping a turn must not wait for it.
+    /// Runs the thread that owns the timer, and applies each new deadline.
+    ///
+    /// Safe code can't send a timer to another thread. The event loop can't own it either: a turn
+    /// can outlive the loop, and dropping a turn must not wait for it.
     fn serve(&self, mut set: impl FnMut(Option<Timestamp>)) {
         let mut state = self.lock();
         while state.has_thread {
@@ -120,7 +132,7 @@ impl KillTimer {
         Ok(())
     }
 
-    /// Guards a turn that began under the lease `name`. Returns `None` if it has ended already.
+    /// Guards a turn that started under the lease `name`. Returns `None` if it has ended already.
     pub(super) fn guard(&self, name: (MemberId, u64), is_over: IsOver) -> Option<Guard> {
         let mut state = self.0.lock();
         let is_covered = state.cover.is_some_and(|cover| cover.name == name && clock::now() < cover.until);
@@ -134,7 +146,8 @@ impl KillTimer {
         Some(Guard { timer: Arc::clone(&self.0), number })
     }
 
-    /// Follows the member's lease. A renewal waits for [`Self::renew`], because the same step may have ended a turn.
+    /// Follows the member's lease. A renewal waits for [`Self::renew`], because the same step may
+    /// have ended a turn.
     pub(super) fn follow(&self, mut cover: Option<Cover>) {
         let mut state = self.0.lock();
         state.renewed_until = cover.map(|new| new.until);
@@ -146,7 +159,8 @@ impl KillTimer {
         self.0.arm(state);
     }
 
-    /// Gives the turns that go on the time of the last renewal. Call it when the application's turns are up to date.
+    /// Applies the last renewal to the running turns. Call it after the application's turns are
+    /// updated.
     pub(super) fn renew(&self, have_turns_changed: bool) {
         let mut state = self.0.lock();
         if have_turns_changed {
@@ -166,7 +180,7 @@ impl Drop for KillTimer {
     }
 }
 
-/// Keeps one turn on the timer. Once its drop has returned, that turn kills nobody.
+/// Keeps one turn on the timer. Once it is dropped, that turn can no longer kill the process.
 #[derive(Debug)]
 pub(super) struct Guard {
     timer: Arc<Inner>,
@@ -205,7 +219,8 @@ fn kernel_timer() -> Result<impl FnMut(Option<Timestamp>), String> {
     set(None).map_err(|error| format!("timer_settime failed ({error}): check the sandbox"))?;
     Ok(move |deadline| {
         if set(deadline).is_err() {
-            // Only a sandbox that was tightened since can refuse. The process must not work on unguarded.
+            // This fails only if a sandbox was tightened after the start. The process must not
+            // continue unguarded.
             std::process::abort();
         }
     })

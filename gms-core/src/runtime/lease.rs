@@ -1,4 +1,8 @@
-//! The application's hold on a lease, as one value that goes invalid by itself.
+//! The application's handle for the member's lease.
+//!
+//! Contact with a majority of the seeds (the voting members) renews the lease. The handle compares
+//! its expiry with the clock on each call, so it becomes invalid on time even if the event loop is
+//! stuck.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,14 +25,15 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// The lease in force. Without one it is invalid from the start.
+    /// Returns the current lease, or a permanently invalid one if the member has none.
     pub(super) fn current(shared: &Arc<Shared>) -> Self {
         let published = shared.published();
         let token = published.lease.map_or(Token::NONE, |lease| lease.token);
         Self { shared: Arc::clone(shared), name: published.lease_name(), token }
     }
 
-    /// The fencing token: larger than that of every lease in an earlier cluster. Hand it to stores that refuse outdated ones.
+    /// The fencing token: larger than that of every lease in an earlier cluster. Hand it to stores
+    /// that reject outdated ones.
     pub const fn token(&self) -> Token {
         self.token
     }
@@ -44,9 +49,10 @@ impl Lease {
     }
 
     fn remaining_in(&self, published: &Published) -> Duration {
-        let lease = published.lease.filter(|_| published.lease_name() == self.name);
+        let lease = if published.lease_name() == self.name { published.lease } else { None };
         let remaining = lease.map_or(Duration::ZERO, |lease| lease.until.since(clock::now()));
-        // The lease of a sole seed has no end, but gets one as soon as another member becomes a seed.
+        // A sole seed's lease is unlimited, but only until another member becomes a seed. If that
+        // can happen, promise at most one member timeout.
         //= docs/protocol.md#st-15
         let may_grow = published.view.as_ref().filter(|view| view.len() > 1 && published.me.stores_seeds());
         may_grow.map_or(remaining, |view| remaining.min(view.timing().member_timeout))
@@ -54,7 +60,7 @@ impl Lease {
 
     /// Waits until the lease has ended, even if the member's own thread is stuck.
     pub async fn ended(&self) {
-        // A lease without an end may get one, when seeds are added.
+        // Recheck periodically: an unlimited lease gets an expiry when seeds are added.
         let look_again =
             self.shared.published().view.as_ref().map_or(Duration::ZERO, |view| view.timing().member_timeout);
         while self.is_valid() {

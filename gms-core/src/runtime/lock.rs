@@ -1,4 +1,7 @@
-//! Locks for the tasks of the member's own process.
+//! Cluster-wide locks for the tasks of the member's own process.
+//!
+//! Each call queues a claim (a registration for the lock) with the event loop. It returns a
+//! [`Turn`]: a guard for one term of ownership, with a fencing token.
 
 use crate::clients::{ClaimError, ClaimRequest};
 use crate::roles::RoleOptions;
@@ -45,9 +48,10 @@ impl Gms {
     ///
     /// # Errors
     ///
-    /// Returns [`ClaimError::Held`] if somebody has the lock. [`Starting`](ClaimError::Starting),
+    /// Returns [`ClaimError::Held`] if the lock is taken. [`Starting`](ClaimError::Starting),
     /// [`NoMajority`](ClaimError::NoMajority), [`Undecided`](ClaimError::Undecided) and
-    /// [`Draining`](ClaimError::Draining) say that this member can't take it now, though it may be free. Also fails like [`Gms::lock`].
+    /// [`Draining`](ClaimError::Draining) say that this member can't take it now, though it may be
+    /// free. Also fails like [`Gms::lock`].
     pub async fn try_lock(&self, name: impl Into<String>) -> Result<Turn, ClaimError> {
         self.take_lock(ClaimRequest::own_lock(name).without_waiting()).await
     }
@@ -82,6 +86,7 @@ impl Gms {
         loop {
             let permit = requests.room(0).await.ok_or(ClaimError::Stopped)?;
             let (ticket, mut grants) = Ticket::open_own(self.parts(), request.clone(), Some(permit));
+            // With `kill_if_late`, a turn that has already ended is released. Queue again then.
             if let Some(turn) = Turn::begin(&ticket, ticket.next(&mut grants).await?) {
                 return Ok(turn);
             }

@@ -1,4 +1,7 @@
-//! What the loop measures about itself and about suspicions.
+//! Latency histograms for the event loop, heartbeats and failure detection.
+//!
+//! The loop records them, and `Gms::stats` reads them. A *final check* is the last test of a
+//! suspect. If it fails, the cluster agrees on a view (a member list) without that member.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,9 +14,10 @@ use crate::evidence::Verdict;
 use crate::member::MemberId;
 use crate::time::Timestamp;
 
-/// Failed checks that wait for their view at once. Others are not measured.
+/// How many failed checks are tracked until their removal. Further ones are not measured.
 const OPEN_MAX: usize = 256;
-/// Senders of heartbeats that are told apart. Strangers can send some, too; beyond this, all are forgotten.
+/// How many heartbeat senders are tracked. Non-members can send heartbeats too, so the table is
+/// cleared at this size.
 const SENDERS_MAX: usize = 16_384;
 
 /// Durations since the start of the member.
@@ -23,10 +27,10 @@ pub struct Measured {
     pub loop_delay: Histogram,
     /// Between two heartbeats of the same member.
     pub heartbeat_interval: Histogram,
-    /// How long this member's final checks took that found their member alive, gone and silent.
+    /// The duration of this member's final checks, by verdict.
     pub final_checks: Vec<(Verdict, Histogram)>,
-    /// The time from the last contact with a member to the view that removes it. Only members that this one
-    /// checked count.
+    /// The time from the last contact with a member to the view that removes it. Only members that
+    /// this one checked count.
     pub detection: Histogram,
     /// The time from a failed final check by this member to the view that removes the suspect.
     pub view_agreement: Histogram,
@@ -34,7 +38,7 @@ pub struct Measured {
     pub false_suspicions: u64,
 }
 
-/// The loop's end of [`Measured`].
+/// The live counters behind [`Measured`].
 #[derive(Debug, Default)]
 pub(super) struct Measures {
     pub(super) loop_delay: Durations,
@@ -52,7 +56,7 @@ pub(super) struct Measures {
 }
 
 impl Measures {
-    /// A heartbeat came.
+    /// Records the interval since the sender's previous heartbeat.
     pub(super) fn take_heartbeat(&self, from: SocketAddr, at: Timestamp) {
         let mut heartbeats = self.heartbeats.lock().unwrap_or_else(PoisonError::into_inner);
         if heartbeats.len() >= SENDERS_MAX {
@@ -63,7 +67,7 @@ impl Measures {
         }
     }
 
-    /// Learns from an event that happened at `now`.
+    /// Updates the histograms from an event that happened at `now`.
     pub(super) fn handle_event(&self, now: Timestamp, event: &Event) {
         match event {
             Event::FinalCheckPassed { evidence, .. } => self.alive.record(evidence.check_took),
@@ -109,14 +113,16 @@ impl Measures {
     }
 }
 
-/// Upper bounds of the buckets: from what a loop on an idle machine needs to the largest usual member timeout, and beyond.
+/// The buckets' upper bounds. They range from an idle loop's delay to beyond the usual member
+/// timeouts.
 const BOUNDS_MS: [u64; 16] =
     [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 20_000, 60_000, 300_000];
 
-/// How many durations there were of each size.
+/// A histogram of durations.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Histogram {
-    /// The upper bound of each bucket, and how many durations fell into it alone. The last bucket has no bound.
+    /// The upper bound of each bucket, and how many durations fell into it alone. The last bucket
+    /// has no bound.
     pub buckets: Vec<(Option<Duration>, u64)>,
     /// The sum of all recorded durations.
     pub sum: Duration,
@@ -129,7 +135,7 @@ impl Histogram {
     }
 }
 
-/// The loop's end of a [`Histogram`].
+/// The live counters behind a [`Histogram`].
 #[derive(Debug, Default)]
 pub(super) struct Durations {
     buckets: [AtomicU64; BOUNDS_MS.len() + 1],

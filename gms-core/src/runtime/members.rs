@@ -1,4 +1,7 @@
-//! The member list as a stream of differences. It compares views, so it depends on no event.
+//! The member list as a stream of additions, updates and removals.
+//!
+//! It compares the newest view (the agreed member list) with the last one that the reader saw.
+//! Unlike the event stream, it has no buffer that could overflow.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -18,7 +21,8 @@ use crate::view::View;
 pub enum MemberChange {
     /// This member is new to the reader.
     Added(Arc<Member>),
-    /// This member's `tags`, `seat` or `drains` have changed. Roles and locks cause no update.
+    /// This member's `tags`, `seat` (its vote) or `drains` have changed. Roles and locks cause no
+    /// update.
     Updated(Arc<Member>),
     /// This member is no longer in the list.
     Removed(Arc<Member>),
@@ -27,8 +31,8 @@ pub enum MemberChange {
 /// The changes to the member list, from [`Gms::watch_members`](crate::Gms::watch_members). Call
 /// [`next`](Self::next), or use it as a [`Stream`].
 ///
-/// The changes add up to [`Gms::view`](crate::Gms::view), which includes this member. So all members
-/// are removed while this one is in no cluster, and before the stream ends.
+/// The changes add up to [`Gms::view`](crate::Gms::view), which includes this member. So all
+/// members are removed while this one is in no cluster, and before the stream ends.
 ///
 /// A slow reader skips to the latest list. A member that restarts is removed before it is added
 /// again, so you can keep members by id, name or address.
@@ -53,7 +57,7 @@ impl MemberStream {
         Self { known: None, unread: VecDeque::new(), waiting: Some(wait(views)) }
     }
 
-    /// The next change, or `None` once the member has stopped. May be cancelled without losing anything.
+    /// The next change, or `None` once the member has stopped. This method is cancel safe.
     pub async fn next(&mut self) -> Option<MemberChange> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
@@ -76,7 +80,8 @@ impl MemberStream {
     }
 }
 
-/// The records of `view` that may differ in `other`. Each lock makes a view, so comparing all would be costly.
+/// Returns the records of `view` that may differ in `other`. Each lock operation creates a view, so
+/// comparing all records would be costly.
 fn unshared(view: Option<&View>, other: Option<&View>) -> Vec<Arc<Member>> {
     let Some(view) = view else { return Vec::new() };
     let record = |member: &Member| view.record(&member.id).cloned();

@@ -58,7 +58,7 @@ pub enum Value {
 pub struct Metrics(pub Vec<Metric>);
 
 impl Metrics {
-    /// The metrics that these accounts contain.
+    /// Builds the metrics from a member's counters and status.
     pub fn of(stats: &Stats, status: &Status) -> Self {
         let mut list = List(Vec::new());
         list.standing(status);
@@ -72,15 +72,19 @@ impl Metrics {
 struct List(Vec<Metric>);
 
 impl List {
-    /// Where the member and its cluster stand.
+    /// Adds the gauges for the lease, the view (the member list) and the seeds (the voting
+    /// members).
     fn standing(&mut self, status: &Status) {
         let view = status.view.as_deref();
         let quorum = &status.quorum;
         let is_suspect = |row: &&crate::event::MemberRow| row.status != MemberStatus::Alive;
         let coordinates =
             !status.is_stale() && view.is_some_and(|view| view.coordinator().id == status.me.id);
-        let owned =
-            view.filter(|_| status.lease.is_some()).map_or(0, |view| view.roles_of(status.me.id).count());
+        let owned = if status.lease.is_some() {
+            view.map_or(0, |view| view.roles_of(status.me.id).count())
+        } else {
+            0
+        };
         self.one("gms_ready", "1 if the member may act for the cluster.", flag(status.lease.is_some()));
         self.one(
             "gms_isolated",
@@ -124,7 +128,7 @@ impl List {
         }
     }
 
-    /// Messages and bytes.
+    /// Adds the counters of messages and bytes.
     fn traffic(&mut self, stats: &Stats) {
         let Stats {
             datagrams_sent,
@@ -172,7 +176,7 @@ impl List {
         );
     }
 
-    /// How well the member does, and how fast the cluster notices failures.
+    /// Adds the metrics for the member's own health and the speed of failure detection.
     fn health(&mut self, stats: &Stats) {
         let measured = &stats.measured;
         self.total("gms_pauses_total", "Times that this process stood still.", stats.pauses);

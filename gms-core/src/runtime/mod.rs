@@ -1,4 +1,5 @@
-//! The async node: drives the protocol's engine over any [`Transport`](crate::transport::Transport).
+//! The async node: drives the protocol's engine over any
+//! [`Transport`](crate::transport::Transport).
 //!
 //! ```text
 //!   application ── Gms ──► requests ──┐            ┌──► Shared (view, state, lease) ──► Gms
@@ -8,10 +9,12 @@
 //!       └──────────── effects ◄────────┴───────────────────┘
 //! ```
 //!
-//! The driver has a thread of its own, so a starved application can't delay it, and it waits for nobody: names are
-//! resolved on other threads, frames and probes are tasks beside the loop, slow readers of events lose events.
+//! The driver is the event loop. It has its own thread, so a starved application can't delay it. It
+//! never blocks: other threads resolve names, background tasks handle connections, and slow readers
+//! lose events.
 //!
-//! Handles never import the driver. They send it a `Request`, and read what it publishes in `Shared`.
+//! Handles never import the driver. They send it a `Request`, and read what it publishes in
+//! `Shared`.
 
 pub mod metrics;
 pub mod trace;

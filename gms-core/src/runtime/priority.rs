@@ -1,6 +1,11 @@
-//! A higher priority for the threads of a seed among many members.
+//! Raises the thread priority of a seed (a voting member) that serves many members.
 //!
-//! A seed works for every member. With an equal share of a busy host it stalls for seconds, and all lose their leases.
+//! Every member's lease depends on acks from the seeds. At normal priority, a seed on a busy host
+//! can stall for seconds, and then all members lose their leases.
+//!
+//! If the application opts in, the seed lowers its threads' nice value once it sees many members or
+//! many joiners. Joiners count because a mass start can starve the seed before it has admitted
+//! them.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,33 +19,36 @@ use crate::time::Timestamp;
 use crate::transport::Transport;
 use crate::view::View;
 
-/// Gives a thread 87 times the share of a normal one. A seed needs a tenth of a core while hundreds of members start beside it.
+/// Gives a thread 87 times the CPU share of a normal one. A seed needs a tenth of a core while
+/// hundreds of members start on its host.
 const NICE: i32 = -20;
 
-/// The most members, and the most joiners, for which a seed keeps a normal priority. A seed that waited for a large view
-/// could starve before that, and then it would admit no more members.
+/// The seed raises its priority above this many members or joiners. With a higher threshold, it
+/// could starve before reaching it.
 const FEW_MAX: usize = 16;
-/// How long a question counts. `gms doctor` asks too, from a new port each time.
+/// How long a discovery request counts as a joiner. They must expire, because `gms doctor` sends
+/// them too, each time from a new port.
 const JOINER_COUNTS: Duration = Duration::from_secs(5);
 
-/// What is left to do about the priority.
+/// Decides when to raise the priority, which happens at most once.
 #[derive(Debug, Default)]
 pub(super) struct SeedPriority {
     pub(super) is_wanted: bool,
-    /// A refusal that is not in the log yet.
+    /// The error from raising the priority, until it is logged.
     refusal: Option<io::Error>,
-    /// Who has lately asked for the coordinator, and when.
+    /// The senders and times of recent discovery requests.
     joiners: Vec<(SocketAddr, Timestamp)>,
 }
 
 impl SeedPriority {
-    /// Raises the priority the first time that `me` holds a seat among many. Call it on the member's thread.
+    /// Raises the priority if `me` is a voter among many members. Call it on the member's thread.
     pub(super) fn handle_view(&mut self, view: &View, me: &MemberId, transport: &dyn Transport) {
         if self.is_wanted && view.len() > FEW_MAX && view.is_holder(me) {
             self.raise(transport);
         }
-        // A cluster that stays small does well enough without it.
-        if let Some(error) = self.refusal.take_if(|_| reach::is_large(view))
+        // Warn only in a large cluster. A small one works well enough at normal priority.
+        if reach::is_large(view)
+            && let Some(error) = self.refusal.take()
             && !is_real_time()
         {
             tracing::warn!(
@@ -51,7 +59,8 @@ impl SeedPriority {
         }
     }
 
-    /// Raises the priority when many ask this seed for the coordinator. Over QUIC, their handshakes alone can starve it.
+    /// Counts joiners, and raises the priority if there are many. Over QUIC, their handshakes alone
+    /// can starve a seed.
     pub(super) fn handle_datagram(
         &mut self,
         now: Timestamp,
@@ -70,7 +79,7 @@ impl SeedPriority {
 
     fn raise(&mut self, transport: &dyn Transport) {
         *self = Self { refusal: raise_this_thread().err(), ..Self::default() };
-        // The same limit binds all threads, so one refusal stands for all.
+        // All threads have the same limit, so the other threads' errors add nothing.
         let raise = || drop(raise_this_thread());
         transport.run_on_threads(raise);
         alarm::run(raise);

@@ -1,4 +1,7 @@
-//! Questions that one member's application puts to another's, as opaque bytes.
+//! A small RPC facility between the applications of two members, behind `Gms::ask`.
+//!
+//! A request (a [`Question`]) and its response are opaque bytes, matched by an id. They travel as
+//! *notes*, messages whose loss is not reported, so the caller needs a timeout.
 
 use std::collections::BTreeMap;
 
@@ -7,9 +10,9 @@ use tokio::sync::{mpsc, oneshot};
 use crate::member::MemberId;
 use crate::message::NoteBody;
 
-/// Largest question or answer.
+/// The maximum size of a request or response.
 pub(super) const BYTES_MAX: usize = 256 << 10;
-/// Most questions that wait for the application.
+/// The maximum number of requests queued for the application.
 pub(super) const WAITING_MAX: usize = 32;
 
 /// An error returned by [`Gms::ask`](crate::Gms::ask) and [`Question::answer`].
@@ -33,7 +36,7 @@ pub enum AskError {
     Stopped,
 }
 
-/// A member's question. Dropping it lets the asker time out.
+/// A request from a member. If you drop it, the sender times out.
 #[non_exhaustive]
 pub struct Question {
     /// The member that sent the question.
@@ -71,7 +74,7 @@ impl std::fmt::Debug for Question {
     }
 }
 
-/// Where the application takes questions, and how it answers them.
+/// The application's queue of incoming requests, and the function that sends its responses.
 pub(super) struct Inbox(pub(super) mpsc::Sender<Question>, pub(super) Tell);
 
 impl std::fmt::Debug for Inbox {
@@ -80,7 +83,7 @@ impl std::fmt::Debug for Inbox {
     }
 }
 
-/// The driver's end of questions in both directions.
+/// The event loop's state for incoming and outgoing requests.
 #[derive(Debug, Default)]
 pub(super) struct Questions {
     pub(super) inbox: Option<Inbox>,
@@ -89,7 +92,7 @@ pub(super) struct Questions {
 }
 
 impl Questions {
-    /// Remembers who waits for the answer of `member`, and returns the note that asks it.
+    /// Registers a caller that waits for `member`'s response, and returns the request to send.
     pub(super) fn ask(
         &mut self,
         member: MemberId,
@@ -102,7 +105,7 @@ impl Questions {
         NoteBody::Ask { id: self.last_id, bytes }
     }
 
-    /// Passes a question or an answer on. It is dropped if nobody waits for it, or too many wait.
+    /// Delivers a request or response. Drops it if it has no receiver, or the queue is full.
     pub(super) fn handle_note(&mut self, from: MemberId, body: NoteBody) {
         match (body, &self.inbox) {
             (NoteBody::Ask { id, bytes }, Some(Inbox(queue, tell))) if bytes.len() <= BYTES_MAX => {

@@ -1,4 +1,13 @@
-//! What handles ask of the driver, the queue that carries it, and how the driver tells them what becomes of a claim.
+//! The channels between the application's handles and the driver, the member's event loop.
+//!
+//! Handles queue a [`Request`] and wait for its [`Reply`]. The queue is unbounded, because
+//! destructors must send without waiting. Calls for other programs (clients) first take a semaphore
+//! permit, so that a flood of them can't delay heartbeats.
+//!
+//! A *claim* is a registration for a role or lock. The handle's side of it is a [`Ticket`], and the
+//! driver's side is a [`Listener`]. Each *turn* (one term of ownership) reaches a local task as a
+//! [`Grant`]. A future can be cancelled while its grant is in the channel, so both claims and
+//! grants release themselves when dropped.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,9 +35,10 @@ use crate::seeds::SeedProgress;
 use crate::seeds::{SeedChange, SeedName};
 use crate::token::Token;
 
-/// Most calls of clients in the queue. They bound the work of one iteration, and the wait of other requests.
+/// The limit on queued client calls. It bounds the work of one iteration, and the wait of other
+/// requests.
 const CLIENT_CALLS_MAX: u32 = 64;
-/// A call counts once more for each so many turns that it is about.
+/// A call takes one extra permit for every this many turns that it covers.
 const TURNS_PER_CALL: usize = 16;
 
 /// Something that the driver does for a handle, in its next iteration.
@@ -83,8 +93,8 @@ pub(super) enum Request {
         order: AnyOrder,
         reply: Reply<Result<Progress, OrderError>>,
     },
-    /// The permit travels along, so that a caller which gives up makes no room in the queue.
-    /// What can't wait, such as a drop, comes without one.
+    /// The permit stays with the request, so that a cancelled caller doesn't free it early. Callers
+    /// that can't wait, such as destructors, send none.
     Client(ClientCall, Option<OwnedSemaphorePermit>),
     Ask {
         member: MemberId,
@@ -121,7 +131,7 @@ pub(super) enum ClientCall {
     ReleaseBySecret { turns: Vec<StoppedTurn>, reply: Reply<bool> },
 }
 
-/// Keeps a claim open until it is dropped. Each of the application's turns has a share in it.
+/// Keeps a claim open until it is dropped. Each of the application's turns holds a reference to it.
 #[derive(Debug)]
 pub(super) struct Ticket {
     pub(super) id: ClaimId,
@@ -134,7 +144,7 @@ pub(super) struct Ticket {
 }
 
 impl Ticket {
-    /// Opens a claim. The listener hears what becomes of it.
+    /// Opens a claim whose updates go to `listener`.
     pub(super) fn open(
         (shared, requests): (&Arc<Shared>, &Requests),
         request: ClaimRequest,
@@ -169,7 +179,8 @@ impl Ticket {
         (ticket, receiver)
     }
 
-    /// Waits for the next turn. After any error but [`ClaimError::ShardCount`], the claim has ended.
+    /// Waits for the next turn. After any error but [`ClaimError::ShardCount`], the claim has
+    /// ended.
     pub(super) async fn next(&self, grants: &mut Grants) -> Result<Grant, ClaimError> {
         self.requests.unless_stopped(async { grants.recv().await.ok_or(()) }).await?
     }
@@ -187,7 +198,8 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        // In this order, so that the engine has ended this claim when the next one for the name opens.
+        // Queue the release before freeing the name, so that the engine ends this claim before the
+        // next one opens.
         self.release(ClaimRelease::Abandoned);
         if self.is_own_role {
             self.shared.names().own_roles.remove(&self.name);
@@ -195,10 +207,11 @@ impl Drop for Ticket {
     }
 }
 
-/// One turn of this process. Dropping it gives the turn up, even if it never reached the application.
+/// One turn of this process. Dropping it releases the turn, even if it never reached the
+/// application.
 #[derive(Debug)]
 pub(super) struct Grant {
-    /// Weak, so that a turn on its way keeps no claim open.
+    /// Weak, so that an undelivered turn doesn't keep its claim open.
     ticket: Weak<Ticket>,
     pub(super) role: String,
     pub(super) token: Token,
@@ -222,7 +235,7 @@ impl Grant {
 
 impl Drop for Grant {
     fn drop(&mut self) {
-        // Without a ticket, the end of the claim has given the turn up.
+        // If the claim is gone, its end has already released the turn.
         if let Some(ticket) = self.ticket.upgrade() {
             ticket.release(ClaimRelease::Turns(vec![(std::mem::take(&mut self.role), self.token)]));
         }
@@ -235,7 +248,8 @@ pub(super) type GrantSender = mpsc::UnboundedSender<Result<Grant, ClaimError>>;
 /// The state of a claim, or why it has ended.
 pub(super) type ClaimUpdate = Result<ClaimState, ClaimError>;
 
-/// The driver's end of a claim. It never waits for a reader, and a slow one costs no memory beyond its turns.
+/// The driver's end of a claim. It never waits for a reader, and a slow one costs no memory beyond
+/// its turns.
 #[derive(Debug)]
 pub(super) enum Listener {
     Client(watch::Sender<ClaimUpdate>),
@@ -243,7 +257,7 @@ pub(super) enum Listener {
 }
 
 impl Listener {
-    /// The claim has ended, and with it its turns.
+    /// Reports that the claim and all its turns have ended.
     pub(super) fn end(self, why: ClaimError) {
         match self {
             Self::Client(state) => drop(state.send_replace(Err(why))),
@@ -255,20 +269,23 @@ impl Listener {
     }
 }
 
-/// The driver's end of a role, a group or a lock of this process.
+/// The driver's end of a local claim for a role, a lock or a group of shards.
 #[derive(Debug)]
 pub(super) struct Task {
     name: String,
     ticket: Weak<Ticket>,
     pub(super) grants: GrantSender,
-    /// The turns that go on.
+    /// The running turns.
     turns: BTreeMap<(String, Token), watch::Sender<TurnNews>>,
-    /// The conflict with the cluster that was told last.
+    /// The last configuration conflict that was reported.
     conflict: Option<ClaimError>,
 }
 
 impl Task {
-    /// Ends the turns that `state` lacks, asks for handovers, and returns the new turns. Their lease must be published.
+    /// Applies a new claim state: ends the turns that it lacks, updates the others, and returns the
+    /// new ones.
+    ///
+    /// Publish the member's lease first, because each new turn is tied to it.
     pub(super) fn follow(&mut self, state: ClaimState, shared: &Arc<Shared>) -> Vec<Grant> {
         let (mut known, mut grants) = (std::mem::take(&mut self.turns), Vec::new());
         for turn in state.turns {
@@ -287,11 +304,14 @@ impl Task {
         grants
     }
 
-    /// Says once that the cluster has another schedule or another number of shards.
+    /// Reports once that the cluster uses another schedule or number of shards.
     //= docs/protocol.md#sc-7
     //= docs/protocol.md#ro-9
     fn tell_conflict(&mut self, obstacle: Option<ClaimError>) {
-        match obstacle.as_ref().filter(|_| obstacle != self.conflict) {
+        if obstacle == self.conflict {
+            return;
+        }
+        match &obstacle {
             Some(ClaimError::ScheduleConflict(new)) => {
                 tracing::warn!(target: "gms::warning", "this member waits for {:?}: {new}", self.name);
             }
@@ -350,7 +370,8 @@ impl Requests {
         self.answer(result).await.ok_or(CommandError::Stopped)
     }
 
-    /// Waits for room, and then for the result of a call about so many turns. `None` if the member has stopped.
+    /// Waits for a permit, and then for the result of a call that covers `turns` turns. Returns
+    /// `None` if the member has stopped.
     pub(super) async fn call<T>(&self, turns: usize, call: impl FnOnce(Reply<T>) -> ClientCall) -> Option<T> {
         let permit = self.room(turns).await?;
         self.ask(|reply| Request::Client(call(reply), Some(permit))).await.ok()
@@ -361,7 +382,7 @@ impl Requests {
         self.unless_stopped(Arc::clone(&self.room_for_clients).acquire_many_owned(calls)).await.ok()
     }
 
-    /// Waits for something that only the driver can bring about.
+    /// Awaits `wait`, or fails if the driver stops first.
     pub(super) async fn unless_stopped<T, E>(
         &self,
         wait: impl Future<Output = Result<T, E>>,
@@ -373,12 +394,13 @@ impl Requests {
         }
     }
 
-    /// What the loop answers, or nothing if it does not. A request that is sent while the loop ends may stay in the queue for as long
-    /// as somebody could send, so it is not enough to wait for `result`.
+    /// Waits for the driver's reply, or returns `None` if none will come.
     async fn answer<T>(&self, mut result: oneshot::Receiver<T>) -> Option<T> {
         tokio::select! {
             biased;
             answer = &mut result => answer.ok(),
+            // A request that races with the driver's end can stay queued as long as any sender
+            // exists. `result` alone would then never complete.
             () = self.queue.closed() => result.try_recv().ok(),
         }
     }

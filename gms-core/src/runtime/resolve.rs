@@ -1,4 +1,11 @@
-//! Host names among the seeds, turned into addresses on threads of their own.
+//! Resolves the host names of the seeds (the voting members), and keeps their addresses current.
+//!
+//! The system's resolver blocks, so each name has its own thread, which repeats the lookup at
+//! growing intervals. If a lookup fails, the last result stays in use.
+//!
+//! The hard case is a name with several addresses. Resolvers sort the local host's first (RFC 6724,
+//! section 6, rule 9). If three hosts each took the first address, each would cast that seed's
+//! vote. So a name that resolves to this member and to another process is reported as *shared*.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -16,16 +23,16 @@ use crate::runtime::advertise;
 use crate::runtime::advertise::is_local;
 use crate::seeds::SeedName;
 
-/// Wait before a name is resolved again, at first.
+/// The initial interval between two lookups of a name.
 const AGAIN_MIN: Duration = Duration::from_millis(500);
-/// The same, at last.
+/// The longest interval.
 const AGAIN_MAX: Duration = Duration::from_secs(30);
-/// The same after a lookup that was asked for. Whoever is in a hurry asks again before that.
+/// The interval after a requested lookup. The driver requests another if it needs one sooner.
 const AGAIN_AFTER_ASKED: Duration = Duration::from_secs(2);
-/// How long a start waits for the seeds' addresses, to know on which interface they lie.
+/// How long startup waits for the seeds' addresses, which determine the interface to advertise.
 const FIRST_WAIT: Duration = Duration::from_secs(3);
 
-/// How a name becomes addresses; may block.
+/// A function that resolves a host and port. It may block.
 pub(super) type Lookup = Arc<dyn Fn(&str, u16) -> io::Result<Vec<SocketAddr>> + Send + Sync>;
 
 /// The system's resolver.
@@ -39,7 +46,7 @@ pub(super) fn ipv4_first_lookup() -> Lookup {
     Arc::new(move |name, port| lookup(name, port).map(advertise::prefer_ipv4))
 }
 
-/// What the seeds resolve to at once, waiting for their names for a bounded time. Blocks.
+/// Resolves all seeds once, in parallel. Blocks for at most [`FIRST_WAIT`].
 pub(super) fn first_look(seeds: &[SeedName], lookup: &Lookup) -> Vec<SocketAddr> {
     let (done, results) = std_mpsc::channel();
     let mut found: Vec<SocketAddr> = seeds.iter().filter_map(SeedName::address).collect();
@@ -47,10 +54,10 @@ pub(super) fn first_look(seeds: &[SeedName], lookup: &Lookup) -> Vec<SocketAddr>
         let (name, lookup, done) = (name.clone(), Arc::clone(lookup), done.clone());
         let look = move || {
             let (host, port) = name.host_and_port();
-            // An error says that nobody waits for it any more.
+            // Sending fails only if the caller has timed out.
             let _ = done.send(lookup(host, port).unwrap_or_default());
         };
-        // Where there is no thread, the name counts as one that can't be resolved.
+        // If the thread can't start, the name counts as unresolved.
         drop(std::thread::Builder::new().name("gms-first-seed".into()).spawn(look));
     }
     drop(done);
@@ -64,13 +71,13 @@ pub(super) fn first_look(seeds: &[SeedName], lookup: &Lookup) -> Vec<SocketAddr>
 /// A name that is being resolved.
 #[derive(Debug)]
 struct Resolving {
-    /// Wakes its thread; dropped, that ends.
+    /// Wakes the name's thread. Dropping it ends the thread.
     wake: std_mpsc::SyncSender<()>,
-    /// All that it last resolved to.
+    /// All addresses from the last successful lookup.
     all: Vec<SocketAddr>,
-    /// Where it last led to one process.
+    /// The address chosen when the name was last not shared.
     address: Option<SocketAddr>,
-    /// Set while it leads to this member and elsewhere.
+    /// Set while the name is shared.
     shared: Option<SharedSeedName>,
 }
 
@@ -112,7 +119,8 @@ impl Resolver {
         Ok(())
     }
 
-    /// Waits until a name is resolved; never returns where there is none. May be cancelled.
+    /// Waits for the next successful lookup, forever if there are no names. This method is cancel
+    /// safe.
     pub(super) async fn wait(&mut self) {
         match self.results.recv().await {
             Some((name, addresses)) => self.note(&name, addresses),
@@ -120,7 +128,7 @@ impl Resolver {
         }
     }
 
-    /// Where the names lead that are resolved by now.
+    /// Returns the chosen address of each name that is resolved so far.
     pub(super) fn addresses(&mut self) -> Vec<(SeedName, SocketAddr)> {
         while let Ok((name, addresses)) = self.results.try_recv() {
             self.note(&name, addresses);
@@ -138,7 +146,8 @@ impl Resolver {
         self.names.get(seed).map_or_else(|| seed.address().into_iter().collect(), |known| known.all.clone())
     }
 
-    /// The member has another address, perhaps of another family.
+    /// Updates the member's own address, and chooses each seed's address again, because the IP
+    /// family may have changed.
     pub(super) fn set_advertised(&mut self, advertised: SocketAddr) {
         self.here.advertised = advertised;
         let resolved = self.names.iter().filter(|(_, known)| !known.all.is_empty());
@@ -156,7 +165,7 @@ impl Resolver {
     /// Resolves one name again, soon.
     pub(super) fn look_up(&self, name: &SeedName) {
         if let Some(known) = self.names.get(name) {
-            // A full channel says that it is asked already.
+            // If the channel is full, a lookup is already requested.
             let _ = known.wake.try_send(());
         }
     }
@@ -178,8 +187,7 @@ impl std::fmt::Debug for Resolver {
     }
 }
 
-/// Resolves one name with growing waits between, until nobody listens. What it last resolved to is kept while it
-/// can't be resolved.
+/// Resolves one name at growing intervals, until the resolver drops it. Failures are only logged.
 fn resolve_forever(
     name: &SeedName,
     lookup: &Lookup,
@@ -214,15 +222,12 @@ fn resolve_forever(
     }
 }
 
-/// Where this member is. It picks one address for a seed whose name has several, and notices when they are not one process.
-///
-/// Resolvers sort the addresses of the own host first (RFC 6724, section 6, rule 9). So if a name leads to three hosts and each
-/// took the first address, each would believe that it is that seed.
+/// This member's own addresses, used to choose among a seed's addresses and to detect shared names.
 #[derive(Debug)]
 pub(super) struct Here {
     pub(super) bound: SocketAddr,
     pub(super) advertised: SocketAddr,
-    /// The seed that the user says this member is, whatever its addresses look like.
+    /// The seed that this member is configured to be. That name never counts as shared.
     pub(super) seat: Option<SeedName>,
 }
 
@@ -233,7 +238,8 @@ impl Here {
         Self { bound: addr, advertised: addr, seat: None }
     }
 
-    /// The address at which to ask `seed`. `addresses` is not empty.
+    /// Chooses the address at which to contact `seed`, or fails if its name is shared. `addresses`
+    /// must not be empty.
     //= docs/protocol.md#wr-5
     fn choose(&self, seed: &SeedName, mut addresses: Vec<SocketAddr>) -> Result<SocketAddr, SharedSeedName> {
         let is_own_family = |addr: &SocketAddr| addr.is_ipv4() == self.advertised.is_ipv4();
@@ -251,7 +257,8 @@ impl Here {
     }
 
     fn is_at(&self, addr: SocketAddr) -> bool {
-        // Many systems list loopback for their own name, beside a public address that is on no interface.
+        // Ignore loopback: many hosts resolve their own name to it and to a public address that is
+        // on no interface.
         let is_interface =
             || self.listens_everywhere(addr.port()) && !addr.ip().is_loopback() && is_local(addr);
         addr == self.advertised || addr == self.bound || is_interface()

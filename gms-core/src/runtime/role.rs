@@ -1,4 +1,8 @@
-//! The application's handles for roles and shards, and the jobs that they run in each turn.
+//! The application's API for roles: jobs that one member of the cluster runs at a time.
+//!
+//! A [`Role`] makes this member a candidate, and yields a [`Turn`] for each term of ownership.
+//! [`Shards`] does the same for a group of numbered roles. Their `run` methods also supervise the
+//! job, and always cancel it before they release its turn.
 
 use std::error::Error;
 use std::future::poll_fn;
@@ -68,8 +72,8 @@ impl Gms {
     /// so on.
     ///
     /// The cluster spreads these shards evenly over the members that ask for them, and moves them
-    /// as members come and go. Pass a job to [`Shards::run`], or call [`Shards::next`] to handle each
-    /// turn yourself.
+    /// as members come and go. Pass a job to [`Shards::run`], or call [`Shards::next`] to handle
+    /// each turn yourself.
     ///
     /// # Examples
     ///
@@ -133,7 +137,7 @@ impl Gms {
         requests.ask(|reply| Request::MoveRole { role, to, reply }).await?
     }
 
-    /// Like [`Turn::cluster_time_ms`], for a driver of the worker, which has one clock for all turns.
+    /// Like [`Turn::cluster_time_ms`], for a caller that uses one clock for all its turns.
     #[doc(hidden)]
     pub fn cluster_time_ms(&self) -> Option<u64> {
         self.parts().0.cluster_time_ms()
@@ -168,13 +172,14 @@ impl Gms {
         Ok(Role { ticket, grants })
     }
 
-    /// Runs, pauses, resumes or acknowledges a scheduled job, and returns its progress once a view has the order.
-    /// With durable schedules, a majority of the seeds has then synced it.
+    /// Runs, pauses, resumes or acknowledges a scheduled job. Returns its progress once the cluster
+    /// has committed the command. With durable schedules, a majority of the seeds has then synced
+    /// it.
     ///
     /// # Errors
     ///
-    /// Fails if the role has no schedule, or the cluster uses a wire version below 3. Also fails if the cluster
-    /// has not decided within the member timeout, though it may still do so.
+    /// Fails if the role has no schedule, or the cluster uses a wire version below 3. Also fails if
+    /// the cluster has not decided within the member timeout, though it may still do so.
     pub async fn control_job(&self, role: impl Into<String>, order: Order) -> Result<Progress, OrderError> {
         self.give_order(role.into(), order.into()).await
     }
@@ -199,12 +204,13 @@ impl Gms {
         self.control_job(role, order).await
     }
 
-    /// Drops the [mark](crate::View::role_marks) of a schedule or a crashed job that nobody asks for.
+    /// Deletes the [stored state](crate::View::role_marks) of a scheduled or crashed job that has
+    /// no candidates.
     ///
     /// # Errors
     ///
-    /// Fails if there is no such mark, or if the role has candidates. Also fails if the cluster has
-    /// not decided within the member timeout, though it may still do so.
+    /// Fails if there is no such state, or if the role has candidates. Also fails if the cluster
+    /// has not decided within the member timeout, though it may still do so.
     pub async fn forget_role(&self, role: impl Into<String>) -> Result<(), ForgetError> {
         let (role, (_, requests), mut views) = (role.into(), self.parts(), self.watch_view());
         let patience = requests.ask(|reply| Request::ForgetRole { role: role.clone(), reply }).await??;
@@ -217,7 +223,8 @@ impl Gms {
         if view.role_mark(&role).is_some() { Err(ForgetError::Wanted(role)) } else { Ok(()) }
     }
 
-    /// Accepts that a job which had standbys has one host, so that `gms status` no longer misses them.
+    /// Accepts that a job is down to one host, so that `gms status` stops reporting its lost
+    /// standbys.
     ///
     /// # Errors
     ///
@@ -250,7 +257,7 @@ impl Role {
 
     /// Waits until this member owns the role.
     ///
-    /// Drop the previous [`Turn`] first, or no new one begins. Returns `None` once the member has
+    /// Drop the previous [`Turn`] first, or no new one starts. Returns `None` once the member has
     /// stopped.
     ///
     /// # Cancel safety
@@ -279,8 +286,8 @@ impl Role {
     /// Runs `job` once in each turn of this member, until the member leaves.
     ///
     /// - When the turn ends, this cancels the job at once, by dropping its future.
-    /// - When the cluster [asks for a handover](Turn::handover_asked), the job has `grace` to return
-    ///   before it is cancelled. The next owner then starts.
+    /// - When the cluster [asks for a handover](Turn::handover_asked), the job has `grace` to
+    ///   return before it is cancelled. The next owner then starts.
     /// - If the job returns `Ok` earlier, this member keeps the role for the rest of the turn.
     ///
     /// Cancelling a job doesn't stop tasks or threads that it spawned. Give each a clone of the
@@ -413,7 +420,7 @@ impl Shards {
 
 impl Drop for Shards {
     fn drop(&mut self) {
-        // Turns keep the claim alive, and new ones would reach nobody.
+        // Existing turns keep the registration alive, but new ones would have no receiver.
         self.0.ticket.release(ClaimRelease::NoMoreTurns);
     }
 }
@@ -452,7 +459,7 @@ pub enum JobError {
         /// The job's own error.
         error: Box<dyn Error + Send + Sync>,
     },
-    /// The member stopped without leaving, for example because the cluster refused it.
+    /// The member stopped without leaving, for example because the cluster rejected it.
     #[error("the member stopped: {0}")]
     Stopped(StopReason),
     /// The cluster uses a different number of shards.
@@ -478,11 +485,13 @@ impl<F: Future<Output = JobResult>> Job<F> {
         let Self { work, turn } = &mut self;
         let mut finished = pin!(async {
             work.await.map_err(|error| JobError::Failed { role: turn.role().to_owned(), error })?;
-            // Giving up now would send a short job around the cluster without pause.
+            // Keep the role. Otherwise a short job would run on one member after another without
+            // pause.
             turn.handover_asked().await;
             Ok(())
         });
-        // After a freeze, the job's timers may fire before the lease's, so each step checks the clock.
+        // After a freeze, the job's timers may fire before the lease's, so each step checks the
+        // clock.
         let while_valid =
             poll_fn(
                 |context| {

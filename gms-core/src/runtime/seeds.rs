@@ -1,4 +1,6 @@
-//! Taking a running cluster to another seed list.
+//! Changes the seeds (the voting members) of a running cluster, one safe step at a time.
+//!
+//! This part resolves the new seeds' names off the event loop. The engine chooses the step.
 
 use std::net::SocketAddr;
 
@@ -13,7 +15,8 @@ use crate::seeds::SeedProgress;
 use crate::seeds::{SeedList, SeedName};
 
 impl Gms {
-    /// Takes the next safe step towards this seed list. Repeat it until it returns [`SeedProgress::Done`].
+    /// Takes the next safe step towards this seed list. Repeat it until it returns
+    /// [`SeedProgress::Done`].
     ///
     /// Every member needs a [state directory](crate::Builder::state_dir), and the new seeds must
     /// be members already. You can stop at any time, and go on at any member. `confirmed` vouches

@@ -1,4 +1,8 @@
-//! What the loop and the handles share. Handles read where the member stands without a lock.
+//! The state that the event loop (the driver) shares with the application's handles.
+//!
+//! The loop publishes the view (the agreed members and role owners) and the lease as one atomic
+//! snapshot. Handles read it without a lock, so they can't delay the loop. The loop may be stuck
+//! when the lease expires, so readers compare the expiry with the clock themselves.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,11 +26,11 @@ use crate::token::Token;
 use crate::transport::Transport;
 use crate::view::View;
 
-/// Where the member stands: one value, so that nobody sees the view of one moment with the lease of another.
+/// A snapshot of the member's state. It is one value, so that the view and the lease always match.
 #[derive(Clone, Debug)]
 pub(super) struct Published {
     pub(super) me: Arc<Member>,
-    /// `None` while the member is in none.
+    /// `None` while the member is not in a cluster.
     pub(super) view: Option<Arc<View>>,
     pub(super) state: State,
     pub(super) lease: Option<Lease>,
@@ -36,40 +40,45 @@ pub(super) struct Published {
 }
 
 impl Published {
-    /// Whether the lease lasts at this moment. A loop that is held up publishes nothing when it runs out.
+    /// Returns whether the lease is still valid by the clock.
     pub(super) fn has_lease(&self) -> bool {
         self.lease.is_some_and(|lease| clock::now() < lease.until)
     }
 
-    /// Names the lease in force for good: each incarnation counts its own.
+    /// Returns a unique id of the lease. It includes the member id, because lease numbers restart
+    /// at a rejoin.
     pub(super) fn lease_name(&self) -> Option<(MemberId, u64)> {
         self.lease.map(|lease| (self.me.id, lease.number))
     }
 
     fn cover(&self) -> Option<Cover> {
-        // Others wait a check timeout beyond the lease. The second half is for clocks that drift, and for the kernel.
+        // The next owner waits one check timeout beyond the lease. The application gets half of
+        // that to stop. The rest covers clock drift and the kill itself.
         let grace = self.view.as_ref()?.timing().check_timeout / 2;
         Some(Cover { name: self.lease_name()?, until: self.lease?.until, grace })
     }
 }
 
-/// The names that this process asks for, each with its number of shards.
+/// The role and lock names in use at this member, each with its number of shards.
 ///
-/// [`Gms::role`](crate::Gms::role) answers without waiting for the driver, so it can't ask the engine.
+/// [`Gms::role`](crate::Gms::role) answers without waiting for the driver, so it can't ask the
+/// engine.
 #[derive(Default)]
 pub(super) struct Names {
-    /// The application's roles and groups. Handles enter a name before its claim opens, and remove it after the claim's end is queued.
+    /// The application's roles and shard groups. A handle adds a name before it registers with the
+    /// engine, and removes it after queueing the release.
     pub(super) own_roles: BTreeMap<String, Option<u16>>,
-    /// Those of locks and clients. The driver keeps this copy of the engine's.
+    /// The names of locks and of other programs' roles. The driver copies them from the engine.
     pub(super) others: BTreeMap<String, Option<u16>>,
 }
 
 /// Everything that handles read.
 pub(super) struct Shared {
     published: ArcSwap<Published>,
-    /// Wakes those who wait for a view, for the end of a lease, or until the member has stopped.
+    /// Wakes waiters when the member joins, drops out or stops, or a lease starts or ends.
     changes: watch::Sender<()>,
-    /// The view once more, for those who wait for the next one. The loop has the sender, so waiting ends with the member.
+    /// Signals each new view. The loop owns the sender, so the channel closes when the member
+    /// stops.
     views: watch::Receiver<Option<Arc<View>>>,
     names: Mutex<Names>,
     pub(super) counters: Counters,
@@ -118,17 +127,17 @@ impl Shared {
         }
     }
 
-    /// Where the member stands at this moment.
+    /// Returns the latest snapshot.
     pub(super) fn published(&self) -> arc_swap::Guard<Arc<Published>> {
         self.published.load()
     }
 
-    /// Hold it only for a look-up: the driver needs it too.
+    /// Locks the names. Hold the guard only briefly, because the driver needs it too.
     pub(super) fn names(&self) -> MutexGuard<'_, Names> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps a name for a role or group of the application.
+    /// Reserves a name for one of the application's roles or shard groups.
     //= docs/protocol.md#ro-10
     pub(super) fn reserve(&self, name: &str, shards: Option<u16>) -> Result<(), RoleError> {
         let published = self.published();
@@ -147,14 +156,15 @@ impl Shared {
         Ok(())
     }
 
-    /// Says when the view changes from now on.
+    /// Returns a receiver that signals later changes of the view.
     pub(super) fn watch_view(&self) -> watch::Receiver<Option<Arc<View>>> {
         let mut views = self.views.clone();
         views.mark_unchanged();
         views
     }
 
-    /// Waits until the view names none of these turns, at most T/4.
+    /// Waits until the view shows none of these turns (terms of ownership), for at most a quarter
+    /// of the member timeout.
     pub(super) async fn wait_until_released(&self, turns: &[(String, Token)]) {
         let mut views = self.views.clone();
         let Some(patience) = views.borrow().as_ref().map(|view| view.timing().member_timeout / 4) else {
@@ -171,16 +181,18 @@ impl Shared {
         }
     }
 
-    /// The time by which this host's schedules are due.
+    /// Returns the cluster's wall-clock time, which decides when scheduled runs are due on this
+    /// host.
     pub(super) fn cluster_time_ms(&self) -> Option<u64> {
         let published = self.published();
-        // The loop reads its two clocks one after the other, so what it publishes can be a little ahead.
+        // The loop reads its two clocks one after the other, so what it publishes can be a little
+        // ahead.
         let [told, own] =
             [published.cluster_time?.unix_us(clock::now()), clock::unix_us()].map(Duration::from_micros);
         Some(owners_time(told, own, published.view.as_ref()?.timing().member_timeout).as_millis() as u64)
     }
 
-    /// Waits until `find` finds something in where the member stands.
+    /// Waits until `find` returns a value for the published state.
     pub(super) async fn wait_for<T>(&self, find: impl Fn(&Published) -> Option<T>) -> T {
         let mut changes = self.changes.subscribe();
         loop {

@@ -1,5 +1,14 @@
-//! The state directory: the cluster's seed list on disk, so that a restart can't bring an old one back, and
-//! the member's memo, so that a new cluster inherits from the last.
+//! The state directory, which holds what a member must remember across a restart.
+//!
+//! - The list of seeds (voting members), so that an outdated configuration can't bring back an old
+//!   quorum.
+//! - A snapshot ([`Memo`]) of timing, fencing token and job schedules, for the next cluster to
+//!   inherit.
+//!
+//! A file lock keeps other members out. A separate thread writes, and retries after failures.
+//!
+//! The hard case is a directory that another release has used in the meantime. It may have run jobs
+//! without updating our snapshot, so the snapshot's schedules are then distrusted.
 
 mod format;
 mod memo_files;
@@ -24,15 +33,16 @@ const FORMAT_FILE: &str = "format";
 /// The format of the directory as a whole. Format 1 had only the seeds, and no file that says so.
 const FORMAT: u32 = 2;
 const LOCK_FILE: &str = "in-use";
-/// Release 0.1.2 creates this and knows no memo. So if it is there, a cluster may have gone on without writing one.
+/// The lock file of release 0.1.2, which writes no snapshots. If it exists, the snapshot may be
+/// stale.
 const OLD_LOCK_FILE: &str = "lock";
-/// How long a start waits for the lock. The member before may still be ending.
+/// How long startup waits for the lock. The previous process may still be exiting.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
 const LOCK_AGAIN: Duration = Duration::from_millis(10);
 /// Wait after a write has failed.
 const WRITE_AGAIN: Duration = Duration::from_secs(1);
 
-/// What to write.
+/// A request to the writer thread.
 #[derive(Debug)]
 pub(super) enum Write {
     Seeds(SeedList),
@@ -49,8 +59,10 @@ pub(super) struct StateDir {
     pub(super) stored: Option<SeedList>,
     pub(super) memo: Option<Memo>,
     memo_files: MemoFiles,
-    /// Whether another release used it last. That stays visible until a memo of this one is on disk.
+    /// Whether another release may have used the directory last. Its traces stay until we have
+    /// written a snapshot.
     is_foreign: bool,
+    /// The locks on [`LOCK_FILE`] and [`OLD_LOCK_FILE`].
     locks: (Option<File>, Option<File>),
 }
 
@@ -68,7 +80,7 @@ impl StateDir {
         let old_lock = dir.join(OLD_LOCK_FILE);
         let old = old_lock.exists().then(|| lock(&old_lock)).transpose()?;
         let locks = match lock(&dir.join(LOCK_FILE)) {
-            // An upgrade on a full disk can't make the file. The old one does as well.
+            // An upgrade on a full disk can't create the new lock file. The old lock is enough.
             Err(error)
                 if old.is_some()
                     && matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
@@ -81,7 +93,11 @@ impl StateDir {
         let (memo_files, mut memo) = MemoFiles::open(&dir, cluster);
         let format = read_format(&dir.join(FORMAT_FILE));
         //= docs/protocol.md#sc-9
-        memo.iter_mut().filter(|_| locks.1.is_some() || format > Some(FORMAT)).for_each(Memo::distrust);
+        if (locks.1.is_some() || format > Some(FORMAT))
+            && let Some(memo) = &mut memo
+        {
+            memo.distrust();
+        }
         let is_foreign = locks.1.is_some() || format != Some(FORMAT);
         Ok(Self {
             file: dir.join(SEEDS_FILE),
@@ -94,7 +110,8 @@ impl StateDir {
         })
     }
 
-    /// Starts the thread that writes. It reports each result to the driver, and ends with the sender.
+    /// Starts the thread that writes. It reports each result to the driver, and ends with the
+    /// sender.
     pub(super) fn start(self, configured: &SeedList, driver: Requests) -> io::Result<mpsc::Sender<Write>> {
         if let Some(seeds) = self.stored.as_ref().filter(|stored| !stored.has_names_of(configured)) {
             tracing::warn!(target: "gms::stored_seeds", %seeds, file = %self.file.display(), "the stored seeds win: in case the file is lost, set --join to what `gms seeds` shows on a working member");
@@ -115,7 +132,7 @@ impl StateDir {
                 first => first.ok(),
             };
             let mut flushes = Vec::new();
-            // Only the newest matter, so all runs that are due together share one sync.
+            // Keep only the newest of each kind, so that jobs that are due together share one sync.
             for write in first.into_iter().chain(writes.try_iter()) {
                 match write {
                     Write::Seeds(newer) => list = Some(newer),
@@ -123,7 +140,8 @@ impl StateDir {
                     Write::Flush(done) => flushes.push(done),
                 }
             }
-            // Before the list, so that `gms seeds set` waits for the schedules too.
+            // Write the snapshot first, so that `gms seeds set` also waits for the schedules. A
+            // value whose write fails stays for the retry.
             memo.take_if(|memo| self.write_memo(memo, driver));
             list.take_if(|list| {
                 let written = durable::replace(&self.file, &format::write(&self.cluster, list));
@@ -138,12 +156,13 @@ impl StateDir {
         }
     }
 
-    /// Returns whether all is on disk.
+    /// Writes the snapshot and reports the result to the driver. Returns whether both copies are on
+    /// disk.
     fn write_memo(&mut self, memo: &Memo, driver: &Requests) -> bool {
         let tell = |outcome| driver.tell(Request::Update(Update::MemoStored(outcome)));
         let written = self.memo_files.write(memo, || tell(Ok(memo.token())));
         if written.is_ok() && self.is_foreign && self.locks.0.is_some() {
-            // If this fails, the next start distrusts a good memo, which is safe.
+            // If this fails, the next start distrusts a good snapshot, which is safe.
             let _ = fs::remove_file(self.file.with_file_name(OLD_LOCK_FILE));
             self.is_foreign =
                 durable::replace(&self.file.with_file_name(FORMAT_FILE), &format!("{FORMAT}\n")).is_err();
@@ -152,7 +171,7 @@ impl StateDir {
     }
 }
 
-/// The format that the directory says it has.
+/// Reads the directory's format version. Returns `None` if the file is missing or damaged.
 fn read_format(file: &Path) -> Option<u32> {
     let text = match gms_text::read_plain(file, gms_text::limits::STATE) {
         Err(error) if error.kind() == ErrorKind::NotFound => return None,
@@ -184,7 +203,7 @@ fn lock(path: &Path) -> io::Result<File> {
     }
 }
 
-/// The list in `dir`, if there is one.
+/// Reads the seed list in `dir`, if there is one.
 pub(super) fn read(dir: &Path, cluster: &str) -> io::Result<Option<SeedList>> {
     let why = match gms_text::read_plain(&dir.join(SEEDS_FILE), gms_text::limits::STATE) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),

@@ -1,4 +1,7 @@
-//! Counters of a member: written by the loop without locks, read by anybody.
+//! A member's counters. The event loop updates them without locks, and `Gms::stats` takes a
+//! snapshot.
+//!
+//! A *frame* is a message on a reliable stream.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -7,7 +10,7 @@ use std::time::Duration;
 use crate::runtime::measures::{Measured, Measures};
 use crate::transport::TransportStats;
 
-/// Names that one table of counters holds; more than there are messages or causes.
+/// The capacity of a [`Table`]. It exceeds the number of message types and of drop causes.
 const NAMES_MAX: usize = 48;
 
 /// A member's counters since its start. A rejoin does not reset them.
@@ -21,12 +24,12 @@ pub struct Stats {
     pub frames_sent: Vec<(&'static str, u64)>,
     /// Frames received and understood, by the message's name.
     pub frames_received: Vec<(&'static str, u64)>,
-    /// Messages dropped, by cause: what did not decode, what was understood and not looked at
-    /// ([`DropCause`](crate::io::DropCause)), and what was too large or too much to send.
+    /// Messages dropped, by cause: undecodable, ignored ([`DropCause`](crate::io::DropCause)), or
+    /// over a limit for sending.
     pub dropped: Vec<(&'static str, u64)>,
     /// Frames that could not be delivered.
     pub frames_failed: u64,
-    /// Fresh connections made to look at other members.
+    /// Probes started: new connections that check whether a member is alive.
     pub probes_started: u64,
     /// Checks of other members answered.
     pub checks_answered: u64,
@@ -105,7 +108,7 @@ impl Counter {
     }
 }
 
-/// Counters by name. Names come in as they first occur; only the loop adds.
+/// Counters by name. A name takes a row when it first occurs. Only the event loop writes.
 #[derive(Debug)]
 pub(super) struct Table {
     rows: [(OnceLock<&'static str>, Counter); NAMES_MAX],

@@ -1,4 +1,12 @@
-//! The largest token, kept on disk for machines whose clocks may all be set back while every process is down.
+//! Stores the largest fencing token, so that tokens keep growing even if all clocks are set back.
+//!
+//! Each view (a version of the cluster's state) raises the token by one. A new cluster starts at
+//! the wall clock in microseconds, or 1000 above the largest known token if that is larger. After a
+//! restart of all members, only a disk still knows that token.
+//!
+//! Locks can create views faster than a disk syncs. So after the first few hundred views, the file
+//! stores a token well ahead of the current one, and is rewritten when half of that headroom is
+//! used.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,9 +15,11 @@ use std::sync::mpsc;
 use crate::runtime::durable;
 use crate::token::Token;
 
-/// After so many views, the file runs ahead of them. It is less than the gap that a founder leaves.
+/// How many views are stored without headroom. It is less than the 1000 tokens that a new cluster
+/// skips.
 const EXACT_VIEWS: u64 = 500;
-/// How far it runs ahead. The clock passes as many tokens in 0.1 s, which is less than any cluster's rest.
+/// How far the stored token runs ahead. That is 0.1 s of clock, less than any cluster's startup
+/// grace period.
 const HEADROOM: u64 = 100_000;
 
 /// The file and the thread that writes it, so that the loop never waits for a disk.
@@ -26,11 +36,12 @@ impl TokenFile {
     ///
     /// # Errors
     ///
-    /// It can't be read or written, or holds something else than a token.
+    /// Fails if the file can't be read or written, or doesn't hold a token.
     pub(super) fn open(path: PathBuf) -> io::Result<Self> {
         let newest = read(&path)?;
         match write(&path, newest) {
-            // The file keeps its token, as when the disk fills up later. Each view tries again, and logs the error.
+            // Start despite a full disk. The file keeps its token, and later writes retry and log
+            // the error.
             Err(error)
                 if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {}
             written => written?,
@@ -41,20 +52,20 @@ impl TokenFile {
         Ok(Self { newest, exact_views: EXACT_VIEWS, writer })
     }
 
-    /// At least the largest token seen.
+    /// Returns an upper bound of all tokens seen.
     pub(super) const fn newest(&self) -> Token {
         self.newest
     }
 
-    /// Notes a token; it is on disk soon. What the newest views add may be lost with the process: a founder leaves a gap for that.
+    /// Queues a write if `token` needs one. A crash may lose it, which the tokens that a new
+    /// cluster skips make up for.
     //= docs/protocol.md#st-10
     pub(super) fn store(&mut self, token: Token) {
-        // Locks can make views faster than a disk writes, and would keep it busy.
         self.exact_views = self.exact_views.saturating_sub(1);
         let headroom = if self.exact_views == 0 { HEADROOM } else { 0 };
         if token.0.saturating_add(headroom / 2) > self.newest.0 {
             self.newest = Token(token.0.saturating_add(headroom));
-            // The thread ends only when this value does.
+            // Sending can't fail: the thread runs until this sender is dropped.
             let _ = self.writer.send(self.newest);
         }
     }

@@ -1,4 +1,7 @@
 //! Records every protocol step of a member: see [`Builder::trace`](crate::Builder::trace).
+//!
+//! A *frame* is a message on a reliable stream. A *probe* checks a member over a new connection. A
+//! *watch* is an idle connection whose end signals a crash.
 
 use std::net::SocketAddr;
 use std::time::SystemTime;
@@ -11,9 +14,9 @@ use crate::message::{CheckAnswer, CheckRequest, Datagram, Frame};
 use crate::proof::WatchEnd;
 use crate::time::Timestamp;
 
-/// Takes the steps of one member, in order.
+/// Receives the steps of one member, in order.
 pub trait TraceSink: Send + 'static {
-    /// Takes one step. Called on the loop: it must not block, and must not panic.
+    /// Records one step. It runs on the member's event loop, so it must not block or panic.
     fn record(&mut self, step: TraceStep<'_>);
 }
 
@@ -103,7 +106,7 @@ pub enum StepKind<'a> {
     CheckAsked {
         /// The checker's address.
         from: SocketAddr,
-        /// The question.
+        /// The check request.
         request: &'a CheckRequest,
     },
     /// This member answered a check.

@@ -1,4 +1,8 @@
-//! The guard that an application holds while it owns a role.
+//! The guard that an application holds while it owns a role: a job or lock with one owner at a
+//! time.
+//!
+//! A turn ends when the event loop closes its channel, or when the member's lease expires. The
+//! latter needs only the clock, so it works even if the loop is stuck.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +14,7 @@ use crate::runtime::kill_timer::Guard;
 use crate::runtime::request::{Grant, Ticket, TurnNews};
 use crate::token::Token;
 
-/// One period in which this member owns a role, returned by [`Role::next`](crate::Role::next),
+/// One term of ownership of a role, returned by [`Role::next`](crate::Role::next),
 /// [`Shards::next`](crate::Shards::next) or [`Gms::lock`](crate::Gms::lock).
 ///
 /// Hold the turn while you work, like a lock guard. Dropping it tells the cluster that your work
@@ -21,8 +25,9 @@ use crate::token::Token;
 /// [`kill_if_late`](crate::RoleOptions::kill_if_late) has the kernel enforce the stop.
 /// `docs/guarantees.md` in the repository lists what exclusive ownership assumes.
 #[derive(Debug)]
+#[doc(alias = "term")]
 pub struct Turn {
-    // Fields drop in this order, so the timer is off before the next owner may start.
+    // Fields drop in this order, so the kill timer is off before the next owner may start.
     _guard: Option<Guard>,
     ticket: Arc<Ticket>,
     grant: Grant,
@@ -31,8 +36,10 @@ pub struct Turn {
 }
 
 impl Turn {
-    /// Hands a turn to the application. Only from here on is there work to kill, and a turn that is late already
-    /// is given up instead.
+    /// Wraps a grant for the application.
+    ///
+    /// With `kill_if_late`, this arms the kill timer. If the turn has already ended, there is no
+    /// work to kill, so it releases the turn and returns `None`.
     pub(super) fn begin(ticket: &Arc<Ticket>, grant: Grant) -> Option<Self> {
         let mut guard = None;
         if ticket.kill_if_late {
@@ -50,7 +57,7 @@ impl Turn {
 
     /// Returns the fencing token, which is larger than that of every earlier turn of this role.
     ///
-    /// A store that refuses tokens below the largest it has seen is safe from late writes by old
+    /// A store that rejects tokens below the largest it has seen is safe from late writes by old
     /// owners.
     pub const fn token(&self) -> Token {
         self.grant.token
@@ -75,32 +82,38 @@ impl Turn {
     }
 
     /// Returns how far the role's [schedule](crate::RoleOptions::schedule) has come, for a
-    /// [`Planner`](crate::roles::Planner). Returns `None` without a schedule, or once the turn has ended.
+    /// [`Planner`](crate::roles::Planner). Returns `None` without a schedule, or once the turn has
+    /// ended.
     pub fn progress(&self) -> Option<Progress> {
         let progress = self.grant.news.borrow().progress;
         self.shown.fetch_max(progress?.revision.0, Ordering::Relaxed);
-        progress.filter(|_| self.is_valid())
+        if self.is_valid() { progress } else { None }
     }
 
-    /// Waits until the progress is newer than the version or revision `seen`, or the turn has ended. This method
-    /// is cancel safe.
+    /// Waits until the progress is newer than the version or revision `seen`, or the turn has
+    /// ended. This method is cancel safe.
     pub async fn progress_changed(&self, seen: Token) {
-        // A caller that knows only versions must not wake again and again for one order.
+        // An operator's command can raise the revision without the version. Skip revisions already
+        // returned, or a caller that passes versions would spin.
         let shown = seen.max(Token(self.shown.load(Ordering::Relaxed)));
         self.ended_or(|news| news.progress.is_some_and(|it| it.version > seen || it.revision > shown)).await;
     }
 
-    /// Returns the time by which schedules are due, in milliseconds since 1970: the latest that the wall clocks of
-    /// a majority of the seeds have reached. Give it to the [`Planner`](crate::roles::Planner), so that a wrong clock
-    /// on this host does no harm. If that clock is at most a member timeout behind, you get its time, so no run sees
-    /// a time before its own.
+    /// Returns the time that decides when scheduled runs are due, in milliseconds since 1970.
     ///
-    /// Returns `None` if the member has no scheduled role, or the seeds have not answered yet. Use the host's clock then.
+    /// It is the latest time that the wall clocks of a majority of the seeds (the voting members)
+    /// have reached. Give it to the [`Planner`](crate::roles::Planner), so that a wrong clock on
+    /// this host does no harm. If this host's clock is at most a member timeout behind, you get its
+    /// time instead, so that no run seems to start early.
+    ///
+    /// Returns `None` if the member has no scheduled role, or the seeds have not answered yet. Use
+    /// the host's clock then.
     pub fn cluster_time_ms(&self) -> Option<u64> {
         self.grant.lease.shared.cluster_time_ms()
     }
 
-    /// Asks the cluster to take an entry. A run's result counts even if you drop the turn right after.
+    /// Proposes a job update, such as the start or result of a run. A result counts even if you
+    /// drop the turn right after.
     pub fn propose(&self, entry: Entry) {
         self.ticket.tell(ClaimCall::Propose(entry));
     }
@@ -125,10 +138,9 @@ impl Turn {
 
     /// Waits until the cluster asks this member to hand the role over, or the turn has ended.
     ///
-    /// A move, a drain, a preemption, an unfit report or a rebalancing of shards causes such a request.
-    /// The turn stays valid, so
-    /// you can finish your work before you drop it. Keep waiting for [`ended`](Self::ended)
-    /// meanwhile. This method is cancel safe.
+    /// A move, a drain, a preemption, an unfit report or a rebalancing of shards causes such a
+    /// request. The turn stays valid, so you can finish your work before you drop it. Keep waiting
+    /// for [`ended`](Self::ended) meanwhile. This method is cancel safe.
     pub async fn handover_asked(&self) {
         self.ended_or(|news| news.handover_asked).await;
     }

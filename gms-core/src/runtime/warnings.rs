@@ -1,4 +1,8 @@
-//! Collects the [`Warning`]s that the engine lacks. Nothing here changes what the member does.
+//! Collects the operator's [`Warning`]s that the protocol engine doesn't track. They change no
+//! behaviour.
+//!
+//! They cover joiners with a wrong list of seeds (voting members), ambiguous seed names, stuck role
+//! handovers, look-alike role names and expiring certificates.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,14 +18,17 @@ use crate::token::Token;
 use crate::transport::{Certificate, CertificateStatus};
 use crate::view::View;
 
-/// How long a process must keep asking. A single look, such as that of `gms doctor`, is no mistake.
+/// How long a process must keep trying to join before it causes a warning. A single probe, as from
+/// `gms doctor`, is harmless.
 const ASKS_FOR: Duration = Duration::from_secs(1);
-/// A process is forgotten when it has not asked for this long, or for the member timeout if that is longer.
+/// A process is forgotten when it has not asked for this long, or for the member timeout if that is
+/// longer.
 const SILENT_FOR: Duration = Duration::from_secs(3);
-/// Member timeouts after which a handover is stuck: by default, longer than `gms lead` gives a program to stop.
+/// Member timeouts after which a handover is stuck: by default, longer than `gms lead` gives a
+/// program to stop.
 const HANDOVER_TIMEOUTS: u32 = 3;
 
-/// A process that asks for this cluster with other seeds.
+/// A process that tries to join with an incompatible seed list.
 #[derive(Debug)]
 struct Stranger {
     since: Timestamp,
@@ -30,19 +37,19 @@ struct Stranger {
     warning: Option<Warning>,
 }
 
-/// What the loop has seen.
+/// The event loop's observations from which the warnings follow.
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
     strangers: BTreeMap<SocketAddr, Stranger>,
     shared_names: Vec<Warning>,
-    /// Those that are in the log.
+    /// The clock warnings that are already logged.
     wrong_clocks: Vec<Warning>,
-    /// Since when each turn has been asked to end.
+    /// When each pending handover was first seen, by role and the owner's fencing token.
     handovers: BTreeMap<(String, Token), Timestamp>,
 }
 
 impl Warnings {
-    /// Notes who asks for the cluster of `view` with a list that does not fit.
+    /// Tracks the senders of discovery requests with an incompatible seed list.
     pub(super) fn handle_datagram(
         &mut self,
         now: Timestamp,
@@ -71,14 +78,15 @@ impl Warnings {
         }
     }
 
-    /// Takes all names that are shared at this moment.
+    /// Sets the seed names that resolve to this member and to another process, and logs the new
+    /// ones.
     pub(super) fn set_shared_names(&mut self, names: Vec<SharedSeedName>) {
         let warnings: Vec<Warning> = names.into_iter().map(Warning::SharedSeedName).collect();
         warnings.iter().filter(|warning| !self.shared_names.contains(warning)).for_each(log);
         self.shared_names = warnings;
     }
 
-    /// Notes which owners a new view asks to hand over, and whose clocks it calls wrong.
+    /// Records a new view's pending handovers, and logs the wrong clocks that it newly reports.
     pub(super) fn handle_view(&mut self, now: Timestamp, view: &View) {
         let known = std::mem::take(&mut self.handovers);
         for role in view.handovers() {
@@ -95,7 +103,9 @@ impl Warnings {
         let strangers = self.strangers.values().filter(|stranger| now < stranger.until);
         let mut warnings = self.shared_names.clone();
         warnings.extend(strangers.filter_map(|stranger| stranger.warning.clone()));
-        if let Some(view) = status.view.as_deref().filter(|_| !status.is_stale()) {
+        if !status.is_stale()
+            && let Some(view) = status.view.as_deref()
+        {
             warnings.extend(self.stuck_handovers(now, view).take(Warning::KIND_MAX));
         }
         warnings
@@ -116,7 +126,8 @@ impl Warnings {
     }
 }
 
-/// Whether a process with one list can join a cluster with the other. A single seed may go by any of its names.
+/// Whether a process with one list can join a cluster with the other. A single seed may go by any
+/// of its names.
 fn fits(one: &SeedList, other: &SeedList) -> bool {
     one.is_near(other) || one.len() == 1 && other.len() == 1
 }
@@ -130,7 +141,8 @@ pub(super) fn similar_roles(view: &View) -> impl Iterator<Item = Warning> {
     similar.take(Warning::KIND_MAX)
 }
 
-/// The certificates that need renewing: those of `me`, of the members that it is connected to, and of its CAs.
+/// The certificates that need renewing: those of `me`, of the members that it is connected to, and
+/// of its CAs.
 pub(super) fn certificates(
     seen: &CertificateStatus,
     me: &Member,
@@ -142,13 +154,14 @@ pub(super) fn certificates(
     let shown = others.filter_map(|member| Some((member, seen.peers.get(&member.endpoint.addr)?)));
     let mut due: Vec<_> =
         std::iter::once((me, &seen.own)).chain(shown).filter(|(_, it)| now >= it.renew_at).collect();
-    // The seeds must fit the list, because their certificates decide whether a host may fail.
+    // Put this member and the seeds first, so that they survive the truncation. The quorum depends
+    // on the seeds' certificates.
     due.sort_by_key(|(member, _)| member.seat.is_none() && member.id != me.id);
     let members = due.into_iter().take(Warning::KIND_MAX).map(|(member, it)| match left(it) {
         Some(left) => Warning::CertificateExpiring { member: member.name.clone(), left },
         None => Warning::CertificateExpired { member: member.name.clone() },
     });
-    // A bundle may hold old CAs that nobody needs.
+    // Skip old CAs in the bundle that no certificate uses.
     let is_used = |ca: &Certificate| {
         seen.peers.values().chain([&seen.own]).any(|it| it.authority.as_ref() == Some(&ca.fingerprint))
     };

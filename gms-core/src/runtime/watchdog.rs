@@ -1,4 +1,7 @@
-//! Watchdogs: the application's promise to show signs of life.
+//! The application's handle for a watchdog.
+//!
+//! Heartbeats come from the member's own thread, so without a watchdog a hung application looks
+//! healthy.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,8 +11,9 @@ use crate::runtime::request::{Request, Requests};
 
 /// Ties the member's health to the application's: feed it more often than its timeout.
 ///
-/// While it is not fed the member tells others that it is sick, and answers final checks so; the others remove it as
-/// if it were silent. Feeding makes it well again. Dropping the watchdog ends the watch.
+/// While it is overdue, the member reports itself as hung, even in a final check. The cluster then
+/// removes it as if it were silent. Feeding clears that state, and dropping the watchdog disables
+/// it.
 #[derive(Debug)]
 pub struct Watchdog {
     feeding: Arc<Feeding>,
@@ -17,7 +21,7 @@ pub struct Watchdog {
 }
 
 impl Watchdog {
-    /// A watchdog that was just fed; the loop learns of it through `requests`.
+    /// Creates a freshly fed watchdog, and registers it with the event loop.
     pub(super) fn new(timeout: Duration, requests: &Requests) -> Self {
         let feeding = Arc::new(Feeding::new(timeout));
         requests.tell(Request::AddWatchdog(Arc::clone(&feeding)));
@@ -31,7 +35,7 @@ impl Watchdog {
         }
     }
 
-    /// Has the loop begin another iteration, in which it looks at all watchdogs.
+    /// Wakes the event loop, which then checks all watchdogs.
     fn wake(&self) {
         self.requests.tell(Request::Wake);
     }

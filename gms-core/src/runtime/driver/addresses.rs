@@ -1,4 +1,13 @@
-//! Follows addresses that come late or change: this host's own, and those behind the seeds' names.
+//! Follows changes of this host's address, and of the addresses of the seeds (the voting members).
+//!
+//! A host may start before its network, or get another address later. About once a second, a member
+//! that is out of contact rechecks its routes and resolves the seeds' names. An incarnation (one
+//! member id) is tied to its address, so after a change the member rejoins under a new id.
+//!
+//! The hard case is a reused address. A process gets a *seat*, one of the cluster's votes, if that
+//! seed's name resolves to it. With stale DNS, a member that has moved could take the vote of a
+//! seed that still runs elsewhere. So it stays out while another seed's name resolves to its new
+//! address.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,18 +21,20 @@ use crate::time::Timestamp;
 
 use super::Driver;
 
-/// Time between two looks at routes and names. DNS counts in whole seconds, too.
+/// The time between two checks of routes and names. DNS lifetimes are whole seconds, too.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Up to this size, all members look up the name of a vacant seat that often. More would flood the name server.
+/// Up to this cluster size, all members resolve a missing seed's name at each check. More would
+/// flood the name server.
 const SMALL_VIEW: usize = 32;
-/// In a larger view, only members whose address is this new do: the name is most likely about to lead to one of them.
+/// In a larger cluster, only members whose address is this new resolve it. They are the most likely
+/// replacements.
 const NEW_FOR: Duration = Duration::from_secs(600);
 
-/// What the loop remembers between two looks.
+/// The state that the driver keeps between two checks.
 #[derive(Debug)]
 pub(super) struct Addresses {
     next_look: Timestamp,
-    /// Whether the loop wakes for that look. A healthy member leaves it to its next heartbeat.
+    /// Whether the loop wakes just for that check. A healthy member waits for its next heartbeat.
     is_urgent: bool,
     /// Since when the member has had its address.
     since: Timestamp,
@@ -31,7 +42,7 @@ pub(super) struct Addresses {
     lost_since: Option<Timestamp>,
     /// The last seat that this process held.
     seat: Option<SeedName>,
-    /// Whether a former member has changed its address, and no incarnation has begun there yet.
+    /// Whether the process changed its address after joining, and has not started to rejoin yet.
     has_moved: bool,
     /// Whether the process still has the address with which it started.
     is_first: bool,
@@ -66,7 +77,7 @@ impl Addresses {
 }
 
 impl Driver {
-    /// Looks at routes and names, if it is time.
+    /// Rechecks routes and names, if that is due.
     //= docs/protocol.md#wr-11
     pub(super) fn follow_addresses(&mut self, now: Timestamp) {
         self.note_seat(now);
@@ -85,18 +96,17 @@ impl Driver {
         }
     }
 
-    /// Puts the next incarnation off while another seed's name leads to its new address. Returns whether it did.
-    ///
-    /// That seed may run on at another address, which only this host's DNS does not know yet.
+    /// Postpones the rejoin while another seed's name resolves to the new address. Returns whether
+    /// it did.
     //= docs/protocol.md#wr-11
     pub(super) fn waits_for_name(&mut self, now: Timestamp) -> bool {
         let addr = self.engine.setup().endpoint.addr;
         let leads_here = |name: &&SeedName| {
             self.addresses.seat.as_ref() != Some(*name) && self.resolver.all_of(name).contains(&addr)
         };
-        let Some(name) =
-            self.engine.node().seeds().names().iter().find(leads_here).filter(|_| self.addresses.has_moved)
-        else {
+        let names = self.engine.node().seeds().names();
+        let other_seed = if self.addresses.has_moved { names.iter().find(leads_here) } else { None };
+        let Some(name) = other_seed else {
             self.addresses.has_moved = false;
             return false;
         };
@@ -108,11 +118,15 @@ impl Driver {
         true
     }
 
-    /// Turns a refusal into a new try if the address was outdated. Hosts that start before their network all advertise loopback,
-    /// and may meet before the next look.
+    /// Turns a rejected join into `LetGo`, which allows a retry, if the member's address was
+    /// outdated.
+    ///
+    /// Hosts that start before their network all advertise loopback, and may meet before the next
+    /// check.
     pub(super) fn excuse(&mut self, now: Timestamp, reason: StopReason) -> StopReason {
         let is_refused = matches!(&reason, StopReason::JoinFailed(failure) if failure.refusal.is_some());
-        // The look of this iteration comes before the refusal is told, and may have moved the member already.
+        // This iteration's check ran before the rejection was reported, and may have changed the
+        // address.
         if is_refused && self.engine.has_moved() {
             return StopReason::LetGo;
         }
@@ -123,7 +137,8 @@ impl Driver {
         reason
     }
 
-    /// Remembers a new seat, unless the node has only found it at an address that changed since the last look.
+    /// Records a newly acquired seat. If the member's address is outdated, it changes the address
+    /// instead.
     fn note_seat(&mut self, now: Timestamp) {
         let seat = &self.engine.node().me().seat;
         if seat.is_none() || *seat == self.addresses.seat || self.engine.node().view().is_none() {
@@ -131,7 +146,8 @@ impl Driver {
         }
         let is_lost = self.follows_routes && advertise::is_lost(self.me.endpoint.addr);
         if is_lost && let Some(endpoint) = self.endpoint_by_routes() {
-            // A host that booted offline is no former member, even if it has founded before the next look.
+            // A host that booted offline doesn't count as moved, even if it has already
+            // bootstrapped a cluster.
             let has_booted = self.addresses.is_first && self.me.endpoint.addr.ip().is_loopback();
             self.move_to(now, endpoint);
             self.addresses.has_moved &= !has_booted;
@@ -156,7 +172,7 @@ impl Driver {
         if let Some(view) = self.engine.node().view() {
             self.addresses.lost_since = advertise::is_lost(current).then(|| lost_since.unwrap_or(now));
             let lost_for = now.since(self.addresses.lost_since?);
-            // A brief outage must disturb nothing.
+            // Don't give up a working cluster because the interface is down briefly.
             if is_alone && lost_for < view.timing().member_timeout * 3 / 5 {
                 return None;
             }
@@ -169,11 +185,13 @@ impl Driver {
         advertise::choose_again(self.transport.endpoint(), current, &self.seed_addresses()?)
     }
 
-    /// The addresses to which the member needs a route, or `None` if it must keep the one that it has.
+    /// The addresses to which the member needs a route, or `None` if it must keep the one that it
+    /// has.
     fn seed_addresses(&self) -> Option<Vec<SocketAddr>> {
         let names = self.engine.node().seeds().names();
         if self.engine.makes_own_list() {
-            // After the cluster has grown, a new list would found a second one.
+            // Moving makes a new seed list. If seeds were added since, that would bootstrap a
+            // second cluster.
             let is_only_seed = names.iter().all(|name| name.address() == Some(self.me.endpoint.addr));
             return is_only_seed.then(Vec::new);
         }
@@ -181,7 +199,8 @@ impl Driver {
         (!known.is_empty()).then_some(known)
     }
 
-    /// Ends the incarnation, because a record's address never changes. To the others, its host is lost.
+    /// Switches to `endpoint`, which ends the incarnation. To its peers, that looks like a lost
+    /// host.
     fn move_to(&mut self, now: Timestamp, endpoint: Endpoint) {
         self.hand_over(now, Input::AddressChanged(endpoint));
         self.resolver.set_advertised(endpoint.addr);
@@ -191,11 +210,13 @@ impl Driver {
             Addresses { seat, has_moved: self.engine.has_joined(), is_first: false, ..Addresses::new(now) };
     }
 
-    /// The seeds whose names may be about to lead elsewhere.
+    /// Returns the names to resolve again: all while out of contact, and otherwise those of missing
+    /// seeds.
     fn doubtful_names(&self, now: Timestamp) -> Vec<SeedName> {
         let names = self.engine.node().seeds().names();
         let is_lost = self.addresses.lost_since.is_some() && !self.me.endpoint.addr.ip().is_loopback();
-        let Some(view) = self.engine.node().view().filter(|_| self.is_in_contact() && !is_lost) else {
+        let view = if self.is_in_contact() && !is_lost { self.engine.node().view() } else { None };
+        let Some(view) = view else {
             return names.to_vec();
         };
         let cares = view.len() <= SMALL_VIEW || now.since(self.addresses.since) < NEW_FOR;
@@ -219,9 +240,10 @@ impl Driver {
         }
     }
 
-    /// Resolves what the node's seed list names, and hands over where the names lead.
+    /// Passes the node's seed names to the resolver, and the resolved addresses back to the node.
     pub(super) fn take_seeds(&mut self, now: Timestamp) {
-        // A free process takes over lists without a view.
+        // The list can change without a new view: a process outside a cluster adopts its peers'
+        // lists.
         if self.engine.is_running() && self.resolved != self.engine.node().seeds().names() {
             self.resolved = self.engine.node().seeds().names().to_vec();
             self.seeds_changed = true;
@@ -235,8 +257,11 @@ impl Driver {
         let found = self.resolver.addresses();
         let mut shared = self.resolver.shared_names();
         shared.retain(|shared| self.engine.node().seeds().seat(&shared.seed).is_some());
-        // A change in DNS must not end a member that works.
-        if let Some(name) = shared.first().filter(|_| !self.engine.has_joined()) {
+        // A name shared by two processes is fatal only before the first join. A change in DNS must
+        // not stop a working member.
+        if !self.engine.has_joined()
+            && let Some(name) = shared.first()
+        {
             self.ended = Some(StopReason::SharedSeedName(name.clone()));
             return;
         }

@@ -1,15 +1,19 @@
-//! The loop's sleep until its next deadline.
+//! Puts the event loop to sleep until its next deadline.
+//!
+//! Tokio's timers wake a thread twice for a sleep of more than 64 ms, and round up to a
+//! millisecond. A Linux `timerfd` does neither, so the loop uses one if its thread polls sockets
+//! anyway.
 
 use std::time::Duration;
 
 use crate::clock;
 use crate::time::Timestamp;
 
-/// Longest sleep: timers of the runtime stand still while the machine sleeps, the clock does not.
+/// The longest sleep. Tokio's timers stop while the machine is suspended, but the member's clock
+/// does not.
 const NAP_MAX: Duration = Duration::from_secs(10);
 
-/// Tokio's timers wake a thread twice for a sleep of more than 64 ms, and round up to a millisecond. Where the thread
-/// polls sockets anyway, a timer of the kernel does neither.
+/// A reusable timer. The default uses Tokio's timers.
 #[derive(Debug, Default)]
 pub(super) struct Nap {
     #[cfg(target_os = "linux")]
@@ -17,7 +21,7 @@ pub(super) struct Nap {
 }
 
 impl Nap {
-    /// One for a runtime that has I/O.
+    /// Creates a timer that uses a `timerfd` if possible. The runtime must have I/O enabled.
     pub(super) fn beside_sockets() -> Self {
         Self {
             #[cfg(target_os = "linux")]
@@ -66,7 +70,8 @@ mod kernel {
             Some(Self { fd: AsyncFd::with_interest(fd, Interest::READABLE).ok()?, set_for: None })
         }
 
-        /// `None` if the kernel refuses.
+        /// Sleeps for `span`, unless the timer is already set for `deadline`. Returns `None` on a
+        /// system error.
         pub(super) async fn sleep(&mut self, deadline: Timestamp, span: Duration) -> Option<()> {
             if self.set_for != Some(deadline) {
                 // Zero would switch the timer off.
@@ -75,7 +80,7 @@ mod kernel {
                 rustix::time::timerfd_settime(&self.fd, TimerfdTimerFlags::empty(), &once).ok()?;
                 self.set_for = Some(deadline);
             }
-            // Setting the timer again resets its count, so nobody needs to read that.
+            // There is no need to read the expiration count: setting the timer resets it.
             self.fd.readable().await.ok()?.clear_ready();
             self.set_for = None;
             Some(())

@@ -1,4 +1,8 @@
-//! What handles, locks and clients have the loop do.
+//! Handles the application's [`Request`]s on the event loop, and sends the results back.
+//!
+//! Most go straight to the engine. A *claim* is a registration for a role or lock, by a local task
+//! or by another program (a client). Each has a [`Listener`], which is notified when a *turn* (one
+//! term of ownership) starts or ends. An *order* is an operator's command for a scheduled job.
 
 use std::sync::Arc;
 
@@ -63,7 +67,7 @@ impl Driver {
             Request::Tell(to, body) => self.tell(now, to, body),
             Request::TakeQuestions(inbox) => self.questions.inbox = Some(inbox),
             Request::AddWatchdog(feeding) => self.watch.add(feeding),
-            // Every iteration looks at the watchdogs.
+            // Waking is enough: every iteration checks the watchdogs.
             Request::Wake => {}
             Request::Leave => self.hand_over(now, Input::Command(Command::Leave)),
             Request::Abort => self.ended = Some(StopReason::Aborted),
@@ -76,7 +80,7 @@ impl Driver {
     }
 
     fn change_tags(&mut self, now: Timestamp, set: Tags, remove: &[String]) -> Result<Tags, CommandError> {
-        // The view lacks the changes that are still on their way.
+        // Start from the setup's tags, because the view lacks uncommitted changes.
         let mut tags = self.engine.setup().tags.clone();
         tags.retain(|(key, _)| !remove.contains(key));
         for (key, value) in set {
@@ -136,11 +140,13 @@ impl Driver {
                 if let (ClaimRelease::NoMoreTurns, Some(Listener::Task(task))) =
                     (&how, self.listeners.get_mut(&id))
                 {
-                    // A turn that was sent while the receiver was dropped stays in the channel until its sender goes.
+                    // Drop the sender. A turn that raced with the receiver's drop would otherwise
+                    // stay in the channel, and never be released.
                     task.grants = mpsc::unbounded_channel().0;
                 }
                 let released = self.engine.release_claim(id, how);
-                // The caller may take the name as a role as soon as it has this reply, or a later one.
+                // Free the name before replying, because the caller may reuse it for a role at
+                // once.
                 self.free_names();
                 reply.send(released);
             }
@@ -187,7 +193,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Lets handles use the names that no lock or client has any more.
+    /// Removes the names that no lock or client uses any more from the handles' table of taken
+    /// names.
     pub(super) fn free_names(&mut self) {
         let (count, live) = self.engine.clients().other_names();
         if std::mem::replace(&mut self.other_names, count) != count {
@@ -207,7 +214,7 @@ impl Driver {
             (Listener::Task(task), Ok(state)) => {
                 let grants = task.follow(state, &self.shared);
                 if !grants.is_empty() {
-                    // From here on, only the application gives these turns up.
+                    // Accept the offered turns. From here on, only the application releases them.
                     let turns = grants.iter().map(|grant| (grant.role.clone(), grant.token)).collect();
                     self.engine.call_claim(now, id, ClaimCall::Renew(turns)).expect("the claim is open");
                 }
@@ -218,7 +225,8 @@ impl Driver {
         }
     }
 
-    /// Whether the event is a view that only locks caused. Those would push all other events out of the ring.
+    /// Returns whether the event is a view in which only locks changed. Those are not published,
+    /// because they would flood the event buffer.
     pub(super) fn is_lock_traffic(&mut self, event: &Event) -> bool {
         let Event::ViewInstalled(change) = event else { return false };
         let before = self.installed.replace(Arc::clone(&change.view));

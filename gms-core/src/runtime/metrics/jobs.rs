@@ -1,4 +1,7 @@
 //! The metrics of each job. Their label is `role`, because Prometheus sets `job` itself.
+//!
+//! They come from the view, the cluster's replicated state. A *gap* is a period for which a
+//! restarted cluster can't tell whether scheduled runs took place.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +16,11 @@ type Jobs<'a> = [(String, JobStatus<'a>)];
 impl List {
     pub(super) fn jobs(&mut self, status: &Status) {
         // An outdated view must neither raise an alert nor name a second owner.
-        let view = status.view.as_deref().filter(|_| !status.is_stale());
+        let view = if status.is_stale() { None } else { status.view.as_deref() };
         let is_mine = |job: &JobStatus<'_>| job.owner.is_some_and(|owner| owner.id == status.me.id);
         let mut jobs = Vec::new();
         if let Some(view) = view {
+            // To limit the time series of a large cluster, only its voters export every job.
             let tells_all = view.len() <= CONTACTS_VIEW_MAX || view.is_holder(&status.me.id);
             let labelled = |name: String| (view.group_of(&name).unwrap_or(&name).to_owned(), view.job(&name));
             jobs.extend(
@@ -63,7 +67,7 @@ impl List {
         gauge(
             "gms_job_next_run_timestamp_seconds",
             "When the next scheduled run is due, in Unix time. Absent while the job is paused.",
-            |it| it.next_ms.filter(|_| it.paused_ms.is_none()).map(seconds),
+            |it| if it.paused_ms.is_none() { it.next_ms.map(seconds) } else { None },
         );
         gauge("gms_job_run_start_timestamp_seconds", "When the attempt that is going started.", |it| {
             it.running

@@ -1,6 +1,8 @@
-//! The text of the stored seed list.
+//! Writes and parses the text file that stores the list of seeds (voting members).
 //!
-//! A wrong list can found a second cluster, so a checksum covers the values. White space and comments don't matter.
+//! Each line is a key and a value. `stamp` is the list's version, and `recovered` says whether an
+//! operator forced the list after losing a majority. A wrong list could bootstrap a second cluster,
+//! so a checksum covers the values. White space and comments don't matter.
 
 use crate::seeds::{SeedList, SeedName};
 use crate::token::Token;
@@ -37,7 +39,7 @@ fn checksum(values: &str) -> String {
     blake3::hash(values.as_bytes()).to_hex()[..16].to_owned()
 }
 
-/// The lines that matter, after the first has named this format.
+/// Checks the `format` line, and returns the remaining lines without blanks and comments.
 fn after_version(text: &str) -> Result<impl Iterator<Item = &str>, FormatError> {
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     match field(lines.next(), "format", |value| value.parse().ok())? {

@@ -1,7 +1,10 @@
-//! The memo on disk: two equal files, each written in place.
+//! Stores the member's snapshot ([`Memo`]) of timing, fencing token and job schedules in two
+//! identical files.
 //!
-//! In place, because a full disk must not stop the job that cleans it. Twice, so that a torn write or a damaged file
-//! leaves a copy with all that the member has called synced.
+//! A job may wait for this write, and a full disk must not block the job that cleans it. So the
+//! files are preallocated and overwritten in place. Such a write can be torn, so the copies are
+//! written one after the other, older first. One copy then always holds everything that was
+//! reported as synced. At startup, the valid copy with the higher serial number wins.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -12,11 +15,12 @@ use crate::memo::Memo;
 use crate::runtime::durable;
 
 const NAMES: [&str; 2] = ["memo.a", "memo.b"];
-/// A file has this, its format, a serial number, the length of the memo and a checksum, and then the memo.
+/// Starts each file. The format, a serial number, the snapshot's length, a checksum and the
+/// snapshot follow.
 const MAGIC: &[u8; 8] = b"gms memo";
 const FORMAT: u32 = 1;
 const HEAD_BYTES: usize = 8 + 4 + 8 + 4 + 16;
-/// Space that a file takes at least, which is room for about 300 schedules.
+/// The minimum preallocated size, enough for about 300 schedules.
 const RESERVED: usize = 64 << 10;
 
 #[derive(PartialEq, Eq, Debug, thiserror::Error)]
@@ -33,19 +37,20 @@ enum Fault {
 
 #[derive(Debug)]
 pub(super) struct MemoFiles {
-    /// The copy that is not known to be the newest comes first.
+    /// The first path is overwritten next. The second holds the newest valid copy, if there is one.
     paths: [PathBuf; 2],
     cluster: String,
     serial: u64,
 }
 
 impl MemoFiles {
-    /// Returns the newest memo too. A member is better off without one than not running, so faults are only logged.
+    /// Reads both files, and returns the newest snapshot. Errors are only logged: starting without
+    /// a snapshot is better than not starting.
     pub(super) fn open(dir: &Path, cluster: &str) -> (Self, Option<Memo>) {
         let mut copies = NAMES.map(|name| (dir.join(name), read(&dir.join(name), cluster)));
         copies.sort_by_key(|(_, copy)| copy.as_ref().ok().map(|(serial, _)| *serial));
         let [(older, spare), (newer, best)] = copies;
-        // A later release may have gone on in that copy.
+        // A newer release may have stored later state in the copy that we can't parse.
         let is_outdated = matches!(spare, Err(Fault::Format(_)));
         for (path, copy) in [(&older, &spare), (&newer, &best)] {
             let loss = match &best {
@@ -58,7 +63,9 @@ impl MemoFiles {
             }
         }
         let (serial, mut memo) = best.ok().unzip();
-        memo.iter_mut().filter(|_| is_outdated).for_each(Memo::distrust);
+        if is_outdated && let Some(memo) = &mut memo {
+            memo.distrust();
+        }
         (Self { paths: [older, newer], cluster: cluster.into(), serial: serial.unwrap_or(0) }, memo)
     }
 
@@ -85,7 +92,8 @@ fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.write_all_at(bytes, 0)?;
     let used = had.max(bytes.len());
     if used < (bytes.len() * 3 / 2).max(RESERVED) {
-        // Zeros, because a hole reserves nothing. The memo itself fits, so a full disk is no error here.
+        // Preallocate with zeros, because a sparse file reserves nothing. The snapshot is already
+        // written, so ignore a full disk.
         let _ = file.write_all_at(&vec![0; (bytes.len() * 2).max(RESERVED) - used], used as u64);
     }
     file.sync_data()?;
@@ -117,7 +125,11 @@ fn parse(bytes: &[u8], cluster: &str) -> Result<(u64, Memo), Fault> {
         let (serial, rest) = rest.split_first_chunk()?;
         let (serial, length) = (u64::from_be_bytes(*serial), u32::from_be_bytes(*rest.first_chunk()?));
         let memo = bytes.get(HEAD_BYTES..)?.get(..usize::try_from(length).ok()?)?;
-        Some((serial, Memo::decode(memo).filter(|_| bytes.starts_with(&encode(cluster, serial, memo)))?))
+        // Encoding it again verifies the checksum, which also covers the cluster's name.
+        if !bytes.starts_with(&encode(cluster, serial, memo)) {
+            return None;
+        }
+        Some((serial, Memo::decode(memo)?))
     };
     whole().ok_or(Fault::Damaged)
 }
