@@ -1,8 +1,12 @@
-//! The clock that members and transports read. It goes on while the machine sleeps.
+//! The clocks that members and transports read.
+//!
+//! Timeouts use a monotonic clock that keeps running while the machine is suspended. Otherwise a
+//! resumed member would trust a lease that expired long ago.
 
 use crate::time::Timestamp;
 
-/// The current time. It does not jump when the wall clock is set. All members of one machine share its origin.
+/// The current time. It does not jump when the wall clock is set. All members of one machine share
+/// its origin.
 ///
 /// Read from `CLOCK_BOOTTIME` on Linux, and from the system's monotonic clock elsewhere.
 pub fn now() -> Timestamp {
@@ -22,7 +26,7 @@ pub fn wall() -> std::time::SystemTime {
     std::time::SystemTime::now()
 }
 
-/// The wall clock in microseconds since 1970, from which a new cluster's tokens begin.
+/// Returns the wall clock in microseconds since 1970. A new cluster's fencing tokens start there.
 pub fn unix_us() -> u64 {
     let since = wall().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)

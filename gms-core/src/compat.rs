@@ -1,4 +1,5 @@
-//! What earlier releases exported, and the crate itself no longer uses. Each item forwards to its replacement.
+//! Items that earlier releases exported and the crate no longer uses. They keep old programs
+//! working, and each forwards to its replacement.
 
 #![allow(deprecated, reason = "the old names refer to each other")]
 

@@ -1,7 +1,9 @@
 //! Settings: the meaning, unit, default and bounds of each.
 //!
 //! Each setting also says what happens when it is too small or too large, and what Geode calls it.
-//! [`Timing`] belongs to the cluster: fixed at founding, it travels in the view. [`Config`] belongs to one member.
+//!
+//! [`Timing`] belongs to the cluster: it is fixed at bootstrap and replicated in the view (the
+//! agreed member list). [`Config`] belongs to one member. The *seeds* are the voting members.
 
 mod deprecated;
 
@@ -24,27 +26,36 @@ pub const MEMBER_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 /// Longest member timeout.
 pub const MEMBER_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
-/// The cluster's timing, as a view carries it. One knob, `member_timeout` (T); the rest derives from it.
+/// The cluster's timing. By default, all durations derive from the member timeout (T).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Timing {
-    /// Silence after which a successor is asked. Default 5 s, 100 ms to 10 min. Too small: pauses and loss turn
-    /// into checks, and members lose their majority at each hiccup. Too large: lost hosts stay in the view longer.
-    /// Geode `member-timeout`.
+    /// How long a member may be silent before its watcher sends it a heartbeat request.
+    ///
+    /// Defaults to 5 s, and ranges from 100 ms to 10 min. If it is too small, pauses and packet
+    /// loss cause checks and cost members their quorum. If it is too large, lost hosts stay in the
+    /// view longer. Geode calls it `member-timeout`.
     pub member_timeout: Duration,
-    /// Period of heartbeats. Default T/5, at most T/2. Too small: traffic; too large: one lost datagram is felt.
+    /// The time between heartbeats. Defaults to T/5, and is at most T/2.
+    ///
+    /// A short interval costs traffic. With a long one, a single lost datagram matters.
     /// Geode derives it as `member-timeout` / 2 (`GMSHealthMonitor.LOGICAL_INTERVAL`).
     pub heartbeat_interval: Duration,
-    /// Length of a check, in which a request goes out 4 times, and of a final check. Always T/4: shorter, and a loaded peer can't
-    /// answer in time; longer, and lost hosts stay longer. Geode uses `member-timeout`.
+    /// How long a watcher's check (four heartbeat requests) or the coordinator's final check lasts.
+    ///
+    /// Always T/4. With less, a loaded peer couldn't respond in time. With more, lost hosts would
+    /// stay longer. Geode uses `member-timeout`.
     pub check_timeout: Duration,
-    /// Shortest wait for a late sign of life after a refused connection. Shorter, and a port that is closed for a moment, while a
-    /// firewall reads its rules again, say, costs a living member its place. Default 10 ms, at most
-    /// `check_timeout`; four smoothed round trips if those are longer. Proof of death ends the wait. No Geode counterpart.
+    /// The minimum wait for a sign of life after a refused connection.
+    ///
+    /// It protects a live member whose port is closed for a moment, as when a firewall reloads.
+    /// Defaults to 10 ms, and is at most `check_timeout`. The wait grows to four smoothed round
+    /// trips if those are longer, and proof of death ends it. Geode has no counterpart.
     pub refused_grace: Duration,
-    /// Which members get heartbeats. Geode has no such setting: it uses the ring neighbour and other traffic.
+    /// Which members get heartbeats. Geode has no such setting: it uses the ring neighbour and
+    /// other traffic.
     pub heartbeat_recipients: HeartbeatRecipients,
-    /// Whether refused connections count as proof of a death. Default `fast`. No Geode counterpart: there a refused
-    /// connection of the coordinator alone is enough.
+    /// Whether refused connections count as proof of death. Defaults to `fast`. Geode has no such
+    /// setting: one refusal at its coordinator is enough.
     pub crash_detection: CrashDetection,
 }
 
@@ -67,12 +78,14 @@ impl Timing {
         }
     }
 
-    /// R = T + `check_timeout`: below this silence nobody is removed without proof.
+    /// Returns how long a member must be silent before it is removed without proof of death: T +
+    /// `check_timeout`, which the protocol calls R.
     pub fn removal_silence(&self) -> Duration {
         self.member_timeout + self.check_timeout
     }
 
-    /// Silence beyond which a member is looked at together with one that is already being checked.
+    /// Returns the silence after which a member is checked along with one that is already being
+    /// checked.
     pub fn short_silence(&self) -> Duration {
         self.heartbeat_interval * 2
     }
@@ -82,12 +95,14 @@ impl Timing {
         self.heartbeat_interval
     }
 
-    /// How often processes without a cluster ask the seeds: an answer is good for T/4, so four may be lost.
+    /// Returns how often a process outside a cluster polls the seeds. A response stays valid for
+    /// T/4, so four in a row may be lost.
     pub(crate) fn ask_interval(&self) -> Duration {
         (self.member_timeout / 20).clamp(Duration::from_millis(10), Duration::from_secs(1))
     }
 
-    /// How long a healthy member may take to notice something, or to ask again. Faster heartbeats make no host or network faster.
+    /// Returns how long a healthy member may take to react or retry. It is at least T/5, because
+    /// faster heartbeats don't speed up hosts or networks.
     pub(crate) fn reaction_time(&self) -> Duration {
         self.heartbeat_interval.max(self.member_timeout / 5)
     }
@@ -96,7 +111,7 @@ impl Timing {
     ///
     /// # Errors
     ///
-    /// The first knob that is out of bounds, with its value and the bounds.
+    /// The first setting that is out of bounds, with its value and the bounds.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let Self {
             member_timeout: t,
@@ -119,8 +134,11 @@ impl Timing {
     }
 }
 
-/// Timing values that a user set explicitly. A founder completes them from the other seeds that found with it, then
-/// from the last cluster, and then from the defaults. A joiner that sets none adopts the cluster's, and one that sets others is refused.
+/// Timing values that a user set explicitly.
+///
+/// The seed that bootstraps a cluster fills in the rest: from the other bootstrapping seeds, then
+/// from the last cluster, then from the defaults. A joiner adopts the cluster's values, and is
+/// rejected if it sets different ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct TimingOverrides {
     /// See [`Timing::member_timeout`].
@@ -154,7 +172,8 @@ impl TimingOverrides {
         Ok(timing)
     }
 
-    /// The member timeout of `timing`, and those values that don't derive from it.
+    /// Returns the overrides that reproduce `timing`: its member timeout and every non-default
+    /// value.
     pub(crate) fn of(timing: &Timing) -> Self {
         fn unless<T: PartialEq>(value: T, derived: T) -> Option<T> {
             (value != derived).then_some(value)
@@ -169,7 +188,7 @@ impl TimingOverrides {
         }
     }
 
-    /// What is set here, and else what `other` sets.
+    /// Fills the unset values from `other`.
     pub(crate) fn or(&self, other: &Self) -> Self {
         Self {
             member_timeout: self.member_timeout.or(other.member_timeout),
@@ -180,7 +199,7 @@ impl TimingOverrides {
         }
     }
 
-    /// The first value set here that differs from the cluster's: knob, value set, value of the cluster.
+    /// Returns the first value set here that differs from the cluster's.
     //= docs/protocol.md#vw-11
     pub fn conflict(&self, cluster: &Timing) -> Option<TimingConflict> {
         let (own_crash, own_recipients) = (self.crash_detection, self.heartbeat_recipients);
@@ -202,38 +221,44 @@ impl TimingOverrides {
     }
 }
 
-/// A timing value that a joiner set otherwise than the cluster has it.
+/// A timing value on which a joiner and the cluster disagree.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[error(
     "{knob} is {cluster} at the seed that was asked, but {joiner} at the joiner: give all members the same value"
 )]
 pub struct TimingConflict {
-    /// The knob's name as a flag.
+    /// The setting's name as a flag.
     pub knob: String,
     /// What the joiner set.
     pub joiner: String,
-    /// What the cluster was founded with.
+    /// The cluster's value.
     pub cluster: String,
 }
 
-/// What one member is told at its start.
+/// One member's startup settings.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
-    /// Name of the cluster, at most 64 bytes. Members of other names never mix.
+    /// The cluster's name, at most 64 bytes. A member joins only a cluster of the same name.
     pub cluster_name: String,
     /// Timing values set explicitly; see [`TimingOverrides`].
     pub timing: TimingOverrides,
-    /// The seed list that the process was started with, the same at every member. Host names in it are resolved by
-    /// [`Command::SeedAddresses`](crate::protocol::Command), since that is I/O. Empty: this process is the only seed.
+    /// The seed list that the process was started with, the same at every member. Host names in it
+    /// are resolved by [`Command::SeedAddresses`](crate::protocol::Command), since that is I/O.
+    /// Empty: this process is the only seed.
     pub seeds: SeedList,
-    /// The seed that this process is, where it can't find out by itself because it does not reach its own name.
+    /// This process's vote: its own entry in `seeds`. Needed only if it can't reach itself under
+    /// that name.
+    #[doc(alias = "vote")]
     pub seat: Option<SeedName>,
-    /// How long joining is tried before it ends with an error that says what each seed answered. Default: for ever.
+    /// How long to try joining before failing with each seed's last response. Default: forever.
     pub join_timeout: Option<Duration>,
     /// How long a leaver waits for the view without it. Default: T.
     pub leave_timeout: Option<Duration>,
-    /// Whether members take turns with heartbeats after a view. Default: yes. It shows deaths sooner where datagrams alone do, and
-    /// costs the receivers a wake-up for each; the runtime asks the transport.
+    /// Whether members stagger their heartbeats after each view. Default: yes.
+    ///
+    /// This finds deaths sooner if only datagrams can reveal them, but each heartbeat then wakes
+    /// its receiver separately. The runtime sets it to suit the transport.
+    #[doc(alias = "stagger")]
     pub take_turns: bool,
 }
 
@@ -255,7 +280,7 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// The first knob that is out of bounds, with its value and the bounds.
+    /// The first setting that is out of bounds, with its value and the bounds.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let name = &self.cluster_name;
         if !is_name(name) {
@@ -276,7 +301,7 @@ impl Config {
     }
 }
 
-/// A knob out of bounds.
+/// An invalid setting.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
@@ -285,7 +310,7 @@ pub enum ConfigError {
         "{knob} is {value}, which is not between {min} and {max}: choose a value in between, or leave it out"
     )]
     OutOfBounds {
-        /// The knob's name as a flag.
+        /// The setting's name as a flag.
         knob: &'static str,
         /// The rejected value.
         value: String,
@@ -297,7 +322,7 @@ pub enum ConfigError {
     /// The cluster's name is empty, too long or has control characters.
     #[error("cluster name {0:?} must have 1 to 64 bytes and no control characters: choose another")]
     ClusterName(String),
-    /// This process would be a seed that the list does not name, and wait for it for ever.
+    /// [`Config::seat`] is not in the seed list, so the process would wait for that vote forever.
     #[error("seat {0} is not among the seeds: write it there in the same way, or leave the seat out")]
     Seat(SeedName),
     /// The member asks for durable schedules, and has nowhere to store them.
@@ -328,32 +353,33 @@ fn within<V: PartialOrd + Copy>(
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "snake_case")]
 pub enum CrashDetection {
-    /// A member counts as dead once it has refused connections from two members. This detects a crash in
-    /// milliseconds.
+    /// A member counts as dead once it has refused connections from two members. This detects a
+    /// crash in milliseconds.
     #[default]
     Fast,
-    /// Only silence, or another incarnation at the address, shows that a member is dead. Use this where a
-    /// firewall refuses connections on a host's behalf.
+    /// Only silence, or another incarnation at the address, shows that a member is dead. Use this
+    /// where a firewall refuses connections on a host's behalf.
     Strict,
 }
 
-/// Largest view in which `auto` means that everybody gets everybody's heartbeats.
+/// The largest view in which `auto` sends heartbeats to all members.
 pub const AUTO_RECIPIENTS_VIEW_MAX: usize = 128;
 
-/// Members before it in the ring to which a member of a larger view sends heartbeats, beside the seeds.
+/// How many ring predecessors get a member's heartbeats in a larger view, in addition to the seeds.
 pub const AUTO_PREDECESSORS: u16 = 3;
 
 /// Who gets a member's heartbeats.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum HeartbeatRecipients {
-    /// All members in views up to [`AUTO_RECIPIENTS_VIEW_MAX`]; in larger ones the seeds and [`AUTO_PREDECESSORS`] members
-    /// before it in the ring. Beyond 32 members, those that neither vote nor are neighbours may exchange only every third one.
+    /// All members in views up to [`AUTO_RECIPIENTS_VIEW_MAX`]; in larger ones the seeds and
+    /// [`AUTO_PREDECESSORS`] members before it in the ring. Beyond 32 members, those that neither
+    /// vote nor are neighbours may exchange only every third one.
     #[default]
     Auto,
     /// All members, whatever the view's size.
     All,
-    /// The seeds and this number of ring predecessors (1 to 32), whatever the view's size. A larger number
-    /// detects the loss of adjacent members sooner, but costs more traffic.
+    /// The seeds and this number of ring predecessors (1 to 32), whatever the view's size. A larger
+    /// number detects the loss of adjacent members sooner, but costs more traffic.
     Predecessors(u16),
 }
 

@@ -1,10 +1,18 @@
-//! One member's whole protocol, over all its incarnations: its node, its clients, rejoining and stored seeds.
+//! The complete state machine of one member, without I/O.
 //!
-//! The engine is as pure as the node. The runtime, the simulator and the fuzzer all drive it, so the protocol that is
-//! tested is the one that ships. It is public for those crates only, and may change in any release.
+//! A [`Node`] runs the protocol for one *incarnation*: one member id, from joining until removal. A
+//! removed process rejoins under a new id, so the engine keeps what must outlive a node:
 //!
-//! A driver calls [`Engine::handle`] for whatever has happened, then [`Engine::advance`], and then drains
-//! [`Engine::poll_output`]. It comes back with [`Input::Timeout`] at [`Engine::poll_timeout`].
+//! - the *claims*, which are clients' registrations for roles and locks;
+//! - the rejoin backoff;
+//! - what is on disk: the list of seeds (voting members), and a snapshot ([`Memo`]) of the
+//!   cluster's timing, fencing token and job schedules.
+//!
+//! A driver calls [`Engine::handle`] for each input, then [`Engine::advance`], and then drains
+//! [`Engine::poll_output`]. It passes [`Input::Timeout`] at [`Engine::poll_timeout`].
+//!
+//! The runtime, the simulator and the fuzzer all drive the engine, so the tested protocol is the
+//! one that ships. It is public for those crates only, and may change in any release.
 
 mod memo_store;
 mod orders;
@@ -43,7 +51,7 @@ pub use orders::OrderId;
 use orders::Orders;
 pub use requests::{ClaimCall, ClaimRelease};
 
-/// Time for the last steps beyond the leave timeout, after which a leaving member stops without the node's word.
+/// How long after the leave timeout the engine stops a member whose node has not stopped by itself.
 const LEAVE_SLACK: Duration = Duration::from_secs(1);
 
 /// What all incarnations of a member have in common.
@@ -58,30 +66,31 @@ pub struct Setup {
     pub endpoint: Endpoint,
     /// The member's tags.
     pub tags: Vec<(String, String)>,
-    /// Whether it takes no roles.
+    /// Whether the member is draining, and so takes no roles.
     pub drains: bool,
     /// The newest wire version to speak, if not the newest of this build.
     pub wire_limit: Option<WireVersion>,
-    /// Whether it comes back after an exclusion.
+    /// Whether the member rejoins after the cluster removes it.
     pub rejoin: bool,
     /// Whether the driver carries out [`Output::StoreSeeds`] and [`Output::StoreMemo`].
     pub stores_seeds: bool,
     /// The list that was on disk at the start.
     pub stored_seeds: Option<SeedList>,
-    /// The memo that was on disk at the start.
+    /// The snapshot that was on disk at the start.
     pub stored_memo: Option<Memo>,
     /// Whether it asks for durable schedules. That needs `stores_seeds`.
     pub durable_schedules: bool,
     /// The largest token that was on disk at the start.
     pub stored_token: Token,
-    /// Most members of a view. Simulated clusters may be larger than real ones.
+    /// The maximum size of a view. Simulated clusters may be larger than real ones.
     pub members_max: usize,
     pub(crate) access: Option<crate::member::Access>,
-    /// The runtime draws it at random. Simulated members share the default.
+    /// The key for the secrets with which clients release roles through any member. The runtime
+    /// picks it at random, and simulated members share the default.
     pub(crate) turn_key: TurnKey,
 }
 
-/// Why no member can be made of a [`Setup`].
+/// Why a [`Setup`] is invalid.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum SetupError {
@@ -97,7 +106,7 @@ pub enum SetupError {
 }
 
 impl Setup {
-    /// Defaults for everything but these.
+    /// Creates a setup with defaults for all other fields.
     pub const fn new(config: Config, endpoint: Endpoint) -> Self {
         Self {
             config,
@@ -118,7 +127,7 @@ impl Setup {
         }
     }
 
-    /// The record with which the incarnation `id` begins.
+    /// Builds the initial member record of the incarnation `id`.
     pub(crate) fn record(&mut self, id: MemberId) -> Result<Member, SetupError> {
         let name = self.name.get_or_insert_with(|| format!("member-{}", &id.to_string()[..8]));
         let mut me = Member::new(id, name.clone(), self.endpoint);
@@ -142,14 +151,15 @@ impl Setup {
 /// What the engine knows of the state directory.
 #[derive(Clone, Debug)]
 struct SeedStore {
-    /// Whether no list is on disk, or on its way there.
+    /// True until a seed list is on disk or queued for writing.
     is_empty: bool,
+    /// The list last queued for writing.
     wanted: Option<SeedList>,
     /// How the last write ended.
     outcome: Option<Result<SeedList, String>>,
     /// The configured seeds that no stored list has had since the start.
     unused: Vec<SeedName>,
-    /// Why the last write of the memo failed.
+    /// Why the last write of the snapshot failed.
     memo_error: Option<String>,
 }
 
@@ -157,7 +167,7 @@ struct SeedStore {
 #[derive(Debug)]
 pub struct Engine {
     setup: Setup,
-    /// The record with which this incarnation began.
+    /// The record with which this incarnation started.
     record: Member,
     node: Node,
     clients: Clients,
@@ -170,17 +180,19 @@ pub struct Engine {
     backoff: RejoinBackoff,
     /// Set between two incarnations: when the next is due.
     rejoin_at: Option<Timestamp>,
-    /// Set once the member leaves: when it stops at the latest.
+    /// Set while leaving: the deadline for stopping.
     leave_by: Option<Timestamp>,
-    /// That of the last cluster, or as configured.
+    /// The last cluster's timing, or the configured one before the first join.
     timing: Timing,
     has_joined: bool,
 }
 
 impl Engine {
-    /// The first incarnation. `id` must be random, and `seed` feeds back-offs and request ids.
+    /// Creates the first incarnation. `id` must be random. `seed` seeds the generator for backoffs
+    /// and request ids.
     pub fn new(now: Timestamp, setup: Setup, id: MemberId, seed: u64) -> Result<Self, SetupError> {
-        // Stamps must keep growing even if the clock was set back.
+        // Start from the largest token on disk. Tokens also version the seed list, and must keep
+        // growing even if the clock was set back.
         let token = setup.stored_seeds.as_ref().map_or(Token::NONE, SeedList::stamp).max(setup.stored_token);
         let mut memo = setup.stored_memo.clone();
         let token = token.max(
@@ -211,7 +223,8 @@ impl Engine {
         node.set_turn_key(setup.turn_key);
         let store = SeedStore {
             is_empty: setup.stored_seeds.is_none(),
-            // The list that was read counts only once it is written again: the last process may have died before its sync.
+            // The list that was read counts only once it is written again: the last process may
+            // have died before its sync.
             wanted: None,
             outcome: None,
             memo_error: None,
@@ -239,7 +252,7 @@ impl Engine {
     pub fn rejoin(&mut self, now: Timestamp, id: MemberId, seed: u64) -> Result<Self, SetupError> {
         assert!(self.node.is_stopped(), "a process has one node at a time");
         let mut past = self.node.past();
-        // A list that was made from the old address would leave the member without a seat.
+        // A seed list made from the old address would leave the member without a vote.
         if self.makes_own_list() && self.has_moved() {
             past.seeds = None;
         }
@@ -261,7 +274,7 @@ impl Engine {
         self.node.begin_batch();
     }
 
-    /// Takes one input, also between two incarnations. `now` must not be before that of an earlier call.
+    /// Handles one input, even between two incarnations. `now` must never decrease.
     pub fn handle(&mut self, now: Timestamp, input: Input) {
         match &input {
             Input::Timeout => {
@@ -281,7 +294,8 @@ impl Engine {
             Input::Update(Update::MemoStored(outcome)) => {
                 outcome.iter().for_each(|token| self.memo_store.handle_stored(*token));
                 self.store.memo_error = outcome.clone().err();
-                // The node hears of it with the next timeout, and only if it was for this incarnation.
+                // `store_memo` notifies the node at the next timeout, if the write was this
+                // incarnation's.
                 return;
             }
             _ => {}
@@ -294,7 +308,7 @@ impl Engine {
         }
     }
 
-    /// Keeps what a command means for later incarnations, and answers where no node can.
+    /// Records a command's effect for later incarnations, and responds to it if no node is running.
     fn note_command(&mut self, now: Timestamp, command: &Command) {
         match command {
             Command::SetTags(tags) => self.setup.tags.clone_from(tags),
@@ -314,7 +328,8 @@ impl Engine {
         }
     }
 
-    /// Has the memo written if it is new, and tells the node what is on disk.
+    /// Requests a write of the snapshot if it has changed, and reports a finished write to the
+    /// node.
     fn store_memo(&mut self, now: Timestamp) {
         self.write_memo();
         if let Some(synced) = self.memo_store.synced.take() {
@@ -329,12 +344,18 @@ impl Engine {
         }
     }
 
-    /// Has the view's list written if it is new, and tells the node what is on disk.
+    /// Requests a write of the view's seed list if it has changed, and reports a finished write to
+    /// the node.
     //= docs/protocol.md#st-14
     fn store_seeds(&mut self, now: Timestamp) {
-        let Some(view) = self.node.view().filter(|_| self.setup.stores_seeds) else { return };
+        if !self.setup.stores_seeds {
+            return;
+        }
+        let Some(view) = self.node.view() else { return };
         let store = &mut self.store;
-        // Until then, a mistake in `--join` can be corrected there, and a host alone can change its address.
+        // A stored list overrides `--join`. So store none until the member has a lease and a peer,
+        // or a recovered list. Until then, an operator can correct `--join`, and a lone host can
+        // change its address.
         store.is_empty &= (self.node.lease().is_none() || view.len() == 1) && !view.seeds().is_recovered();
         if !store.is_empty && store.wanted.as_ref() != Some(view.seeds()) {
             store.wanted = Some(view.seeds().clone());
@@ -349,17 +370,20 @@ impl Engine {
         }
     }
 
-    /// Does what follows for clients from the inputs and calls since the last time. One call serves any number of them.
+    /// Updates claims, the snapshot and pending job commands. Call it once after each batch of
+    /// inputs.
     pub fn advance(&mut self, now: Timestamp) {
         self.clients.advance(now, &mut self.node);
         self.lags.follow(now, self.node.view().map(Arc::as_ref));
-        // Any step may have decided a view, and durable runs wait for this write.
+        // Any input may have decided a view, and runs of durable schedules wait for this write.
         self.write_memo();
         self.orders.advance(now, &self.node);
     }
 
-    /// The next thing to do. Clients hear that a turn has ended before anything goes out that lets others act on it.
+    /// Returns the next action for the driver.
     pub fn poll_output(&mut self, now: Timestamp) -> Option<Output> {
+        // Clients come first. They must learn that they have lost a role before a message lets
+        // another member take it.
         if let Some((id, state)) = self.clients.poll_news(now, &self.node) {
             return Some(Output::Claim(id, state));
         }
@@ -374,7 +398,8 @@ impl Engine {
         }
     }
 
-    /// When to hand over [`Input::Timeout`], or to look whether a [rejoin is due](Self::is_rejoin_due).
+    /// Returns when to pass [`Input::Timeout`] next, and to check whether a [rejoin is
+    /// due](Self::is_rejoin_due).
     pub fn poll_timeout(&self) -> Option<Timestamp> {
         let node = self.node.poll_timeout().map(|(at, _)| at);
         [node, self.clients.poll_timeout(), self.orders.poll_timeout(), self.rejoin_at, self.leave_by]
@@ -383,7 +408,8 @@ impl Engine {
             .min()
     }
 
-    /// Answers [`Output::Ended`]. Returns the wait before the next incarnation, or `None` if the member stops for good.
+    /// Handles [`Output::Ended`]. Returns the wait before the next incarnation, or `None` if the
+    /// member stops permanently.
     //= docs/protocol.md#vw-18
     pub fn plan_rejoin(&mut self, now: Timestamp, reason: &StopReason, rng: &mut Rng) -> Option<Duration> {
         if self.is_leaving() {
@@ -400,7 +426,7 @@ impl Engine {
         self.rejoin_at.is_some_and(|at| now >= at) && !self.is_leaving()
     }
 
-    /// Puts off a rejoin that is due.
+    /// Postpones a rejoin that is due.
     pub fn postpone_rejoin(&mut self, until: Timestamp) {
         assert!(!self.is_running(), "only a member between two incarnations rejoins");
         self.rejoin_at = Some(until);
@@ -421,17 +447,17 @@ impl Engine {
         &self.clients
     }
 
-    /// The record with which this incarnation began.
+    /// The record with which this incarnation started.
     pub const fn record(&self) -> &Member {
         &self.record
     }
 
-    /// What the next incarnation is made of.
+    /// Returns the settings for the next incarnation.
     pub const fn setup(&self) -> &Setup {
         &self.setup
     }
 
-    /// Where the member stands, also between two incarnations.
+    /// Returns the member's lifecycle state, even between two incarnations.
     pub fn state(&self) -> State {
         match self.rejoin_at {
             None => self.node.state(),
@@ -455,12 +481,13 @@ impl Engine {
         self.has_joined
     }
 
-    /// Whether the address has changed since this incarnation began.
+    /// Whether the address has changed since this incarnation started.
     pub fn has_moved(&self) -> bool {
         self.record.endpoint.addr != self.setup.endpoint.addr
     }
 
-    /// Whether the member makes its seed list from its address, because none is configured or stored.
+    /// Whether the member makes its seed list from its address, because none is configured or
+    /// stored.
     pub fn makes_own_list(&self) -> bool {
         self.setup.config.seeds.is_empty() && self.store.is_empty
     }

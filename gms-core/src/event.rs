@@ -1,4 +1,8 @@
-//! What events carry, and a member's account of itself.
+//! The [`Event`]s that a member reports to its application, and its [`Status`].
+//!
+//! A *view* is the agreed member list. The *seeds* are the voting members, and the *coordinator* is
+//! the seed that proposes views. A *role* is a job or lock with one owner at a time, and a *turn*
+//! is one term of ownership.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,7 +28,7 @@ pub use warning::{SharedSeedName, Warning};
 
 pub use crate::message::JoinRefusal;
 
-/// Why a peer is incompatible with this member.
+/// A configuration mismatch that makes a peer incompatible with this member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 #[doc(alias = "mismatch")]
@@ -35,7 +39,7 @@ pub enum Misfit {
     /// The peer belongs to a cluster of another name.
     #[error("belongs to a cluster of another name")]
     Cluster,
-    /// One of the two refuses the other's certificate, or lacks one.
+    /// One of the two rejects the other's certificate, or lacks one.
     #[error("does not accept this member's certificate, or has none that this member accepts")]
     Certificate,
     /// The two have no cluster key in common, or only one of them has any.
@@ -43,7 +47,7 @@ pub enum Misfit {
     Key,
 }
 
-/// A member as events name it, also after it left the view.
+/// The id and name of the member that an event is about. It may have left the view.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Subject {
     /// The id of the member's incarnation.
@@ -58,10 +62,10 @@ impl From<&Member> for Subject {
     }
 }
 
-/// Seats that decide whether a side may go on.
+/// How many seeds this member reaches, and how many a quorum needs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QuorumReport {
-    /// Seeds in contact, the own one included.
+    /// The number of seeds in contact, including this member if it is one.
     pub seeds_reachable: usize,
     /// The number of seeds needed for a quorum.
     pub seeds_needed: usize,
@@ -74,7 +78,7 @@ pub struct QuorumReport {
 /// Two-way contact as a member sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ContactReport {
-    /// Names of the members heard within T, or within T/2 for [`Event::Isolated`].
+    /// Names of the members heard within the member timeout, or half of it for [`Event::Isolated`].
     pub heard_from: Vec<String>,
     /// Names of the members that showed within that time that they heard this one.
     pub heard_by: Vec<String>,
@@ -93,18 +97,18 @@ pub enum ExclusionCause {
         /// Name of the member at which the operator asked.
         by: String,
     },
-    /// The single changes are not known; a view of its own former members does not contain it. Also follows
+    /// A later view lacks the member, and it missed the change that says why. Also follows
     /// [`Event::AddressChanged`].
     Unknown,
     /// Too many seeds restarted: the remaining ones can't form a majority.
     MajorityRestarted,
-    /// A majority of the seeds is up again, but not enough of them are left of this member's view.
+    /// A majority of the seeds is up again, but too few of them are still in this member's view.
     MajorityElsewhere,
-    /// The seeds have another cluster, which works.
+    /// The seeds have formed another working cluster.
     OtherCluster,
-    /// Another process answers at the name of this member's seed.
+    /// Another process has taken this member's vote: it responds at this seed's name.
     SeatTaken,
-    /// An operator gave up the seeds that were a majority of this member's view.
+    /// An operator declared a majority of this view's seeds permanently lost.
     Recovered,
 }
 
@@ -118,7 +122,7 @@ impl ExclusionCause {
         expelled.map_or(Self::Unknown, |e| Self::Expelled { reason: e.reason.clone(), by: e.by.clone() })
     }
 
-    /// Whether the member gave up by itself, so that it may come back at once.
+    /// Returns whether the member abandoned the view by itself, so that it may rejoin at once.
     pub const fn is_own_choice(&self) -> bool {
         matches!(
             self,
@@ -144,14 +148,15 @@ pub enum StopReason {
     JoinFailed(JoinFailure),
     /// The cluster removed the member from the view. The preceding event has the details.
     Excluded,
-    /// The member gave up its view, because that view could make no more decisions or the cluster had moved
-    /// on.
+    /// The member abandoned its view, because that view could make no more decisions or the cluster
+    /// had moved on.
+    #[doc(alias = "abandoned")]
     LetGo,
     /// The member was told to stop at once, or its own loop died.
     Aborted,
     /// The transport failed with this message.
     TransportFailed(String),
-    /// The member refused to join, because a seed's name leads both to it and elsewhere.
+    /// The member did not join, because a seed's name resolves both to it and to another process.
     SharedSeedName(SharedSeedName),
 }
 
@@ -166,7 +171,7 @@ pub enum SeedAnswer {
     Unresolved,
     /// The seed is this process.
     ThisProcess,
-    /// The seed's name leads to this process and to another one in turn.
+    /// The seed's name alternates between this process and another one.
     TwoProcesses,
     /// The seed is a process that is in no cluster yet.
     NotInCluster,
@@ -188,7 +193,9 @@ impl SeedAnswer {
         !matches!(self, Self::NoAnswer | Self::Refused | Self::Unresolved)
     }
 
-    /// Whether it stays so until the seed or this member is started with other settings.
+    /// Returns whether this is a configuration mismatch, which lasts until one side restarts with
+    /// other settings.
+    #[doc(alias = "mismatch")]
     pub const fn is_misfit(&self) -> bool {
         matches!(self, Self::OtherCluster(_) | Self::OtherSeeds(_) | Self::Misfit(_))
     }
@@ -197,7 +204,7 @@ impl SeedAnswer {
 /// Why a join ended without success.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JoinFailure {
-    /// The last refusal, if any came.
+    /// The last rejection, if any.
     pub refusal: Option<JoinRefusal>,
     /// Each seed asked and what it last answered.
     pub seeds: Vec<(SeedName, SeedAnswer)>,
@@ -214,20 +221,20 @@ pub enum Event {
         /// The first view that this member installed.
         view: Arc<View>,
     },
-    /// A view is in place.
+    /// The member has installed a new view.
     ViewInstalled(Arc<ViewChange>),
-    /// A member is suspected, by this member or by one that told it.
+    /// This member suspects another, or has received a suspect report.
     MemberSuspected {
         /// The suspect.
         member: Subject,
-        /// The accuser.
+        /// The member that reported the suspect.
         by: Subject,
         /// Why the member is suspected.
         reason: Reason,
-        /// How long the accuser had not heard from the suspect.
+        /// How long the reporter had not heard from the suspect.
         silent_for: Duration,
     },
-    /// This member looks at a suspect for the last time.
+    /// This member has started the last check before a suspect's removal.
     FinalCheckStarted {
         /// The suspect.
         member: Subject,
@@ -272,19 +279,19 @@ pub enum Event {
         /// Why this member was excluded.
         cause: ExclusionCause,
     },
-    /// A new incarnation is in, after an exclusion.
+    /// The member has joined again under a new id, after an exclusion.
     Rejoined {
         /// The view that contains this member.
         view: Arc<View>,
     },
-    /// This process stood still.
+    /// This process was paused.
     Paused {
         /// How long the pause lasted.
         lasted: Duration,
     },
-    /// A pair's link works badly while the member lives.
+    /// The link to a live member has degraded.
     LinkDegraded(LinkReport),
-    /// A pair's link works again.
+    /// A degraded link has recovered.
     LinkRecovered(LinkReport),
     /// The member may act for the cluster from now on, until its lease ends.
     LeaseStarted {
@@ -310,7 +317,8 @@ pub enum Event {
         /// The token of the turn.
         token: Token,
     },
-    /// The role is wanted elsewhere: the application should finish its work and give the turn up. It goes on until then.
+    /// The role should move: the application should finish its work and release the turn, which
+    /// stays valid until then.
     HandoverAsked {
         /// The role's name.
         role: String,
@@ -321,33 +329,35 @@ pub enum Event {
     Waiting {
         /// Each seed, with its last answer.
         seeds: Vec<(SeedName, SeedAnswer)>,
-        /// The last refusal, if any came.
+        /// The last rejection, if any.
         refusal: Option<JoinRefusal>,
     },
-    /// The clock of a seed's host shows another time than this one's. Tokens may go back if the difference grows.
+    /// A seed's wall clock differs from this host's. Fencing tokens may decrease if the difference
+    /// grows.
     ClockDiffers {
         /// The seed's name.
         seed: SeedName,
         /// The absolute difference between the two wall clocks.
         by: Duration,
     },
-    /// A process with other settings answers at the name of a seed that is missing. Two clusters may be running.
+    /// A process with other settings answers at the name of a seed that is missing. Two clusters
+    /// may be running.
     SeedMisfit {
         /// The seed's name.
         seed: SeedName,
         /// The answer that shows the mismatch.
         answer: SeedAnswer,
     },
-    /// This member, as coordinator, refuses a process that wants to join.
+    /// This member, as coordinator, rejects a process that wants to join.
     JoinerRefused {
         /// The process that asked to join.
         joiner: Subject,
         /// The joiner's address.
         address: SocketAddr,
-        /// Why the join was refused.
+        /// Why the join was rejected.
         reason: JoinRefusal,
     },
-    /// Another member coordinates.
+    /// The coordinator has changed.
     CoordinatorChanged {
         /// The previous coordinator.
         from: Subject,
@@ -366,12 +376,14 @@ pub enum Event {
     TakeoverWaits {
         /// The former owner.
         member: Subject,
-        /// The member before the former owner in the ring. Only the watcher knows how its connection ended.
+        /// The member before the former owner in the ring. Only the watcher knows how its
+        /// connection ended.
         watcher: Subject,
         /// The condition that failed, as far as this member knows.
         why: NoProof,
     },
-    /// This host has another address. The member gives up its view, if it has one, and joins under a new id.
+    /// This host has another address. The member gives up its view, if it has one, and joins under
+    /// a new id.
     #[non_exhaustive]
     AddressChanged {
         /// The previously advertised address.
@@ -381,7 +393,7 @@ pub enum Event {
     },
 }
 
-/// A link as one member measures it from numbers and echoes.
+/// A link's quality, as one member measures it from sequence numbers and acks.
 #[derive(Clone, PartialEq, Debug)]
 pub struct LinkReport {
     /// The member at the other end of the link.

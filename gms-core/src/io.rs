@@ -1,4 +1,12 @@
-//! What goes into the [`Engine`](crate::engine::Engine) and its node, and what comes out. The trace of a run is its outputs.
+//! The inputs, outputs and errors of the sans-IO [`Engine`](crate::engine::Engine). A driver (the
+//! runtime or the simulator) supplies the inputs and performs the outputs in order.
+//!
+//! - A *datagram* is a best-effort message, such as a heartbeat.
+//! - A *frame* is a message on a reliable stream. If one channel is blocked, the other stands in.
+//! - A *note* is an auxiliary message whose delivery is not reported.
+//! - A *probe* checks a member over a new connection.
+//! - A *watch* is an idle connection whose end signals a crash.
+//! - The *seeds* are the voting members, and a *role* is a job or lock with one owner at a time.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -25,7 +33,7 @@ pub enum Input {
     Datagram {
         /// The packet's source.
         from: SocketAddr,
-        /// When it was read from the socket; not later than the `now` passed beside.
+        /// When it was read from the socket. Must not be later than the call's `now`.
         received_at: Timestamp,
         /// The decoded datagram.
         datagram: Datagram,
@@ -52,11 +60,12 @@ pub enum Input {
     },
     /// A note was read.
     Note(Note),
-    /// The application has a question or an answer for a member. It is dropped where no note can go there.
+    /// The application sends a request or response to a member. It is dropped if that member can't
+    /// receive notes.
     Tell {
         /// The recipient.
         to: MemberId,
-        /// The question or answer.
+        /// The request or response.
         body: NoteBody,
     },
     /// A frame could not be delivered.
@@ -80,8 +89,8 @@ pub enum Input {
         /// How it ended, and whether that proves a death.
         report: WatchReport,
     },
-    /// The network says that a datagram sent to this address found nobody. A hint: its rate is limited, and anybody
-    /// can forge it.
+    /// The network reported a datagram's destination as unreachable. This is only a hint: such
+    /// reports are rate-limited and can be forged.
     Unreachable {
         /// The datagram's destination address.
         to: SocketAddr,
@@ -93,35 +102,37 @@ pub enum Input {
         /// Why the peer is incompatible.
         misfit: Misfit,
     },
-    /// A checker asks on a fresh connection.
+    /// Another member's probe asks whether this member is alive.
     CheckAsked {
         /// The handle with which to answer the check.
         handle: CheckHandle,
-        /// The question.
+        /// The check request.
         request: CheckRequest,
     },
-    /// The application or the driver wants something.
+    /// A command from the application or the driver.
     Command(Command),
-    /// The member is to advertise another address. A record's address never changes, so the incarnation ends.
+    /// The member must advertise another address. An id is tied to its address, so it rejoins under
+    /// a new one.
     AddressChanged(Endpoint),
     /// Something has changed in the member's own process.
     Update(Update),
-    /// The clock was read: do what is due.
+    /// Run the timers that are due.
     Timeout,
 }
 
-/// A change in the member's own process. It takes effect with the next other input, so many cost one step.
+/// A change in the member's own process. It takes effect with the next input of another kind, so
+/// updates are cheap.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Update {
-    /// The wall clock, in microseconds since 1970. A new cluster's tokens begin there.
+    /// The wall clock, in microseconds since 1970. A new cluster's fencing tokens start there.
     WallClock(u64),
-    /// A new value for [`Config::take_turns`](crate::config::Config::take_turns). A transport may meet a firewall
-    /// at any time.
+    /// A new value for [`Config::take_turns`](crate::config::Config::take_turns). It can change at
+    /// any time, as when a firewall starts to block watches.
     StaggerHeartbeats(bool),
     /// The result of [`Output::StoreSeeds`]: the list that is synced to disk, or why it is not.
     SeedsStored(Result<SeedList, String>),
-    /// The result of [`Output::StoreMemo`]: the token of the memo that is synced to disk, or why it is not.
+    /// The result of [`Output::StoreMemo`]: the token of the synced snapshot, or the error.
     MemoStored(Result<Token, String>),
 }
 
@@ -147,7 +158,8 @@ pub enum Output {
         /// Identifies the frame in a failure report.
         token: FrameToken,
     },
-    /// Send a frame in a datagram, for a member whose streams may be cut. Drop it if it doesn't fit.
+    /// Send a frame in a datagram, for a member whose streams may be cut. Drop it if it doesn't
+    /// fit.
     SendFrameInDatagram {
         /// The recipient's addresses.
         to: Endpoint,
@@ -163,7 +175,7 @@ pub enum Output {
         /// Give up after this time.
         deadline: Duration,
     },
-    /// Send a note in a datagram. It fits.
+    /// Send a note in a datagram. The note is known to fit.
     SendNoteInDatagram {
         /// The destination.
         to: SocketAddr,
@@ -179,14 +191,14 @@ pub enum Output {
         /// Give up after this time.
         deadline: Duration,
     },
-    /// A member has a question or an answer for the application.
+    /// Deliver another member's request or response to the application.
     Told {
         /// The sender.
         from: MemberId,
-        /// The question or answer.
+        /// The request or response.
         body: NoteBody,
     },
-    /// Make a fresh connection and put the check's question; report
+    /// Open a new connection and send a check request; report
     /// [`Input::ProbeDone`].
     StartProbe {
         /// Identifies the probe in its result.
@@ -196,7 +208,7 @@ pub enum Output {
         /// Report `TimedOut` after this time.
         deadline: Duration,
     },
-    /// The probe's result is not wanted any more; none is reported.
+    /// Cancel a probe, and report no result.
     StopProbe {
         /// The id of the probe.
         probe: ProbeId,
@@ -208,10 +220,11 @@ pub enum Output {
         watch: WatchId,
         /// The destination.
         address: SocketAddr,
-        /// The incarnation that a handshake must reach. Without one, the connection's end proves nothing.
+        /// The incarnation that a handshake must reach. Without one, the connection's end proves
+        /// nothing.
         handshake: Option<MemberId>,
     },
-    /// The watch connection is not wanted any more: close it; nothing is reported.
+    /// Close a watch connection, and don't report its end.
     StopWatch {
         /// The id of the connection.
         watch: WatchId,
@@ -234,26 +247,28 @@ pub enum Output {
     },
     /// Write this list to disk and sync it; report [`Update::SeedsStored`].
     StoreSeeds(SeedList),
-    /// Write this to disk and sync it, for [`Setup::stored_memo`](crate::engine::Setup::stored_memo); report
-    /// [`Update::MemoStored`]. A newer memo takes the place of one that still waits.
+    /// Write and sync this snapshot, for [`Setup::stored_memo`](crate::engine::Setup::stored_memo);
+    /// report [`Update::MemoStored`]. A newer snapshot replaces one that is still queued.
     StoreMemo(Box<Memo>),
-    /// Tell a client the state of its claim, or why the claim has ended.
+    /// Send a client the state of its claim (its registration for a role), or why the claim has
+    /// ended.
     Claim(ClaimId, Result<ClaimState, ClaimError>),
-    /// The incarnation has ended. Drop its connections, and call [`Engine::plan_rejoin`](crate::engine::Engine::plan_rejoin).
+    /// The incarnation has ended. Drop its connections, and call
+    /// [`Engine::plan_rejoin`](crate::engine::Engine::plan_rejoin).
     Ended(StopReason),
-    /// The member has stopped for good, although its node did not say so.
+    /// The engine has stopped the member permanently, without an [`Output::Ended`] from its node.
     Stopped(StopReason),
 }
 
-/// Names an incoming connection on which a frame arrived, so that the answer goes back on it.
+/// Identifies an incoming connection on which a frame arrived, so that the answer goes back on it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ReplyHandle(pub u64);
 
-/// Names an incoming check that waits for its answer.
+/// Identifies an incoming check that waits for its answer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct CheckHandle(pub u64);
 
-/// Names a command whose result is awaited.
+/// Identifies a command whose result is awaited.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct CommandToken(pub u64);
 
@@ -270,7 +285,7 @@ pub enum SendFailure {
     /// The deadline passed.
     #[error("timed out")]
     TimedOut,
-    /// There is no way to that address.
+    /// There is no route to that address.
     #[error("unreachable")]
     Unreachable,
     /// The queue towards that address is full, or the transport is closed.
@@ -291,8 +306,8 @@ pub enum SendFailure {
 pub enum DropCause {
     /// The message carries another cluster's id, or none where one is needed.
     OtherCluster,
-    /// The message is meant for another member, or for an earlier run of this process, or speaks in this
-    /// member's own name.
+    /// The message is meant for another member, or for an earlier run of this process, or speaks in
+    /// this member's own name.
     OtherRecipient,
     /// A datagram that was overtaken by a newer one of its sender, or came twice.
     OldNumber,
@@ -305,39 +320,41 @@ impl DropCause {
     }
 }
 
-/// What the application or the driver wants.
+/// A command from the application or the driver.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    /// Where host names among the seeds lead at the moment. Comes again when that changes.
+    /// Set the addresses to which the seeds' host names resolve. Send it again when they change.
     SeedAddresses(Vec<(SeedName, SocketAddr)>),
     /// Leave gracefully; ends with [`Event::Stopped`].
     Leave,
-    /// Stop at once, without a word to anybody.
+    /// Stop at once, without notifying other members.
     Abort,
-    /// Accuse a member: a final check follows.
+    /// Report a member as a suspect. A final check follows.
     Suspect {
         /// The member in question.
         member: MemberId,
     },
-    /// Check a member; the result comes as [`Output::CommandDone`](crate::protocol::Output::CommandDone).
+    /// Check a member; the result comes as
+    /// [`Output::CommandDone`](crate::protocol::Output::CommandDone).
     Check {
         /// Identifies the command in its result.
         token: CommandToken,
         /// The member in question.
         member: MemberId,
     },
-    /// Have a member removed.
+    /// Ask the cluster to remove a member.
     Remove {
         /// The member in question.
         member: MemberId,
         /// Why, in the user's words; cut off after 512 bytes.
         reason: String,
     },
-    /// Have the seed list changed by one entry; see [`Node::refuses_seeds`](crate::protocol::Node::refuses_seeds).
+    /// Add or remove one seed; see [`Node::refuses_seeds`](crate::protocol::Node::refuses_seeds).
     ChangeSeeds {
         /// The seed to add or remove.
         change: SeedChange,
-        /// Seeds that don't run, and the one removed last: the operator says that they will start with the cluster's list.
+        /// Seeds that are down, and the one removed last. The operator vouches that they will start
+        /// with the cluster's list.
         confirmed: Vec<SeedName>,
     },
     /// Continue without a majority of the seeds, which is permanently lost.
@@ -345,22 +362,23 @@ pub enum Command {
         /// The seeds that are permanently lost.
         lost: Vec<SeedName>,
     },
-    /// The application's watchdog: sick, or well again.
+    /// Mark the application as hung or as recovered, according to its watchdog.
+    #[doc(alias = "hung")]
     SetSick(bool),
     /// Give this member other tags.
     SetTags(Vec<(String, String)>),
     /// Speak at most this wire version, or the newest again.
     LimitWire(Option<WireVersion>),
-    /// Give this member's roles to others and no more to it, or let it have some again.
+    /// Start or stop draining. A draining member hands over its roles and takes no new ones.
     Drain(bool),
-    /// Have a role handed over to another member.
+    /// Move a role to another member.
     MoveRole {
         /// The name of the role.
         role: String,
         /// The next owner.
         to: MemberId,
     },
-    /// What the application wants of a role.
+    /// Request or release a role.
     Role {
         /// The name of the role.
         role: String,
@@ -369,7 +387,7 @@ pub enum Command {
     },
 }
 
-/// What an application wants of a role.
+/// An application's request about a role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RoleCommand {
     /// Become a candidate for the role.
@@ -378,21 +396,21 @@ pub enum RoleCommand {
     TakeShards(u16),
     /// Accept no more shards of a group. The application may keep working on those it has.
     CloseShards,
-    /// Give up the turn with this token. The application has stopped working in it.
+    /// End the turn (one term of ownership) with this token. The application has stopped its work.
     GiveUp(Token),
     /// Withdraw from the role. The application has stopped working on it.
     Quit,
 }
 
-/// Names a frame whose fate is reported back.
+/// Identifies a frame in a failure report.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct FrameToken(pub u64);
 
-/// Names a probe.
+/// Identifies a probe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ProbeId(pub u64);
 
-/// Names a watch connection.
+/// Identifies a watch connection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct WatchId(pub u64);
 
@@ -405,12 +423,12 @@ pub enum Destination {
     Reply(ReplyHandle),
 }
 
-/// A fresh connection to be made.
+/// The destination and request of a probe.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CheckTarget {
     /// The check address.
     pub address: SocketAddr,
-    /// The question to put there.
+    /// The request to send.
     pub request: CheckRequest,
 }
 
@@ -440,7 +458,7 @@ pub enum SeedsError {
     Command(#[from] CommandError),
 }
 
-/// An error returned when a member refuses a command. The command had no effect.
+/// An error returned when a member rejects a command. The command had no effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CommandError {
     /// No member of the view has that id.
@@ -472,7 +490,7 @@ pub enum ForgetError {
     /// The cluster remembers no role of that name.
     #[error("the cluster remembers no role {0:?}")]
     Unknown(String),
-    /// Somebody still asks for the role.
+    /// The role still has candidates.
     #[error("{0:?} still has candidates: stop them first")]
     Wanted(String),
     /// This member can't make the request in its current state.
@@ -493,15 +511,15 @@ pub enum OrderError {
     /// The cluster uses an older wire version, because of the member with this name.
     #[error("this needs wire version 3, but {0} speaks only an older one: upgrade it, or lift its limit")]
     OldMember(String),
-    /// The job's progress lies in the future, and this order can't act on it now.
+    /// The job's schedule is ahead of the clocks, so this command can't take effect now.
     #[error(
         "the job's schedule is ahead of the clocks: correct them (see `gms status`), let its run end, and then resume the job"
     )]
     Ahead,
-    /// An earlier order of this member for the job is still on its way.
+    /// This member's previous command for the job is still pending.
     #[error("an earlier request for this job is still on its way: try again in a moment")]
     Busy,
-    /// The cluster has not taken or stored the order in time. It may still do so.
+    /// The cluster has not committed or stored the command in time. It may still do so.
     #[error(
         "the cluster has not confirmed the request, and may still carry it out: see `gms status` and `gms roles`"
     )]

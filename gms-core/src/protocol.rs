@@ -1,8 +1,9 @@
 //! The protocol without I/O ("sans-IO"): for event loops of your own, simulators and tests.
 //!
-//! [`Node`] is a state machine. It has no sockets, threads, clock or randomness: you tell it what arrived and what time it
-//! is, and it tells you what to send and when to call again. [`Gms`](crate::Gms) drives one for you, so most programs need
-//! nothing from this module. `docs/guide/extending.md` in the repository shows how to drive one yourself.
+//! [`Node`] is a state machine. It has no sockets, threads, clock or randomness: you tell it what
+//! arrived and what time it is, and it tells you what to send and when to call again.
+//! [`Gms`](crate::Gms) drives one for you, so most programs need nothing from this module.
+//! `docs/guide/extending.md` in the repository shows how to drive one yourself.
 //!
 //! ```text
 //!    datagrams, frames,    ┌──────────┐   datagrams, frames,
@@ -24,7 +25,7 @@ pub use crate::rejoin::RejoinBackoff;
 #[doc(inline)]
 pub use crate::timer::WakeReason;
 
-/// Messages to bytes and back.
+/// Encodes and decodes messages.
 pub mod codec {
     #[doc(inline)]
     pub use crate::codec::*;
@@ -36,7 +37,7 @@ pub mod input {
     pub use crate::input::*;
 }
 
-/// The messages: who sends each, and who answers with what.
+/// The protocol's messages, with their senders and responses.
 pub mod message {
     #[doc(inline)]
     pub use crate::message::*;
@@ -60,12 +61,12 @@ pub mod quorum {
     pub use crate::quorum::*;
 }
 
-/// Who gets whose heartbeats.
+/// Which members receive each member's heartbeats.
 pub mod reach {
     pub use crate::reach::*;
 }
 
-/// Who watches whom.
+/// The ring in which each member watches its successor.
 pub mod ring {
     #[doc(inline)]
     pub use crate::ring::*;

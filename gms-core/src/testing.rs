@@ -1,4 +1,7 @@
 //! Small builders that tests of several modules share.
+//!
+//! Test members are numbered from 0. A *view* is the agreed member list, a *seed* is a voting
+//! member, and a *seat* is its vote. [`Facts`] is the member state that the protocol's rules read.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -45,7 +48,7 @@ pub(crate) fn member(n: u8) -> Member {
 /// The cluster of all tests.
 pub(crate) const CLUSTER: ClusterId = ClusterId::from_bytes([0xcc; 16]);
 
-/// Timing of tests: T = 1 s, and a grace long enough for something to happen in it.
+/// The tests' timing: a member timeout of 1 s, and a refusal grace period long enough to act in.
 pub(crate) fn timing() -> Timing {
     let refused_grace = Duration::from_millis(10);
     Timing { refused_grace, ..Timing::from_member_timeout(Duration::from_secs(1)) }
@@ -66,14 +69,15 @@ pub(crate) fn seeds_of(n: u8) -> SeedList {
     SeedList::new((0..n).map(seed)).expect("few seeds")
 }
 
-/// The first view of `cluster`, in which all `seats` members hold seats. Member 0 founded it.
+/// The first view of `cluster`, with `seats` voters. Member 0 bootstrapped it.
 pub(crate) fn first_view(cluster: ClusterId, seats: u8, timing: Timing) -> View {
     let (cluster_name, seeds) = ("test".into(), seeds_of(seats));
     let founding = Founding { cluster, cluster_name, timing, epoch: 1_000, seeds, founder: id(0) };
     View::founding(founding, (0..seats).map(seated).collect()).expect("distinct members")
 }
 
-/// A view, number 2, of `n` members with this timing. The first `seats` of them hold the seats, the first of all coordinates.
+/// View number 2, with `n` members. The first `seats` of them vote, and member 0 is the
+/// coordinator.
 pub(crate) fn view_with(n: u8, seats: u8, timing: Timing) -> View {
     let first = first_view(CLUSTER, seats, timing);
     let joined = (seats..n).map(|n| member(n).into()).collect();
@@ -85,12 +89,13 @@ pub(crate) fn view_of(n: u8) -> View {
     view_with(n, n, timing())
 }
 
-/// A view of `n` members of which `seats` hold seats, and whose heartbeats go to `reach` members before them in the ring besides.
+/// A view of `n` members, whose heartbeats go to the `seats` voters and to `reach` ring
+/// predecessors.
 pub(crate) fn large_view(n: u8, seats: u8, reach: u16) -> View {
     view_with(n, seats, Timing { heartbeat_recipients: HeartbeatRecipients::Predecessors(reach), ..timing() })
 }
 
-/// The view that lets these members go, and the change that makes it.
+/// The view after these members have left, and the change that leads to it.
 pub(crate) fn leave(view: &View, ids: &[u8]) -> (Arc<View>, Decided) {
     let change = Change { left: ids.iter().map(|n| id(*n)).collect(), ..Change::empty(view, id(0)) };
     let next = Arc::new(view.apply(&change).expect("they are members"));
@@ -98,7 +103,7 @@ pub(crate) fn leave(view: &View, ids: &[u8]) -> (Arc<View>, Decided) {
     (next, Decided { change, digest })
 }
 
-/// What test member `n` says about itself: it is in no cluster, and its seeds are members 0 to 2.
+/// The discovery response of member `n` while it is in no cluster. Its seeds are members 0 to 2.
 pub(crate) fn stranger(n: u8) -> ClusterInfo {
     let seeds = seeds_of(3);
     ClusterInfo {
@@ -114,25 +119,25 @@ pub(crate) fn stranger(n: u8) -> ClusterInfo {
     }
 }
 
-/// What test member `n` says about itself in a view that it shares with `coordinator`.
+/// The discovery response of member `n` while it is in a cluster with `coordinator`.
 pub(crate) fn in_cluster(n: u8, cluster: ClusterId, coordinator: u8, view: u64) -> ClusterInfo {
     let (endpoint, coordinator) = (member(coordinator).endpoint, id(coordinator));
     let membership = Membership { cluster, coordinator, endpoint, view: ViewId(view), isolated: false };
     ClusterInfo { membership: Some(membership), ..stranger(n) }
 }
 
-/// The same, without contact to a majority.
+/// Marks the sender of `info` as cut off from the majority.
 pub(crate) fn isolated(mut info: ClusterInfo) -> ClusterInfo {
     info.membership.iter_mut().for_each(|membership| membership.isolated = true);
     info
 }
 
-/// `info` as the answer to a question that was asked at this seat `millis` after the origin.
+/// Makes `info` the response to a request that was sent to seed `seat` at time `millis`.
 pub(crate) fn answer(info: ClusterInfo, seat: usize, millis: u64) -> ClusterInfo {
     ClusterInfo { asked: seed_table::asked(Timestamp::from_millis(millis), seat), ..info }
 }
 
-/// The head of a datagram from member `from` to member `to` that shows `view`.
+/// The header of a datagram from member `from`, which has `view`, to member `to`.
 pub(crate) fn head(from: u8, to: u8, view: &View, number: u64) -> Head {
     Head {
         cluster: CLUSTER.tag(),
@@ -145,12 +150,12 @@ pub(crate) fn head(from: u8, to: u8, view: &View, number: u64) -> Head {
 }
 
 impl Facts {
-    /// Those of member `me` in `view`, which it installed at 0.
+    /// The state of member `me`, which installed `view` at time 0.
     pub(crate) fn of(view: View, me: u8) -> Self {
         Self::since(Timestamp::ZERO, view, me)
     }
 
-    /// Those of member `me` in `view`, which it has just installed; it is in contact.
+    /// The state of member `me`, which has just installed `view` and is not isolated.
     pub(crate) fn since(now: Timestamp, view: View, me: u8) -> Self {
         let place = view.place(&id(me)).expect("a member");
         let member = Member::clone(&view.members()[place].member);
@@ -160,7 +165,7 @@ impl Facts {
         facts
     }
 
-    /// Those of a member in contact that is known to have heard `contacts`.
+    /// The state of a member that has these contacts and is not isolated.
     pub(crate) fn with_contacts(now: Timestamp, me: &Member, view: &Arc<View>, contacts: Contacts) -> Self {
         Self {
             now,
@@ -180,13 +185,13 @@ impl Facts {
         }
     }
 
-    /// They as they are `millis` from the origin.
+    /// Sets the current time to `millis`.
     pub(crate) const fn at(&mut self, millis: u64) -> &Self {
         self.now = Timestamp::from_millis(millis);
         self
     }
 
-    /// A heartbeat with this number from member `n` is read at `millis`.
+    /// Records a heartbeat with this sequence number from member `n`, received at `millis`.
     pub(crate) fn hears(&mut self, millis: u64, n: u8, number: u64) {
         let place = self.view.place(&id(n)).expect("a member");
         let head = head(n, 0, &self.view, number);
@@ -194,7 +199,7 @@ impl Facts {
     }
 }
 
-/// The frames to members that wait in `out`, and nothing else.
+/// Drains the frames (stream messages) in `out`. Panics on any other action.
 pub(crate) fn frames(out: &mut Outbox) -> Vec<(MemberId, FrameBody)> {
     let frame = |action| match action {
         Action::Frame { to, body, .. } => (to, body),
@@ -208,7 +213,7 @@ pub(crate) fn to_each(members: &[u8], body: &FrameBody) -> Vec<(MemberId, FrameB
     members.iter().map(|n| (id(*n), body.clone())).collect()
 }
 
-/// What a final check found, with these members' fences.
+/// The evidence of a final check, with removal votes from the members in `fenced_by`.
 pub(crate) fn evidence(verdict: Verdict, fenced_by: &[u8]) -> Arc<Evidence> {
     Arc::new(Evidence {
         checker: id(0),

@@ -1,8 +1,14 @@
 //! The [`Transport`] trait, and the types that an implementation needs.
 //!
-//! A transport moves bytes and knows addresses. It never interprets a datagram, a frame, a check's question or its
-//! answer, and it holds no rule. Times are stamped with [`clock::now`](crate::clock::now) where bytes are
-//! read.
+//! A transport offers four services:
+//!
+//! - *Datagrams* are best-effort messages, such as heartbeats.
+//! - *Frames* are messages on a reliable, ordered stream.
+//! - A *probe* opens a new connection for one check request and its response.
+//! - A *watch* is an idle connection whose end signals that the peer has crashed. It is optional.
+//!
+//! A transport never interprets the bytes, and makes no protocol decision. It stamps messages with
+//! [`clock::now`](crate::clock::now) when it reads them.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -49,23 +55,23 @@ pub enum Incoming {
         /// The frame's payload, without the length prefix.
         bytes: Bytes,
     },
-    /// A question on a fresh connection, to be answered with [`Transport::answer_check`].
+    /// The request of a peer's probe. Respond with [`Transport::answer_check`].
     Check {
         /// The connection's remote address.
         from: SocketAddr,
         /// The handle with which to answer the check.
         handle: CheckHandle,
-        /// The question's bytes, without the length.
+        /// The request's payload, without the length prefix.
         bytes: Bytes,
     },
-    /// The network says that a datagram sent to this address found nobody (ICMP port unreachable, read from the
-    /// socket's error queue). Transports that can't see it never say it.
+    /// A datagram to this address caused an ICMP "port unreachable", read from the socket's error
+    /// queue. A transport need not report this.
     Unreachable {
         /// The datagram's destination address.
         to: SocketAddr,
     },
-    /// An incompatible peer is at this address. Anyone can forge this report, so it only explains failures. A
-    /// transport reports it at most a few times a second.
+    /// An incompatible peer is at this address. Anyone can forge this report, so it only explains
+    /// failures. A transport reports it at most a few times a second.
     Misfit {
         /// The incompatible peer's address.
         at: SocketAddr,
@@ -83,10 +89,10 @@ pub struct Outgoing {
     pub bytes: Bytes,
 }
 
-/// What a fresh connection brought, before anyone looks at the answer's bytes.
+/// The result of a probe, with its response not yet decoded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ProbeReply {
-    /// These bytes came back, without the length.
+    /// The response's payload, without the length prefix.
     Answer(Bytes),
     /// ECONNREFUSED, and nothing else.
     Refused,
@@ -94,12 +100,12 @@ pub enum ProbeReply {
     Reset,
     /// No answer arrived before the deadline.
     TimedOut,
-    /// The network says that there is no way (EHOSTUNREACH, ENETUNREACH).
+    /// There is no route to the peer (EHOSTUNREACH, ENETUNREACH).
     Unreachable,
     /// The attempt failed on this side (EMFILE, ENFILE, EADDRNOTAVAIL, EPERM, EACCES, ENOBUFS, or a
     /// connection to itself).
     LocalFault,
-    /// More or other bytes than a framed answer.
+    /// The peer sent something other than one framed response.
     Garbage,
 }
 
@@ -157,16 +163,17 @@ pub trait Transport: Send + Sync + 'static {
     /// A short name, such as `udp`.
     fn name(&self) -> &'static str;
 
-    /// Waits until something arrived and appends all that is there, up to an implementation's bound. May be
-    /// cancelled without losing anything.
+    /// Waits for input, and appends all that is queued, up to the implementation's limit. It must
+    /// be cancel safe.
     ///
     /// # Errors
     ///
-    /// [`TransportError`] once the transport is closed or broken; every later call fails the same way.
+    /// [`TransportError`] once the transport is closed or broken; every later call fails the same
+    /// way.
     async fn receive(&self, into: &mut Vec<Incoming>) -> Result<(), TransportError>;
 
-    /// Sends all of `batch` and empties it. Best effort: never waits for a peer; what the kernel does not take is
-    /// counted and dropped.
+    /// Sends all of `batch` and empties it. Best effort: never waits for a peer; what the kernel
+    /// does not take is counted and dropped.
     ///
     /// # Errors
     ///
@@ -175,24 +182,25 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Sends one frame and returns when it was handed to the network.
     ///
-    /// Frames to one destination arrive in order where they arrive.
+    /// Frames to one destination may be lost, but are never reordered.
     ///
     /// # Errors
     ///
     /// [`SendFailure`]; the frame may still arrive after `Broken` or `TimedOut`.
     async fn send_frame(&self, to: Destination, frame: Bytes, deadline: Duration) -> Result<(), SendFailure>;
 
-    /// Makes a fresh connection to `address`, sends `question` and waits for the answer. Dropping the future closes
-    /// the connection.
+    /// Makes a fresh connection to `address`, sends `question` and waits for the answer. Dropping
+    /// the future closes the connection.
     async fn probe(&self, address: SocketAddr, question: Bytes, deadline: Duration) -> ProbeReply;
 
-    /// Answers a question that arrived as [`Incoming::Check`]. Unknown handles are ignored.
+    /// Responds to an [`Incoming::Check`]. Unknown handles are ignored.
     async fn answer_check(&self, handle: CheckHandle, answer: Bytes);
 
-    /// Opens a connection to `address` and keeps it open; returns when it ends or can't be opened. Dropping the future
-    /// closes it. The other end's transport says goodbye on it when it is closed in order.
+    /// Opens a connection to `address` and keeps it open; returns when it ends or can't be opened.
+    /// Dropping the future closes it. On a graceful shutdown, the peer's transport sends a goodbye
+    /// first.
     ///
-    /// A transport that has no such connection never returns: nothing is lost but speed.
+    /// A transport without watches never returns. Crashes are then detected more slowly.
     async fn watch(&self, address: SocketAddr) -> WatchEnd {
         let _ = address;
         std::future::pending().await
@@ -219,15 +227,15 @@ pub trait Transport: Send + Sync + 'static {
         Watch::unproved(self.watch(address))
     }
 
-    /// Whether [`watch`](Self::watch) ends when the process at the other end dies. Where it does not, members take turns with
-    /// heartbeats, so that somebody's next one soon finds nobody.
+    /// Returns whether [`watch`](Self::watch) ends when the peer's process dies. If not, members
+    /// stagger their heartbeats, so that one of them soon hits the closed port.
     ///
     /// The runtime asks often, and the answer may change.
     fn watch_shows_crashes(&self) -> bool {
         false
     }
 
-    /// Gives up the transport's own thread, and returns the work that it did.
+    /// Gives up the transport's own I/O thread, and returns its work as a future.
     ///
     /// The member's thread calls this once, and runs the future beside the protocol, on a Tokio
     /// runtime with I/O and timers. A packet then wakes one thread instead of two. The future must
@@ -236,7 +244,8 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
-    /// Has each of the transport's own threads that carry messages call `task` soon. It must not wait for that.
+    /// Schedules `task` on each of the transport's own threads that carry messages, without waiting
+    /// for it.
     ///
     /// A seed [raises their priority](crate::Builder::raise_seed_priority) this way, so leave out
     /// threads that the application shares. The default does nothing.
@@ -252,11 +261,13 @@ pub trait Transport: Send + Sync + 'static {
     /// A snapshot of the transport's counters.
     fn stats(&self) -> TransportStats;
 
-    /// Closes sockets and ends threads; returns when they are closed. Pending calls end with errors.
+    /// Closes sockets and ends threads; returns when they are closed. Pending calls end with
+    /// errors.
     async fn close(&self);
 }
 
-// Not for every `Box<T>`: that would clash with what programs have implemented for boxes of their own.
+// Not for every `Box<T>`: that would clash with what programs have implemented for boxes of their
+// own.
 #[warn(clippy::missing_trait_methods, reason = "a default would hide the method of the boxed transport")]
 #[async_trait]
 impl Transport for Box<dyn Transport> {
@@ -370,12 +381,13 @@ impl fmt::Debug for Watch<'_> {
     }
 }
 
-/// Why a transport dropped a datagram, or closed a connection that somebody had made to it.
+/// Why a transport dropped a datagram, or closed an incoming connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::VariantArray, strum::IntoStaticStr)]
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
 pub enum DropReason {
-    /// The message can't be opened: it was forged, damaged, or meant for an earlier run of this process.
+    /// The message can't be decrypted: it was forged, damaged, or meant for an earlier run of this
+    /// process.
     Forged,
     /// The message is a replay of an earlier one.
     Replayed,
@@ -383,17 +395,17 @@ pub enum DropReason {
     OtherKey,
     /// The message's sender speaks another transport.
     OtherTransport,
-    /// No member sends this.
+    /// The message is malformed.
     Malformed,
     /// This member reads more slowly than messages come.
     Backlog,
     /// There were too many connections.
     TooManyConnections,
-    /// The peer took too long to say something, or to finish it.
+    /// The peer took too long to start or finish a message.
     TooSlow,
-    /// Too many bytes waited for the rest of their message.
+    /// Incomplete messages took up too much memory.
     TooManyBytes,
-    /// Too many strangers were answered in the same second.
+    /// The rate limit for responses to unauthenticated peers was reached.
     TooManyAnswers,
 }
 

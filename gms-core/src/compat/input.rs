@@ -1,4 +1,9 @@
-//! What goes into a [`Node`](crate::protocol::Node): arrivals, results of what it asked for, and commands.
+//! The inputs of a [`Node`](crate::protocol::Node): messages, I/O results and commands.
+//!
+//! A *frame* is a message on a reliable stream. A *probe* checks a member over a new connection. A
+//! *watch* is an idle connection whose end signals a crash.
+//!
+//! This enum is exhaustive, so it can't grow. The node converts it to a larger internal one.
 
 use std::net::SocketAddr;
 
@@ -19,7 +24,7 @@ pub enum Input {
     Datagram {
         /// The packet's source.
         from: SocketAddr,
-        /// When it was read from the socket; not later than the `now` passed beside.
+        /// When it was read from the socket. Must not be later than the call's `now`.
         received_at: Timestamp,
         /// The decoded datagram.
         datagram: Datagram,
@@ -56,27 +61,28 @@ pub enum Input {
         /// How the watch connection ended.
         end: WatchEnd,
     },
-    /// The network says that a datagram sent to this address found nobody. A hint: its rate is limited, and anybody
-    /// can forge it.
+    /// The network reported a datagram's destination as unreachable. This is only a hint: such
+    /// reports are rate-limited and can be forged.
     Unreachable {
         /// The datagram's destination address.
         to: SocketAddr,
     },
-    /// Somebody at this address speaks, and can't be talked to. A hint for people: anybody can forge it.
+    /// A peer with an incompatible configuration is at this address. Use it for diagnostics only:
+    /// it can be forged.
     Misfit {
         /// The incompatible peer's address.
         at: SocketAddr,
         /// Why the peer is incompatible.
         misfit: Misfit,
     },
-    /// A checker asks on a fresh connection.
+    /// Another member's probe asks whether this member is alive.
     CheckAsked {
         /// The handle with which to answer the check.
         handle: CheckHandle,
         /// The checker's request.
         request: CheckRequest,
     },
-    /// The application or the driver wants something.
+    /// A command from the application or the driver.
     Command(Command),
 }
 

@@ -1,4 +1,8 @@
-//! The released ways to drive a [`Node`]. Each forwards to its one step, or to its one queue of outputs.
+//! The public methods with which a custom event loop (a driver) runs a [`Node`].
+//!
+//! The public [`Input`] and [`Output`] enums are exhaustive, so they can't gain variants. These
+//! methods convert them to and from the larger enums in [`io`]. An output without a public variant
+//! is mapped to a similar one, or dropped if the protocol can work without it.
 
 use std::net::SocketAddr;
 
@@ -12,21 +16,22 @@ use crate::node::Node;
 use crate::proof::WatchReport;
 use crate::time::Timestamp;
 
-/// The released [`Output`] has no variant for a frame in a datagram, so this token marks one. Others begin at 1.
+/// Marks a frame (a stream message) that should go in a datagram, because [`Output`] has no variant
+/// for that. Real tokens start at 1.
 const IN_DATAGRAM: FrameToken = FrameToken(0);
 
 impl Node {
-    /// Takes one arrival, result or command. `now` must not be before that of an earlier call.
+    /// Handles one message, I/O result or command. `now` must never decrease.
     pub fn handle_input(&mut self, now: Timestamp, input: Input) {
         self.step(now, input.into_current());
     }
 
-    /// Does what is due at `now`: the clock's reading, not the deadline's.
+    /// Runs the timers that are due. Pass the current time as `now`, not the planned deadline.
     pub fn handle_timeout(&mut self, now: Timestamp) {
         self.step(now, io::Input::Timeout);
     }
 
-    /// Takes a frame that came as a datagram.
+    /// Handles a frame that arrived in a datagram, the fallback for blocked streams.
     ///
     /// [`decode_datagram`](crate::protocol::codec::decode_datagram) refuses its bytes with
     /// [`OtherChannel`](crate::protocol::codec::DecodeError::OtherChannel).
@@ -34,13 +39,13 @@ impl Node {
         self.step(now, io::Input::FrameInDatagram(frame));
     }
 
-    /// Takes the end of a watch connection, and what it proves.
+    /// Handles the end of a watch connection, which may prove that the peer has died.
     /// [`Input::WatchEnded`] does the same without proof.
     pub fn handle_watch_report(&mut self, now: Timestamp, watch: WatchId, report: WatchReport) {
         self.step(now, io::Input::WatchEnded { watch, report });
     }
 
-    /// The next thing to do, in order.
+    /// Returns the next action for the driver. Perform them in order.
     pub fn poll_output(&mut self) -> Option<Output> {
         while let Some(output) = self.next_output() {
             if let Some(output) = self.released(output) {
@@ -50,7 +55,7 @@ impl Node {
         None
     }
 
-    /// `None` for what the released [`Output`] can't say. The protocol does without it.
+    /// Converts an internal output, or returns `None` if [`Output`] can't express it.
     fn released(&mut self, output: io::Output) -> Option<Output> {
         Some(match output {
             io::Output::SendNote { note, .. } if matches!(note.body, NoteBody::Stuck(_)) => {
@@ -88,20 +93,23 @@ impl Node {
         })
     }
 
-    /// The address to which this frame should go as a datagram, in place of a stream.
+    /// Returns the address to which this frame should go as a datagram, or `None` to use a stream.
     ///
-    /// Ask on [`Output::SendStream`], and drop such a frame if
-    /// it doesn't fit into a datagram. A driver that sends every frame on a stream works too, but its
-    /// owners lose their roles while their streams are cut.
+    /// Call it for each [`Output::SendStream`], and drop such a frame if it doesn't fit into a
+    /// datagram. A driver may also send every frame on a stream, but its members then lose their
+    /// roles while streams are blocked.
     #[doc(alias = "datagram fallback")]
     pub fn detour(&self, token: FrameToken, frame: &Frame) -> Option<SocketAddr> {
-        let view = self.view_in_place().filter(|_| token == IN_DATAGRAM)?;
+        if token != IN_DATAGRAM {
+            return None;
+        }
+        let view = self.view_in_place()?;
         Some(view.by_short(frame.head.recipient)?.endpoint.addr)
     }
 
-    /// The incarnation that the handshake of a new watch connection must reach.
+    /// Returns the member id that the handshake of a new watch connection must confirm.
     ///
-    /// Ask on [`Output::StartWatch`], and report the end with
+    /// Call it for each [`Output::StartWatch`], and report the end with
     /// [`Node::handle_watch_report`]. On `None`, open the connection without a handshake: the
     /// cluster uses wire version 1, or the watch is about to be stopped.
     pub fn watched_member(&self, watch: WatchId) -> Option<MemberId> {

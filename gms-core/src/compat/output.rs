@@ -1,4 +1,7 @@
-//! What comes out of a [`Node`](crate::protocol::Node): one ordered stream. The trace of a run is its outputs.
+//! The outputs of a [`Node`](crate::protocol::Node): actions that its driver performs in order.
+//!
+//! A *frame* is a message on a reliable stream. A *probe* checks a member over a new connection. A
+//! *watch* is an idle connection whose end signals a crash.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,7 +22,8 @@ pub enum Output {
         /// The datagram to send.
         datagram: Datagram,
     },
-    /// Send a frame; report [`Input::FrameFailed`](crate::protocol::Input::FrameFailed) if it can't be delivered.
+    /// Send a frame; report [`Input::FrameFailed`](crate::protocol::Input::FrameFailed) if it can't
+    /// be delivered.
     SendStream {
         /// The destination.
         to: Destination,
@@ -30,17 +34,17 @@ pub enum Output {
         /// Identifies the frame when the driver reports a failure.
         token: FrameToken,
     },
-    /// Make a fresh connection and put the check's question; report
+    /// Open a new connection and send a check request; report
     /// [`Input::ProbeDone`](crate::protocol::Input::ProbeDone).
     StartProbe {
         /// Identifies the probe when the driver reports its outcome.
         probe: ProbeId,
-        /// Where to and what to ask.
+        /// The address to probe and the request to send.
         target: CheckTarget,
         /// Report `TimedOut` after this time.
         deadline: Duration,
     },
-    /// The probe's result is not wanted any more; none is reported.
+    /// Cancel a probe, and report no result.
     StopProbe {
         /// The id of the probe.
         probe: ProbeId,
@@ -54,7 +58,7 @@ pub enum Output {
         /// The address of the member to watch.
         address: SocketAddr,
     },
-    /// The watch connection is not wanted any more: close it; nothing is reported.
+    /// Close a watch connection, and don't report its end.
     StopWatch {
         /// The id of the connection.
         watch: WatchId,

@@ -1,4 +1,13 @@
-//! When the memo goes to disk, and what a finished write proves.
+//! Decides when to write the member's snapshot to disk, and which finished writes to report.
+//!
+//! The snapshot ([`Memo`]) carries timing, the fencing token and job schedules across a restart of
+//! the whole cluster. Every lock operation creates a view (a version of the replicated state), so a
+//! write for each view would be too slow. Views that change nothing of importance are skipped.
+//!
+//! With durable schedules, a job runs only after a majority of the voters has synced its state. So
+//! a finished write may be reported only if it held this cluster's schedules. A write from before
+//! the member rejoined can finish late, and must not count. The snapshot's token identifies each
+//! write.
 
 use std::sync::Arc;
 
@@ -8,26 +17,28 @@ use crate::node::Node;
 use crate::token::Token;
 use crate::view::View;
 
-/// What one incarnation has had written.
+/// Tracks the snapshot writes since the member last joined.
 #[derive(Debug, Default)]
 pub(super) struct MemoStore {
-    /// What the last look was based on.
+    /// The view and the result of [`Node::memo_stage`] at the last poll.
     seen: Option<(Arc<View>, (bool, bool))>,
+    /// The snapshot last requested for a view.
     wanted: Option<Memo>,
-    /// The first of the writes that have had this cluster's schedules, without a break.
+    /// The token since which every requested write has held this cluster's schedules.
     counts_from: Option<Token>,
-    /// The newest write of those that has ended.
+    /// The newest such write that has finished. The engine takes it and notifies the node.
     pub(super) synced: Option<Token>,
-    /// The results in the newest write.
+    /// The uncommitted job results in the newest write, by role.
     results: Vec<(String, Entry)>,
 }
 
 impl MemoStore {
-    /// The memo to write, if the disk needs a new one.
+    /// Returns the snapshot to write, if the disk needs a new one.
     //= docs/protocol.md#sc-17
     pub(super) fn poll(&mut self, node: &Node) -> Option<Memo> {
         let view = node.view().map(|view| &**view);
-        // With a lease, the next view takes a result, and a write of its own would only delay that view's.
+        // Store uncommitted job results only if the cluster can't commit them now. Otherwise the
+        // next view has them, and an extra write would only delay that view's write.
         let is_at_risk = node.lease().is_none() || view.is_some_and(View::is_restoring_schedules);
         let results = if is_at_risk { node.turns().open_results(view) } else { Vec::new() };
         let memo = match self.poll_view(node) {
@@ -40,11 +51,13 @@ impl MemoStore {
         Some(Memo { results, ..memo })
     }
 
+    /// Returns a snapshot if the view has changed in a way that must reach the disk.
     //= docs/protocol.md#st-17
     fn poll_view(&mut self, node: &Node) -> Option<Memo> {
         let (view, stage) = (node.view()?, node.memo_stage());
         let (old, old_stage) = self.seen.replace((Arc::clone(view), stage)).unzip();
-        // Most views are about locks, and must not cost a copy of all schedules.
+        // Most views only change locks, and must not cost a copy of all schedules. The last
+        // condition keeps the stored token within the headroom that a restart adds to it.
         let is_same = |old: &Arc<View>| {
             Arc::ptr_eq(old, view)
                 || old.has_same_marks(view)
@@ -57,18 +70,22 @@ impl MemoStore {
         }
         let memo = node.current_memo()?.for_disk();
         let counts = stage.1 && memo.schedules.is_some();
+        // Scheduled runs may wait for the first write with this cluster's schedules, and for each
+        // later change to them.
         let is_awaited = counts
             && (self.counts_from.is_none() || view.token_to_sync() > self.wanted.as_ref().map(Memo::token));
         if !is_awaited && self.wanted.as_ref().is_some_and(|wanted| !memo.outdates(wanted)) {
             return None;
         }
         self.counts_from = counts.then(|| self.counts_from.unwrap_or(memo.token));
-        self.synced.take_if(|_| !counts);
+        if !counts {
+            self.synced = None;
+        }
         self.wanted = Some(memo.clone());
         Some(memo)
     }
 
-    /// A write has ended. It may be one of the last incarnation.
+    /// Records a finished write, unless it is outside the range that held this cluster's schedules.
     pub(super) fn handle_stored(&mut self, token: Token) {
         let asked = self.counts_from.zip(self.wanted.as_ref());
         if asked.is_some_and(|(first, last)| (first..=last.token).contains(&token)) {

@@ -1,4 +1,10 @@
-//! The operators' orders that wait for their answers.
+//! Tracks operators' commands for scheduled jobs ("orders", such as run or pause) until they
+//! finish.
+//!
+//! A command succeeds once a view, the cluster's replicated state, includes it. With durable
+//! schedules, a majority of the voters must also have synced it. Otherwise a power cut could undo a
+//! pause that was already confirmed. If the deadline passes or the member loses its view, the
+//! result is `Unconfirmed`: the command may still take effect.
 
 use std::collections::VecDeque;
 
@@ -7,7 +13,7 @@ use crate::node::Node;
 use crate::roles::Progress;
 use crate::time::Timestamp;
 
-/// Tells the orders of one process apart.
+/// Identifies a job command within one process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct OrderId(u64);
 
@@ -22,10 +28,10 @@ pub(super) struct Orders {
 struct Pending {
     id: OrderId,
     role: String,
-    /// Whether it is meant to take back a progress that lies in the future.
+    /// Whether the command should rewind a schedule that a wrong clock has moved into the future.
     goes_back: bool,
     deadline: Timestamp,
-    /// The job's progress in the first view that had the order.
+    /// The job's progress in the first view that included the command.
     taken: Option<Progress>,
 }
 
@@ -37,7 +43,7 @@ impl Orders {
         id
     }
 
-    /// Answers those that no power cut can undo any more, and those whose time or incarnation is over.
+    /// Queues the result of each command that has succeeded, failed or timed out.
     //= docs/protocol.md#sc-10
     pub(super) fn advance(&mut self, now: Timestamp, node: &Node) {
         self.pending.retain_mut(|order| {
@@ -57,6 +63,7 @@ impl Orders {
 }
 
 impl Pending {
+    /// Returns the command's result, or `None` while it is not yet committed and safe.
     fn answer(&mut self, node: &Node) -> Option<Result<Progress, OrderError>> {
         let Some(view) = node.view() else { return Some(Err(OrderError::Unconfirmed)) };
         if self.taken.is_none() && node.turns().has_order(&self.role) {

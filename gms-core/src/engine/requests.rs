@@ -1,4 +1,9 @@
-//! Requests that get an answer at once: those of operators, and those of clients.
+//! The engine's methods for operators and clients. Each validates a request and returns at once.
+//!
+//! Operators remove members, change the seeds (the voting members) and control jobs. Clients
+//! compete for *roles*: jobs or locks with one owner at a time. A *claim* is a client's
+//! registration for a role. A *turn* is one term of ownership, identified by the role and a fencing
+//! token. A *session* renews many claims in one call.
 
 use std::time::Duration;
 
@@ -20,17 +25,17 @@ use crate::wire::Feature;
 use super::Engine;
 use super::orders::OrderId;
 
-/// What a client says about a claim that goes on.
+/// A client's request about an open claim.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ClaimCall {
-    /// It is alive, and wants time in these turns.
+    /// Keeps the claim alive, and extends the client's lease on these turns.
     Renew(Vec<(String, Token)>),
-    /// It has a new report.
+    /// Replaces the client's health report.
     Report(Report),
-    /// It has an entry for its schedule.
+    /// Proposes a job update, such as the start or result of a scheduled run.
     Propose(Entry),
-    /// It has a text for the turns in which it works.
+    /// Publishes a text with the client's turns, in place of its address.
     Publish(String),
 }
 
@@ -38,15 +43,15 @@ pub enum ClaimCall {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ClaimRelease {
-    /// It says that it has stopped in these turns.
+    /// The client has stopped working in these turns.
     Turns(Vec<(String, Token)>),
-    /// It says that it has stopped in all, and wants no more.
+    /// The client has stopped all work, and wants no more turns.
     Closed,
-    /// It goes on in those that it has, and wants no more.
+    /// The client keeps its current turns, and wants no more.
     NoMoreTurns,
-    /// It is provably dead.
+    /// The client is provably dead.
     Dead,
-    /// It is out of reach, and may still be at work.
+    /// The client is unreachable, and may still be working.
     Abandoned,
 }
 
@@ -60,7 +65,7 @@ impl Engine {
     ) -> Result<(), CommandError> {
         self.can_command(member)?;
         //= docs/protocol.md#st-2
-        // A removal that would take the majority away is not tried: its caller is told.
+        // Reject a removal that would leave the cluster without a majority.
         let is_needed = || self.node.view().is_some_and(|view| !view.is_majority(|id| id != member));
         if matches!(command, Command::Remove { .. }) && is_needed() {
             return Err(CommandError::Needed);
@@ -77,7 +82,7 @@ impl Engine {
         if is_in { Ok(()) } else { Err(CommandError::NotNow) }
     }
 
-    /// Asks for a seed list with one entry more or less.
+    /// Asks the cluster to add or remove one seed.
     pub fn change_seeds(
         &mut self,
         now: Timestamp,
@@ -92,13 +97,13 @@ impl Engine {
         Ok(())
     }
 
-    /// Takes the next step of `seeds set`.
+    /// Takes the next safe step towards the target seed list.
     pub fn step_seeds(&mut self, now: Timestamp, target: Target) -> Result<SeedProgress, SeedsError> {
         self.can_command(&self.record.id)?;
         Ok(self.node.step_seeds(now, target).ok_or(CommandError::NotNow)??)
     }
 
-    /// Goes on without seeds that are off for good.
+    /// Starts a recovery without the `lost` seeds, which are permanently down.
     pub fn recover(&mut self, now: Timestamp, lost: Vec<SeedName>) -> Result<(), SeedsError> {
         if !self.is_running() {
             return Err(CommandError::NotNow.into());
@@ -110,7 +115,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Has a role go to another member.
+    /// Asks the cluster to move a role to another member.
     pub fn move_role(&mut self, now: Timestamp, role: String, to: MemberId) -> Result<(), MoveError> {
         self.can_command(&self.record.id)?;
         if let Some(refusal) = self.node.refuses_move(&role, &to) {
@@ -120,7 +125,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Asks the cluster to accept that a job has one host. Returns how long to wait for that view.
+    /// Asks the cluster to stop reporting a job's lost standbys. Returns how long to wait for the
+    /// view that confirms it.
     pub fn forget_standbys(&mut self, role: String) -> Result<Duration, ForgetError> {
         self.can_command(&self.record.id)?;
         let view = self.node.view().ok_or(CommandError::NotNow)?;
@@ -135,7 +141,8 @@ impl Engine {
         Ok(self.node.member_timeout())
     }
 
-    /// Asks the cluster to drop what it remembers of a job. Returns how long to wait for that view.
+    /// Asks the cluster to delete a job's state. Returns how long to wait for the view that
+    /// confirms it.
     pub fn forget_role(&mut self, role: String) -> Result<Duration, ForgetError> {
         self.can_command(&self.record.id)?;
         let view = self.node.view().ok_or(CommandError::NotNow)?;
@@ -147,9 +154,11 @@ impl Engine {
         Ok(self.node.member_timeout())
     }
 
-    /// Passes an operator's order for a scheduled job on. Its [answer](Self::poll_order) comes within T.
+    /// Submits an operator's command for a scheduled job. Its [result](Self::poll_order) comes
+    /// within the member timeout.
     pub fn order(&mut self, now: Timestamp, role: &str, order: AnyOrder) -> Result<OrderId, OrderError> {
-        // A view may just have taken the last order, which must not wait for this one.
+        // Settle the previous command first. If a view has just committed it, it must not wait for
+        // this one.
         self.orders.advance(now, &self.node);
         self.can_command(&self.record.id)?;
         let view = self.node.view().ok_or(CommandError::NotNow)?;
@@ -163,7 +172,7 @@ impl Engine {
         if let (AnyOrder::Stop { .. }, Some(old)) = (order, view.member_without(Feature::Stops)) {
             return Err(OrderError::NoStops(old.name.clone()));
         }
-        // The run would wait until the clocks have caught up.
+        // The schedule is ahead of the clocks, so the run would wait until they have caught up.
         if order == AnyOrder::Run && self.node.is_ahead(&progress) {
             return Err(OrderError::Ahead);
         }
@@ -174,12 +183,12 @@ impl Engine {
         Ok(self.orders.add(role, goes_back, now + self.node.member_timeout()))
     }
 
-    /// The next answer to an order, as of the last [`Engine::advance`].
+    /// Returns the next result of a job command, as of the last [`Engine::advance`].
     pub fn poll_order(&mut self) -> Option<(OrderId, Result<Progress, OrderError>)> {
         self.orders.answers.pop_front()
     }
 
-    /// Puts a client into the queue for a name. The caller uses each `id` once.
+    /// Queues a client for a role. The caller must use each `id` only once.
     pub fn open_claim(
         &mut self,
         now: Timestamp,
@@ -211,7 +220,7 @@ impl Engine {
         self.open_claim(now, id, ClaimRequest::own_role(name, None).options(options))
     }
 
-    /// Takes a client's call, and returns the state of its claim.
+    /// Handles a client's request, and returns the state of its claim.
     pub fn call_claim(
         &mut self,
         now: Timestamp,
@@ -226,32 +235,34 @@ impl Engine {
         }
     }
 
-    /// Begins a session. The caller uses each `id` once.
+    /// Starts a session. The caller uses each `id` once.
     pub fn open_session(&mut self, id: SessionId) {
         self.clients.open_session(id);
     }
 
-    /// Ends a session. Its claims go on.
+    /// Ends a session. Its claims stay open.
     pub fn close_session(&mut self, id: SessionId) {
         self.clients.close_session(id);
     }
 
-    /// Renews the claims of a session, after any wait for news. `None` if the session has ended.
+    /// Renews a session's claims, or returns `None` if it has ended. A long poll calls this after
+    /// its wait.
     pub fn renew_session(&mut self, now: Timestamp, id: SessionId, renewal: Renewal) -> Option<Renewed> {
         self.clients.renew_session(now, &mut self.node, id, renewal)
     }
 
-    /// Takes a session that may have got news.
+    /// Returns the next session that may have updates for its client.
     pub fn poll_woken_session(&mut self) -> Option<SessionId> {
         self.clients.poll_woken_session()
     }
 
-    /// Takes the word of any member's client that these turns have stopped. `false` if too many such words wait here.
+    /// Releases turns that any member granted, using their secrets. Returns `false` if too many
+    /// such releases are queued.
     pub fn release_by_secret(&mut self, now: Timestamp, turns: Vec<StoppedTurn>) -> bool {
         self.clients.release_by_secret(now, &mut self.node, turns)
     }
 
-    /// Takes the end of a client's work, and returns the turns that can pass on at once.
+    /// Handles the end of a client's work. Returns the turns whose roles can move at once.
     pub fn release_claim(&mut self, id: ClaimId, how: ClaimRelease) -> Vec<(String, Token)> {
         match how {
             ClaimRelease::Turns(turns) => self.clients.release(&mut self.node, id, &turns),

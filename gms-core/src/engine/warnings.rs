@@ -1,4 +1,9 @@
-//! The [`Warning`]s that follow from the protocol's state. Nothing here changes what the member does.
+//! Derives the operator's [`Warning`]s from the protocol's state, without changing that state.
+//!
+//! Most concern disks. With durable schedules, a job runs only after a majority of the seeds (the
+//! voting members) has synced its state. So one lagging seed costs redundancy, and a lagging
+//! majority blocks runs. In a [`View`], a *seat* is a seed's vote, and its *holder* is the member
+//! that casts it.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +18,14 @@ use crate::view::{Having, View};
 
 use super::Engine;
 
-/// Member timeouts for which a seed may lag while no run waits for it.
+/// How many member timeouts a seed may lag without a warning, if it blocks no run.
 const LAG_TIMEOUTS: u32 = 3;
 
-/// The holders that have not synced the durable schedules.
+/// Tracks the voters that have not synced the durable schedules.
 #[derive(Debug, Default)]
 pub(super) struct Lags {
     seen: Token,
-    /// The oldest view that each one lacks, and since when.
+    /// For each lagging voter: the token of the oldest view that it has not synced, and since when.
     behind: BTreeMap<MemberId, (Token, Timestamp)>,
 }
 
@@ -31,7 +36,8 @@ impl Lags {
         let known = std::mem::take(&mut self.behind);
         let Some(needed) = view.token_to_sync() else { return };
         for holder in view.holders().flatten() {
-            // The job whose change it lacked may be forgotten by now.
+            // Cap the token at `needed`: the job whose change the voter lacked may have been
+            // deleted.
             let older = known.get(&holder.id).map(|(token, since)| (needed.min(*token), *since));
             let lag =
                 older.into_iter().chain([(needed, now)]).find(|(token, _)| view.awaits_sync(holder, *token));
@@ -54,10 +60,13 @@ impl Lags {
 }
 
 impl Engine {
-    /// What needs an operator. The runtime adds what it knows of names, strangers, handovers and certificates.
+    /// Returns the current warnings. The runtime adds those about DNS, non-members, handovers and
+    /// certificates.
     pub fn warnings(&self, now: Timestamp) -> Vec<Warning> {
         let (mut warnings, state) = (Vec::new(), self.state());
-        if let Some(view) = self.node.view().filter(|_| matches!(state, State::Member | State::Resting)) {
+        if matches!(state, State::Member | State::Resting)
+            && let Some(view) = self.node.view()
+        {
             warnings.extend((view.len() >= self.setup.members_max).then_some(Warning::ClusterFull));
             warnings.extend(view.wrong_clocks());
             if state == State::Member && view.is_restoring_schedules() {
@@ -72,7 +81,7 @@ impl Engine {
         warnings
     }
 
-    /// What an operator should know about the state directory, or its lack.
+    /// Returns the warnings about a failing or missing state directory.
     pub fn store_warnings(&self) -> Vec<Warning> {
         let seeds = match &self.store.outcome {
             Some(Err(why)) => Some(Warning::SeedsNotStored(why.clone())),
@@ -81,6 +90,7 @@ impl Engine {
             }
             _ => None,
         };
+        // A voter without a state directory would restart with its own, shorter member timeout.
         let own = self.setup.config.timing.member_timeout.unwrap_or_else(|| Timing::default().member_timeout);
         let voted_in =
             self.node.view().filter(|view| view.is_holder(&self.record.id) && !self.setup.stores_seeds);

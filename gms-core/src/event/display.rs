@@ -1,4 +1,4 @@
-//! An event as one line for a log.
+//! Formats an [`Event`] as one line for a log. Long member lists are shortened to a count.
 
 use std::fmt::{self, Write as _};
 
@@ -6,13 +6,14 @@ use crate::model::label::label;
 
 use super::{Event, ExclusionCause, QuorumReport, Subject, ViewChange, advice};
 
-/// Most members that one list names.
+/// The longest list of members that is printed by name.
 const NAMED_MAX: usize = 10;
 
 /// The wording may change in any release.
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Other hosts choose some of the words, and must not add lines to a log or command a terminal.
+        // Names and reasons come from other hosts. Escape them, so that they can't inject log lines
+        // or terminal control codes.
         sentence(self).chars().try_for_each(|letter| match letter {
             '"' | '\'' | '\\' => f.write_char(letter),
             _ => write!(f, "{}", letter.escape_debug()),

@@ -1,4 +1,6 @@
-//! Sentences that say why a member is not in the cluster, and what to do.
+//! Messages that explain why a member has not joined or has stopped, and what the operator can do.
+//!
+//! A joiner polls the seeds (the voting members), and the advice follows from their responses.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,7 +11,7 @@ use crate::seeds::SeedName;
 use super::{JoinFailure, Misfit, SeedAnswer, SharedSeedName, StopReason};
 
 impl fmt::Display for SeedAnswer {
-    /// Goes on after the seed's name: `10.0.0.1:7790 refused the connection`.
+    /// Writes the text that follows the seed's name, as in `10.0.0.1:7790 refused the connection`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoAnswer => f.write_str("does not answer"),
@@ -30,7 +32,7 @@ impl fmt::Display for SeedAnswer {
 impl fmt::Display for JoinFailure {
     /// The reason and what to do in the first line, then a line for each seed.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Tenths of a second say enough.
+        // Round down to tenths of a second.
         let tenths = u64::try_from(self.tried_for.as_millis() / 100).unwrap_or(u64::MAX);
         let tried = Duration::from_millis(tenths.saturating_mul(100));
         match &self.refusal {
@@ -41,7 +43,7 @@ impl fmt::Display for JoinFailure {
     }
 }
 
-/// What keeps a process out that nobody refused, and what to do about it.
+/// Explains why a process has not joined although it was not rejected, and what to do.
 pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
     if let Some((seed, answer)) = seeds.iter().find(|(_, answer)| answer.is_misfit()) {
         return advice_on_misfit(seed, answer);
@@ -89,7 +91,7 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
     )
 }
 
-/// What to change so that this member fits a seed that said it does not.
+/// Explains how to fix a configuration mismatch with `seed`.
 fn advice_on_misfit(seed: &SeedName, answer: &SeedAnswer) -> String {
     let change = match answer {
         SeedAnswer::OtherCluster(name) => format!("start this member with the cluster name {name:?}"),

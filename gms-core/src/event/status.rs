@@ -1,4 +1,6 @@
-//! A member's account of itself and its cluster.
+//! A snapshot of what a member knows about itself and its cluster, for `gms status` and metrics.
+//!
+//! The *view* is the agreed member list, and the *seeds* are the voting members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +14,12 @@ use crate::view::{View, ViewId};
 
 use super::{QuorumReport, SeedAnswer};
 
-/// The right to act as a member of the cluster. One that has ended never becomes valid again: another one takes its place.
+/// The time-limited right to act for the cluster. An expired lease is never renewed, only replaced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Lease {
-    /// Counts the leases of this incarnation.
+    /// The lease's sequence number under the current member id.
     pub number: u64,
-    /// The token of the view in which it started.
+    /// The fencing token of the view in which the lease started.
     pub token: Token,
     /// When the lease expires, unless further messages renew it.
     pub until: Timestamp,
@@ -29,7 +31,9 @@ pub struct Lease {
 pub enum State {
     /// Not in a cluster yet.
     Joining,
-    /// The member's cluster is so new that no member may act yet.
+    /// The cluster is in its startup grace period: no member may act until older leases have
+    /// expired.
+    #[doc(alias = "startup grace period")]
     Resting,
     /// The member is in a cluster, and has a lease to act for it.
     Member,
@@ -47,7 +51,7 @@ pub enum State {
 pub enum MemberStatus {
     /// The member is neither suspected nor being checked.
     Alive,
-    /// Suspected, here or by an accuser.
+    /// This member or another one suspects it.
     Suspect,
     /// A check or a final check of the member is under way.
     Checking,
@@ -62,7 +66,8 @@ pub struct MemberRow {
     pub joined_in: ViewId,
     /// The member's health, as the reporting member sees it.
     pub status: MemberStatus,
-    /// Time since the last contact; zero for oneself, and for one that sends no heartbeats here (large views).
+    /// Time since the last contact. Zero for this member, and for members of a large view that send
+    /// it no heartbeats.
     pub silent_for: Duration,
     /// Name of the member that watches it, as the ring says.
     pub watched_by: Option<String>,
@@ -79,11 +84,11 @@ pub struct MemberRow {
 pub struct SeedRow {
     /// The seed's name.
     pub name: SeedName,
-    /// The name of the member that holds this seed's seat, or `None` if no holder is known.
+    /// The name of the member that casts this seed's vote, if one is known.
     pub member: Option<String>,
     /// Whether that member is in contact.
     pub is_reachable: bool,
-    /// What a process without contact was last answered there.
+    /// The seed's last response while this process was out of contact with a cluster.
     pub answer: SeedAnswer,
 }
 
@@ -102,20 +107,21 @@ pub struct Status {
     pub seeds: Vec<SeedRow>,
     /// Names of the members that were started with another seed list than the cluster has.
     pub outdated: Vec<String>,
-    /// How long nobody in this cluster may act yet.
+    /// The time left of the cluster's startup grace period.
     pub rest_left: Duration,
     /// The right to act for the cluster, if the member has it.
     pub lease: Option<Lease>,
-    /// Time left of that, without further messages.
+    /// The time left of the lease, unless further messages renew it.
     pub connected_for: Duration,
     /// The timing in force.
     pub timing: Timing,
-    /// One row a member, in view order.
+    /// One row for each member, in view order.
     pub members: Vec<MemberRow>,
 }
 
 impl Status {
-    /// Whether the cluster may have gone on without this member. Its view then says who owned a role, not who owns it.
+    /// Whether the cluster may have gone on without this member. Its view then says who owned a
+    /// role, not who owns it.
     pub fn is_stale(&self) -> bool {
         self.lease.is_none() && self.state != State::Resting
     }

@@ -1,4 +1,5 @@
-//! A new view, as the application is told of it.
+//! The payload of `Event::ViewInstalled`: a new view (the agreed member list), and which members
+//! joined or departed.
 
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use crate::view::{Change, View};
 
 use super::Subject;
 
-/// A member removed by a verdict.
+/// A member that the failure detector removed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Removed {
     /// The removed member.
@@ -30,8 +31,8 @@ pub struct ExpelledMember {
 
 /// A view that was installed, and the difference to the one before.
 ///
-/// To keep a list, first remove the [`departed`](Self::departed), and then add those who `joined`. A member that
-/// has restarted is in both, under two ids.
+/// To keep a list, first remove the [`departed`](Self::departed), and then add those who `joined`.
+/// A member that has restarted is in both, under two ids.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ViewChange {
     /// The newly installed view.
@@ -44,8 +45,8 @@ pub struct ViewChange {
     pub crashed: Vec<Removed>,
     /// The members that an operator removed.
     pub expelled: Vec<ExpelledMember>,
-    /// Members that are gone since the last installed view, where the single changes between are not known (the
-    /// member caught up by a whole view or rejoined, or the reader lagged).
+    /// The members that departed for an unknown reason. The changes were missed, because this
+    /// member caught up from a whole view or rejoined, or the reader lagged.
     pub gone: Vec<Subject>,
 }
 
@@ -57,7 +58,7 @@ impl ViewChange {
         self.left.iter().chain(crashed).chain(expelled).chain(&self.gone)
     }
 
-    /// The first view, to an application that knows of none.
+    /// Describes the application's first view, in which every member counts as joined.
     pub(crate) fn first(view: &Arc<View>) -> Self {
         Self::with_joiners(view, view.records())
     }
@@ -73,7 +74,7 @@ impl ViewChange {
         }
     }
 
-    /// From `old` to `new`: by `change` where that is known, else by the difference.
+    /// Describes the step from `old` to `new`. Without `change`, it compares their member lists.
     pub(crate) fn between(old: &View, new: &Arc<View>, change: Option<&Change>) -> Self {
         let mut event = match change {
             Some(change) => Self::with_joiners(new, change.joined.iter().map(|m| &**m)),

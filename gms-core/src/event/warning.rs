@@ -1,4 +1,7 @@
-//! Mistakes that a member can see, and that only an operator can correct.
+//! Problems that a member can detect but only an operator can fix, each with its message and
+//! advice.
+//!
+//! The *seeds* are the voting members. A *role* is a job or lock with one owner at a time.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -8,12 +11,13 @@ use crate::config::MEMBERS_MAX;
 use crate::model::label::label;
 use crate::seeds::{SeedList, SeedName, names};
 
-/// Something that needs an operator. It prints as what is wrong, and [`Warning::advice`] says what to do.
+/// Something that needs an operator. It prints as what is wrong, and [`Warning::advice`] says what
+/// to do.
 #[derive(Clone, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
 pub enum Warning {
-    /// A process keeps asking for this cluster with a seed list that does not fit.
+    /// A process keeps trying to join with an incompatible seed list.
     #[non_exhaustive]
     OtherSeeds {
         /// The other process's address.
@@ -21,7 +25,7 @@ pub enum Warning {
         /// The other process's seed list.
         seeds: SeedList,
     },
-    /// A seed's name has come to lead to this member and elsewhere.
+    /// A seed's name now resolves both to this member and to another process.
     SharedSeedName(SharedSeedName),
     /// An owner has kept a role for three member timeouts after it was asked to hand it over.
     #[non_exhaustive]
@@ -53,7 +57,7 @@ pub enum Warning {
         /// How far its clock is ahead, or behind if negative.
         ahead_ms: i64,
     },
-    /// A schedule has come further than the seeds' clocks, so nothing runs until they have caught up.
+    /// A schedule is ahead of the seeds' clocks, so nothing runs until they have caught up.
     #[non_exhaustive]
     ScheduleInFuture {
         /// The role's name.
@@ -67,11 +71,13 @@ pub enum Warning {
     SeedsNotStored(String),
     /// This member was started with these seeds, which the cluster does not have.
     UnusedSeeds(Vec<SeedName>),
-    /// The memo can't be written to the state directory, for this reason.
+    /// The snapshot of timing, tokens and schedules can't be written to the state directory, for
+    /// this reason.
     MemoNotStored(String),
-    /// This seed has adopted this member timeout, and would restart with a shorter one.
+    /// This seed adopted the given member timeout from the cluster, and would restart with a
+    /// shorter one.
     TimingNotStored(Duration),
-    /// The schedules of a new cluster wait for the memos of these seeds.
+    /// A new cluster waits for these seeds' snapshots to restore its schedules.
     SchedulesWait(Vec<SeedName>),
     /// Durable schedules wait, because these seeds have not synced them.
     SchedulesNotStored(Vec<SeedName>),
@@ -104,7 +110,7 @@ pub enum Warning {
 }
 
 impl Warning {
-    /// Most warnings of one kind.
+    /// The maximum number of warnings of one kind.
     pub(crate) const KIND_MAX: usize = 16;
 
     /// Advice to the operator on how to resolve this warning.
@@ -226,14 +232,15 @@ impl fmt::Display for Warning {
     }
 }
 
-/// A span in the largest unit that it fills twice.
+/// Formats a duration in the largest unit that gives a value of at least 2.
 fn rounded(span: Duration) -> String {
     let units = [(86_400_000, "days"), (3_600_000, "h"), (60_000, "min"), (1_000, "s")];
     let (size, unit) = units.into_iter().find(|(size, _)| span.as_millis() >= 2 * size).unwrap_or((1, "ms"));
     format!("{} {unit}", (span.as_millis() + size / 2) / size)
 }
 
-/// A seed's name that leads to this member and to another host or process. Each of them could take the seat.
+/// A seed's name that resolves to this member and to another host or process. Both could cast its
+/// vote.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct SharedSeedName {

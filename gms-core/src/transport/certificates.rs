@@ -1,4 +1,5 @@
-//! What a transport tells of the certificates that it shows, trusts and sees.
+//! A transport's report on its own certificate, its CAs and its peers' certificates. The runtime
+//! uses it to warn before one expires.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,7 +13,8 @@ pub struct Certificate {
     pub fingerprint: String,
     /// The certificate's subject, such as `CN=orders-1`.
     pub subject: String,
-    /// When the certificate expires, or an intermediate certificate that comes with it, if that is sooner.
+    /// When the certificate expires, or an intermediate certificate that comes with it, if that is
+    /// sooner.
     pub expires_at: SystemTime,
     /// When the member starts to warn of the expiry. The default is `expires_at`.
     pub renew_at: SystemTime,
@@ -27,7 +29,8 @@ impl Certificate {
     }
 }
 
-/// The certificates of a member and its peers, from [`Gms::certificate_status`](crate::Gms::certificate_status).
+/// The certificates of a member and its peers, from
+/// [`Gms::certificate_status`](crate::Gms::certificate_status).
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct CertificateStatus {
@@ -37,7 +40,7 @@ pub struct CertificateStatus {
     pub authorities: Vec<Certificate>,
     /// The certificate of each address to which it has a connection.
     pub peers: BTreeMap<SocketAddr, Certificate>,
-    /// Why its files can't be used as they are now. It goes on with those that it read before.
+    /// Why the last reload of the files failed. The member keeps using the previous certificates.
     pub refusal: Option<String>,
 }
 

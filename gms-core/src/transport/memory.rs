@@ -1,4 +1,7 @@
-//! A network in memory: transports with addresses, one-way cuts and crashes, for tests over whole members.
+//! An in-memory network for tests that run whole members.
+//!
+//! It can cut links in one direction and partition groups. Dropping a transport acts like a crash:
+//! frames (stream messages) and probes to its address are refused.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -15,14 +18,14 @@ use crate::io::{CheckHandle, Destination, ReplyHandle, SendFailure};
 use crate::member::Endpoint;
 use crate::transport::{Incoming, Outgoing, ProbeReply, Transport, TransportError, TransportStats};
 
-/// Most datagrams, and most other arrivals, that wait for one transport's reader; later datagrams are dropped, later frames
-/// refused. Counted apart, so that a flood of datagrams keeps no frame and no check from its reader.
+/// The limit on queued datagrams, and separately on other input, so that a flood of datagrams can't
+/// block frames or checks. Beyond it, datagrams are dropped and frames fail.
 const INBOX_MAX: usize = 10_000;
 
-/// Most handles that are kept; the oldest are forgotten, as connections are that nobody uses.
+/// The limit on reply and check handles. The oldest are dropped, like idle connections.
 const HANDLES_MAX: usize = 100_000;
 
-/// A network; clones are the same one.
+/// An in-memory network. Clones refer to the same one.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryNetwork {
     hub: Arc<Mutex<Hub>>,
@@ -31,11 +34,11 @@ pub struct MemoryNetwork {
 #[derive(Debug, Default)]
 struct Hub {
     inboxes: BTreeMap<SocketAddr, Arc<Inbox>>,
-    /// Pairs of from and to between which nothing passes.
+    /// The blocked links, as (from, to).
     cuts: BTreeSet<(SocketAddr, SocketAddr)>,
     /// Groups that are cut off from every other address.
     islands: Vec<Vec<SocketAddr>>,
-    /// Where the sender of a frame is, so that answers find it.
+    /// The sender's address for each received frame, for routing replies.
     replies: BTreeMap<ReplyHandle, SocketAddr>,
     checks: BTreeMap<CheckHandle, oneshot::Sender<Bytes>>,
     handles: u64,
@@ -65,12 +68,12 @@ pub struct MemoryTransport {
 }
 
 impl MemoryNetwork {
-    /// A network with nobody on it.
+    /// Creates an empty network.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A transport at `addr`; one that is there already is cut off.
+    /// Creates a transport at `addr`. An earlier one at that address receives nothing more.
     pub fn bind(&self, addr: SocketAddr) -> MemoryTransport {
         let inbox = Arc::new(Inbox::default());
         self.hub().inboxes.insert(addr, Arc::clone(&inbox));
@@ -87,7 +90,8 @@ impl MemoryNetwork {
         self.hub().cuts.insert((from, to));
     }
 
-    /// Partitions the network: nothing passes between `group` and any other address, in either direction.
+    /// Partitions the network: nothing passes between `group` and any other address, in either
+    /// direction.
     pub fn isolate(&self, group: &[SocketAddr]) {
         self.hub().islands.push(group.to_vec());
     }
@@ -144,7 +148,8 @@ impl Inbox {
 }
 
 impl MemoryTransport {
-    /// Whom a frame or a probe reaches, or why nobody.
+    /// Returns the inbox at `to`. A cut link times out, and an unbound address refuses the
+    /// connection.
     fn connect(&self, to: SocketAddr) -> Result<Arc<Inbox>, SendFailure> {
         let hub = self.network.hub();
         if !hub.connects(self.addr, to) {
@@ -188,7 +193,7 @@ impl Transport for MemoryTransport {
         for Outgoing { to, bytes } in batch.drain(..) {
             let reached = {
                 let hub = self.network.hub();
-                hub.inboxes.get(&to).filter(|_| hub.passes(self.addr, to)).cloned()
+                if hub.passes(self.addr, to) { hub.inboxes.get(&to).cloned() } else { None }
             };
             self.inbox.state().stats.datagrams_sent += 1;
             let datagram = Incoming::Datagram { from: self.addr, received_at: clock::now(), bytes };
@@ -261,7 +266,7 @@ impl Transport for MemoryTransport {
     async fn answer_check(&self, handle: CheckHandle, answer: Bytes) {
         let asker = self.network.hub().checks.remove(&handle);
         if let Some(asker) = asker {
-            // An error says that the asker does not wait any more.
+            // Sending fails only if the prober has stopped waiting.
             let _ = asker.send(answer);
         }
     }
