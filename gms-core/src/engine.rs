@@ -14,9 +14,9 @@
 //! The runtime, the simulator and the fuzzer all drive the engine, so the tested protocol is the
 //! one that ships. It is public for those crates only, and may change in any release.
 
-mod memo_store;
-mod orders;
+mod job_commands;
 mod requests;
+mod snapshot_store;
 mod warnings;
 
 use std::collections::VecDeque;
@@ -46,10 +46,10 @@ use crate::wire::WireVersion;
 pub use crate::io::{CommandError, ForgetError, Input, MoveError, OrderError, Output, SeedsError, Update};
 pub use crate::membership::seed_plan::Target;
 pub use crate::memo::Memo;
-use memo_store::MemoStore;
-pub use orders::OrderId;
-use orders::Orders;
+use job_commands::JobCommands;
+pub use job_commands::OrderId;
 pub use requests::{ClaimCall, ClaimRelease};
+use snapshot_store::SnapshotStore;
 
 /// How long after the leave timeout the engine stops a member whose node has not stopped by itself.
 const LEAVE_SLACK: Duration = Duration::from_secs(1);
@@ -160,7 +160,7 @@ struct SeedStore {
     /// The configured seeds that no stored list has had since the start.
     unused: Vec<SeedName>,
     /// Why the last write of the snapshot failed.
-    memo_error: Option<String>,
+    snapshot_error: Option<String>,
 }
 
 /// One member. See the [module](self) for how to drive it.
@@ -172,9 +172,9 @@ pub struct Engine {
     node: Node,
     clients: Clients,
     store: SeedStore,
-    memo_store: MemoStore,
+    snapshot_store: SnapshotStore,
     lags: warnings::Lags,
-    orders: Orders,
+    job_commands: JobCommands,
     /// The engine's own outputs. They come before the node's.
     outputs: VecDeque<Output>,
     backoff: RejoinBackoff,
@@ -227,7 +227,7 @@ impl Engine {
             // have died before its sync.
             wanted: None,
             outcome: None,
-            memo_error: None,
+            snapshot_error: None,
             unused: setup.config.seeds.names().to_vec(),
         };
         Ok(Self {
@@ -237,9 +237,9 @@ impl Engine {
             node,
             clients: Clients::default(),
             store,
-            memo_store: MemoStore::default(),
+            snapshot_store: SnapshotStore::default(),
             lags: warnings::Lags::default(),
-            orders: Orders::default(),
+            job_commands: JobCommands::default(),
             outputs: VecDeque::new(),
             backoff: RejoinBackoff::new(),
             rejoin_at: None,
@@ -261,7 +261,7 @@ impl Engine {
             clients: std::mem::take(&mut self.clients),
             store: self.store.clone(),
             outputs: std::mem::take(&mut self.outputs),
-            orders: std::mem::take(&mut self.orders),
+            job_commands: std::mem::take(&mut self.job_commands),
             backoff: self.backoff,
             timing: self.timing.clone(),
             has_joined: self.has_joined,
@@ -278,7 +278,7 @@ impl Engine {
     pub fn handle(&mut self, now: Timestamp, input: Input) {
         match &input {
             Input::Timeout => {
-                self.store_memo(now);
+                self.store_snapshot(now);
                 self.store_seeds(now);
             }
             Input::Command(command) => self.note_command(now, command),
@@ -292,9 +292,9 @@ impl Engine {
             }
             Input::Update(Update::SeedsStored(outcome)) => self.store.outcome = Some(outcome.clone()),
             Input::Update(Update::MemoStored(outcome)) => {
-                outcome.iter().for_each(|token| self.memo_store.handle_stored(*token));
-                self.store.memo_error = outcome.clone().err();
-                // `store_memo` notifies the node at the next timeout, if the write was this
+                outcome.iter().for_each(|token| self.snapshot_store.handle_stored(*token));
+                self.store.snapshot_error = outcome.clone().err();
+                // `store_snapshot` notifies the node at the next timeout, if the write was this
                 // incarnation's.
                 return;
             }
@@ -330,17 +330,17 @@ impl Engine {
 
     /// Requests a write of the snapshot if it has changed, and reports a finished write to the
     /// node.
-    fn store_memo(&mut self, now: Timestamp) {
-        self.write_memo();
-        if let Some(synced) = self.memo_store.synced.take() {
+    fn store_snapshot(&mut self, now: Timestamp) {
+        self.write_snapshot();
+        if let Some(synced) = self.snapshot_store.synced.take() {
             self.node.step(now, Input::Update(Update::MemoStored(Ok(synced))));
         }
     }
 
-    fn write_memo(&mut self) {
+    fn write_snapshot(&mut self) {
         if self.setup.stores_seeds {
             self.outputs
-                .extend(self.memo_store.poll(&self.node).map(|memo| Output::StoreMemo(Box::new(memo))));
+                .extend(self.snapshot_store.poll(&self.node).map(|memo| Output::StoreMemo(Box::new(memo))));
         }
     }
 
@@ -376,8 +376,8 @@ impl Engine {
         self.clients.advance(now, &mut self.node);
         self.lags.follow(now, self.node.view().map(Arc::as_ref));
         // Any input may have decided a view, and runs of durable schedules wait for this write.
-        self.write_memo();
-        self.orders.advance(now, &self.node);
+        self.write_snapshot();
+        self.job_commands.advance(now, &self.node);
     }
 
     /// Returns the next action for the driver.
@@ -402,7 +402,7 @@ impl Engine {
     /// due](Self::is_rejoin_due).
     pub fn poll_timeout(&self) -> Option<Timestamp> {
         let node = self.node.poll_timeout().map(|(at, _)| at);
-        [node, self.clients.poll_timeout(), self.orders.poll_timeout(), self.rejoin_at, self.leave_by]
+        [node, self.clients.poll_timeout(), self.job_commands.poll_timeout(), self.rejoin_at, self.leave_by]
             .into_iter()
             .flatten()
             .min()

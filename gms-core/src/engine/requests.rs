@@ -23,7 +23,7 @@ use crate::token::Token;
 use crate::wire::Feature;
 
 use super::Engine;
-use super::orders::OrderId;
+use super::job_commands::OrderId;
 
 /// A client's request about an open claim.
 #[derive(Clone, Debug)]
@@ -159,7 +159,7 @@ impl Engine {
     pub fn order(&mut self, now: Timestamp, role: &str, order: AnyOrder) -> Result<OrderId, OrderError> {
         // Settle the previous command first. If a view has just committed it, it must not wait for
         // this one.
-        self.orders.advance(now, &self.node);
+        self.job_commands.advance(now, &self.node);
         self.can_command(&self.record.id)?;
         let view = self.node.view().ok_or(CommandError::NotNow)?;
         if let Some(old) = view.member_without(Feature::Memos) {
@@ -176,16 +176,16 @@ impl Engine {
         if order == AnyOrder::Run && self.node.is_ahead(&progress) {
             return Err(OrderError::Ahead);
         }
-        let goes_back = order == AnyOrder::Resume && progress.paused_ms.is_none();
+        let rewinds = order == AnyOrder::Resume && progress.paused_ms.is_none();
         if !self.node.turns_mut().order(role, order) {
             return Err(OrderError::Busy);
         }
-        Ok(self.orders.add(role, goes_back, now + self.node.member_timeout()))
+        Ok(self.job_commands.add(role, rewinds, now + self.node.member_timeout()))
     }
 
     /// Returns the next result of a job command, as of the last [`Engine::advance`].
     pub fn poll_order(&mut self) -> Option<(OrderId, Result<Progress, OrderError>)> {
-        self.orders.answers.pop_front()
+        self.job_commands.answers.pop_front()
     }
 
     /// Queues a client for a role. The caller must use each `id` only once.

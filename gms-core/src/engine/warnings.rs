@@ -35,26 +35,26 @@ impl Lags {
         self.seen = view.token();
         let known = std::mem::take(&mut self.behind);
         let Some(needed) = view.token_to_sync() else { return };
-        for holder in view.holders().flatten() {
+        for voter in view.holders().flatten() {
             // Cap the token at `needed`: the job whose change the voter lacked may have been
             // deleted.
-            let older = known.get(&holder.id).map(|(token, since)| (needed.min(*token), *since));
+            let older = known.get(&voter.id).map(|(token, since)| (needed.min(*token), *since));
             let lag =
-                older.into_iter().chain([(needed, now)]).find(|(token, _)| view.awaits_sync(holder, *token));
-            self.behind.extend(lag.map(|lag| (holder.id, lag)));
+                older.into_iter().chain([(needed, now)]).find(|(token, _)| view.awaits_sync(voter, *token));
+            self.behind.extend(lag.map(|lag| (voter.id, lag)));
         }
     }
 
     fn warning(&self, now: Timestamp, view: &View) -> Option<Warning> {
-        let lags = |holder: &Member, timeouts: u32| {
-            let patience = view.timing().member_timeout * timeouts;
-            self.behind.get(&holder.id).is_some_and(|(_, since)| now.since(*since) >= patience)
+        let lags = |voter: &Member, timeouts: u32| {
+            let timeout = view.timing().member_timeout * timeouts;
+            self.behind.get(&voter.id).is_some_and(|(_, since)| now.since(*since) >= timeout)
         };
-        let missing = seeds_where(view, |holder| holder.is_none_or(|it| lags(it, 1)));
+        let missing = seeds_where(view, |voter| voter.is_none_or(|it| lags(it, 1)));
         if !self.behind.is_empty() && !quorum::is_majority(view.seats() - missing.len(), view.seats()) {
             return Some(Warning::SchedulesNotStored(missing));
         }
-        let slow = seeds_where(view, |holder| holder.is_some_and(|it| lags(it, LAG_TIMEOUTS)));
+        let slow = seeds_where(view, |voter| voter.is_some_and(|it| lags(it, LAG_TIMEOUTS)));
         (!slow.is_empty()).then_some(Warning::SeedsLag(slow))
     }
 }
@@ -70,7 +70,7 @@ impl Engine {
             warnings.extend((view.len() >= self.setup.members_max).then_some(Warning::ClusterFull));
             warnings.extend(view.wrong_clocks());
             if state == State::Member && view.is_restoring_schedules() {
-                let vacant = seeds_where(view, |holder| holder.is_none());
+                let vacant = seeds_where(view, |voter| voter.is_none());
                 warnings.extend((!vacant.is_empty()).then_some(Warning::SchedulesWait(vacant)));
             }
             warnings.extend(self.lags.warning(now, view));
@@ -95,7 +95,7 @@ impl Engine {
         let voted_in =
             self.node.view().filter(|view| view.is_holder(&self.record.id) && !self.setup.stores_seeds);
         let adopted = voted_in.map(|view| view.timing().member_timeout).filter(|adopted| *adopted > own);
-        let memo = self.store.memo_error.clone().map(Warning::MemoNotStored);
+        let memo = self.store.snapshot_error.clone().map(Warning::MemoNotStored);
         [seeds, memo, adopted.map(Warning::TimingNotStored)].into_iter().flatten().collect()
     }
 }
@@ -110,5 +110,5 @@ impl View {
 
 fn seeds_where(view: &View, is: impl Fn(Option<&Member>) -> bool) -> Vec<SeedName> {
     let seats = view.seeds().names().iter().zip(view.holders());
-    seats.filter(|(_, holder)| is(*holder)).map(|(name, _)| name.clone()).collect()
+    seats.filter(|(_, voter)| is(*voter)).map(|(name, _)| name.clone()).collect()
 }

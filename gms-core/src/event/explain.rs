@@ -46,7 +46,7 @@ impl fmt::Display for JoinFailure {
 /// Explains why a process has not joined although it was not rejected, and what to do.
 pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
     if let Some((seed, answer)) = seeds.iter().find(|(_, answer)| answer.is_misfit()) {
-        return advice_on_misfit(seed, answer);
+        return advice_on_mismatch(seed, answer);
     }
     if let Some((seed, answer)) = seeds.iter().find(|(_, answer)| *answer == SeedAnswer::TwoProcesses) {
         return format!(
@@ -92,7 +92,7 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
 }
 
 /// Explains how to fix a configuration mismatch with `seed`.
-fn advice_on_misfit(seed: &SeedName, answer: &SeedAnswer) -> String {
+fn advice_on_mismatch(seed: &SeedName, answer: &SeedAnswer) -> String {
     let change = match answer {
         SeedAnswer::OtherCluster(name) => format!("start this member with the cluster name {name:?}"),
         SeedAnswer::OtherSeeds(_) => {

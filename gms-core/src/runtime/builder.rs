@@ -21,7 +21,7 @@ use crate::runtime::driver::Driver;
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{CAPACITY_DEFAULT, EventStream};
 use crate::runtime::handle::Gms;
-use crate::runtime::resolve::{self, Here, Resolver};
+use crate::runtime::resolve::{self, LocalAddresses, Resolver};
 use crate::runtime::state_dir::{self, StateDir};
 use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{TraceSink, Tracer};
@@ -30,7 +30,7 @@ use crate::token::Token;
 use crate::transport::Transport;
 
 /// How long to wait for the transport to close after the event loop has panicked.
-const CLOSING: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A placeholder for the member's address until the transport is known.
 const NOWHERE: Endpoint = Endpoint::single(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1));
 
@@ -320,7 +320,7 @@ impl Builder {
                 // without a system call in between.
                 if let Err(error) = runtime.block_on(runtime.spawn(driver.run(has_sockets))) {
                     // The driver panicked. Close the port, so that peers see a crash.
-                    runtime.block_on(async { timeout(CLOSING, kept.close()).await.ok() });
+                    runtime.block_on(async { timeout(CLOSE_TIMEOUT, kept.close()).await.ok() });
                     resume_unwind(error.into_panic());
                 }
             }
@@ -342,7 +342,7 @@ impl Builder {
         let bound = transport.endpoint();
         let seeds = setup.stored_seeds.as_ref().unwrap_or(&configured).names();
         let follows_routes = self.advertise.is_none() && bound.addr.ip().is_unspecified();
-        let found = if follows_routes { resolve::first_look(seeds, &lookup) } else { Vec::new() };
+        let found = if follows_routes { resolve::resolve_once(seeds, &lookup) } else { Vec::new() };
         setup.endpoint = advertise::choose(bound, self.advertise, &found);
         let open = |path: PathBuf| {
             let name = path.display().to_string();
@@ -350,8 +350,11 @@ impl Builder {
         };
         let tokens = self.token_file.map(open).transpose()?;
         setup.stored_token = tokens.as_ref().map_or(Token::NONE, TokenFile::newest);
-        let here =
-            Here { bound: bound.addr, advertised: setup.endpoint.addr, seat: setup.config.seat.clone() };
+        let here = LocalAddresses {
+            bound: bound.addr,
+            advertised: setup.endpoint.addr,
+            seat: setup.config.seat.clone(),
+        };
         let resolver = Resolver::new(here, lookup);
         let (mut driver, gms, events) =
             Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)?;

@@ -16,7 +16,7 @@ use crate::clients::{
 use crate::engine::{ClaimCall, ClaimRelease};
 use crate::roles::{Entry, Report};
 use crate::runtime::handle::Gms;
-use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request, Requests, Ticket};
+use crate::runtime::request::{ClaimHandle, ClaimUpdate, ClientCall, Listener, Request, Requests};
 use crate::token::Token;
 
 impl Gms {
@@ -33,12 +33,12 @@ impl Gms {
     pub async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError> {
         let ((_, requests), waits) = (self.parts(), request.waits);
         let (sender, mut update) = watch::channel(Err(ClaimError::Stopped));
-        let permit = requests.room(0).await.ok_or(ClaimError::Stopped)?;
-        let ticket = Ticket::open(self.parts(), request, Some(permit), |_| Listener::Client(sender));
+        let permit = requests.acquire_permits(0).await.ok_or(ClaimError::Stopped)?;
+        let claim = ClaimHandle::open(self.parts(), request, Some(permit), |_| Listener::Client(sender));
         loop {
             requests.unless_stopped(update.changed()).await?;
             if !update.borrow_and_update().as_ref().map_err(Clone::clone)?.turns.is_empty() || waits {
-                return Ok(ClientClaim { ticket, update });
+                return Ok(ClientClaim { claim, update });
             }
         }
     }
@@ -61,9 +61,9 @@ impl Gms {
     pub fn session(&self) -> ClientSession {
         static SESSIONS: AtomicU64 = AtomicU64::new(0);
         let (id, requests) = (SessionId(SESSIONS.fetch_add(1, Ordering::Relaxed)), self.parts().1.clone());
-        let (sender, has_news) = watch::channel(false);
-        requests.tell(Request::Client(ClientCall::OpenSession { id, has_news: sender }, None));
-        ClientSession { id, requests, has_news }
+        let (sender, has_updates) = watch::channel(false);
+        requests.send(Request::Client(ClientCall::OpenSession { id, has_updates: sender }, None));
+        ClientSession { id, requests, has_updates }
     }
 
     /// Returns the token of the turn in which work on `role` may run here now.
@@ -83,7 +83,7 @@ impl Gms {
 /// roles move when its leases expire.
 #[derive(Debug)]
 pub struct ClientClaim {
-    ticket: Arc<Ticket>,
+    claim: Arc<ClaimHandle>,
     update: watch::Receiver<ClaimUpdate>,
 }
 
@@ -91,7 +91,7 @@ impl ClientClaim {
     /// Names the claim in a session.
     #[doc(hidden)]
     pub fn id(&self) -> ClaimId {
-        self.ticket.id
+        self.claim.id
     }
 
     /// Keeps the claim alive, and extends the client's lease on these turns.
@@ -169,7 +169,7 @@ impl ClientClaim {
     pub async fn release(&self, turns: Vec<(String, Token)>) {
         let size = turns.len() + self.size().unwrap_or(0);
         let released = self.stop(size, ClaimRelease::Turns(turns)).await;
-        self.ticket.shared.wait_until_released(&released.unwrap_or_default()).await;
+        self.claim.shared.wait_until_released(&released.unwrap_or_default()).await;
     }
 
     /// Ends the claim and [releases](Self::release) all its turns.
@@ -177,7 +177,7 @@ impl ClientClaim {
     /// Call it only if the client says that its work has stopped.
     pub async fn close(&self) {
         let released = self.stop(0, ClaimRelease::Closed).await;
-        self.ticket.shared.wait_until_released(&released.unwrap_or_default()).await;
+        self.claim.shared.wait_until_released(&released.unwrap_or_default()).await;
     }
 
     /// Ends the claim of a client that is provably dead. A closed connection alone is no proof.
@@ -189,12 +189,12 @@ impl ClientClaim {
     }
 
     async fn stop(&self, turns: usize, how: ClaimRelease) -> Option<Vec<(String, Token)>> {
-        self.ticket.requests.call(turns, |reply| ClientCall::Release { id: self.ticket.id, how, reply }).await
+        self.claim.requests.call(turns, |reply| ClientCall::Release { id: self.claim.id, how, reply }).await
     }
 
     async fn call(&self, turns: usize, call: ClaimCall) -> ClaimUpdate {
-        let call = |reply| ClientCall::Call { id: self.ticket.id, call, reply };
-        match self.ticket.requests.call(turns + self.size()?, call).await {
+        let call = |reply| ClientCall::Call { id: self.claim.id, call, reply };
+        match self.claim.requests.call(turns + self.size()?, call).await {
             Some(answer @ (Ok(_) | Err(ClaimError::Options(_) | ClaimError::Address(_)))) => answer,
             // The engine forgets an ended claim at once, so only the update channel has the reason.
             Some(Err(_)) | None => Err(self.ended().await),
@@ -211,14 +211,14 @@ impl ClientClaim {
 pub struct ClientSession {
     id: SessionId,
     requests: Requests,
-    has_news: watch::Receiver<bool>,
+    has_updates: watch::Receiver<bool>,
 }
 
 impl ClientSession {
     /// Waits until a renewal would return an update.
     pub async fn news(&mut self) {
         // If the member has stopped, the renewal says so.
-        drop(self.has_news.wait_for(|has_news| *has_news).await);
+        drop(self.has_updates.wait_for(|has_updates| *has_updates).await);
     }
 
     /// Renews the claims. Returns `None` if another session has taken one over. Drop the session if
@@ -236,6 +236,6 @@ impl ClientSession {
 
 impl Drop for ClientSession {
     fn drop(&mut self) {
-        self.requests.tell(Request::Client(ClientCall::CloseSession(self.id), None));
+        self.requests.send(Request::Client(ClientCall::CloseSession(self.id), None));
     }
 }

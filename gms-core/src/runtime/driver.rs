@@ -13,7 +13,7 @@
 //! registration for a role or lock, and a *turn* is one term of owning it.
 
 mod addresses;
-mod nap;
+mod loop_timer;
 mod requests;
 
 use std::collections::BTreeMap;
@@ -34,10 +34,9 @@ use crate::io::{Command, CommandToken, Destination, Input, Output, Update};
 use crate::member::{Member, MemberId};
 use crate::message::{DatagramBody, Message, Note};
 use crate::roles::{Progress, names_max};
-use crate::runtime::effects::{Effects, Report};
+use crate::runtime::effects::{Completion, Effects};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{EventSink, EventStream};
-use crate::runtime::feeding::Watch;
 use crate::runtime::handle::Gms;
 use crate::runtime::priority::SeedPriority;
 use crate::runtime::questions::Questions;
@@ -48,6 +47,7 @@ use crate::runtime::state_dir::Write;
 use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{StepKind, Tracer};
 use crate::runtime::warnings::Warnings;
+use crate::runtime::watchdog_state::Watchdogs;
 use crate::seeds::SeedName;
 use crate::time::{Timestamp, WallClock};
 use crate::token::Token;
@@ -55,14 +55,14 @@ use crate::transport::{Incoming, Transport, TransportError};
 use crate::view::View;
 
 use addresses::Addresses;
-use nap::Nap;
+use loop_timer::LoopTimer;
 
 /// The maximum number of batches read in one iteration, so that a flood can't starve the timers.
 const RECEIVES_PER_ITERATION: usize = 32;
 /// The maximum number of application requests handled in one iteration.
 const REQUESTS_PER_ITERATION: usize = 256;
 /// If the loop wakes this late, the whole process is assumed to have been paused.
-const STOOD_STILL: Duration = Duration::from_millis(100);
+const PAUSE_THRESHOLD: Duration = Duration::from_millis(100);
 
 /// One member's loop, over all its incarnations.
 pub(super) struct Driver {
@@ -90,7 +90,7 @@ pub(super) struct Driver {
     addresses: Addresses,
     requests: mpsc::UnboundedReceiver<Request>,
     requests_open: bool,
-    watch: Watch,
+    watchdogs: Watchdogs,
     warnings: Warnings,
     questions: Questions,
     pub(super) priority: SeedPriority,
@@ -106,8 +106,8 @@ pub(super) struct Driver {
     commands: u64,
     last_now: Timestamp,
     incoming: Vec<Incoming>,
-    reports: Vec<Report>,
-    asked: Vec<Request>,
+    completions: Vec<Completion>,
+    queued_requests: Vec<Request>,
     /// Whether the node's addresses for the seeds (the voting members) may be out of date.
     seeds_changed: bool,
     /// Whether one of the application's turns may have ended since the kill timer was last updated.
@@ -163,7 +163,7 @@ impl Driver {
             addresses: Addresses::new(now),
             requests,
             requests_open: true,
-            watch: Watch::default(),
+            watchdogs: Watchdogs::default(),
             warnings: Warnings::default(),
             questions: Questions::default(),
             priority: SeedPriority::default(),
@@ -176,8 +176,8 @@ impl Driver {
             commands: 0,
             last_now: now,
             incoming: Vec::new(),
-            reports: Vec::new(),
-            asked: Vec::new(),
+            completions: Vec::new(),
+            queued_requests: Vec::new(),
             seeds_changed: true,
             turns_changed: false,
             ended: None,
@@ -189,9 +189,9 @@ impl Driver {
     /// Runs until the member has stopped. `has_sockets` is true if this thread also polls the
     /// transport's sockets.
     pub(super) async fn run(mut self, has_sockets: bool) {
-        let mut nap = if has_sockets { Nap::beside_sockets() } else { Nap::default() };
+        let mut loop_timer = if has_sockets { LoopTimer::with_kernel_timer() } else { LoopTimer::default() };
         let reason = loop {
-            match self.iterate(&mut nap).await {
+            match self.iterate(&mut loop_timer).await {
                 Ok(()) => {}
                 Err(error) => break StopReason::TransportFailed(error.to_string()),
             }
@@ -202,10 +202,10 @@ impl Driver {
         self.finish(reason).await;
     }
 
-    async fn iterate(&mut self, nap: &mut Nap) -> Result<(), TransportError> {
+    async fn iterate(&mut self, loop_timer: &mut LoopTimer) -> Result<(), TransportError> {
         let before = clock::now();
         let planned = self.deadline().max(before);
-        if planned == before || !self.wait(nap, planned).await? {
+        if planned == before || !self.wait(loop_timer, planned).await? {
             // Frames, probes and perhaps the sockets are tasks on this thread. Let them run even
             // under constant load.
             tokio::task::yield_now().await;
@@ -219,32 +219,33 @@ impl Driver {
         self.engine
             .handle(now, Input::Update(Update::StaggerHeartbeats(!self.transport.watch_shows_crashes())));
         self.engine.begin_batch();
-        self.take_incoming(now);
-        self.take_reports(now);
-        self.take_requests(now);
-        self.take_seeds(now);
+        self.handle_incoming(now);
+        self.handle_completions(now);
+        self.handle_requests(now);
+        self.update_seed_addresses(now);
         self.follow_addresses(now);
-        self.look_after(now);
+        self.check_watchdogs_and_rejoin(now);
         //= docs/protocol.md#fd-26
-        self.hand_over(now, Input::Timeout);
+        self.handle_input(now, Input::Timeout);
         self.engine.advance(now);
         self.free_names();
         self.publish();
-        self.answer_orders();
-        self.carry_out(now).await
+        self.reply_to_job_commands();
+        self.perform_outputs(now).await
     }
 
     fn deadline(&self) -> Timestamp {
-        if self.effects.has_reports() || self.seeds_changed {
+        if self.effects.has_completions() || self.seeds_changed {
             return Timestamp::ZERO;
         }
         let engine = self.engine.poll_timeout().unwrap_or(Timestamp::FAR_FUTURE);
-        engine.min(self.watch.deadline()).min(self.addresses.deadline())
+        engine.min(self.watchdogs.deadline()).min(self.addresses.deadline())
     }
 
     /// Waits for work, at most until `until`. Returns `true` if it slept and the transport woke it.
-    async fn wait(&mut self, nap: &mut Nap, until: Timestamp) -> Result<bool, TransportError> {
-        let Self { transport, effects, resolver, requests, incoming, reports, asked, .. } = self;
+    async fn wait(&mut self, loop_timer: &mut LoopTimer, until: Timestamp) -> Result<bool, TransportError> {
+        let Self { transport, effects, resolver, requests, incoming, completions, queued_requests, .. } =
+            self;
         let (mut receive, mut polls) = (transport.receive(incoming), 0);
         let receive = poll_fn(|context| {
             polls += 1;
@@ -252,13 +253,13 @@ impl Driver {
         });
         tokio::select! {
             has_slept = receive => return has_slept,
-            report = effects.wait(), if effects.is_busy() => reports.extend(report),
+            report = effects.wait(), if effects.is_busy() => completions.extend(report),
             request = requests.recv(), if self.requests_open => match request {
-                Some(request) => asked.push(request),
+                Some(request) => queued_requests.push(request),
                 None => self.requests_open = false,
             },
             () = resolver.wait() => self.seeds_changed = true,
-            () = nap.until(until) => {}
+            () = loop_timer.until(until) => {}
         }
         Ok(false)
     }
@@ -276,10 +277,10 @@ impl Driver {
                 break;
             }
         }
-        self.effects.take(&mut self.reports);
-        while self.asked.len() < REQUESTS_PER_ITERATION {
+        self.effects.take(&mut self.completions);
+        while self.queued_requests.len() < REQUESTS_PER_ITERATION {
             let Ok(request) = self.requests.try_recv() else { break };
-            self.asked.push(request);
+            self.queued_requests.push(request);
         }
         Ok(())
     }
@@ -294,16 +295,16 @@ impl Driver {
         let nanos = u64::try_from(delay.as_nanos()).unwrap_or(u64::MAX);
         self.shared.counters.loop_delay_max_nanos.raise_to(nanos);
         self.shared.counters.measures.loop_delay.record(delay);
-        if delay >= STOOD_STILL {
-            self.watch.forgive(delay);
+        if delay >= PAUSE_THRESHOLD {
+            self.watchdogs.extend_deadlines(delay);
         }
     }
 
-    fn take_incoming(&mut self, now: Timestamp) {
+    fn handle_incoming(&mut self, now: Timestamp) {
         let mut incoming = std::mem::take(&mut self.incoming);
         for arrival in incoming.drain(..) {
-            match self.understand(now, arrival) {
-                Ok(input) => self.hand_over(now, input),
+            match self.decode_input(now, arrival) {
+                Ok(input) => self.handle_input(now, input),
                 Err(error) => {
                     self.shared.counters.dropped.add_one(error.cause());
                     tracing::debug!(target: "gms::malformed", %error);
@@ -313,7 +314,7 @@ impl Driver {
         self.incoming = incoming;
     }
 
-    fn understand(&mut self, now: Timestamp, arrival: Incoming) -> Result<Input, DecodeError> {
+    fn decode_input(&mut self, now: Timestamp, arrival: Incoming) -> Result<Input, DecodeError> {
         let counters = &self.shared.counters;
         Ok(match arrival {
             Incoming::Datagram { from, received_at, bytes } => {
@@ -328,7 +329,7 @@ impl Driver {
                 };
                 counters.datagrams_received.add_one(datagram.body.name());
                 if matches!(datagram.body, DatagramBody::Heartbeat { .. }) {
-                    counters.measures.take_heartbeat(from, received_at);
+                    counters.measures.record_heartbeat(from, received_at);
                 }
                 if self.engine.node().me().seat.is_some() {
                     self.priority.handle_datagram(now, from, &datagram.body, &*self.transport);
@@ -377,9 +378,9 @@ impl Driver {
     }
 
     /// Checks the application's watchdogs, and rejoins if that is due.
-    fn look_after(&mut self, now: Timestamp) {
-        if let Some(sick) = self.watch.look(now) {
-            self.hand_over(now, Input::Command(Command::SetSick(sick)));
+    fn check_watchdogs_and_rejoin(&mut self, now: Timestamp) {
+        if let Some(hung) = self.watchdogs.poll(now) {
+            self.handle_input(now, Input::Command(Command::SetSick(hung)));
         }
         if self.engine.is_rejoin_due(now)
             && !self.waits_for_name(now)
@@ -397,41 +398,41 @@ impl Driver {
         self.shared.counters.incarnations.add_one();
         self.transport.identify(id);
         self.me = Arc::new(self.engine.record().clone());
-        self.resolver.again();
+        self.resolver.refresh_all();
         self.seeds_changed = true;
-        if self.watch.is_sick() {
-            self.hand_over(now, Input::Command(Command::SetSick(true)));
+        if self.watchdogs.is_hung() {
+            self.handle_input(now, Input::Command(Command::SetSick(true)));
         }
         Ok(())
     }
 
-    fn hand_over(&mut self, now: Timestamp, input: Input) {
+    fn handle_input(&mut self, now: Timestamp, input: Input) {
         self.engine.handle(now, input);
         if let Some(cause) = self.engine.node().dropped() {
             self.shared.counters.dropped.add_one(cause.name());
         }
     }
 
-    fn take_reports(&mut self, now: Timestamp) {
-        let mut reports = std::mem::take(&mut self.reports);
-        for report in reports.drain(..) {
+    fn handle_completions(&mut self, now: Timestamp) {
+        let mut completions = std::mem::take(&mut self.completions);
+        for report in completions.drain(..) {
             match report {
-                Report::FrameFailed { token, to, name, failure } => {
+                Completion::FrameFailed { token, to, name, failure } => {
                     self.shared.counters.frames_failed.add_one();
                     self.trace.record(now, &self.me, StepKind::FrameFailed { to, name, failure });
-                    self.hand_over(now, Input::FrameFailed { token, failure });
+                    self.handle_input(now, Input::FrameFailed { token, failure });
                 }
-                Report::WatchEnded { watch, address, report } => {
+                Completion::WatchEnded { watch, address, report } => {
                     self.trace.record(now, &self.me, StepKind::WatchEnded { address, end: report.end });
-                    self.hand_over(now, Input::WatchEnded { watch, report });
+                    self.handle_input(now, Input::WatchEnded { watch, report });
                 }
-                Report::ProbeDone { probe, target, outcome } => {
+                Completion::ProbeDone { probe, target, outcome } => {
                     self.trace.record(now, &self.me, StepKind::ProbeDone { target: &target, outcome });
-                    self.hand_over(now, Input::ProbeDone { probe, outcome });
+                    self.handle_input(now, Input::ProbeDone { probe, outcome });
                 }
             }
         }
-        self.reports = reports;
+        self.completions = completions;
     }
 
     /// Publishes the member's state to the handles. Call it before sending, so that the application
@@ -473,12 +474,12 @@ impl Driver {
     }
 
     /// Carries out the engine's outputs, in their order; datagrams leave in one batch.
-    async fn carry_out(&mut self, now: Timestamp) -> Result<(), TransportError> {
+    async fn perform_outputs(&mut self, now: Timestamp) -> Result<(), TransportError> {
         while let Some(output) = self.engine.poll_output(now) {
-            self.carry_out_one(now, output);
+            self.perform_output(now, output);
         }
         while let Some(id) = self.engine.poll_woken_session() {
-            self.tell_session(id);
+            self.notify_session(id);
         }
         // Deliver the remaining turns: those of locks have no `RoleAcquired` event.
         std::mem::take(&mut self.granted).into_values().for_each(deliver);
@@ -494,7 +495,7 @@ impl Driver {
         Ok(())
     }
 
-    fn carry_out_one(&mut self, now: Timestamp, output: Output) {
+    fn perform_output(&mut self, now: Timestamp, output: Output) {
         let counters = &self.shared.counters;
         match output {
             Output::Send { to, datagram } => match self.effects.send(to, &datagram) {
@@ -531,12 +532,12 @@ impl Driver {
                 self.effects.send_datagram_on_stream(to, &datagram, deadline);
             }
             Output::Told { from, body } => self.questions.handle_note(from, body),
-            other => self.carry_out_other(now, other),
+            other => self.perform_non_message(now, other),
         }
     }
 
     /// Performs an output that is not a message between members.
-    fn carry_out_other(&mut self, now: Timestamp, output: Output) {
+    fn perform_non_message(&mut self, now: Timestamp, output: Output) {
         let counters = &self.shared.counters;
         match output {
             Output::Send { .. }
@@ -573,7 +574,7 @@ impl Driver {
                 drop(self.state_writer.as_ref().map(|to| to.send(Write::Seeds(list))))
             }
             Output::StoreMemo(memo) => drop(self.state_writer.as_ref().map(|to| to.send(Write::Memo(memo)))),
-            Output::Claim(id, state) => self.tell_listener(now, id, state),
+            Output::Claim(id, state) => self.notify_listener(now, id, state),
             Output::Ended(reason) => self.node_ended(now, reason),
             Output::Stopped(reason) => drop(self.ended.get_or_insert(reason)),
         }
@@ -606,7 +607,7 @@ impl Driver {
         if !self.engine.is_running() || self.ended.is_some() {
             return;
         }
-        let reason = self.excuse(now, reason);
+        let reason = self.retry_if_moved(now, reason);
         let failure = match &reason {
             StopReason::JoinFailed(failure) => Some(failure.to_string().replace("\n ", ";")),
             _ => None,
@@ -630,7 +631,7 @@ impl Driver {
             let _ = timeout(LAST_FRAMES, self.effects.finish_frames()).await;
         }
         self.effects.reset();
-        if timeout(CLOSING, Arc::clone(&self.transport).close()).await.is_err() {
+        if timeout(CLOSE_TIMEOUT, Arc::clone(&self.transport).close()).await.is_err() {
             tracing::warn!(target: "gms::transport_not_closed", transport = self.transport.name());
         }
         if !matches!(reason, StopReason::Aborted) {
@@ -680,7 +681,7 @@ const LAST_FRAMES: Duration = Duration::from_secs(1);
 /// How long it waits for its disk.
 const LAST_WRITES: Duration = Duration::from_secs(5);
 /// How long it waits for its transport to close.
-const CLOSING: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Wakes all waiting handles if the loop panics.
 impl Drop for Driver {

@@ -2,7 +2,7 @@
 //!
 //! Datagrams are sent in one batch for each iteration. Everything that waits for a peer is a
 //! background task: *frames* (messages on streams), *probes* (checks over a new connection) and
-//! *watches* (idle connections whose end signals a crash). Results come back as [`Report`]s.
+//! *watches* (idle connections whose end signals a crash). Results come back as [`Completion`]s.
 //!
 //! Frames in flight are limited. Those to dead hosts pile up until they time out, so each
 //! destination has a small reserve that keeps live peers reachable.
@@ -41,7 +41,7 @@ const UNSHARED_WATCH_MAX: Duration = Duration::from_secs(5);
 
 /// The result of I/O that the protocol requested.
 #[derive(Debug)]
-pub(super) enum Report {
+pub(super) enum Completion {
     /// A frame was not delivered.
     FrameFailed { token: FrameToken, to: Destination, name: &'static str, failure: SendFailure },
     /// A probe ended.
@@ -52,9 +52,9 @@ pub(super) enum Report {
 
 /// The result of a background task.
 enum Done {
-    Frame { to: Destination, bytes: usize, failed: Option<Report> },
-    Probe { probe: ProbeId, report: Report },
-    Watch { watch: WatchId, report: Report },
+    Frame { to: Destination, bytes: usize, failed: Option<Completion> },
+    Probe { probe: ProbeId, report: Completion },
+    Watch { watch: WatchId, report: Completion },
     Answer,
 }
 
@@ -70,11 +70,11 @@ pub(super) struct Effects {
     frame_bytes: usize,
     answers: usize,
     /// Frames that could not be queued. They are reported in the next iteration.
-    refused: Vec<Report>,
+    rejected: Vec<Completion>,
     /// This iteration's encoded datagrams, concatenated.
     datagrams: Vec<u8>,
     /// The destination and byte range of each one.
-    places: Vec<(SocketAddr, Range<usize>)>,
+    ranges: Vec<(SocketAddr, Range<usize>)>,
     batch: Vec<Outgoing>,
 }
 
@@ -89,9 +89,9 @@ impl Effects {
             frames_to: BTreeMap::new(),
             frame_bytes: 0,
             answers: 0,
-            refused: Vec::new(),
+            rejected: Vec::new(),
             datagrams: Vec::new(),
-            places: Vec::new(),
+            ranges: Vec::new(),
             batch: Vec::new(),
         }
     }
@@ -100,7 +100,7 @@ impl Effects {
     pub(super) fn send(&mut self, to: SocketAddr, datagram: &Datagram) -> Result<(), EncodeError> {
         let start = self.datagrams.len();
         codec::encode_datagram(datagram, &mut self.datagrams)?;
-        self.places.push((to, start..self.datagrams.len()));
+        self.ranges.push((to, start..self.datagrams.len()));
         Ok(())
     }
 
@@ -109,7 +109,7 @@ impl Effects {
         let start = self.datagrams.len();
         match codec::encode_frame(frame, &mut self.datagrams) {
             Ok(()) if self.datagrams.len() - start <= DATAGRAM_BYTES_MAX => {
-                self.places.push((to, start..self.datagrams.len()));
+                self.ranges.push((to, start..self.datagrams.len()));
             }
             _ => self.datagrams.truncate(start),
         }
@@ -119,18 +119,18 @@ impl Effects {
     pub(super) fn send_note_in_datagram(&mut self, to: SocketAddr, note: &Note) {
         let start = self.datagrams.len();
         if codec::encode_note(note, &mut self.datagrams).is_ok() {
-            self.places.push((to, start..self.datagrams.len()));
+            self.ranges.push((to, start..self.datagrams.len()));
         }
     }
 
     /// Hands this iteration's batch to the transport.
     pub(super) async fn flush(&mut self) -> Result<(), TransportError> {
-        if self.places.is_empty() {
+        if self.ranges.is_empty() {
             return Ok(());
         }
-        let room = self.datagrams.len();
-        let bytes = Bytes::from(std::mem::replace(&mut self.datagrams, Vec::with_capacity(room)));
-        let outgoing = self.places.drain(..).map(|(to, place)| Outgoing { to, bytes: bytes.slice(place) });
+        let capacity = self.datagrams.len();
+        let bytes = Bytes::from(std::mem::replace(&mut self.datagrams, Vec::with_capacity(capacity)));
+        let outgoing = self.ranges.drain(..).map(|(to, range)| Outgoing { to, bytes: bytes.slice(range) });
         self.batch.extend(outgoing);
         self.transport.send(&mut self.batch).await
     }
@@ -145,11 +145,11 @@ impl Effects {
         deadline: Duration,
     ) {
         let name = frame.body.name();
-        let failed = move |failure| Report::FrameFailed { token, to, name, failure };
+        let failed = move |failure| Completion::FrameFailed { token, to, name, failure };
         if let Err(failure) =
             self.stream(to, deadline, |out| codec::encode_frame(frame, out), move |why| Some(failed(why)))
         {
-            self.refused.push(failed(failure));
+            self.rejected.push(failed(failure));
         }
     }
 
@@ -179,7 +179,7 @@ impl Effects {
         to: Destination,
         deadline: Duration,
         encode: impl FnOnce(&mut Vec<u8>) -> Result<(), EncodeError>,
-        failed: impl FnOnce(SendFailure) -> Option<Report> + Send + 'static,
+        failed: impl FnOnce(SendFailure) -> Option<Completion> + Send + 'static,
     ) -> Result<(), SendFailure> {
         let has_reserve = self.frames_to.get(&to).is_none_or(|frames| *frames < FRAMES_RESERVED);
         let frames_max = FRAMES_IN_FLIGHT_MAX * if has_reserve { FRAMES_RESERVED } else { 1 };
@@ -208,12 +208,12 @@ impl Effects {
     /// Starts a probe in the background.
     pub(super) fn start_probe(&mut self, probe: ProbeId, target: CheckTarget, deadline: Duration) {
         let transport = Arc::clone(&self.transport);
-        let question = Bytes::from(codec::encode_check_request(&target.request));
+        let request = Bytes::from(codec::encode_check_request(&target.request));
         let task = self.tasks.spawn(async move {
-            let asked = transport.probe(target.address, question, deadline);
+            let asked = transport.probe(target.address, request, deadline);
             let reply = timeout(deadline.saturating_add(SLACK), asked).await.unwrap_or(ProbeReply::TimedOut);
             let outcome = outcome_of(&reply, &target.request);
-            Done::Probe { probe, report: Report::ProbeDone { probe, target, outcome } }
+            Done::Probe { probe, report: Completion::ProbeDone { probe, target, outcome } }
         });
         self.probes.insert(probe, task);
     }
@@ -233,7 +233,7 @@ impl Effects {
                 Some(member) => hold(transport.open_watch(address, member).await).await,
                 None => transport.watch(address).await.into(),
             };
-            Done::Watch { watch, report: Report::WatchEnded { watch, address, report } }
+            Done::Watch { watch, report: Completion::WatchEnded { watch, address, report } }
         });
         self.watches.insert(watch, task);
     }
@@ -261,8 +261,8 @@ impl Effects {
     }
 
     /// Whether [`Effects::take`] has something without waiting.
-    pub(super) fn has_reports(&self) -> bool {
-        !self.refused.is_empty()
+    pub(super) fn has_completions(&self) -> bool {
+        !self.rejected.is_empty()
     }
 
     /// Whether tasks run.
@@ -271,7 +271,7 @@ impl Effects {
     }
 
     /// Waits until a task ends. This method is cancel safe.
-    pub(super) async fn wait(&mut self) -> Option<Report> {
+    pub(super) async fn wait(&mut self) -> Option<Completion> {
         match self.tasks.join_next().await {
             Some(ended) => self.report(ended),
             None => std::future::pending().await,
@@ -279,8 +279,8 @@ impl Effects {
     }
 
     /// Appends all available results to `into`, without waiting.
-    pub(super) fn take(&mut self, into: &mut Vec<Report>) {
-        into.append(&mut self.refused);
+    pub(super) fn take(&mut self, into: &mut Vec<Completion>) {
+        into.append(&mut self.rejected);
         while let Some(ended) = self.tasks.try_join_next() {
             into.extend(self.report(ended));
         }
@@ -298,7 +298,7 @@ impl Effects {
         *self = Self::new(Arc::clone(&self.transport));
     }
 
-    fn report(&mut self, ended: Result<Done, JoinError>) -> Option<Report> {
+    fn report(&mut self, ended: Result<Done, JoinError>) -> Option<Completion> {
         let done = match ended {
             Ok(done) => done,
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),

@@ -55,7 +55,7 @@ type Installed = Option<Arc<StampedEvent>>;
 
 /// An event in the ring buffer.
 #[derive(Clone, Debug)]
-struct Entry {
+struct BufferedEvent {
     stamped: Arc<StampedEvent>,
     /// The last view before this event, from which a lagging reader catches up.
     installed_before: Installed,
@@ -93,7 +93,7 @@ impl EventStream {
         let (received, receiver) = ready!(Pin::new(receiving).poll(context));
         self.receiving = (!matches!(received, Err(RecvError::Closed))).then(|| receive(receiver));
         Poll::Ready(match received {
-            Ok(Entry { stamped, installed_before }) => {
+            Ok(BufferedEvent { stamped, installed_before }) => {
                 self.catch_up(installed_before);
                 if stamped.installed_view().is_some() {
                     self.installed = Some(Arc::clone(&stamped));
@@ -155,8 +155,8 @@ impl std::fmt::Debug for EventStream {
     }
 }
 
-type Receiver = broadcast::Receiver<Entry>;
-type Received = (Result<Entry, RecvError>, Receiver);
+type Receiver = broadcast::Receiver<BufferedEvent>;
+type Received = (Result<BufferedEvent, RecvError>, Receiver);
 /// The wrapper and the bounds keep the auto traits that released programs may rely on.
 type Receiving = AssertUnwindSafe<Pin<Box<dyn Future<Output = Received> + Send + Sync>>>;
 
@@ -171,7 +171,7 @@ fn receive(mut receiver: Receiver) -> Receiving {
 pub(super) struct Subscriptions {
     name: Arc<str>,
     /// `None` once the loop has ended. Subscribers lock it briefly, and the loop only at its end.
-    sender: Mutex<Option<broadcast::Sender<Entry>>>,
+    sender: Mutex<Option<broadcast::Sender<BufferedEvent>>>,
     /// Held while an event is sent or a stream starts, so that each stream knows the view before
     /// its first event.
     installed: Mutex<Installed>,
@@ -209,7 +209,7 @@ impl Subscriptions {
 /// The sending side of the event streams, owned by the event loop.
 #[derive(Debug)]
 pub(super) struct EventSink {
-    sender: broadcast::Sender<Entry>,
+    sender: broadcast::Sender<BufferedEvent>,
     subscriptions: Arc<Subscriptions>,
     sequence: u64,
     /// Whether the next view is the first after a rejoin. The new node knows no earlier view, so
@@ -254,7 +254,7 @@ impl EventSink {
             *installed = Some(Arc::clone(&stamped));
         }
         // Sending fails only if there is no reader.
-        let _ = self.sender.send(Entry { stamped, installed_before });
+        let _ = self.sender.send(BufferedEvent { stamped, installed_before });
     }
 }
 

@@ -51,7 +51,7 @@ struct Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        self.requests.tell(Request::Leave);
+        self.requests.send(Request::Leave);
     }
 }
 
@@ -174,7 +174,7 @@ impl Gms {
     ///
     /// Returns [`CommandError::Stopped`] if the member has stopped.
     pub async fn status(&self) -> Result<Status, CommandError> {
-        self.inner.requests.ask(Request::Status).await
+        self.inner.requests.request(Request::Status).await
     }
 
     /// Returns the problems that need an operator, as far as this member can see: at most 16 of
@@ -184,7 +184,7 @@ impl Gms {
     ///
     /// [`CommandError::Stopped`].
     pub async fn warnings(&self) -> Result<Vec<Warning>, CommandError> {
-        let mut warnings = self.inner.requests.ask(Request::Warnings).await?;
+        let mut warnings = self.inner.requests.request(Request::Warnings).await?;
         // Compare role names in the caller's task: thousands of them would delay the event loop.
         warnings.extend(self.current_view().iter().flat_map(|view| similar_roles(view)));
         if let Some(seen) = self.certificate_status() {
@@ -219,7 +219,7 @@ impl Gms {
     /// Fails like [`Gms::suspect`], and with [`CommandError::NotNow`] if this member is removed
     /// meanwhile.
     pub async fn check(&self, member: MemberId) -> Result<Verdict, CommandError> {
-        self.inner.requests.ask(|reply| Request::Check { member, reply }).await.unwrap_or_else(|_| {
+        self.inner.requests.request(|reply| Request::Check { member, reply }).await.unwrap_or_else(|_| {
             let is_stopped = self.inner.shared.published().stopped.is_some();
             Err(if is_stopped { CommandError::Stopped } else { CommandError::NotNow })
         })
@@ -284,7 +284,7 @@ impl Gms {
         set: Vec<(String, String)>,
         remove: Vec<String>,
     ) -> Result<Vec<(String, String)>, CommandError> {
-        self.inner.requests.ask(|reply| Request::ChangeTags { set, remove, reply }).await?
+        self.inner.requests.request(|reply| Request::ChangeTags { set, remove, reply }).await?
     }
 
     /// Starts to hand over all roles of this member, and takes no new ones.
@@ -335,7 +335,7 @@ impl Gms {
     ///
     /// Fails if the change is not safe yet. The error says what to do first.
     pub async fn change_seeds(&self, change: SeedChange, confirmed: Vec<SeedName>) -> Result<(), SeedsError> {
-        self.inner.requests.ask(|reply| Request::ChangeSeeds { change, confirmed, reply }).await?
+        self.inner.requests.request(|reply| Request::ChangeSeeds { change, confirmed, reply }).await?
     }
 
     /// Starts a new cluster with the surviving seeds, after a majority was lost permanently.
@@ -348,7 +348,7 @@ impl Gms {
     /// Fails, and changes nothing, for the reasons in
     /// [`RecoveryRefusal`](crate::seeds::RecoveryRefusal).
     pub async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError> {
-        self.inner.requests.ask(|reply| Request::Recover { lost, reply }).await?
+        self.inner.requests.request(|reply| Request::Recover { lost, reply }).await?
     }
 
     /// Leaves the cluster, and waits until the member has stopped.
@@ -357,7 +357,7 @@ impl Gms {
     /// 5 s more if the state directory hangs. Drop your turns first, or their roles wait for 1.25
     /// member timeouts.
     pub async fn leave(&self) -> StopReason {
-        self.inner.requests.tell(Request::Leave);
+        self.inner.requests.send(Request::Leave);
         self.stopped().await
     }
 
@@ -368,7 +368,7 @@ impl Gms {
 
     /// Stops the member at once, without leaving. The others record a crash.
     pub fn abort(&self) {
-        self.inner.requests.tell(Request::Abort);
+        self.inner.requests.send(Request::Abort);
     }
 
     /// Creates a watchdog that you must [feed](Watchdog::feed) at least once per `timeout`.
@@ -417,7 +417,7 @@ impl Gms {
             }
         }
         let (answer, answered) = oneshot::channel();
-        self.inner.requests.tell(Request::Ask { member, question, answer });
+        self.inner.requests.send(Request::Ask { member, question, answer });
         let answered = tokio::time::timeout(timeout, self.inner.requests.unless_stopped(answered)).await;
         answered.map_err(|_| AskError::TimedOut)?.map_err(|_| AskError::Stopped)
     }
@@ -430,8 +430,8 @@ impl Gms {
     pub fn questions(&self) -> mpsc::Receiver<Question> {
         let (queue, questions) = mpsc::channel(questions::WAITING_MAX);
         let requests = self.inner.requests.clone();
-        let tell = Arc::new(move |to, body| requests.tell(Request::Tell(to, body)));
-        self.inner.requests.tell(Request::TakeQuestions(Inbox(queue, tell)));
+        let send_note = Arc::new(move |to, body| requests.send(Request::SendNote(to, body)));
+        self.inner.requests.send(Request::TakeQuestions(Inbox(queue, send_note)));
         questions
     }
 
@@ -441,6 +441,6 @@ impl Gms {
     }
 
     async fn command(&self, member: MemberId, command: Command) -> Result<(), CommandError> {
-        self.inner.requests.ask(|reply| Request::Command { member, command, reply }).await?
+        self.inner.requests.request(|reply| Request::Command { member, command, reply }).await?
     }
 }

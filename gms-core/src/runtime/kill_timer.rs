@@ -22,9 +22,9 @@ use crate::time::Timestamp;
 
 /// The lease under which turns run.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cover {
+pub(super) struct LeaseWindow {
     /// Identifies the lease by member id and lease number.
-    pub(super) name: (MemberId, u64),
+    pub(super) id: (MemberId, u64),
     pub(super) until: Timestamp,
     /// How long the application has to drop a turn that has ended.
     pub(super) grace: Duration,
@@ -34,8 +34,8 @@ pub(super) struct Cover {
 type IsOver = Box<dyn Fn() -> bool + Send>;
 
 #[derive(Default)]
-struct State {
-    cover: Option<Cover>,
+struct TimerState {
+    lease: Option<LeaseWindow>,
     /// The lease's new end, after a renewal that is not applied yet.
     renewed_until: Option<Timestamp>,
     /// The running turns, by guard number. They share one deadline, so a renewal takes constant
@@ -49,17 +49,17 @@ struct State {
     has_thread: bool,
 }
 
-impl State {
+impl TimerState {
     fn deadline(&self) -> Option<Timestamp> {
-        let cover = self.cover.filter(|it| !self.running.is_empty() && it.until < Timestamp::FAR_FUTURE);
-        self.ended.values().copied().chain(cover.map(|it| it.until + it.grace)).min()
+        let lease = self.lease.filter(|it| !self.running.is_empty() && it.until < Timestamp::FAR_FUTURE);
+        self.ended.values().copied().chain(lease.map(|it| it.until + it.grace)).min()
     }
 
     /// Marks the running turns that `pick` selects as ended, which freezes their deadline.
     fn end(&mut self, pick: impl Fn(&IsOver) -> bool) {
-        let Some(cover) = self.cover else { return };
+        let Some(lease) = self.lease else { return };
         // A lease may have run out long before the driver gets to say so.
-        let deadline = cover.until.min(clock::now()) + cover.grace;
+        let deadline = lease.until.min(clock::now()) + lease.grace;
         let over = self.running.extract_if(.., |_, is_over| pick(is_over));
         self.ended.extend(over.map(|(guard, _)| (guard, deadline)));
     }
@@ -67,7 +67,7 @@ impl State {
 
 #[derive(Default)]
 struct Inner {
-    state: Mutex<State>,
+    state: Mutex<TimerState>,
     changed: Condvar,
 }
 
@@ -78,13 +78,13 @@ impl std::fmt::Debug for Inner {
 }
 
 impl Inner {
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, TimerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns once the kernel has the deadline that follows from `state`.
-    fn arm(&self, state: MutexGuard<'_, State>) {
-        let is_behind = |state: &mut State| state.has_thread && state.armed != state.deadline();
+    fn arm(&self, state: MutexGuard<'_, TimerState>) {
+        let is_behind = |state: &mut TimerState| state.has_thread && state.armed != state.deadline();
         if state.armed != state.deadline() {
             self.changed.notify_all();
             drop(self.changed.wait_while(state, is_behind));
@@ -120,10 +120,10 @@ impl KillTimer {
         if state.has_thread {
             return Ok(());
         }
-        let (inner, (tell, created)) = (Arc::clone(&self.0), mpsc::channel());
+        let (inner, (sender, created)) = (Arc::clone(&self.0), mpsc::channel());
         let run = move || match kernel_timer() {
-            Ok(set) => tell.send(Ok(())).map(|()| inner.serve(set)),
-            Err(why) => tell.send(Err(why)),
+            Ok(set) => sender.send(Ok(())).map(|()| inner.serve(set)),
+            Err(why) => sender.send(Err(why)),
         };
         let thread = std::thread::Builder::new().name("gms-kill-timer".into()).spawn(run);
         thread.map_err(|error| OptionError::CannotKill(format!("the system gives no thread: {error}")))?;
@@ -132,10 +132,10 @@ impl KillTimer {
         Ok(())
     }
 
-    /// Guards a turn that started under the lease `name`. Returns `None` if it has ended already.
-    pub(super) fn guard(&self, name: (MemberId, u64), is_over: IsOver) -> Option<Guard> {
+    /// Guards a turn that started under the lease `id`. Returns `None` if it has ended already.
+    pub(super) fn guard(&self, id: (MemberId, u64), is_over: IsOver) -> Option<Guard> {
         let mut state = self.0.lock();
-        let is_covered = state.cover.is_some_and(|cover| cover.name == name && clock::now() < cover.until);
+        let is_covered = state.lease.is_some_and(|lease| lease.id == id && clock::now() < lease.until);
         if !is_covered || is_over() {
             return None;
         }
@@ -148,14 +148,14 @@ impl KillTimer {
 
     /// Follows the member's lease. A renewal waits for [`Self::renew`], because the same step may
     /// have ended a turn.
-    pub(super) fn follow(&self, mut cover: Option<Cover>) {
+    pub(super) fn follow(&self, mut lease: Option<LeaseWindow>) {
         let mut state = self.0.lock();
-        state.renewed_until = cover.map(|new| new.until);
-        match (state.cover, &mut cover) {
-            (Some(old), Some(new)) if old.name == new.name => new.until = new.until.min(old.until),
+        state.renewed_until = lease.map(|new| new.until);
+        match (state.lease, &mut lease) {
+            (Some(old), Some(new)) if old.id == new.id => new.until = new.until.min(old.until),
             _ => state.end(|_| true),
         }
-        state.cover = cover;
+        state.lease = lease;
         self.0.arm(state);
     }
 
@@ -166,8 +166,8 @@ impl KillTimer {
         if have_turns_changed {
             state.end(|is_over| is_over());
         }
-        if let (Some(until), Some(cover)) = (state.renewed_until.take(), &mut state.cover) {
-            cover.until = until;
+        if let (Some(until), Some(lease)) = (state.renewed_until.take(), &mut state.lease) {
+            lease.until = until;
         }
         self.0.arm(state);
     }

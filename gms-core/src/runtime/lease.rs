@@ -20,7 +20,7 @@ use crate::token::Token;
 #[derive(Clone, Debug)]
 pub struct Lease {
     pub(super) shared: Arc<Shared>,
-    pub(super) name: Option<(MemberId, u64)>,
+    pub(super) id: Option<(MemberId, u64)>,
     token: Token,
 }
 
@@ -29,7 +29,7 @@ impl Lease {
     pub(super) fn current(shared: &Arc<Shared>) -> Self {
         let published = shared.published();
         let token = published.lease.map_or(Token::NONE, |lease| lease.token);
-        Self { shared: Arc::clone(shared), name: published.lease_name(), token }
+        Self { shared: Arc::clone(shared), id: published.lease_id(), token }
     }
 
     /// The fencing token: larger than that of every lease in an earlier cluster. Hand it to stores
@@ -49,7 +49,7 @@ impl Lease {
     }
 
     fn remaining_in(&self, published: &Published) -> Duration {
-        let lease = if published.lease_name() == self.name { published.lease } else { None };
+        let lease = if published.lease_id() == self.id { published.lease } else { None };
         let remaining = lease.map_or(Duration::ZERO, |lease| lease.until.since(clock::now()));
         // A sole seed's lease is unlimited, but only until another member becomes a seed. If that
         // can happen, promise at most one member timeout.
@@ -61,12 +61,12 @@ impl Lease {
     /// Waits until the lease has ended, even if the member's own thread is stuck.
     pub async fn ended(&self) {
         // Recheck periodically: an unlimited lease gets an expiry when seeds are added.
-        let look_again =
+        let recheck_interval =
             self.shared.published().view.as_ref().map_or(Duration::ZERO, |view| view.timing().member_timeout);
         while self.is_valid() {
             tokio::select! {
                 () = self.shared.wait_for(|published| self.remaining_in(published).is_zero().then_some(())) => {}
-                () = alarm::sleep(self.remaining().min(look_again)) => {}
+                () = alarm::sleep(self.remaining().min(recheck_interval)) => {}
             }
         }
     }

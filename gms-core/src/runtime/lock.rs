@@ -6,7 +6,7 @@
 use crate::clients::{ClaimError, ClaimRequest};
 use crate::roles::RoleOptions;
 use crate::runtime::handle::Gms;
-use crate::runtime::request::Ticket;
+use crate::runtime::request::ClaimHandle;
 use crate::runtime::turn::Turn;
 
 impl Gms {
@@ -84,10 +84,10 @@ impl Gms {
             shared.kill_timer.start()?;
         }
         loop {
-            let permit = requests.room(0).await.ok_or(ClaimError::Stopped)?;
-            let (ticket, mut grants) = Ticket::open_own(self.parts(), request.clone(), Some(permit));
+            let permit = requests.acquire_permits(0).await.ok_or(ClaimError::Stopped)?;
+            let (claim, mut grants) = ClaimHandle::open_own(self.parts(), request.clone(), Some(permit));
             // With `kill_if_late`, a turn that has already ended is released. Queue again then.
-            if let Some(turn) = Turn::begin(&ticket, ticket.next(&mut grants).await?) {
+            if let Some(turn) = Turn::start(&claim, claim.next(&mut grants).await?) {
                 return Ok(turn);
             }
         }

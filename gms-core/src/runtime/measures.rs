@@ -57,7 +57,7 @@ pub(super) struct Measures {
 
 impl Measures {
     /// Records the interval since the sender's previous heartbeat.
-    pub(super) fn take_heartbeat(&self, from: SocketAddr, at: Timestamp) {
+    pub(super) fn record_heartbeat(&self, from: SocketAddr, at: Timestamp) {
         let mut heartbeats = self.heartbeats.lock().unwrap_or_else(PoisonError::into_inner);
         if heartbeats.len() >= SENDERS_MAX {
             heartbeats.clear();
@@ -217,7 +217,7 @@ mod tests {
     fn heartbeats_are_timed_sender_by_sender() {
         let measures = Measures::default();
         for (from, ms) in [(1, 0), (2, 100), (1, 1000), (2, 1400)] {
-            measures.take_heartbeat(addr(from), Timestamp::from_millis(ms));
+            measures.record_heartbeat(addr(from), Timestamp::from_millis(ms));
         }
         let intervals = measures.snapshot().heartbeat_interval;
         assert_eq!((intervals.count(), intervals.sum), (2, Duration::from_millis(2300)));

@@ -61,7 +61,7 @@ impl Metrics {
     /// Builds the metrics from a member's counters and status.
     pub fn of(stats: &Stats, status: &Status) -> Self {
         let mut list = List(Vec::new());
-        list.standing(status);
+        list.quorum_state(status);
         list.traffic(stats);
         list.health(stats);
         list.jobs(status);
@@ -74,7 +74,7 @@ struct List(Vec<Metric>);
 impl List {
     /// Adds the gauges for the lease, the view (the member list) and the seeds (the voting
     /// members).
-    fn standing(&mut self, status: &Status) {
+    fn quorum_state(&mut self, status: &Status) {
         let view = status.view.as_deref();
         let quorum = &status.quorum;
         let is_suspect = |row: &&crate::event::MemberRow| row.status != MemberStatus::Alive;

@@ -29,7 +29,6 @@ mod durable;
 mod effects;
 mod errors;
 mod events;
-mod feeding;
 mod handle;
 mod kill_timer;
 mod lease;
@@ -51,6 +50,7 @@ mod token_file;
 mod turn;
 mod warnings;
 mod watchdog;
+mod watchdog_state;
 
 pub use crate::io::{CommandError, ForgetError, MoveError, OrderError, SeedsError};
 pub use advertise::Advertise;

@@ -25,17 +25,17 @@ const NICE: i32 = -20;
 
 /// The seed raises its priority above this many members or joiners. With a higher threshold, it
 /// could starve before reaching it.
-const FEW_MAX: usize = 16;
+const RAISE_THRESHOLD: usize = 16;
 /// How long a discovery request counts as a joiner. They must expire, because `gms doctor` sends
 /// them too, each time from a new port.
-const JOINER_COUNTS: Duration = Duration::from_secs(5);
+const JOINER_WINDOW: Duration = Duration::from_secs(5);
 
 /// Decides when to raise the priority, which happens at most once.
 #[derive(Debug, Default)]
 pub(super) struct SeedPriority {
     pub(super) is_wanted: bool,
     /// The error from raising the priority, until it is logged.
-    refusal: Option<io::Error>,
+    error: Option<io::Error>,
     /// The senders and times of recent discovery requests.
     joiners: Vec<(SocketAddr, Timestamp)>,
 }
@@ -43,12 +43,12 @@ pub(super) struct SeedPriority {
 impl SeedPriority {
     /// Raises the priority if `me` is a voter among many members. Call it on the member's thread.
     pub(super) fn handle_view(&mut self, view: &View, me: &MemberId, transport: &dyn Transport) {
-        if self.is_wanted && view.len() > FEW_MAX && view.is_holder(me) {
+        if self.is_wanted && view.len() > RAISE_THRESHOLD && view.is_holder(me) {
             self.raise(transport);
         }
         // Warn only in a large cluster. A small one works well enough at normal priority.
         if reach::is_large(view)
-            && let Some(error) = self.refusal.take()
+            && let Some(error) = self.error.take()
             && !is_real_time()
         {
             tracing::warn!(
@@ -69,16 +69,16 @@ impl SeedPriority {
         transport: &dyn Transport,
     ) {
         if self.is_wanted && matches!(body, DatagramBody::FindCoordinator { .. }) {
-            self.joiners.retain(|(joiner, at)| *joiner != from && now.since(*at) < JOINER_COUNTS);
+            self.joiners.retain(|(joiner, at)| *joiner != from && now.since(*at) < JOINER_WINDOW);
             self.joiners.push((from, now));
-            if self.joiners.len() > FEW_MAX {
+            if self.joiners.len() > RAISE_THRESHOLD {
                 self.raise(transport);
             }
         }
     }
 
     fn raise(&mut self, transport: &dyn Transport) {
-        *self = Self { refusal: raise_this_thread().err(), ..Self::default() };
+        *self = Self { error: raise_this_thread().err(), ..Self::default() };
         // All threads have the same limit, so the other threads' errors add nothing.
         let raise = || drop(raise_this_thread());
         transport.run_on_threads(raise);

@@ -44,11 +44,11 @@ pub struct Question {
     /// The question's payload.
     pub bytes: Vec<u8>,
     id: u64,
-    tell: Tell,
+    send_note: NoteSender,
 }
 
 /// Sends a note to a member, through the driver.
-pub(super) type Tell = std::sync::Arc<dyn Fn(MemberId, NoteBody) + Send + Sync>;
+pub(super) type NoteSender = std::sync::Arc<dyn Fn(MemberId, NoteBody) + Send + Sync>;
 
 impl Question {
     /// Sends the answer, and does not wait for it to arrive.
@@ -60,7 +60,7 @@ impl Question {
         if bytes.len() > BYTES_MAX {
             return Err(AskError::TooLarge);
         }
-        (self.tell)(self.from, NoteBody::Answer { id: self.id, bytes });
+        (self.send_note)(self.from, NoteBody::Answer { id: self.id, bytes });
         Ok(())
     }
 }
@@ -75,7 +75,7 @@ impl std::fmt::Debug for Question {
 }
 
 /// The application's queue of incoming requests, and the function that sends its responses.
-pub(super) struct Inbox(pub(super) mpsc::Sender<Question>, pub(super) Tell);
+pub(super) struct Inbox(pub(super) mpsc::Sender<Question>, pub(super) NoteSender);
 
 impl std::fmt::Debug for Inbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -108,8 +108,8 @@ impl Questions {
     /// Delivers a request or response. Drops it if it has no receiver, or the queue is full.
     pub(super) fn handle_note(&mut self, from: MemberId, body: NoteBody) {
         match (body, &self.inbox) {
-            (NoteBody::Ask { id, bytes }, Some(Inbox(queue, tell))) if bytes.len() <= BYTES_MAX => {
-                drop(queue.try_send(Question { from, bytes, id, tell: Tell::clone(tell) }));
+            (NoteBody::Ask { id, bytes }, Some(Inbox(queue, send_note))) if bytes.len() <= BYTES_MAX => {
+                drop(queue.try_send(Question { from, bytes, id, send_note: NoteSender::clone(send_note) }));
             }
             (NoteBody::Answer { id, bytes }, _) if bytes.len() <= BYTES_MAX => {
                 drop(self.asked.remove(&(from, id)).map(|waiting| waiting.send(bytes)));

@@ -4,10 +4,10 @@
 //! destructors must send without waiting. Calls for other programs (clients) first take a semaphore
 //! permit, so that a flood of them can't delay heartbeats.
 //!
-//! A *claim* is a registration for a role or lock. The handle's side of it is a [`Ticket`], and the
-//! driver's side is a [`Listener`]. Each *turn* (one term of ownership) reaches a local task as a
-//! [`Grant`]. A future can be cancelled while its grant is in the channel, so both claims and
-//! grants release themselves when dropped.
+//! A *claim* is a registration for a role or lock. The handle's side of it is a [`ClaimHandle`],
+//! and the driver's side is a [`Listener`]. Each *turn* (one term of ownership) reaches a local
+//! task as a [`Grant`]. A future can be cancelled while its grant is in the channel, so both claims
+//! and grants release themselves when dropped.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,10 +27,10 @@ use crate::member::MemberId;
 use crate::membership::seed_plan::Target;
 use crate::message::NoteBody;
 use crate::roles::{AnyOrder, Progress};
-use crate::runtime::feeding::Feeding;
 use crate::runtime::lease::Lease;
 use crate::runtime::questions::Inbox;
 use crate::runtime::shared::Shared;
+use crate::runtime::watchdog_state::WatchdogState;
 use crate::seeds::SeedProgress;
 use crate::seeds::{SeedChange, SeedName};
 use crate::token::Token;
@@ -101,9 +101,9 @@ pub(super) enum Request {
         question: Vec<u8>,
         answer: oneshot::Sender<Vec<u8>>,
     },
-    Tell(MemberId, NoteBody),
+    SendNote(MemberId, NoteBody),
     TakeQuestions(Inbox),
-    AddWatchdog(Arc<Feeding>),
+    AddWatchdog(Arc<WatchdogState>),
     Wake,
     Leave,
     Abort,
@@ -125,7 +125,7 @@ pub(super) enum ClientCall {
     Call { id: ClaimId, call: ClaimCall, reply: Reply<ClaimUpdate> },
     Release { id: ClaimId, how: ClaimRelease, reply: Reply<Turns> },
     Active { role: String, reply: Reply<Option<Token>> },
-    OpenSession { id: SessionId, has_news: watch::Sender<bool> },
+    OpenSession { id: SessionId, has_updates: watch::Sender<bool> },
     RenewSession { id: SessionId, renewal: Renewal, reply: Reply<Option<Renewed>> },
     CloseSession(SessionId),
     ReleaseBySecret { turns: Vec<StoppedTurn>, reply: Reply<bool> },
@@ -133,7 +133,7 @@ pub(super) enum ClientCall {
 
 /// Keeps a claim open until it is dropped. Each of the application's turns holds a reference to it.
 #[derive(Debug)]
-pub(super) struct Ticket {
+pub(super) struct ClaimHandle {
     pub(super) id: ClaimId,
     pub(super) name: String,
     /// Whether the name is [reserved](Shared::reserve).
@@ -143,7 +143,7 @@ pub(super) struct Ticket {
     pub(super) requests: Requests,
 }
 
-impl Ticket {
+impl ClaimHandle {
     /// Opens a claim whose updates go to `listener`.
     pub(super) fn open(
         (shared, requests): (&Arc<Shared>, &Requests),
@@ -152,7 +152,7 @@ impl Ticket {
         listener: impl FnOnce(&Arc<Self>) -> Listener,
     ) -> Arc<Self> {
         static CLAIMS: AtomicU64 = AtomicU64::new(0);
-        let ticket = Arc::new(Self {
+        let claim = Arc::new(Self {
             id: ClaimId(CLAIMS.fetch_add(1, Ordering::Relaxed)),
             name: request.name.clone(),
             is_own_role: request.is_own_role(),
@@ -160,9 +160,9 @@ impl Ticket {
             shared: Arc::clone(shared),
             requests: requests.clone(),
         });
-        let open = ClientCall::Open { id: ticket.id, request, listener: listener(&ticket) };
-        requests.tell(Request::Client(open, permit));
-        ticket
+        let open = ClientCall::Open { id: claim.id, request, listener: listener(&claim) };
+        requests.send(Request::Client(open, permit));
+        claim
     }
 
     /// Opens a claim for this process, and returns the channel of its turns too.
@@ -172,11 +172,11 @@ impl Ticket {
         permit: Option<OwnedSemaphorePermit>,
     ) -> (Arc<Self>, Grants) {
         let (grants, receiver) = mpsc::unbounded_channel();
-        let ticket = Self::open(parts, request, permit, |ticket| {
-            let (name, ticket) = (ticket.name.clone(), Arc::downgrade(ticket));
-            Listener::Task(Task { name, ticket, grants, turns: BTreeMap::new(), conflict: None })
+        let claim = Self::open(parts, request, permit, |claim| {
+            let (name, claim) = (claim.name.clone(), Arc::downgrade(claim));
+            Listener::Local(LocalListener { name, claim, grants, turns: BTreeMap::new(), conflict: None })
         });
-        (ticket, receiver)
+        (claim, receiver)
     }
 
     /// Waits for the next turn. After any error but [`ClaimError::ShardCount`], the claim has
@@ -185,18 +185,18 @@ impl Ticket {
         self.requests.unless_stopped(async { grants.recv().await.ok_or(()) }).await?
     }
 
-    pub(super) fn tell(&self, call: ClaimCall) {
+    pub(super) fn send(&self, call: ClaimCall) {
         self.requests
-            .tell(Request::Client(ClientCall::Call { id: self.id, call, reply: Reply::unread() }, None));
+            .send(Request::Client(ClientCall::Call { id: self.id, call, reply: Reply::unread() }, None));
     }
 
     pub(super) fn release(&self, how: ClaimRelease) {
         self.requests
-            .tell(Request::Client(ClientCall::Release { id: self.id, how, reply: Reply::unread() }, None));
+            .send(Request::Client(ClientCall::Release { id: self.id, how, reply: Reply::unread() }, None));
     }
 }
 
-impl Drop for Ticket {
+impl Drop for ClaimHandle {
     fn drop(&mut self) {
         // Queue the release before freeing the name, so that the engine ends this claim before the
         // next one opens.
@@ -212,32 +212,32 @@ impl Drop for Ticket {
 #[derive(Debug)]
 pub(super) struct Grant {
     /// Weak, so that an undelivered turn doesn't keep its claim open.
-    ticket: Weak<Ticket>,
+    claim: Weak<ClaimHandle>,
     pub(super) role: String,
     pub(super) token: Token,
     pub(super) lease: Lease,
     /// The driver closes this channel when the turn ends.
-    pub(super) news: watch::Receiver<TurnNews>,
+    pub(super) updates: watch::Receiver<TurnUpdate>,
 }
 
 /// What changes during a turn.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct TurnNews {
+pub(super) struct TurnUpdate {
     pub(super) handover_asked: bool,
     pub(super) progress: Option<Progress>,
 }
 
 impl Grant {
     pub(super) fn is_over(&self) -> bool {
-        self.news.has_changed().is_err()
+        self.updates.has_changed().is_err()
     }
 }
 
 impl Drop for Grant {
     fn drop(&mut self) {
         // If the claim is gone, its end has already released the turn.
-        if let Some(ticket) = self.ticket.upgrade() {
-            ticket.release(ClaimRelease::Turns(vec![(std::mem::take(&mut self.role), self.token)]));
+        if let Some(claim) = self.claim.upgrade() {
+            claim.release(ClaimRelease::Turns(vec![(std::mem::take(&mut self.role), self.token)]));
         }
     }
 }
@@ -253,7 +253,7 @@ pub(super) type ClaimUpdate = Result<ClaimState, ClaimError>;
 #[derive(Debug)]
 pub(super) enum Listener {
     Client(watch::Sender<ClaimUpdate>),
-    Task(Task),
+    Local(LocalListener),
 }
 
 impl Listener {
@@ -261,7 +261,7 @@ impl Listener {
     pub(super) fn end(self, why: ClaimError) {
         match self {
             Self::Client(state) => drop(state.send_replace(Err(why))),
-            Self::Task(Task { turns, grants, .. }) => {
+            Self::Local(LocalListener { turns, grants, .. }) => {
                 drop(turns);
                 drop(grants.send(Err(why)));
             }
@@ -271,17 +271,17 @@ impl Listener {
 
 /// The driver's end of a local claim for a role, a lock or a group of shards.
 #[derive(Debug)]
-pub(super) struct Task {
+pub(super) struct LocalListener {
     name: String,
-    ticket: Weak<Ticket>,
+    claim: Weak<ClaimHandle>,
     pub(super) grants: GrantSender,
     /// The running turns.
-    turns: BTreeMap<(String, Token), watch::Sender<TurnNews>>,
+    turns: BTreeMap<(String, Token), watch::Sender<TurnUpdate>>,
     /// The last configuration conflict that was reported.
     conflict: Option<ClaimError>,
 }
 
-impl Task {
+impl LocalListener {
     /// Applies a new claim state: ends the turns that it lacks, updates the others, and returns the
     /// new ones.
     ///
@@ -289,36 +289,36 @@ impl Task {
     pub(super) fn follow(&mut self, state: ClaimState, shared: &Arc<Shared>) -> Vec<Grant> {
         let (mut known, mut grants) = (std::mem::take(&mut self.turns), Vec::new());
         for turn in state.turns {
-            let new = TurnNews { handover_asked: turn.handover_asked, progress: turn.progress };
+            let new = TurnUpdate { handover_asked: turn.handover_asked, progress: turn.progress };
             let key = (turn.role, turn.token);
             let sender = known.remove(&key).unwrap_or_else(|| {
-                let (sender, news) = watch::channel(new);
-                let (ticket, lease) = (Weak::clone(&self.ticket), Lease::current(shared));
-                grants.push(Grant { ticket, role: key.0.clone(), token: key.1, lease, news });
+                let (sender, updates) = watch::channel(new);
+                let (claim, lease) = (Weak::clone(&self.claim), Lease::current(shared));
+                grants.push(Grant { claim, role: key.0.clone(), token: key.1, lease, updates });
                 sender
             });
             sender.send_if_modified(|known| std::mem::replace(known, new) != new);
             self.turns.insert(key, sender);
         }
-        self.tell_conflict(state.obstacle);
+        self.report_conflict(state.obstacle);
         grants
     }
 
     /// Reports once that the cluster uses another schedule or number of shards.
     //= docs/protocol.md#sc-7
     //= docs/protocol.md#ro-9
-    fn tell_conflict(&mut self, obstacle: Option<ClaimError>) {
-        if obstacle == self.conflict {
+    fn report_conflict(&mut self, conflict: Option<ClaimError>) {
+        if conflict == self.conflict {
             return;
         }
-        match &obstacle {
+        match &conflict {
             Some(ClaimError::ScheduleConflict(new)) => {
                 tracing::warn!(target: "gms::warning", "this member waits for {:?}: {new}", self.name);
             }
             Some(new @ ClaimError::ShardCount { .. }) => drop(self.grants.send(Err(new.clone()))),
             _ => {}
         }
-        self.conflict = obstacle;
+        self.conflict = conflict;
     }
 }
 
@@ -342,7 +342,7 @@ impl<T> Reply<T> {
 #[derive(Clone, Debug)]
 pub(super) struct Requests {
     queue: mpsc::UnboundedSender<Request>,
-    room_for_clients: Arc<Semaphore>,
+    client_permits: Arc<Semaphore>,
 }
 
 // The handles that hold this are unwind safe, and a panic leaves a semaphore's count intact.
@@ -351,11 +351,11 @@ impl std::panic::RefUnwindSafe for Requests {}
 
 impl Requests {
     pub(super) fn new(queue: mpsc::UnboundedSender<Request>) -> Self {
-        Self { queue, room_for_clients: Arc::new(Semaphore::new(CLIENT_CALLS_MAX as usize)) }
+        Self { queue, client_permits: Arc::new(Semaphore::new(CLIENT_CALLS_MAX as usize)) }
     }
 
     /// Queues a request. A member that has stopped ignores it.
-    pub(super) fn tell(&self, request: Request) {
+    pub(super) fn send(&self, request: Request) {
         let _ = self.queue.send(request);
     }
 
@@ -364,22 +364,25 @@ impl Requests {
     /// # Errors
     ///
     /// Returns [`CommandError::Stopped`] if the driver ends or drops the reply.
-    pub(super) async fn ask<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Result<T, CommandError> {
+    pub(super) async fn request<T>(
+        &self,
+        request: impl FnOnce(Reply<T>) -> Request,
+    ) -> Result<T, CommandError> {
         let (reply, result) = oneshot::channel();
-        self.tell(request(Reply(reply)));
+        self.send(request(Reply(reply)));
         self.answer(result).await.ok_or(CommandError::Stopped)
     }
 
     /// Waits for a permit, and then for the result of a call that covers `turns` turns. Returns
     /// `None` if the member has stopped.
     pub(super) async fn call<T>(&self, turns: usize, call: impl FnOnce(Reply<T>) -> ClientCall) -> Option<T> {
-        let permit = self.room(turns).await?;
-        self.ask(|reply| Request::Client(call(reply), Some(permit))).await.ok()
+        let permit = self.acquire_permits(turns).await?;
+        self.request(|reply| Request::Client(call(reply), Some(permit))).await.ok()
     }
 
-    pub(super) async fn room(&self, turns: usize) -> Option<OwnedSemaphorePermit> {
+    pub(super) async fn acquire_permits(&self, turns: usize) -> Option<OwnedSemaphorePermit> {
         let calls = u32::try_from(1 + turns / TURNS_PER_CALL).unwrap_or(u32::MAX).min(CLIENT_CALLS_MAX);
-        self.unless_stopped(Arc::clone(&self.room_for_clients).acquire_many_owned(calls)).await.ok()
+        self.unless_stopped(Arc::clone(&self.client_permits).acquire_many_owned(calls)).await.ok()
     }
 
     /// Awaits `wait`, or fails if the driver stops first.

@@ -24,11 +24,11 @@ use crate::runtime::advertise::is_local;
 use crate::seeds::SeedName;
 
 /// The initial interval between two lookups of a name.
-const AGAIN_MIN: Duration = Duration::from_millis(500);
+const REFRESH_MIN: Duration = Duration::from_millis(500);
 /// The longest interval.
-const AGAIN_MAX: Duration = Duration::from_secs(30);
+const REFRESH_MAX: Duration = Duration::from_secs(30);
 /// The interval after a requested lookup. The driver requests another if it needs one sooner.
-const AGAIN_AFTER_ASKED: Duration = Duration::from_secs(2);
+const REFRESH_AFTER_REQUEST: Duration = Duration::from_secs(2);
 /// How long startup waits for the seeds' addresses, which determine the interface to advertise.
 const FIRST_WAIT: Duration = Duration::from_secs(3);
 
@@ -47,18 +47,18 @@ pub(super) fn ipv4_first_lookup() -> Lookup {
 }
 
 /// Resolves all seeds once, in parallel. Blocks for at most [`FIRST_WAIT`].
-pub(super) fn first_look(seeds: &[SeedName], lookup: &Lookup) -> Vec<SocketAddr> {
+pub(super) fn resolve_once(seeds: &[SeedName], lookup: &Lookup) -> Vec<SocketAddr> {
     let (done, results) = std_mpsc::channel();
     let mut found: Vec<SocketAddr> = seeds.iter().filter_map(SeedName::address).collect();
     for name in seeds.iter().filter(|name| name.address().is_none()) {
         let (name, lookup, done) = (name.clone(), Arc::clone(lookup), done.clone());
-        let look = move || {
+        let task = move || {
             let (host, port) = name.host_and_port();
             // Sending fails only if the caller has timed out.
             let _ = done.send(lookup(host, port).unwrap_or_default());
         };
         // If the thread can't start, the name counts as unresolved.
-        drop(std::thread::Builder::new().name("gms-first-seed".into()).spawn(look));
+        drop(std::thread::Builder::new().name("gms-first-seed".into()).spawn(task));
     }
     drop(done);
     let until = clock::now() + FIRST_WAIT;
@@ -84,7 +84,7 @@ struct Resolving {
 /// Keeps the addresses of host names current.
 pub(super) struct Resolver {
     names: BTreeMap<SeedName, Resolving>,
-    here: Here,
+    local: LocalAddresses,
     lookup: Lookup,
     found: mpsc::UnboundedSender<(SeedName, Vec<SocketAddr>)>,
     results: mpsc::UnboundedReceiver<(SeedName, Vec<SocketAddr>)>,
@@ -92,9 +92,9 @@ pub(super) struct Resolver {
 
 impl Resolver {
     /// A resolver without names.
-    pub(super) fn new(here: Here, lookup: Lookup) -> Self {
+    pub(super) fn new(local: LocalAddresses, lookup: Lookup) -> Self {
         let (found, results) = mpsc::unbounded_channel();
-        Self { names: BTreeMap::new(), here, lookup, found, results }
+        Self { names: BTreeMap::new(), local, lookup, found, results }
     }
 
     /// Resolves these names from now on, and no others.
@@ -111,10 +111,10 @@ impl Resolver {
             let (wake, woken) = std_mpsc::sync_channel(1);
             let (lookup, found, name) = (Arc::clone(&self.lookup), self.found.clone(), name.clone());
             self.names.insert(name.clone(), Resolving { wake, all: Vec::new(), address: None, shared: None });
-            let tell = move |name: &SeedName, addresses| found.send((name.clone(), addresses)).is_ok();
+            let report = move |name: &SeedName, addresses| found.send((name.clone(), addresses)).is_ok();
             std::thread::Builder::new()
                 .name("gms-resolver".into())
-                .spawn(move || resolve_forever(&name, &lookup, &woken, &tell))?;
+                .spawn(move || resolve_forever(&name, &lookup, &woken, &report))?;
         }
         Ok(())
     }
@@ -149,7 +149,7 @@ impl Resolver {
     /// Updates the member's own address, and chooses each seed's address again, because the IP
     /// family may have changed.
     pub(super) fn set_advertised(&mut self, advertised: SocketAddr) {
-        self.here.advertised = advertised;
+        self.local.advertised = advertised;
         let resolved = self.names.iter().filter(|(_, known)| !known.all.is_empty());
         let resolved: Vec<_> = resolved.map(|(name, known)| (name.clone(), known.all.clone())).collect();
         for (name, addresses) in resolved {
@@ -158,7 +158,7 @@ impl Resolver {
     }
 
     /// Resolves all names again, soon.
-    pub(super) fn again(&self) {
+    pub(super) fn refresh_all(&self) {
         self.names.keys().for_each(|name| self.look_up(name));
     }
 
@@ -173,7 +173,7 @@ impl Resolver {
     fn note(&mut self, name: &SeedName, addresses: Vec<SocketAddr>) {
         if let Some(known) = self.names.get_mut(name) {
             known.all.clone_from(&addresses);
-            match self.here.choose(name, addresses) {
+            match self.local.choose(name, addresses) {
                 Ok(address) => (known.address, known.shared) = (Some(address), None),
                 Err(shared) => known.shared = Some(shared),
             }
@@ -192,16 +192,16 @@ fn resolve_forever(
     name: &SeedName,
     lookup: &Lookup,
     woken: &std_mpsc::Receiver<()>,
-    tell: &dyn Fn(&SeedName, Vec<SocketAddr>) -> bool,
+    report: &dyn Fn(&SeedName, Vec<SocketAddr>) -> bool,
 ) {
     let (host, port) = name.host_and_port();
-    let mut wait = AGAIN_MIN;
+    let mut wait = REFRESH_MIN;
     let mut last_error = None;
     loop {
         match lookup(host, port) {
             Ok(addresses) if !addresses.is_empty() => {
                 last_error = None;
-                if !tell(name, addresses) {
+                if !report(name, addresses) {
                     return;
                 }
             }
@@ -215,8 +215,8 @@ fn resolve_forever(
             }
         }
         match woken.recv_timeout(wait) {
-            Ok(()) => wait = AGAIN_AFTER_ASKED,
-            Err(RecvTimeoutError::Timeout) => wait = (wait * 2).min(AGAIN_MAX),
+            Ok(()) => wait = REFRESH_AFTER_REQUEST,
+            Err(RecvTimeoutError::Timeout) => wait = (wait * 2).min(REFRESH_MAX),
             Err(RecvTimeoutError::Disconnected) => return,
         }
     }
@@ -224,14 +224,14 @@ fn resolve_forever(
 
 /// This member's own addresses, used to choose among a seed's addresses and to detect shared names.
 #[derive(Debug)]
-pub(super) struct Here {
+pub(super) struct LocalAddresses {
     pub(super) bound: SocketAddr,
     pub(super) advertised: SocketAddr,
     /// The seed that this member is configured to be. That name never counts as shared.
     pub(super) seat: Option<SeedName>,
 }
 
-impl Here {
+impl LocalAddresses {
     /// A member that is reached where it is bound.
     #[cfg(test)]
     pub(super) const fn at(addr: SocketAddr) -> Self {
@@ -296,7 +296,7 @@ mod tests {
             "known" => Ok(answers.lock().unwrap().pop().unwrap_or_default()),
             _ => Err(io::Error::other("no such name")),
         });
-        let mut resolver = Resolver::new(Here::at(addr("10.0.0.9:1")), lookup);
+        let mut resolver = Resolver::new(LocalAddresses::at(addr("10.0.0.9:1")), lookup);
         resolver.follow(&[name("10.0.0.1:1"), name("known:1"), name("unknown:1")]).unwrap();
         resolver.wait().await;
         assert_eq!(
@@ -304,7 +304,7 @@ mod tests {
             [(name("known:1"), addr("10.0.0.2:1"))],
             "addresses need no resolver"
         );
-        resolver.again();
+        resolver.refresh_all();
         resolver.wait().await;
         assert_eq!(resolver.addresses(), [(name("known:1"), addr("10.0.0.3:1"))]);
         resolver.follow(&[name("unknown:1")]).unwrap();
@@ -315,7 +315,7 @@ mod tests {
     async fn a_seed_has_one_address() {
         for (own, expected) in [("10.0.0.9:1", "10.0.0.2:1"), ("[fd00::9]:1", "[fd00::2]:1")] {
             let lookup: Lookup = Arc::new(|_, _| Ok(vec![addr("[fd00::2]:1"), addr("10.0.0.2:1")]));
-            let mut resolver = Resolver::new(Here::at(addr(own)), lookup);
+            let mut resolver = Resolver::new(LocalAddresses::at(addr(own)), lookup);
             resolver.follow(&[name("host:1")]).unwrap();
             resolver.wait().await;
             assert_eq!(resolver.addresses(), [(name("host:1"), addr(expected))]);
@@ -329,6 +329,6 @@ mod tests {
             _ => Err(io::Error::other("no such name")),
         });
         let seeds = ["h:1", "nowhere:1", "10.0.0.1:1"].map(name);
-        assert_eq!(first_look(&seeds, &lookup), [addr("10.0.0.1:1"), addr("10.0.0.2:1")]);
+        assert_eq!(resolve_once(&seeds, &lookup), [addr("10.0.0.1:1"), addr("10.0.0.2:1")]);
     }
 }

@@ -24,7 +24,7 @@ use crate::roles::{
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
 use crate::runtime::handle::Gms;
-use crate::runtime::request::{Grants, Request, Ticket};
+use crate::runtime::request::{ClaimHandle, Grants, Request};
 use crate::runtime::shared::Shared;
 use crate::runtime::turn::Turn;
 
@@ -134,7 +134,7 @@ impl Gms {
     /// Fails if the role can't move to that member, or if this member can't make requests now.
     pub async fn move_role(&self, role: impl Into<String>, to: MemberId) -> Result<(), MoveError> {
         let (role, (_, requests)) = (role.into(), self.parts());
-        requests.ask(|reply| Request::MoveRole { role, to, reply }).await?
+        requests.request(|reply| Request::MoveRole { role, to, reply }).await?
     }
 
     /// Like [`Turn::cluster_time_ms`], for a caller that uses one clock for all its turns.
@@ -168,8 +168,8 @@ impl Gms {
         }
         shared.reserve(&name, shards)?;
         let request = ClaimRequest::own_role(name, shards).options(options);
-        let (ticket, grants) = Ticket::open_own(self.parts(), request, None);
-        Ok(Role { ticket, grants })
+        let (claim, grants) = ClaimHandle::open_own(self.parts(), request, None);
+        Ok(Role { claim, grants })
     }
 
     /// Runs, pauses, resumes or acknowledges a scheduled job. Returns its progress once the cluster
@@ -188,10 +188,10 @@ impl Gms {
     #[doc(hidden)]
     pub async fn give_order(&self, role: String, order: AnyOrder) -> Result<Progress, OrderError> {
         let (_, requests) = self.parts();
-        let patience = self.view().ok_or(CommandError::NotNow)?.timing().member_timeout;
+        let timeout = self.view().ok_or(CommandError::NotNow)?.timing().member_timeout;
         tokio::select! {
-            answer = requests.ask(|reply| Request::Order { role, order, reply }) => answer?,
-            () = alarm::sleep(patience) => Err(OrderError::Unconfirmed),
+            answer = requests.request(|reply| Request::Order { role, order, reply }) => answer?,
+            () = alarm::sleep(timeout) => Err(OrderError::Unconfirmed),
         }
     }
 
@@ -213,10 +213,10 @@ impl Gms {
     /// has not decided within the member timeout, though it may still do so.
     pub async fn forget_role(&self, role: impl Into<String>) -> Result<(), ForgetError> {
         let (role, (_, requests), mut views) = (role.into(), self.parts(), self.watch_view());
-        let patience = requests.ask(|reply| Request::ForgetRole { role: role.clone(), reply }).await??;
+        let timeout = requests.request(|reply| Request::ForgetRole { role: role.clone(), reply }).await??;
         tokio::select! {
             _ = views.wait_for(|view| view.as_ref().is_none_or(|view| !view.can_forget(&role))) => {}
-            () = alarm::sleep(patience) => {}
+            () = alarm::sleep(timeout) => {}
         }
         let view =
             views.borrow().clone().filter(|view| !view.can_forget(&role)).ok_or(CommandError::NotNow)?;
@@ -232,10 +232,11 @@ impl Gms {
     /// the member timeout, though it may still do so.
     pub async fn forget_standbys(&self, role: impl Into<String>) -> Result<(), ForgetError> {
         let (role, (_, requests), mut views) = (role.into(), self.parts(), self.watch_view());
-        let patience = requests.ask(|reply| Request::ForgetStandbys { role: role.clone(), reply }).await??;
+        let timeout =
+            requests.request(|reply| Request::ForgetStandbys { role: role.clone(), reply }).await??;
         tokio::select! {
             Ok(_) = views.wait_for(|view| view.as_ref().is_some_and(|view| !view.has_lost_standbys(&role))) => Ok(()),
-            () = alarm::sleep(patience) => Err(CommandError::NotNow.into()),
+            () = alarm::sleep(timeout) => Err(CommandError::NotNow.into()),
         }
     }
 }
@@ -245,14 +246,14 @@ impl Gms {
 /// The member stays a candidate until you have dropped both this value and its [`Turn`].
 #[derive(Debug)]
 pub struct Role {
-    ticket: Arc<Ticket>,
+    claim: Arc<ClaimHandle>,
     grants: Grants,
 }
 
 impl Role {
     /// Returns the name of the role.
     pub fn name(&self) -> &str {
-        &self.ticket.name
+        &self.claim.name
     }
 
     /// Waits until this member owns the role.
@@ -269,9 +270,9 @@ impl Role {
 
     async fn next_turn(&mut self) -> Result<Turn, ClaimError> {
         loop {
-            let grant = self.ticket.next(&mut self.grants).await?;
+            let grant = self.claim.next(&mut self.grants).await?;
             if !grant.is_over()
-                && let Some(turn) = Turn::begin(&self.ticket, grant)
+                && let Some(turn) = Turn::start(&self.claim, grant)
             {
                 return Ok(turn);
             }
@@ -280,7 +281,7 @@ impl Role {
 
     /// Returns a handle with which any task can report this candidate's health.
     pub fn reporter(&self) -> Reporter {
-        Reporter(Arc::downgrade(&self.ticket))
+        Reporter(Arc::downgrade(&self.claim))
     }
 
     /// Runs `job` once in each turn of this member, until the member leaves.
@@ -326,9 +327,9 @@ impl Role {
         F: Future<Output = JobResult>,
     {
         while let Some(turn) = self.next().await {
-            Job::new(turn, &mut job).supervise(grace).await?;
+            SupervisedJob::new(turn, &mut job).supervise(grace).await?;
         }
-        stopped(&self.ticket.shared).await
+        stopped(&self.claim.shared).await
     }
 }
 
@@ -404,9 +405,9 @@ impl Shards {
                 },
                 next = self.next() => match next {
                     Ok(Some((shard, turn))) => {
-                        jobs.spawn(Job::new(turn, |turn| job(shard, turn)).supervise(grace));
+                        jobs.spawn(SupervisedJob::new(turn, |turn| job(shard, turn)).supervise(grace));
                     }
-                    Ok(None) => break stopped(&self.0.ticket.shared).await,
+                    Ok(None) => break stopped(&self.0.claim.shared).await,
                     Err(error) => break Err(error.into()),
                 },
             }
@@ -421,7 +422,7 @@ impl Shards {
 impl Drop for Shards {
     fn drop(&mut self) {
         // Existing turns keep the registration alive, but new ones would have no receiver.
-        self.0.ticket.release(ClaimRelease::NoMoreTurns);
+        self.0.claim.release(ClaimRelease::NoMoreTurns);
     }
 }
 
@@ -429,7 +430,7 @@ impl Drop for Shards {
 ///
 /// It doesn't keep the candidacy alive, and does nothing once that has ended.
 #[derive(Clone, Debug)]
-pub struct Reporter(Weak<Ticket>);
+pub struct Reporter(Weak<ClaimHandle>);
 
 impl Reporter {
     /// Replaces this candidate's report. Each change costs the cluster one view.
@@ -437,8 +438,8 @@ impl Reporter {
     /// While the report says [`unfit`](Report::unfit), this member gets no turn, and is
     /// [asked to hand over](crate::Turn::handover_asked) one that it has.
     pub fn report(&self, report: Report) {
-        if let Some(ticket) = self.0.upgrade() {
-            ticket.tell(ClaimCall::Report(report));
+        if let Some(claim) = self.0.upgrade() {
+            claim.send(ClaimCall::Report(report));
         }
     }
 }
@@ -468,13 +469,13 @@ pub enum JobError {
 }
 
 /// The application's work in one turn.
-struct Job<F> {
+struct SupervisedJob<F> {
     // Fields drop in this order, so the work has stopped before the next owner may start.
     work: Pin<Box<F>>,
     turn: Arc<Turn>,
 }
 
-impl<F: Future<Output = JobResult>> Job<F> {
+impl<F: Future<Output = JobResult>> SupervisedJob<F> {
     fn new(turn: Turn, start: impl FnOnce(Arc<Turn>) -> F) -> Self {
         let turn = Arc::new(turn);
         Self { work: Box::pin(start(Arc::clone(&turn))), turn }

@@ -52,14 +52,14 @@ impl Gms {
             addresses.extend(found.into_iter().map(|addr| (name.clone(), addr)));
         }
         let target = Target { seeds: seeds.clone(), addresses, confirmed: confirmed.to_vec() };
-        self.parts().1.ask(|reply| Request::StepSeeds { target, reply }).await?
+        self.parts().1.request(|reply| Request::StepSeeds { target, reply }).await?
     }
 }
 
 fn look_up(name: SeedName) -> oneshot::Receiver<Vec<SocketAddr>> {
     let (done, found) = oneshot::channel();
-    let look = move || done.send(resolve::first_look(&[name], &resolve::system_lookup()));
+    let task = move || done.send(resolve::resolve_once(&[name], &resolve::system_lookup()));
     // Without a thread, the name counts as one that does not resolve.
-    drop(std::thread::Builder::new().name("gms-new-seed".into()).spawn(look));
+    drop(std::thread::Builder::new().name("gms-new-seed".into()).spawn(task));
     found
 }

@@ -18,7 +18,7 @@ use crate::roles::{names_max, overlaps};
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
 use crate::runtime::events::Subscriptions;
-use crate::runtime::kill_timer::{Cover, KillTimer};
+use crate::runtime::kill_timer::{KillTimer, LeaseWindow};
 use crate::runtime::stats::Counters;
 use crate::seat_clocks::owners_time;
 use crate::time::WallClock;
@@ -47,15 +47,15 @@ impl Published {
 
     /// Returns a unique id of the lease. It includes the member id, because lease numbers restart
     /// at a rejoin.
-    pub(super) fn lease_name(&self) -> Option<(MemberId, u64)> {
+    pub(super) fn lease_id(&self) -> Option<(MemberId, u64)> {
         self.lease.map(|lease| (self.me.id, lease.number))
     }
 
-    fn cover(&self) -> Option<Cover> {
+    fn lease_window(&self) -> Option<LeaseWindow> {
         // The next owner waits one check timeout beyond the lease. The application gets half of
         // that to stop. The rest covers clock drift and the kill itself.
         let grace = self.view.as_ref()?.timing().check_timeout / 2;
-        Some(Cover { name: self.lease_name()?, until: self.lease?.until, grace })
+        Some(LeaseWindow { id: self.lease_id()?, until: self.lease?.until, grace })
     }
 }
 
@@ -118,9 +118,9 @@ impl Shared {
         let old = self.published.load();
         let is_awaited = new.stopped.is_some()
             || new.view.is_some() != old.view.is_some()
-            || new.lease_name() != old.lease_name();
+            || new.lease_id() != old.lease_id();
         drop(old);
-        self.kill_timer.follow(new.cover());
+        self.kill_timer.follow(new.lease_window());
         self.published.store(Arc::new(new));
         if is_awaited {
             self.changes.send_replace(());
@@ -167,7 +167,7 @@ impl Shared {
     /// of the member timeout.
     pub(super) async fn wait_until_released(&self, turns: &[(String, Token)]) {
         let mut views = self.views.clone();
-        let Some(patience) = views.borrow().as_ref().map(|view| view.timing().member_timeout / 4) else {
+        let Some(timeout) = views.borrow().as_ref().map(|view| view.timing().member_timeout / 4) else {
             return;
         };
         let names_one = |view: &View| {
@@ -177,7 +177,7 @@ impl Shared {
         };
         tokio::select! {
             _ = views.wait_for(|view| !view.as_deref().is_some_and(names_one)) => {}
-            () = alarm::sleep(patience) => {}
+            () = alarm::sleep(timeout) => {}
         }
     }
 
@@ -187,9 +187,9 @@ impl Shared {
         let published = self.published();
         // The loop reads its two clocks one after the other, so what it publishes can be a little
         // ahead.
-        let [told, own] =
+        let [cluster, own] =
             [published.cluster_time?.unix_us(clock::now()), clock::unix_us()].map(Duration::from_micros);
-        Some(owners_time(told, own, published.view.as_ref()?.timing().member_timeout).as_millis() as u64)
+        Some(owners_time(cluster, own, published.view.as_ref()?.timing().member_timeout).as_millis() as u64)
     }
 
     /// Waits until `find` returns a value for the published state.

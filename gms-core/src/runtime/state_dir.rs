@@ -11,7 +11,7 @@
 //! without updating our snapshot, so the snapshot's schedules are then distrusted.
 
 mod format;
-mod memo_files;
+mod snapshot_files;
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -26,7 +26,7 @@ use crate::runtime::durable;
 use crate::runtime::request::{Request, Requests};
 use crate::seeds::SeedList;
 
-use memo_files::MemoFiles;
+use snapshot_files::SnapshotFiles;
 
 const SEEDS_FILE: &str = "seeds";
 const FORMAT_FILE: &str = "format";
@@ -38,9 +38,9 @@ const LOCK_FILE: &str = "in-use";
 const OLD_LOCK_FILE: &str = "lock";
 /// How long startup waits for the lock. The previous process may still be exiting.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
-const LOCK_AGAIN: Duration = Duration::from_millis(10);
+const LOCK_RETRY: Duration = Duration::from_millis(10);
 /// Wait after a write has failed.
-const WRITE_AGAIN: Duration = Duration::from_secs(1);
+const WRITE_RETRY: Duration = Duration::from_secs(1);
 
 /// A request to the writer thread.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ pub(super) struct StateDir {
     cluster: String,
     pub(super) stored: Option<SeedList>,
     pub(super) memo: Option<Memo>,
-    memo_files: MemoFiles,
+    snapshot_files: SnapshotFiles,
     /// Whether another release may have used the directory last. Its traces stay until we have
     /// written a snapshot.
     is_foreign: bool,
@@ -90,7 +90,7 @@ impl StateDir {
             own => (Some(own?), old),
         };
         let stored = read(&dir, cluster)?;
-        let (memo_files, mut memo) = MemoFiles::open(&dir, cluster);
+        let (snapshot_files, mut memo) = SnapshotFiles::open(&dir, cluster);
         let format = read_format(&dir.join(FORMAT_FILE));
         //= docs/protocol.md#sc-9
         if (locks.1.is_some() || format > Some(FORMAT))
@@ -104,7 +104,7 @@ impl StateDir {
             cluster: cluster.into(),
             stored,
             memo,
-            memo_files,
+            snapshot_files,
             is_foreign,
             locks,
         })
@@ -119,14 +119,14 @@ impl StateDir {
         let (writer, writes) = mpsc::channel();
         std::thread::Builder::new()
             .name("gms-state-dir".into())
-            .spawn(move || self.keep(&writes, &driver))?;
+            .spawn(move || self.run_writer(&writes, &driver))?;
         Ok(writer)
     }
 
-    fn keep(mut self, writes: &mpsc::Receiver<Write>, driver: &Requests) {
+    fn run_writer(mut self, writes: &mpsc::Receiver<Write>, driver: &Requests) {
         let (mut list, mut memo) = (None, None);
         loop {
-            let wait = if list.is_some() || memo.is_some() { WRITE_AGAIN } else { Duration::MAX };
+            let wait = if list.is_some() || memo.is_some() { WRITE_RETRY } else { Duration::MAX };
             let first = match writes.recv_timeout(wait) {
                 Err(RecvTimeoutError::Disconnected) => return,
                 first => first.ok(),
@@ -142,14 +142,14 @@ impl StateDir {
             }
             // Write the snapshot first, so that `gms seeds set` also waits for the schedules. A
             // value whose write fails stays for the retry.
-            memo.take_if(|memo| self.write_memo(memo, driver));
+            memo.take_if(|memo| self.write_snapshot(memo, driver));
             list.take_if(|list| {
                 let written = durable::replace(&self.file, &format::write(&self.cluster, list));
                 let is_written = written.is_ok();
                 let outcome = written
                     .map(|()| list.clone())
                     .map_err(|error| format!("{}: {error}", self.file.display()));
-                driver.tell(Request::Update(Update::SeedsStored(outcome)));
+                driver.send(Request::Update(Update::SeedsStored(outcome)));
                 is_written
             });
             drop(flushes);
@@ -158,16 +158,16 @@ impl StateDir {
 
     /// Writes the snapshot and reports the result to the driver. Returns whether both copies are on
     /// disk.
-    fn write_memo(&mut self, memo: &Memo, driver: &Requests) -> bool {
-        let tell = |outcome| driver.tell(Request::Update(Update::MemoStored(outcome)));
-        let written = self.memo_files.write(memo, || tell(Ok(memo.token())));
+    fn write_snapshot(&mut self, memo: &Memo, driver: &Requests) -> bool {
+        let report = |outcome| driver.send(Request::Update(Update::MemoStored(outcome)));
+        let written = self.snapshot_files.write(memo, || report(Ok(memo.token())));
         if written.is_ok() && self.is_foreign && self.locks.0.is_some() {
             // If this fails, the next start distrusts a good snapshot, which is safe.
             let _ = fs::remove_file(self.file.with_file_name(OLD_LOCK_FILE));
             self.is_foreign =
                 durable::replace(&self.file.with_file_name(FORMAT_FILE), &format!("{FORMAT}\n")).is_err();
         }
-        written.map_err(|why| tell(Err(why))).is_ok()
+        written.map_err(|why| report(Err(why))).is_ok()
     }
 }
 
@@ -195,7 +195,7 @@ fn lock(path: &Path) -> io::Result<File> {
         match file.try_lock() {
             Ok(()) => return Ok(file),
             Err(TryLockError::Error(error)) => return Err(error),
-            Err(TryLockError::WouldBlock) if clock::now() < until => std::thread::sleep(LOCK_AGAIN),
+            Err(TryLockError::WouldBlock) if clock::now() < until => std::thread::sleep(LOCK_RETRY),
             Err(TryLockError::WouldBlock) => {
                 return Err(io::Error::other("another member uses it: give each member its own"));
             }

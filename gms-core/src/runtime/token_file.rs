@@ -48,7 +48,7 @@ impl TokenFile {
         }
         let (writer, tokens) = mpsc::channel();
         let thread = std::thread::Builder::new().name("gms-token-file".into());
-        thread.spawn(move || keep(&path, &tokens))?;
+        thread.spawn(move || run_writer(&path, &tokens))?;
         Ok(Self { newest, exact_views: EXACT_VIEWS, writer })
     }
 
@@ -71,7 +71,7 @@ impl TokenFile {
     }
 }
 
-fn keep(path: &Path, tokens: &mpsc::Receiver<Token>) {
+fn run_writer(path: &Path, tokens: &mpsc::Receiver<Token>) {
     while let Ok(token) = tokens.recv() {
         let newest = tokens.try_iter().last().unwrap_or(token);
         if let Err(error) = write(path, newest) {

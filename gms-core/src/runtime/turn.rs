@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::engine::ClaimCall;
 use crate::roles::{Entry, Progress};
 use crate::runtime::kill_timer::Guard;
-use crate::runtime::request::{Grant, Ticket, TurnNews};
+use crate::runtime::request::{ClaimHandle, Grant, TurnUpdate};
 use crate::token::Token;
 
 /// One term of ownership of a role, returned by [`Role::next`](crate::Role::next),
@@ -29,7 +29,7 @@ use crate::token::Token;
 pub struct Turn {
     // Fields drop in this order, so the kill timer is off before the next owner may start.
     _guard: Option<Guard>,
-    ticket: Arc<Ticket>,
+    claim: Arc<ClaimHandle>,
     grant: Grant,
     /// The newest revision that `progress` has returned.
     shown: AtomicU64,
@@ -40,14 +40,14 @@ impl Turn {
     ///
     /// With `kill_if_late`, this arms the kill timer. If the turn has already ended, there is no
     /// work to kill, so it releases the turn and returns `None`.
-    pub(super) fn begin(ticket: &Arc<Ticket>, grant: Grant) -> Option<Self> {
+    pub(super) fn start(claim: &Arc<ClaimHandle>, grant: Grant) -> Option<Self> {
         let mut guard = None;
-        if ticket.kill_if_late {
-            let channel = grant.news.clone();
+        if claim.kill_if_late {
+            let channel = grant.updates.clone();
             let is_over = Box::new(move || channel.has_changed().is_err());
-            guard = Some(ticket.shared.kill_timer.guard(grant.lease.name?, is_over)?);
+            guard = Some(claim.shared.kill_timer.guard(grant.lease.id?, is_over)?);
         }
-        Some(Self { _guard: guard, ticket: Arc::clone(ticket), grant, shown: AtomicU64::new(0) })
+        Some(Self { _guard: guard, claim: Arc::clone(claim), grant, shown: AtomicU64::new(0) })
     }
 
     /// Returns the name of the role. A shard's name ends with its number, as in `tenants/7`.
@@ -73,7 +73,7 @@ impl Turn {
     /// Returns `true` if the cluster has [asked for a handover](Self::handover_asked), or the turn
     /// has ended. Check it between two pieces of work.
     pub fn should_stop(&self) -> bool {
-        !self.is_valid() || self.grant.news.borrow().handover_asked
+        !self.is_valid() || self.grant.updates.borrow().handover_asked
     }
 
     /// Returns how long the turn lasts unless its lease is renewed, or zero if it has ended.
@@ -85,7 +85,7 @@ impl Turn {
     /// [`Planner`](crate::roles::Planner). Returns `None` without a schedule, or once the turn has
     /// ended.
     pub fn progress(&self) -> Option<Progress> {
-        let progress = self.grant.news.borrow().progress;
+        let progress = self.grant.updates.borrow().progress;
         self.shown.fetch_max(progress?.revision.0, Ordering::Relaxed);
         if self.is_valid() { progress } else { None }
     }
@@ -96,7 +96,8 @@ impl Turn {
         // An operator's command can raise the revision without the version. Skip revisions already
         // returned, or a caller that passes versions would spin.
         let shown = seen.max(Token(self.shown.load(Ordering::Relaxed)));
-        self.ended_or(|news| news.progress.is_some_and(|it| it.version > seen || it.revision > shown)).await;
+        self.ended_or(|updates| updates.progress.is_some_and(|it| it.version > seen || it.revision > shown))
+            .await;
     }
 
     /// Returns the time that decides when scheduled runs are due, in milliseconds since 1970.
@@ -115,7 +116,7 @@ impl Turn {
     /// Proposes a job update, such as the start or result of a run. A result counts even if you
     /// drop the turn right after.
     pub fn propose(&self, entry: Entry) {
-        self.ticket.tell(ClaimCall::Propose(entry));
+        self.claim.send(ClaimCall::Propose(entry));
     }
 
     /// Drops the turn, and waits until the cluster knows, at most a quarter of the member timeout.
@@ -142,14 +143,14 @@ impl Turn {
     /// request. The turn stays valid, so you can finish your work before you drop it. Keep waiting
     /// for [`ended`](Self::ended) meanwhile. This method is cancel safe.
     pub async fn handover_asked(&self) {
-        self.ended_or(|news| news.handover_asked).await;
+        self.ended_or(|updates| updates.handover_asked).await;
     }
 
-    async fn ended_or(&self, is_enough: impl FnMut(&TurnNews) -> bool) {
-        let mut news = self.grant.news.clone();
+    async fn ended_or(&self, is_enough: impl FnMut(&TurnUpdate) -> bool) {
+        let mut updates = self.grant.updates.clone();
         tokio::select! {
             // An error says that the turn has ended.
-            _ = news.wait_for(is_enough) => {}
+            _ = updates.wait_for(is_enough) => {}
             () = self.grant.lease.ended() => {}
         }
     }

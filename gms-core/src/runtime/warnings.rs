@@ -20,7 +20,7 @@ use crate::view::View;
 
 /// How long a process must keep trying to join before it causes a warning. A single probe, as from
 /// `gms doctor`, is harmless.
-const ASKS_FOR: Duration = Duration::from_secs(1);
+const WARN_AFTER: Duration = Duration::from_secs(1);
 /// A process is forgotten when it has not asked for this long, or for the member timeout if that is
 /// longer.
 const SILENT_FOR: Duration = Duration::from_secs(3);
@@ -30,7 +30,7 @@ const HANDOVER_TIMEOUTS: u32 = 3;
 
 /// A process that tries to join with an incompatible seed list.
 #[derive(Debug)]
-struct Stranger {
+struct NonMember {
     since: Timestamp,
     until: Timestamp,
     /// Set once it has kept asking.
@@ -40,7 +40,7 @@ struct Stranger {
 /// The event loop's observations from which the warnings follow.
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
-    strangers: BTreeMap<SocketAddr, Stranger>,
+    non_members: BTreeMap<SocketAddr, NonMember>,
     shared_names: Vec<Warning>,
     /// The clock warnings that are already logged.
     wrong_clocks: Vec<Warning>,
@@ -58,23 +58,23 @@ impl Warnings {
         body: &DatagramBody,
     ) {
         let DatagramBody::FindCoordinator { cluster_name, seeds, .. } = body else { return };
-        self.strangers.retain(|_, stranger| now < stranger.until);
+        self.non_members.retain(|_, non_member| now < non_member.until);
         if cluster_name != view.cluster_name() || fits(seeds, view.seeds()) || !seeds.is_plausible() {
-            self.strangers.remove(&from);
+            self.non_members.remove(&from);
             return;
         }
-        if self.strangers.len() == Warning::KIND_MAX && !self.strangers.contains_key(&from) {
+        if self.non_members.len() == Warning::KIND_MAX && !self.non_members.contains_key(&from) {
             return;
         }
-        let stranger =
-            self.strangers.entry(from).or_insert(Stranger { since: now, until: now, warning: None });
-        stranger.until = now + SILENT_FOR.max(view.timing().member_timeout);
-        if now.since(stranger.since) >= ASKS_FOR {
+        let non_member =
+            self.non_members.entry(from).or_insert(NonMember { since: now, until: now, warning: None });
+        non_member.until = now + SILENT_FOR.max(view.timing().member_timeout);
+        if now.since(non_member.since) >= WARN_AFTER {
             let warning = Warning::OtherSeeds { address: from, seeds: seeds.clone() };
-            if stranger.warning.is_none() {
+            if non_member.warning.is_none() {
                 log(&warning);
             }
-            stranger.warning = Some(warning);
+            non_member.warning = Some(warning);
         }
     }
 
@@ -100,9 +100,9 @@ impl Warnings {
     }
 
     pub(super) fn list(&self, now: Timestamp, status: &Status) -> Vec<Warning> {
-        let strangers = self.strangers.values().filter(|stranger| now < stranger.until);
+        let non_members = self.non_members.values().filter(|non_member| now < non_member.until);
         let mut warnings = self.shared_names.clone();
-        warnings.extend(strangers.filter_map(|stranger| stranger.warning.clone()));
+        warnings.extend(non_members.filter_map(|non_member| non_member.warning.clone()));
         if !status.is_stale()
             && let Some(view) = status.view.as_deref()
         {
@@ -112,8 +112,8 @@ impl Warnings {
     }
 
     fn stuck_handovers(&self, now: Timestamp, view: &View) -> impl Iterator<Item = Warning> {
-        let patience = view.timing().member_timeout * HANDOVER_TIMEOUTS;
-        let overdue = self.handovers.iter().filter(move |(_, since)| now.since(**since) >= patience);
+        let timeout = view.timing().member_timeout * HANDOVER_TIMEOUTS;
+        let overdue = self.handovers.iter().filter(move |(_, since)| now.since(**since) >= timeout);
         overdue.filter_map(move |((name, token), since)| {
             let role = view.role(name).filter(|role| view.turn_token(role) == *token)?;
             Some(Warning::StuckHandover {

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::runtime::feeding::Feeding;
 use crate::runtime::request::{Request, Requests};
+use crate::runtime::watchdog_state::WatchdogState;
 
 /// Ties the member's health to the application's: feed it more often than its timeout.
 ///
@@ -16,34 +16,34 @@ use crate::runtime::request::{Request, Requests};
 /// it.
 #[derive(Debug)]
 pub struct Watchdog {
-    feeding: Arc<Feeding>,
+    state: Arc<WatchdogState>,
     requests: Requests,
 }
 
 impl Watchdog {
     /// Creates a freshly fed watchdog, and registers it with the event loop.
     pub(super) fn new(timeout: Duration, requests: &Requests) -> Self {
-        let feeding = Arc::new(Feeding::new(timeout));
-        requests.tell(Request::AddWatchdog(Arc::clone(&feeding)));
-        Self { feeding, requests: requests.clone() }
+        let state = Arc::new(WatchdogState::new(timeout));
+        requests.send(Request::AddWatchdog(Arc::clone(&state)));
+        Self { state, requests: requests.clone() }
     }
 
     /// Shows that the application works.
     pub fn feed(&self) {
-        if self.feeding.feed() {
+        if self.state.feed() {
             self.wake();
         }
     }
 
     /// Wakes the event loop, which then checks all watchdogs.
     fn wake(&self) {
-        self.requests.tell(Request::Wake);
+        self.requests.send(Request::Wake);
     }
 }
 
 impl Drop for Watchdog {
     fn drop(&mut self) {
-        self.feeding.detach();
+        self.state.detach();
         self.wake();
     }
 }
@@ -54,17 +54,17 @@ mod tests {
 
     use super::*;
     use crate::clock;
-    use crate::runtime::feeding::Watch;
+    use crate::runtime::watchdog_state::Watchdogs;
     use crate::time::Timestamp;
 
     const TIMEOUT: Duration = Duration::from_secs(60);
 
-    fn watched() -> (Watchdog, Watch, UnboundedReceiver<Request>) {
+    fn watched() -> (Watchdog, Watchdogs, UnboundedReceiver<Request>) {
         let (requests, mut receiver) = unbounded_channel();
         let dog = Watchdog::new(TIMEOUT, &Requests::new(requests));
         assert!(receiver.try_recv().is_ok(), "the loop learns of it");
-        let mut watch = Watch::default();
-        watch.add(Arc::clone(&dog.feeding));
+        let mut watch = Watchdogs::default();
+        watch.add(Arc::clone(&dog.state));
         (dog, watch, receiver)
     }
 
@@ -72,22 +72,22 @@ mod tests {
     #[test]
     fn a_member_is_sick_until_fed_again() {
         let (dog, mut watch, mut receiver) = watched();
-        assert_eq!(watch.look(clock::now()), None);
-        assert_eq!(watch.look(watch.deadline()), Some(true));
+        assert_eq!(watch.poll(clock::now()), None);
+        assert_eq!(watch.poll(watch.deadline()), Some(true));
         assert_eq!(watch.deadline(), Timestamp::FAR_FUTURE, "nothing to wait for until it is fed");
         assert!(receiver.try_recv().is_err());
         dog.feed();
         assert!(receiver.try_recv().is_ok(), "the loop is woken");
-        assert_eq!(watch.look(clock::now()), Some(false));
+        assert_eq!(watch.poll(clock::now()), Some(false));
     }
 
     #[test]
     fn a_dropped_watchdog_is_watched_no_more() {
         let (dog, mut watch, mut receiver) = watched();
-        assert_eq!(watch.look(clock::now() + TIMEOUT * 2), Some(true));
+        assert_eq!(watch.poll(clock::now() + TIMEOUT * 2), Some(true));
         drop(dog);
         assert!(receiver.try_recv().is_ok(), "the loop is woken");
-        assert_eq!(watch.look(clock::now() + TIMEOUT * 2), Some(false));
+        assert_eq!(watch.poll(clock::now() + TIMEOUT * 2), Some(false));
         assert_eq!(watch.deadline(), Timestamp::FAR_FUTURE);
     }
 
@@ -95,7 +95,7 @@ mod tests {
     fn a_paused_process_does_not_starve_its_watchdog() {
         let (_dog, mut watch, _receiver) = watched();
         let late = watch.deadline();
-        watch.forgive(TIMEOUT);
-        assert_eq!(watch.look(late), None);
+        watch.extend_deadlines(TIMEOUT);
+        assert_eq!(watch.poll(late), None);
     }
 }

@@ -22,7 +22,7 @@ use crate::time::Timestamp;
 use super::Driver;
 
 /// The time between two checks of routes and names. DNS lifetimes are whole seconds, too.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Up to this cluster size, all members resolve a missing seed's name at each check. More would
 /// flood the name server.
 const SMALL_VIEW: usize = 32;
@@ -33,7 +33,7 @@ const NEW_FOR: Duration = Duration::from_secs(600);
 /// The state that the driver keeps between two checks.
 #[derive(Debug)]
 pub(super) struct Addresses {
-    next_look: Timestamp,
+    next_check: Timestamp,
     /// Whether the loop wakes just for that check. A healthy member waits for its next heartbeat.
     is_urgent: bool,
     /// Since when the member has had its address.
@@ -53,7 +53,7 @@ pub(super) struct Addresses {
 impl Addresses {
     pub(super) fn new(now: Timestamp) -> Self {
         Self {
-            next_look: now + LOOK_EVERY,
+            next_check: now + CHECK_INTERVAL,
             is_urgent: true,
             since: now,
             lost_since: None,
@@ -65,7 +65,7 @@ impl Addresses {
     }
 
     pub(super) const fn deadline(&self) -> Timestamp {
-        if self.is_urgent { self.next_look } else { Timestamp::FAR_FUTURE }
+        if self.is_urgent { self.next_check } else { Timestamp::FAR_FUTURE }
     }
 
     fn warn(&mut self, warning: String) {
@@ -81,16 +81,16 @@ impl Driver {
     //= docs/protocol.md#wr-11
     pub(super) fn follow_addresses(&mut self, now: Timestamp) {
         self.note_seat(now);
-        if now < self.addresses.next_look {
+        if now < self.addresses.next_check {
             return;
         }
-        self.addresses.next_look = now + LOOK_EVERY;
+        self.addresses.next_check = now + CHECK_INTERVAL;
         if let Some(endpoint) = self.better_endpoint(now) {
             self.move_to(now, endpoint);
         }
-        let doubtful = self.doubtful_names(now);
-        doubtful.iter().for_each(|name| self.resolver.look_up(name));
-        self.addresses.is_urgent = !doubtful.is_empty();
+        let stale = self.names_to_refresh(now);
+        stale.iter().for_each(|name| self.resolver.look_up(name));
+        self.addresses.is_urgent = !stale.is_empty();
         if !self.is_in_contact() {
             self.warn_of_other_family();
         }
@@ -114,7 +114,7 @@ impl Driver {
             "this member's new address {addr} is that of seed {name}, so it stays out until that changes: if it is to \
              replace that seed, stop the seed and restart this member"
         ));
-        self.engine.postpone_rejoin(now + LOOK_EVERY);
+        self.engine.postpone_rejoin(now + CHECK_INTERVAL);
         true
     }
 
@@ -123,7 +123,7 @@ impl Driver {
     ///
     /// Hosts that start before their network all advertise loopback, and may meet before the next
     /// check.
-    pub(super) fn excuse(&mut self, now: Timestamp, reason: StopReason) -> StopReason {
+    pub(super) fn retry_if_moved(&mut self, now: Timestamp, reason: StopReason) -> StopReason {
         let is_refused = matches!(&reason, StopReason::JoinFailed(failure) if failure.refusal.is_some());
         // This iteration's check ran before the rejection was reported, and may have changed the
         // address.
@@ -202,7 +202,7 @@ impl Driver {
     /// Switches to `endpoint`, which ends the incarnation. To its peers, that looks like a lost
     /// host.
     fn move_to(&mut self, now: Timestamp, endpoint: Endpoint) {
-        self.hand_over(now, Input::AddressChanged(endpoint));
+        self.handle_input(now, Input::AddressChanged(endpoint));
         self.resolver.set_advertised(endpoint.addr);
         self.transport.reconnect();
         let seat = self.addresses.seat.take();
@@ -212,7 +212,7 @@ impl Driver {
 
     /// Returns the names to resolve again: all while out of contact, and otherwise those of missing
     /// seeds.
-    fn doubtful_names(&self, now: Timestamp) -> Vec<SeedName> {
+    fn names_to_refresh(&self, now: Timestamp) -> Vec<SeedName> {
         let names = self.engine.node().seeds().names();
         let is_lost = self.addresses.lost_since.is_some() && !self.me.endpoint.addr.ip().is_loopback();
         let view = if self.is_in_contact() && !is_lost { self.engine.node().view() } else { None };
@@ -241,7 +241,7 @@ impl Driver {
     }
 
     /// Passes the node's seed names to the resolver, and the resolved addresses back to the node.
-    pub(super) fn take_seeds(&mut self, now: Timestamp) {
+    pub(super) fn update_seed_addresses(&mut self, now: Timestamp) {
         // The list can change without a new view: a process outside a cluster adopts its peers'
         // lists.
         if self.engine.is_running() && self.resolved != self.engine.node().seeds().names() {
@@ -267,7 +267,7 @@ impl Driver {
         }
         self.warnings.set_shared_names(shared);
         if !found.is_empty() {
-            self.hand_over(now, Input::Command(Command::SeedAddresses(found)));
+            self.handle_input(now, Input::Command(Command::SeedAddresses(found)));
         }
     }
 }

@@ -22,8 +22,8 @@ use crate::time::Timestamp;
 use super::Driver;
 
 impl Driver {
-    pub(super) fn take_requests(&mut self, now: Timestamp) {
-        for request in std::mem::take(&mut self.asked) {
+    pub(super) fn handle_requests(&mut self, now: Timestamp) {
+        for request in std::mem::take(&mut self.queued_requests) {
             self.handle_request(now, request);
         }
     }
@@ -43,7 +43,7 @@ impl Driver {
                 self.commands += 1;
                 let token = CommandToken(self.commands);
                 self.awaiting.insert(token, reply);
-                self.hand_over(now, Input::Command(Command::Check { token, member }));
+                self.handle_input(now, Input::Command(Command::Check { token, member }));
             }
             Request::ChangeTags { set, remove, reply } => reply.send(self.change_tags(now, set, &remove)),
             Request::ChangeSeeds { change, confirmed, reply } => {
@@ -57,19 +57,19 @@ impl Driver {
             Request::ForgetRole { role, reply } => reply.send(self.engine.forget_role(role)),
             Request::Order { role, order, reply } => match self.engine.order(now, &role, order) {
                 Ok(id) => drop(self.orders.insert(id, reply)),
-                Err(refusal) => reply.send(Err(refusal)),
+                Err(error) => reply.send(Err(error)),
             },
             Request::Client(call, _permit) => self.handle_client_call(now, call),
             Request::Ask { member, question, answer } => {
                 let body = self.questions.ask(member, question, answer);
-                self.tell(now, member, body);
+                self.send_note(now, member, body);
             }
-            Request::Tell(to, body) => self.tell(now, to, body),
+            Request::SendNote(to, body) => self.send_note(now, to, body),
             Request::TakeQuestions(inbox) => self.questions.inbox = Some(inbox),
-            Request::AddWatchdog(feeding) => self.watch.add(feeding),
+            Request::AddWatchdog(state) => self.watchdogs.add(state),
             // Waking is enough: every iteration checks the watchdogs.
             Request::Wake => {}
-            Request::Leave => self.hand_over(now, Input::Command(Command::Leave)),
+            Request::Leave => self.handle_input(now, Input::Command(Command::Leave)),
             Request::Abort => self.ended = Some(StopReason::Aborted),
             #[cfg(test)]
             Request::Stall(held, request) => {
@@ -85,7 +85,7 @@ impl Driver {
         tags.retain(|(key, _)| !remove.contains(key));
         for (key, value) in set {
             match tags.iter().rposition(|(known, _)| *known == key) {
-                Some(place) => tags[place].1 = value,
+                Some(index) => tags[index].1 = value,
                 None if tags.len() < TAGS_MAX => tags.push((key, value)),
                 None => return Err(CommandError::Record(RecordFault::Tags)),
             }
@@ -98,11 +98,11 @@ impl Driver {
         Ok(record.tags)
     }
 
-    fn tell(&mut self, now: Timestamp, to: MemberId, body: NoteBody) {
+    fn send_note(&mut self, now: Timestamp, to: MemberId, body: NoteBody) {
         if to == self.me.id {
             self.questions.handle_note(to, body);
         } else {
-            self.hand_over(now, Input::Tell { to, body });
+            self.handle_input(now, Input::Tell { to, body });
         }
     }
 
@@ -112,7 +112,7 @@ impl Driver {
         self.engine.store_warnings().iter().filter(|new| !known.contains(new)).for_each(warnings::log);
     }
 
-    pub(super) fn answer_orders(&mut self) {
+    pub(super) fn reply_to_job_commands(&mut self) {
         while let Some((id, answer)) = self.engine.poll_order() {
             self.orders.remove(&id).expect("each order gets one answer").send(answer);
         }
@@ -133,11 +133,11 @@ impl Driver {
         match call {
             ClientCall::Open { id, request, listener } => match self.open_claim(now, id, request) {
                 Ok(()) => drop(self.listeners.insert(id, listener)),
-                Err(refusal) => listener.end(refusal),
+                Err(error) => listener.end(error),
             },
             ClientCall::Call { id, call, reply } => reply.send(self.engine.call_claim(now, id, call)),
             ClientCall::Release { id, how, reply } => {
-                if let (ClaimRelease::NoMoreTurns, Some(Listener::Task(task))) =
+                if let (ClaimRelease::NoMoreTurns, Some(Listener::Local(task))) =
                     (&how, self.listeners.get_mut(&id))
                 {
                     // Drop the sender. A turn that raced with the receiver's drop would otherwise
@@ -156,13 +156,13 @@ impl Driver {
             ClientCall::ReleaseBySecret { turns, reply } => {
                 reply.send(self.engine.release_by_secret(now, turns))
             }
-            ClientCall::OpenSession { id, has_news } => {
+            ClientCall::OpenSession { id, has_updates } => {
                 self.engine.open_session(id);
-                self.sessions.insert(id, has_news);
+                self.sessions.insert(id, has_updates);
             }
             ClientCall::RenewSession { id, renewal, reply } => {
                 let renewed = self.engine.renew_session(now, id, renewal);
-                self.tell_session(id);
+                self.notify_session(id);
                 reply.send(renewed);
             }
             ClientCall::CloseSession(id) => {
@@ -172,9 +172,9 @@ impl Driver {
         }
     }
 
-    pub(super) fn tell_session(&self, id: SessionId) {
-        if let Some(has_news) = self.sessions.get(&id) {
-            has_news.send_replace(self.engine.clients().has_news(id));
+    pub(super) fn notify_session(&self, id: SessionId) {
+        if let Some(has_updates) = self.sessions.get(&id) {
+            has_updates.send_replace(self.engine.clients().has_news(id));
         }
     }
 
@@ -205,13 +205,13 @@ impl Driver {
         }
     }
 
-    pub(super) fn tell_listener(&mut self, now: Timestamp, id: ClaimId, update: ClaimUpdate) {
+    pub(super) fn notify_listener(&mut self, now: Timestamp, id: ClaimId, update: ClaimUpdate) {
         let Some(listener) = self.listeners.get_mut(&id) else { return };
-        self.turns_changed |= matches!(listener, Listener::Task(_));
+        self.turns_changed |= matches!(listener, Listener::Local(_));
         match (listener, update) {
             (_, Err(why)) => self.listeners.remove(&id).expect("it was just there").end(why),
             (Listener::Client(sender), state) => drop(sender.send_replace(state)),
-            (Listener::Task(task), Ok(state)) => {
+            (Listener::Local(task), Ok(state)) => {
                 let grants = task.follow(state, &self.shared);
                 if !grants.is_empty() {
                     // Accept the offered turns. From here on, only the application releases them.

@@ -44,7 +44,7 @@ async fn received(transport: &MemoryTransport, count: usize) -> Vec<Incoming> {
     incoming
 }
 
-async fn report(effects: &mut Effects) -> Report {
+async fn report(effects: &mut Effects) -> Completion {
     loop {
         if let Some(report) = timeout(LONG, effects.wait()).await.expect("a task ends") {
             return report;
@@ -86,7 +86,7 @@ async fn a_frame_to_nobody_fails_with_its_name() {
     let nobody = Destination::Address(addr(9));
     effects.send_frame(FrameToken(7), nobody, &frame(1), LONG);
     match report(&mut effects).await {
-        Report::FrameFailed { token, to, name, failure } => {
+        Completion::FrameFailed { token, to, name, failure } => {
             assert_eq!((token, to, name), (FrameToken(7), nobody, "ViewRequest"));
             assert_eq!(failure, SendFailure::Refused);
         }
@@ -101,14 +101,14 @@ async fn frames_beyond_the_bound_fail_at_once() {
     for n in 0..=FRAMES_IN_FLIGHT_MAX as u64 {
         effects.send_frame(FrameToken(n), Destination::Address(addr(1)), &frame(n), LONG);
     }
-    assert!(effects.has_reports());
+    assert!(effects.has_completions());
     let mut reports = Vec::new();
     effects.take(&mut reports);
     let last = FrameToken(FRAMES_IN_FLIGHT_MAX as u64);
-    let expected = |r: &Report| matches!(r, Report::FrameFailed { token, failure: SendFailure::NotQueued, .. } if *token == last);
+    let expected = |r: &Completion| matches!(r, Completion::FrameFailed { token, failure: SendFailure::NotQueued, .. } if *token == last);
     assert!(reports.len() == 1 && reports.iter().all(expected), "{reports:?}");
     effects.send_frame(FrameToken(0), Destination::Address(addr(2)), &frame(0), LONG);
-    assert!(!effects.has_reports(), "a lost host holds up frames to others");
+    assert!(!effects.has_completions(), "a lost host holds up frames to others");
 }
 
 #[tokio::test]
@@ -132,7 +132,9 @@ async fn each_answer_of_a_probe_has_its_outcome() {
         assert_eq!(decode_check_request(bytes), Ok(target().request));
         peer.answer_check(*handle, answer.into()).await;
         match report(&mut effects).await {
-            Report::ProbeDone { probe, outcome, .. } => assert_eq!((probe, outcome), (ProbeId(n), expected)),
+            Completion::ProbeDone { probe, outcome, .. } => {
+                assert_eq!((probe, outcome), (ProbeId(n), expected))
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -143,10 +145,16 @@ async fn probes_are_refused_or_time_out() {
     let (network, mut effects, _peer) = pair();
     let nobody = CheckTarget { address: addr(9), ..target() };
     effects.start_probe(ProbeId(1), nobody, LONG);
-    assert!(matches!(report(&mut effects).await, Report::ProbeDone { outcome: ProbeOutcome::Refused, .. }));
+    assert!(matches!(
+        report(&mut effects).await,
+        Completion::ProbeDone { outcome: ProbeOutcome::Refused, .. }
+    ));
     network.cut(addr(1), addr(0));
     effects.start_probe(ProbeId(2), target(), Duration::from_millis(10));
-    assert!(matches!(report(&mut effects).await, Report::ProbeDone { outcome: ProbeOutcome::TimedOut, .. }));
+    assert!(matches!(
+        report(&mut effects).await,
+        Completion::ProbeDone { outcome: ProbeOutcome::TimedOut, .. }
+    ));
 }
 
 #[tokio::test]
@@ -163,7 +171,7 @@ async fn a_stopped_probe_reports_nothing() {
         let Incoming::Check { handle, .. } = question else { panic!("{question:?}") };
         peer.answer_check(handle, encode_check_answer(&CheckAnswer::Ok).into()).await;
     }
-    assert!(matches!(report(&mut effects).await, Report::ProbeDone { probe: ProbeId(2), .. }));
+    assert!(matches!(report(&mut effects).await, Completion::ProbeDone { probe: ProbeId(2), .. }));
     let mut rest = Vec::new();
     while effects.is_busy() {
         tokio::task::yield_now().await;
@@ -181,5 +189,5 @@ async fn after_a_reset_nothing_of_before_is_reported() {
     effects.reset();
     assert!(!effects.is_busy());
     effects.send_frame(FrameToken(2), Destination::Address(addr(9)), &frame(1), LONG);
-    assert!(matches!(report(&mut effects).await, Report::FrameFailed { token: FrameToken(2), .. }));
+    assert!(matches!(report(&mut effects).await, Completion::FrameFailed { token: FrameToken(2), .. }));
 }

@@ -21,10 +21,10 @@ impl List {
         let mut jobs = Vec::new();
         if let Some(view) = view {
             // To limit the time series of a large cluster, only its voters export every job.
-            let tells_all = view.len() <= CONTACTS_VIEW_MAX || view.is_holder(&status.me.id);
+            let exports_all = view.len() <= CONTACTS_VIEW_MAX || view.is_holder(&status.me.id);
             let labelled = |name: String| (view.group_of(&name).unwrap_or(&name).to_owned(), view.job(&name));
             jobs.extend(
-                view.job_names().into_iter().map(labelled).filter(|(_, job)| tells_all || is_mine(job)),
+                view.job_names().into_iter().map(labelled).filter(|(_, job)| exports_all || is_mine(job)),
             );
         }
         let mut gauge = |name, help, value: &dyn Fn(&JobStatus<'_>) -> f64| {

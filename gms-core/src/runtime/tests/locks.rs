@@ -114,7 +114,7 @@ async fn wire_version_one_has_locks_and_64_names() {
 async fn a_dropped_role_leaves_a_lock_alone() {
     let [m0, _m1, _m2] = ready(&MemoryNetwork::new()).await;
     let (release, held) = std::sync::mpsc::channel::<()>();
-    m0.parts().1.tell(Request::Stall(held, Box::new(Request::Wake)));
+    m0.parts().1.send(Request::Stall(held, Box::new(Request::Wake)));
     let (turn, ()) = tokio::join!(biased; soon(m0.lock("l")), async {
         drop(m0.role("l").unwrap());
         drop(release);
@@ -126,7 +126,7 @@ async fn a_dropped_role_leaves_a_lock_alone() {
 async fn a_role_has_its_name_from_its_call_to_its_drop() {
     let [m0, _m1, _m2] = ready(&MemoryNetwork::new()).await;
     let (release, held) = std::sync::mpsc::channel::<()>();
-    m0.parts().1.tell(Request::Stall(held, Box::new(Request::Wake)));
+    m0.parts().1.send(Request::Stall(held, Box::new(Request::Wake)));
     // The lock is first in the queue, but the role has its answer first.
     let (lock, mut role) = tokio::join!(biased; soon(m0.lock("l")), async {
         drop(m0.role("l").unwrap());

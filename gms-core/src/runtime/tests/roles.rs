@@ -215,7 +215,7 @@ async fn a_stuck_loop_still_asks_for_handover() {
     let mut roles = take(&mut members).await;
     let (owner, turn) = next_turn(&mut roles).await;
     let (_release, held) = std::sync::mpsc::channel::<()>();
-    members[owner].gms.parts().1.tell(Request::Stall(held, Box::new(Request::Wake)));
+    members[owner].gms.parts().1.send(Request::Stall(held, Box::new(Request::Wake)));
     let is_valid = tokio::task::spawn_blocking(move || {
         let without_timers = tokio::runtime::Builder::new_current_thread().build().unwrap();
         without_timers.block_on(turn.handover_asked());
@@ -232,7 +232,7 @@ async fn a_stuck_member_claims_nothing() {
     let gms = &members[0].gms;
     assert!(gms.current_view().is_some());
     let (release, held) = std::sync::mpsc::channel::<()>();
-    let asked_late = gms.parts().1.ask(|reply| Request::Stall(held, Box::new(Request::Status(reply))));
+    let asked_late = gms.parts().1.request(|reply| Request::Stall(held, Box::new(Request::Status(reply))));
     let (status, ()) = tokio::join!(asked_late, async {
         soon(gms.lease().ended()).await;
         assert_eq!((gms.state(), gms.current_view()), (State::Isolated, None));
@@ -276,9 +276,9 @@ async fn a_group_with_another_count_is_told_and_waits() {
 async fn a_role_that_the_driver_never_sees_ends_with_the_member() {
     let [m0, _m1, _m2] = ready(&MemoryNetwork::new()).await;
     let (release, held) = std::sync::mpsc::channel::<()>();
-    m0.parts().1.tell(Request::Stall(held, Box::new(Request::Abort)));
+    m0.parts().1.send(Request::Stall(held, Box::new(Request::Abort)));
     // More than the driver takes in its last iteration.
-    (0..1_000).for_each(|_| m0.parts().1.tell(Request::Wake));
+    (0..1_000).for_each(|_| m0.parts().1.send(Request::Wake));
     let mut role = m0.role("job").unwrap();
     drop(release);
     assert!(soon(role.next()).await.is_none());

@@ -12,7 +12,7 @@ use crate::event::StopReason;
 use crate::member::Endpoint;
 use crate::message::{Datagram, DatagramBody, Head};
 use crate::runtime::driver::Driver;
-use crate::runtime::resolve::{Here, Resolver};
+use crate::runtime::resolve::{LocalAddresses, Resolver};
 use crate::runtime::{Builder, CommandError, Gms, JoinError, StartError, clock};
 use crate::seeds::{SeedList, SeedName};
 use crate::testing::{addr, id};
@@ -122,7 +122,7 @@ async fn a_loop_that_dies_leaves_nobody_waiting() {
 async fn an_early_founding_knows_the_time() {
     let mut config = Config::new("c");
     config.seeds = SeedList::new([SeedName::parse("host").unwrap()]).unwrap();
-    let mut resolver = Resolver::new(Here::at(addr(0)), Arc::new(|_, _| Ok(vec![addr(0)])));
+    let mut resolver = Resolver::new(LocalAddresses::at(addr(0)), Arc::new(|_, _| Ok(vec![addr(0)])));
     // The name resolves before the loop's first turn, as it may on a busy host.
     resolver.follow(config.seeds.names()).unwrap();
     resolver.wait().await;

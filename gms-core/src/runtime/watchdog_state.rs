@@ -13,20 +13,20 @@ use crate::time::Timestamp;
 
 /// One watchdog's state, shared between its handle and the event loop.
 #[derive(Debug)]
-pub(super) struct Feeding {
+pub(super) struct WatchdogState {
     timeout: Duration,
     fed_at: AtomicU64,
-    hungry: AtomicBool,
+    overdue: AtomicBool,
     detached: AtomicBool,
 }
 
-impl Feeding {
+impl WatchdogState {
     /// Starts as just fed.
     pub(super) fn new(timeout: Duration) -> Self {
         Self {
             timeout,
             fed_at: AtomicU64::new(clock::now().as_nanos()),
-            hungry: AtomicBool::new(false),
+            overdue: AtomicBool::new(false),
             detached: AtomicBool::new(false),
         }
     }
@@ -34,7 +34,7 @@ impl Feeding {
     /// Records a feeding, and returns whether the watchdog was overdue.
     pub(super) fn feed(&self) -> bool {
         self.fed_at.store(clock::now().as_nanos(), Ordering::Release);
-        self.hungry.load(Ordering::Acquire)
+        self.overdue.load(Ordering::Acquire)
     }
 
     pub(super) fn detach(&self) {
@@ -48,47 +48,47 @@ impl Feeding {
 
 /// All of a member's watchdogs, owned by the event loop.
 #[derive(Debug, Default)]
-pub(super) struct Watch {
-    dogs: Vec<Arc<Feeding>>,
-    sick: bool,
+pub(super) struct Watchdogs {
+    dogs: Vec<Arc<WatchdogState>>,
+    hung: bool,
 }
 
-impl Watch {
-    pub(super) fn add(&mut self, feeding: Arc<Feeding>) {
-        self.dogs.push(feeding);
+impl Watchdogs {
+    pub(super) fn add(&mut self, state: Arc<WatchdogState>) {
+        self.dogs.push(state);
     }
 
     /// Whether the application is hung.
-    pub(super) const fn is_sick(&self) -> bool {
-        self.sick
+    pub(super) const fn is_hung(&self) -> bool {
+        self.hung
     }
 
     /// Returns when the next watchdog expires.
     pub(super) fn deadline(&self) -> Timestamp {
-        let waiting = self.dogs.iter().filter(|dog| !dog.hungry.load(Ordering::Acquire));
+        let waiting = self.dogs.iter().filter(|dog| !dog.overdue.load(Ordering::Acquire));
         waiting.map(|dog| dog.deadline()).min().unwrap_or(Timestamp::FAR_FUTURE)
     }
 
     /// Checks all watchdogs. Returns whether the application is hung, or `None` if that is
     /// unchanged.
-    pub(super) fn look(&mut self, now: Timestamp) -> Option<bool> {
+    pub(super) fn poll(&mut self, now: Timestamp) -> Option<bool> {
         self.dogs.retain(|dog| !dog.detached.load(Ordering::Acquire));
-        let mut sick = false;
+        let mut hung = false;
         for dog in &self.dogs {
             // Set the flag before reading the deadline, so that a concurrent feed sees it and wakes
             // the loop.
-            dog.hungry.store(true, Ordering::SeqCst);
-            let hungry = now >= dog.deadline();
-            dog.hungry.store(hungry, Ordering::SeqCst);
-            sick |= hungry;
+            dog.overdue.store(true, Ordering::SeqCst);
+            let overdue = now >= dog.deadline();
+            dog.overdue.store(overdue, Ordering::SeqCst);
+            hung |= overdue;
         }
-        let changed = sick != self.sick;
-        self.sick = sick;
-        changed.then_some(sick)
+        let changed = hung != self.hung;
+        self.hung = hung;
+        changed.then_some(hung)
     }
 
     /// Extends all deadlines by a pause of the process, in which no watchdog could be fed.
-    pub(super) fn forgive(&self, pause: Duration) {
+    pub(super) fn extend_deadlines(&self, pause: Duration) {
         let nanos = u64::try_from(pause.as_nanos()).unwrap_or(u64::MAX);
         for dog in &self.dogs {
             dog.fed_at.fetch_add(nanos, Ordering::AcqRel);

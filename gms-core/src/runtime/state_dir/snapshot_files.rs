@@ -19,12 +19,12 @@ const NAMES: [&str; 2] = ["memo.a", "memo.b"];
 /// snapshot follow.
 const MAGIC: &[u8; 8] = b"gms memo";
 const FORMAT: u32 = 1;
-const HEAD_BYTES: usize = 8 + 4 + 8 + 4 + 16;
+const HEADER_BYTES: usize = 8 + 4 + 8 + 4 + 16;
 /// The minimum preallocated size, enough for about 300 schedules.
 const RESERVED: usize = 64 << 10;
 
 #[derive(PartialEq, Eq, Debug, thiserror::Error)]
-enum Fault {
+enum ReadError {
     #[error("does not exist")]
     Missing,
     #[error("can't be read ({0})")]
@@ -36,14 +36,14 @@ enum Fault {
 }
 
 #[derive(Debug)]
-pub(super) struct MemoFiles {
+pub(super) struct SnapshotFiles {
     /// The first path is overwritten next. The second holds the newest valid copy, if there is one.
     paths: [PathBuf; 2],
     cluster: String,
     serial: u64,
 }
 
-impl MemoFiles {
+impl SnapshotFiles {
     /// Reads both files, and returns the newest snapshot. Errors are only logged: starting without
     /// a snapshot is better than not starting.
     pub(super) fn open(dir: &Path, cluster: &str) -> (Self, Option<Memo>) {
@@ -51,28 +51,28 @@ impl MemoFiles {
         copies.sort_by_key(|(_, copy)| copy.as_ref().ok().map(|(serial, _)| *serial));
         let [(older, spare), (newer, best)] = copies;
         // A newer release may have stored later state in the copy that we can't parse.
-        let is_outdated = matches!(spare, Err(Fault::Format(_)));
+        let is_outdated = matches!(spare, Err(ReadError::Format(_)));
         for (path, copy) in [(&older, &spare), (&newer, &best)] {
             let loss = match &best {
                 Ok(_) if is_outdated => "its schedules don't count as intact",
                 Ok(_) => "the member goes on with the other copy",
                 Err(_) => "the member starts without its last cluster's timing, tokens and schedules",
             };
-            if let Some(fault) = copy.as_ref().err().filter(|fault| **fault != Fault::Missing) {
+            if let Some(fault) = copy.as_ref().err().filter(|fault| **fault != ReadError::Missing) {
                 tracing::warn!(target: "gms::stored_seeds", "{} {fault}: {loss}, and replaces the file", path.display());
             }
         }
-        let (serial, mut memo) = best.ok().unzip();
-        if is_outdated && let Some(memo) = &mut memo {
-            memo.distrust();
+        let (serial, mut snapshot) = best.ok().unzip();
+        if is_outdated && let Some(snapshot) = &mut snapshot {
+            snapshot.distrust();
         }
-        (Self { paths: [older, newer], cluster: cluster.into(), serial: serial.unwrap_or(0) }, memo)
+        (Self { paths: [older, newer], cluster: cluster.into(), serial: serial.unwrap_or(0) }, snapshot)
     }
 
     /// Writes both copies, and calls `synced` after the first.
-    pub(super) fn write(&mut self, memo: &Memo, synced: impl FnOnce()) -> Result<(), String> {
+    pub(super) fn write(&mut self, snapshot: &Memo, synced: impl FnOnce()) -> Result<(), String> {
         self.serial = self.serial.saturating_add(1);
-        let bytes = encode(&self.cluster, self.serial, &memo.encode());
+        let bytes = encode(&self.cluster, self.serial, &snapshot.encode());
         self.write_copy(&bytes)?;
         synced();
         self.write_copy(&bytes)
@@ -100,38 +100,39 @@ fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if had == 0 { durable::sync_folder_of(path) } else { Ok(()) }
 }
 
-fn encode(cluster: &str, serial: u64, memo: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(memo.len()).expect("a view has room for fewer schedules");
-    let head = [&MAGIC[..], &FORMAT.to_be_bytes(), &serial.to_be_bytes(), &length.to_be_bytes()].concat();
-    let hash = blake3::Hasher::new().update(&head).update(memo).update(cluster.trim().as_bytes()).finalize();
-    [&head, &hash.as_bytes()[..16], memo].concat()
+fn encode(cluster: &str, serial: u64, snapshot: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(snapshot.len()).expect("a view has room for fewer schedules");
+    let header = [&MAGIC[..], &FORMAT.to_be_bytes(), &serial.to_be_bytes(), &length.to_be_bytes()].concat();
+    let hash =
+        blake3::Hasher::new().update(&header).update(snapshot).update(cluster.trim().as_bytes()).finalize();
+    [&header, &hash.as_bytes()[..16], snapshot].concat()
 }
 
-fn read(path: &Path, cluster: &str) -> Result<(u64, Memo), Fault> {
+fn read(path: &Path, cluster: &str) -> Result<(u64, Memo), ReadError> {
     match gms_text::open_plain(path).and_then(|file| gms_text::bytes_from(file, gms_text::limits::TEXT)) {
         Ok(bytes) => parse(&bytes, cluster),
-        Err(error) if error.kind() == ErrorKind::NotFound => Err(Fault::Missing),
-        Err(error) => Err(Fault::Unreadable(error.to_string())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Err(ReadError::Missing),
+        Err(error) => Err(ReadError::Unreadable(error.to_string())),
     }
 }
 
-fn parse(bytes: &[u8], cluster: &str) -> Result<(u64, Memo), Fault> {
+fn parse(bytes: &[u8], cluster: &str) -> Result<(u64, Memo), ReadError> {
     let (format, rest) =
-        bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk).ok_or(Fault::Damaged)?;
+        bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk).ok_or(ReadError::Damaged)?;
     if u32::from_be_bytes(*format) > FORMAT {
-        return Err(Fault::Format(u32::from_be_bytes(*format)));
+        return Err(ReadError::Format(u32::from_be_bytes(*format)));
     }
     let whole = || {
         let (serial, rest) = rest.split_first_chunk()?;
         let (serial, length) = (u64::from_be_bytes(*serial), u32::from_be_bytes(*rest.first_chunk()?));
-        let memo = bytes.get(HEAD_BYTES..)?.get(..usize::try_from(length).ok()?)?;
+        let snapshot = bytes.get(HEADER_BYTES..)?.get(..usize::try_from(length).ok()?)?;
         // Encoding it again verifies the checksum, which also covers the cluster's name.
-        if !bytes.starts_with(&encode(cluster, serial, memo)) {
+        if !bytes.starts_with(&encode(cluster, serial, snapshot)) {
             return None;
         }
-        Some((serial, Memo::decode(memo)?))
+        Some((serial, Memo::decode(snapshot)?))
     };
-    whole().ok_or(Fault::Damaged)
+    whole().ok_or(ReadError::Damaged)
 }
 
 #[cfg(test)]
@@ -141,7 +142,7 @@ mod tests {
     use crate::token::Token;
     use crate::wire::WireVersion;
 
-    fn memo(token: u64) -> Memo {
+    fn snapshot(token: u64) -> Memo {
         let timing = Timing::default();
         Memo {
             token: Token(token),
@@ -155,8 +156,11 @@ mod tests {
 
     #[test]
     fn every_cut_and_wrong_byte_is_noticed() {
-        let good = encode("test", 7, &memo(9).encode());
-        assert_eq!((parse(&good, "test"), parse(&good, "other")), (Ok((7, memo(9))), Err(Fault::Damaged)));
+        let good = encode("test", 7, &snapshot(9).encode());
+        assert_eq!(
+            (parse(&good, "test"), parse(&good, "other")),
+            (Ok((7, snapshot(9))), Err(ReadError::Damaged))
+        );
         for place in 0..good.len() {
             let mut wrong = good.clone();
             wrong[place] ^= 1;
@@ -169,13 +173,15 @@ mod tests {
         for name in NAMES {
             let dir = std::env::temp_dir().join(format!("gms-{name}-{}", std::process::id()));
             std::fs::create_dir_all(&dir).unwrap();
-            let (mut files, none) = MemoFiles::open(&dir, "test");
-            [1, 2].into_iter().for_each(|token| files.write(&memo(token), || ()).unwrap());
+            let (mut files, none) = SnapshotFiles::open(&dir, "test");
+            [1, 2].into_iter().for_each(|token| files.write(&snapshot(token), || ()).unwrap());
             assert!(none.is_none() && std::fs::metadata(dir.join(name)).unwrap().len() >= RESERVED as u64);
             std::fs::write(dir.join(name), "gms memo").unwrap();
-            let (mut files, stored) = MemoFiles::open(&dir, "test");
-            assert_eq!(stored, Some(memo(2)));
-            files.write(&memo(3), || assert_eq!(read(&dir.join(name), "test"), Ok((3, memo(3))))).unwrap();
+            let (mut files, stored) = SnapshotFiles::open(&dir, "test");
+            assert_eq!(stored, Some(snapshot(2)));
+            files
+                .write(&snapshot(3), || assert_eq!(read(&dir.join(name), "test"), Ok((3, snapshot(3)))))
+                .unwrap();
             std::fs::remove_dir_all(dir).unwrap();
         }
     }

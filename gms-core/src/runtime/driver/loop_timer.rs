@@ -11,18 +11,18 @@ use crate::time::Timestamp;
 
 /// The longest sleep. Tokio's timers stop while the machine is suspended, but the member's clock
 /// does not.
-const NAP_MAX: Duration = Duration::from_secs(10);
+const SLEEP_MAX: Duration = Duration::from_secs(10);
 
 /// A reusable timer. The default uses Tokio's timers.
 #[derive(Debug, Default)]
-pub(super) struct Nap {
+pub(super) struct LoopTimer {
     #[cfg(target_os = "linux")]
     timer: Option<kernel::Timer>,
 }
 
-impl Nap {
+impl LoopTimer {
     /// Creates a timer that uses a `timerfd` if possible. The runtime must have I/O enabled.
-    pub(super) fn beside_sockets() -> Self {
+    pub(super) fn with_kernel_timer() -> Self {
         Self {
             #[cfg(target_os = "linux")]
             timer: kernel::Timer::new(),
@@ -31,7 +31,7 @@ impl Nap {
 
     /// Sleeps until `deadline`, or less. May be cancelled.
     pub(super) async fn until(&mut self, deadline: Timestamp) {
-        let span = deadline.since(clock::now()).min(NAP_MAX);
+        let span = deadline.since(clock::now()).min(SLEEP_MAX);
         #[cfg(target_os = "linux")]
         if let Some(timer) = &mut self.timer
             && timer.sleep(deadline, span).await.is_some()

@@ -18,7 +18,7 @@ use crate::time::Timestamp;
 pub struct OrderId(u64);
 
 #[derive(Debug, Default)]
-pub(super) struct Orders {
+pub(super) struct JobCommands {
     count: u64,
     pending: Vec<Pending>,
     pub(super) answers: VecDeque<(OrderId, Result<Progress, OrderError>)>,
@@ -29,54 +29,54 @@ struct Pending {
     id: OrderId,
     role: String,
     /// Whether the command should rewind a schedule that a wrong clock has moved into the future.
-    goes_back: bool,
+    rewinds: bool,
     deadline: Timestamp,
     /// The job's progress in the first view that included the command.
-    taken: Option<Progress>,
+    committed: Option<Progress>,
 }
 
-impl Orders {
-    pub(super) fn add(&mut self, role: &str, goes_back: bool, deadline: Timestamp) -> OrderId {
+impl JobCommands {
+    pub(super) fn add(&mut self, role: &str, rewinds: bool, deadline: Timestamp) -> OrderId {
         self.count += 1;
         let id = OrderId(self.count);
-        self.pending.push(Pending { id, role: role.to_owned(), goes_back, deadline, taken: None });
+        self.pending.push(Pending { id, role: role.to_owned(), rewinds, deadline, committed: None });
         id
     }
 
     /// Queues the result of each command that has succeeded, failed or timed out.
     //= docs/protocol.md#sc-10
     pub(super) fn advance(&mut self, now: Timestamp, node: &Node) {
-        self.pending.retain_mut(|order| {
-            let answer = match order.answer(node) {
-                Some(answer) => answer,
-                None if now >= order.deadline => Err(OrderError::Unconfirmed),
+        self.pending.retain_mut(|command| {
+            let result = match command.result(node) {
+                Some(result) => result,
+                None if now >= command.deadline => Err(OrderError::Unconfirmed),
                 None => return true,
             };
-            self.answers.push_back((order.id, answer));
+            self.answers.push_back((command.id, result));
             false
         });
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
-        self.pending.iter().map(|order| order.deadline).min()
+        self.pending.iter().map(|command| command.deadline).min()
     }
 }
 
 impl Pending {
     /// Returns the command's result, or `None` while it is not yet committed and safe.
-    fn answer(&mut self, node: &Node) -> Option<Result<Progress, OrderError>> {
+    fn result(&mut self, node: &Node) -> Option<Result<Progress, OrderError>> {
         let Some(view) = node.view() else { return Some(Err(OrderError::Unconfirmed)) };
-        if self.taken.is_none() && node.turns().has_order(&self.role) {
+        if self.committed.is_none() && node.turns().has_order(&self.role) {
             return None;
         }
         let Some(progress) = view.job_state(&self.role).and_then(|mark| mark.progress) else {
             return Some(Err(OrderError::Unconfirmed));
         };
-        let taken = *self.taken.get_or_insert(progress);
-        if self.goes_back && node.is_ahead(&taken) {
+        let committed = *self.committed.get_or_insert(progress);
+        if self.rewinds && node.is_ahead(&committed) {
             return Some(Err(OrderError::Ahead));
         }
-        planted!(OrdersDontWaitForDisks => return Some(Ok(taken)));
-        (taken.revision <= view.safe_revision()).then_some(Ok(taken))
+        planted!(OrdersDontWaitForDisks => return Some(Ok(committed)));
+        (committed.revision <= view.safe_revision()).then_some(Ok(committed))
     }
 }

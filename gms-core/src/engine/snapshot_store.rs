@@ -19,20 +19,20 @@ use crate::view::View;
 
 /// Tracks the snapshot writes since the member last joined.
 #[derive(Debug, Default)]
-pub(super) struct MemoStore {
+pub(super) struct SnapshotStore {
     /// The view and the result of [`Node::memo_stage`] at the last poll.
     seen: Option<(Arc<View>, (bool, bool))>,
     /// The snapshot last requested for a view.
     wanted: Option<Memo>,
     /// The token since which every requested write has held this cluster's schedules.
-    counts_from: Option<Token>,
+    schedules_since: Option<Token>,
     /// The newest such write that has finished. The engine takes it and notifies the node.
     pub(super) synced: Option<Token>,
     /// The uncommitted job results in the newest write, by role.
     results: Vec<(String, Entry)>,
 }
 
-impl MemoStore {
+impl SnapshotStore {
     /// Returns the snapshot to write, if the disk needs a new one.
     //= docs/protocol.md#sc-17
     pub(super) fn poll(&mut self, node: &Node) -> Option<Memo> {
@@ -41,14 +41,14 @@ impl MemoStore {
         // next view has them, and an extra write would only delay that view's write.
         let is_at_risk = node.lease().is_none() || view.is_some_and(View::is_restoring_schedules);
         let results = if is_at_risk { node.turns().open_results(view) } else { Vec::new() };
-        let memo = match self.poll_view(node) {
-            Some(memo) => memo,
+        let snapshot = match self.poll_view(node) {
+            Some(snapshot) => snapshot,
             None if results.is_empty() || results == self.results => return None,
             None if view.is_some() => self.wanted.clone()?,
             None => node.current_memo().or_else(|| node.memo.clone())?.for_disk(),
         };
         self.results.clone_from(&results);
-        Some(Memo { results, ..memo })
+        Some(Memo { results, ..snapshot })
     }
 
     /// Returns a snapshot if the view has changed in a way that must reach the disk.
@@ -68,27 +68,28 @@ impl MemoStore {
         if old_stage == Some(stage) && old.as_ref().is_some_and(is_same) {
             return None;
         }
-        let memo = node.current_memo()?.for_disk();
-        let counts = stage.1 && memo.schedules.is_some();
+        let snapshot = node.current_memo()?.for_disk();
+        let has_schedules = stage.1 && snapshot.schedules.is_some();
         // Scheduled runs may wait for the first write with this cluster's schedules, and for each
         // later change to them.
-        let is_awaited = counts
-            && (self.counts_from.is_none() || view.token_to_sync() > self.wanted.as_ref().map(Memo::token));
-        if !is_awaited && self.wanted.as_ref().is_some_and(|wanted| !memo.outdates(wanted)) {
+        let is_awaited = has_schedules
+            && (self.schedules_since.is_none()
+                || view.token_to_sync() > self.wanted.as_ref().map(Memo::token));
+        if !is_awaited && self.wanted.as_ref().is_some_and(|wanted| !snapshot.outdates(wanted)) {
             return None;
         }
-        self.counts_from = counts.then(|| self.counts_from.unwrap_or(memo.token));
-        if !counts {
+        self.schedules_since = has_schedules.then(|| self.schedules_since.unwrap_or(snapshot.token));
+        if !has_schedules {
             self.synced = None;
         }
-        self.wanted = Some(memo.clone());
-        Some(memo)
+        self.wanted = Some(snapshot.clone());
+        Some(snapshot)
     }
 
     /// Records a finished write, unless it is outside the range that held this cluster's schedules.
     pub(super) fn handle_stored(&mut self, token: Token) {
-        let asked = self.counts_from.zip(self.wanted.as_ref());
-        if asked.is_some_and(|(first, last)| (first..=last.token).contains(&token)) {
+        let requested = self.schedules_since.zip(self.wanted.as_ref());
+        if requested.is_some_and(|(first, last)| (first..=last.token).contains(&token)) {
             self.synced = Some(token);
         }
     }
