@@ -1,8 +1,14 @@
-//! Roles: jobs that exactly one member does at a time. The view says who owns each; the member that is named works in a *turn*,
-//! which has a token of its own and ends for good.
+//! Roles: named jobs that exactly one member does at a time.
 //!
-//! A *group* is a number of roles that the same members want, such as the shards of a map: `tenants/0` to `tenants/63`. They are
-//! spread evenly.
+//! The view (the agreed membership list) names each role's owner. The owner works in a *turn*, one
+//! term of ownership. Each turn has its own fencing token, and never resumes once it has ended.
+//!
+//! A member requests a role in its *record*, its entry in the view. The member that proposes the
+//! next view also assigns the roles, so one round of consensus decides both. If an old owner may
+//! still be working, the role is *blocked* until that owner's lease has certainly expired.
+//!
+//! A *group* is a set of numbered roles, or shards, such as `tenants/0` to `tenants/63`. They are
+//! spread evenly over the members that request the group.
 
 mod absence;
 mod assignment;

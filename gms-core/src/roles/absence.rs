@@ -1,7 +1,14 @@
-//! What members tell the holders about owners that can't do their work.
+//! Finds role owners that are still in the view but can't do their work.
 //!
-//! One holder that does not hear an owner knows little: the owner may have its lease from the others. So the holders compare notes.
-//! The reports are datagrams, because streams may be what is broken. A wrong report costs time and never safety: it can only block a role.
+//! One voting member ("holder") that hears nothing from an owner knows little, because the other
+//! voters may still renew the owner's lease. So each voter reports silent owners to the others, and
+//! an owner is absent once a majority has reported it.
+//!
+//! An owner can also be stuck. It has released a role, but can't get the new version of its record
+//! (its entry in the view) to the coordinator. It then reports itself.
+//!
+//! Reports are datagrams, because streams may be what is broken. A wrong report costs time but
+//! never safety: it only blocks the role until the owner has certainly stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,21 +20,22 @@ use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::view::table::Role;
 
-/// The reports that this member made and got.
+/// The absence reports that this member has sent and received.
 #[derive(Debug, Default)]
 pub(crate) struct Absences {
-    /// By owner and holder: when the holder last reported that it misses the owner.
+    /// By owner and voter: when the voter last reported the owner as silent.
     missed: BTreeMap<(MemberId, MemberId), Timestamp>,
-    /// Members that can't get a new record into the view, with the version that is there.
+    /// Members that can't get a new record into the view, each with the version that the view has.
     outdated: BTreeMap<MemberId, u32>,
     /// The roles that wait for such a record, by owner. `None` stands for all of its roles.
     stuck: BTreeSet<(MemberId, Option<String>)>,
-    /// The version of this member's record that does not show a turn as given up, and since when.
+    /// While this member's roles wait for its new record: the old version, and when the wait
+    /// started.
     own_outdated: Option<(u32, Timestamp)>,
 }
 
 impl Absences {
-    /// Tells the other holders which owners this one misses, once a heartbeat interval.
+    /// Reports silent owners to the other voters, once per heartbeat interval.
     //= docs/protocol.md#ro-7
     pub(crate) fn report_owners(&mut self, facts: &Facts, out: &mut Outbox) {
         self.missed.retain(|_, at| facts.now.since(*at) <= facts.timing().short_silence());
@@ -43,7 +51,8 @@ impl Absences {
         }
     }
 
-    /// The roles whose turn `record` gives up, or for which it has a new entry, once no view has taken it for 0.75 T.
+    /// Returns the roles that `record` releases or has a new job update for, if it has waited 0.75
+    /// member timeouts for a view.
     //= docs/protocol.md#ro-7
     pub(crate) fn stuck_roles(&mut self, facts: &Facts, record: &Member) -> BTreeSet<String> {
         let Facts { me, view, now, .. } = facts;
@@ -67,7 +76,8 @@ impl Absences {
         }
     }
 
-    /// Takes a report of `from` about `owner`. An owner that reports itself may name one of its roles.
+    /// Stores a report by `from` about `owner`. An owner that reports itself may name one of its
+    /// roles.
     pub(crate) fn handle_report(
         &mut self,
         facts: &Facts,
@@ -88,7 +98,8 @@ impl Absences {
         }
     }
 
-    /// Whether a majority of the seats misses `owner`, this member among them. Then its lease has ended.
+    /// Whether `owner` is silent for a majority of voters, including this member. If so, its lease
+    /// has ended.
     pub(super) fn is_missed(&self, facts: &Facts, owner: &MemberId) -> bool {
         is_missed_here(facts, owner) && facts.view.is_majority(|id| self.missed.contains_key(&(*owner, *id)))
     }
@@ -105,13 +116,14 @@ impl Absences {
     }
 }
 
-/// Whether a datagram of `id` arrived within `span`, with whatever flags.
+/// Whether any datagram from `id` arrived within `span`.
 pub(super) fn is_heard(facts: &Facts, id: &MemberId, span: Duration) -> bool {
     facts.is_me(id) || facts.contacts.get(id).is_some_and(|record| record.is_heard(facts.now, span))
 }
 
 fn is_missed_here(facts: &Facts, owner: &MemberId) -> bool {
-    // A little longer than R, so that one view removes a lost host and passes its roles on.
+    // Wait slightly longer than a removal for silence does, so that one view both removes a lost
+    // host and reassigns its roles.
     let span = facts.timing().removal_silence() + facts.timing().ask_interval();
     !facts.isolated && !is_heard(facts, owner, span)
 }

@@ -1,4 +1,14 @@
-//! Who owns which role after a change: worked out by its proposer, and part of what is agreed on.
+//! Decides who owns each role in the next view.
+//!
+//! The proposer of a view change runs this and puts the result into the change, so builds with
+//! different rules still agree. Its input is the members' records (their entries in the view),
+//! which list their role requests ("wishes").
+//!
+//! Each role first gets a [`Fate`]: it stays, opens or is blocked. Open roles go to the best
+//! candidate. Finally, owners with too many shards or scheduled jobs are asked to hand some over.
+//!
+//! The hard case is an owner that loses a role but may still be working in its turn (its term of
+//! ownership). The role is then blocked, with no owner, until that work has certainly stopped.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +29,7 @@ use super::spread::Spread;
 use super::stopped::has_stopped;
 use super::tracker::RoleTracker;
 
-/// What becomes of a role with a change.
+/// What a view change does to a role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Fate {
     /// It stays as it is.
@@ -36,18 +46,21 @@ struct Preference {
     priority: Reverse<Option<Merit>>,
     /// Its crontab has missed an edit, so it may have an old command.
     is_stale: bool,
-    /// Its shards of the role's group. The last owner has just lost one, so the shard usually stays with its data.
+    /// How many shards of the role's group it has. The last owner has just lost one, so the shard
+    /// usually stays with its data.
     shards: usize,
     /// A program that fails on the last owner may do better elsewhere.
     was_owner: bool,
-    /// The role is late, and only the proposer is sure to keep a lease.
+    /// The role has waited too long, and this member is not the proposer, which alone is sure to
+    /// keep its lease.
     may_fail: bool,
     roles: usize,
     /// The member that gave the role up longest ago comes first, so that each gets a try.
     given_up: Option<Token>,
 }
 
-/// What `change` makes of the roles, with what operators have asked for.
+/// Returns the role changes that go with `change`. `moves` are the handovers that operators have
+/// requested.
 //= docs/protocol.md#ro-1
 pub(crate) fn assign(
     facts: &Facts,
@@ -110,7 +123,7 @@ pub(crate) fn assign(
         let held = held.get(group).map_or(&[][..], Vec::as_slice);
         changes.extend(even_out(group, &candidates, held, &mut loads));
     }
-    // Jobs that get an owner now are not counted yet.
+    // The loads omit jobs that get an owner in this change, so rebalance only if there are none.
     if changes.values().all(|change| change.owner.is_none() || !next.rankings.contains_key(&*change.role)) {
         changes.extend(
             next.spread(&scheduled).into_iter().map(|(job, to)| (job, RoleChange::to(job, Some(to)))),
@@ -135,7 +148,8 @@ pub(crate) fn waiting_roles(facts: &Facts, change: &Change, tracker: &RoleTracke
     facts.view.each_role().map(|role| &role.name).chain(&new).filter(waits).cloned().collect()
 }
 
-/// Whether nobody works on a role that some member wants. Unlike in [`waiting_roles`], that member may be isolated.
+/// Whether a requested role has no working owner. Unlike in [`waiting_roles`], the requesting
+/// member may be isolated.
 pub(crate) fn has_idle_role(
     facts: &Facts,
     change: &Change,
@@ -146,15 +160,15 @@ pub(crate) fn has_idle_role(
     let next = Next::new(facts, change, &requests, tracker);
     let new = next.new_roles();
     let mut names = facts.view.each_role().map(|role| &role.name).chain(&new);
-    // Too few holders may be left to report an absent owner.
+    // Too few voters may be left to report an absent owner.
     let is_orphan =
         |name| facts.view.role(name).and_then(Role::member).is_some_and(|owner| condemned.contains(&owner));
     let is_idle = |name| next.fate(name) != Fate::Stays || is_orphan(name);
     names.any(|name| is_idle(name) && next.records.iter().any(|m| next.would_take(m, name)))
 }
 
-/// What the next view will know: the records of those who stay, and how many shards each group has. Joiners have no view yet in which
-/// they could own anything.
+/// The inputs of an assignment: the remaining members' records, and each group's shard count.
+/// Joiners are left out, because they have no view yet.
 struct Next<'a> {
     facts: &'a Facts,
     change: &'a Change,
@@ -163,7 +177,8 @@ struct Next<'a> {
     requests: &'a RequestTable,
     counts: BTreeMap<&'a str, u16>,
     rankings: BTreeMap<&'a str, Ranking<'a>>,
-    /// Whether no old build stays in the view or joins it. It would take a client's turn for the member's own.
+    /// Whether every member of the next view supports clients (other programs that take roles
+    /// through a member). An old build would assume that a client dies with its member.
     protects_clients: bool,
 }
 
@@ -186,20 +201,21 @@ impl<'a> Next<'a> {
         Self { facts, change, tracker, records, requests, counts, rankings, protects_clients }
     }
 
-    /// Whether the last wish for a lock goes. A view drops a free role only with a change of roles.
+    /// Whether the change withdraws the last request for a lock. A view drops a free role only with
+    /// a change of roles.
     //= docs/protocol.md#ro-11
     fn is_abandoned(&self, name: &str) -> bool {
         self.records.iter().all(|m| m.cover(name).is_none()) && self.facts.view.is_lock(name)
     }
 
-    /// Whether a member asks for a client or with a schedule, and the next view can't protect that.
+    /// Whether the request is for a client or has a schedule, and the next view supports neither.
     //= docs/protocol.md#cl-5
     fn is_barred(&self, member: &Member, role: &str) -> bool {
         let needs_protection = |(place, _)| member.kind_at(place).is_client || member.is_scheduled_at(place);
         !self.protects_clients && member.cover(role).is_some_and(needs_protection)
     }
 
-    /// Roles that somebody wants and no view has named.
+    /// Returns the requested roles that the view lacks, as many as fit.
     fn new_roles(&self) -> BTreeSet<String> {
         let view = &self.facts.view;
         let mut new = BTreeSet::new();
@@ -242,7 +258,8 @@ impl<'a> Next<'a> {
         //= docs/protocol.md#ro-16
         let is_released = self.tracker.is_released(self.facts, name, turn);
         match self.facts.view.member_after(self.change, &owner) {
-            // An owner that keeps the role gets the word too, and gives the turn up itself.
+            // An owner that still has the role also receives the client's release, and gives the
+            // turn up itself.
             Some(record) => {
                 record.has_given_up(name, turn) || is_released && self.tracker.deposed(name).is_some()
             }
@@ -250,11 +267,12 @@ impl<'a> Next<'a> {
         }
     }
 
-    /// Whether a member can begin to work at this moment, as far as this one can tell.
+    /// Whether `member` could start working now, as far as the proposer knows.
     //= docs/protocol.md#ro-2
     fn is_able(&self, member: &Member) -> bool {
         let Self { facts, tracker, .. } = *self;
-        // The echo in a frame gives a lease even to a member that no datagram reaches, but only for T.
+        // An ack on a stream gives a lease even to a member that no datagram reaches, but only for
+        // one member timeout.
         let deaf_after = facts.timing().reaction_time() * 4;
         let is_deaf = |id: &MemberId| {
             let echoed = facts.contacts.get(id).and_then(|record| record.echoed(|_| true));
@@ -267,7 +285,8 @@ impl<'a> Next<'a> {
         facts.contacts.get(&member.id).is_some_and(|record| {
             let flags = record.flags();
             let is_mute = !record.is_heard(facts.now, facts.timing().short_silence());
-            // A joiner has lost nothing: it has sent no heartbeats yet, or they still say `isolated`.
+            // A joiner has lost nothing: it has sent no heartbeats yet, or they still say
+            // `isolated`.
             let has_lost_contact = (flags.isolated || is_mute) && record.contact_unmoved().is_some();
             record.is_in_contact(facts.now, facts.timing().short_silence())
                 && !(has_lost_contact || is_deaf(&member.id) || flags.sick || flags.leaving)
@@ -276,7 +295,7 @@ impl<'a> Next<'a> {
         })
     }
 
-    /// Who should have a role next, for as long as that member would take it.
+    /// Returns the target of the role's planned handover, if that member would still take it.
     //= docs/protocol.md#ro-8
     fn successor(&self, role: &Role, moves: &[Move]) -> Option<MemberId> {
         let asked = moves.iter().find(|wanted| wanted.role == role.name).map(|wanted| wanted.to);
@@ -285,7 +304,7 @@ impl<'a> Next<'a> {
         })
     }
 
-    /// The best member that preempts `owner`, and the oldest of equals.
+    /// Returns the best member that preempts `owner`. The oldest wins a tie.
     fn challenger(&self, role: &str, owner: MemberId) -> Option<MemberId> {
         let able = self.rankings.get(role)?.challengers(owner).filter(|(id, _)| {
             self.facts
@@ -296,7 +315,8 @@ impl<'a> Next<'a> {
         able.rev().max_by_key(|(_, priority)| *priority).map(|(id, _)| id)
     }
 
-    /// The member that an operator or a handover chose, if it is a candidate. Else the one with the smallest [`Preference`].
+    /// Picks the owner of an open role: the handover's target if it is a candidate, or else the
+    /// member with the smallest [`Preference`].
     //= docs/protocol.md#ro-3
     //= docs/protocol.md#ro-9
     fn choose(&self, loads: &Loads<'_>, moves: &[Move], name: &str) -> Option<MemberId> {
@@ -310,16 +330,18 @@ impl<'a> Next<'a> {
         let given_up = |m: &Member| m.wish_place((false, name)).map(|place| m.roles[place].done);
         //= docs/protocol.md#ro-11
         if self.records.iter().any(|m| m.kind_of(name).is_lock) {
-            // Only the best of the job's candidates queue up with the locks.
+            // If a job has the lock's name, only its highest-priority candidates join the lock's
+            // queue.
             let is_job = |m: &Member| m.job_place(name).is_some();
             let best = candidates().filter(|m| is_job(m)).map(|m| self.priority(m, name)).max();
             let queue = candidates().filter(|m| !is_job(m) || Some(self.priority(m, name)) == best);
-            // By load, a member with many roles would never get a busy lock.
+            // Go by waiting time. By load, a member with many roles would never get a busy lock.
             return queue.min_by_key(|m| (last == Some(m.id), given_up(m))).map(|m| m.id);
         }
-        // After a long wait, no time is left to try a member whose links may be cut. This one is sure to get the view.
+        // After a long wait, no time is left to try a member whose links may be cut. The proposer
+        // is sure to get the view.
         let waited = self.tracker.waiting_since().map(|since| self.facts.now.since(since));
-        // Nor to try one whose lease may depend on a holder that this change removes.
+        // The same holds if other members' leases may depend on a voter that this change removes.
         let is_shaky = role.is_some_and(|role| role.owner == Owner::Blocked)
             && self.facts.view.office().any(|holder| self.change.evicts(&holder.id));
         let is_late = last.is_some() && (is_shaky || waited > Some(self.facts.timing().reaction_time()));
@@ -360,6 +382,8 @@ impl<'a> Next<'a> {
         })
     }
 
+    /// Whether `member` would take `role`, and its schedule waits neither for the previous
+    /// cluster's snapshots nor for the clocks.
     fn suits(&self, member: &Member, role: &str) -> bool {
         //= docs/protocol.md#sc-8
         let awaits_memos = self.tracker.restorer.awaits_memos(self.facts)
@@ -369,7 +393,8 @@ impl<'a> Next<'a> {
             && !(member.job_place(role).is_some() && self.awaits_clocks(role))
     }
 
-    /// Whether a new schedule can't begin yet. A beginning by a slow clock could repeat a finished slot.
+    /// Whether a new schedule must wait until the voters' clocks agree. Starting it by a slow clock
+    /// could repeat a finished run.
     //= docs/protocol.md#sc-12
     fn awaits_clocks(&self, role: &str) -> bool {
         let Some(schedule) = self.rankings.get(role).and_then(|ranking| ranking.schedule) else {
@@ -382,7 +407,8 @@ impl<'a> Next<'a> {
 
     fn would_take(&self, member: &Member, role: &str) -> bool {
         let count = shard_of(role).and_then(|(group, _)| self.counts.get(group).copied());
-        // Such a wish would give its next turn up at once, and each view would make another.
+        // A request with a token from the future would release its next turn at once, and so cause
+        // an endless series of views.
         //= docs/protocol.md#ro-2
         let is_ahead =
             member.cover(role).is_some_and(|(place, _)| member.roles[place].done > self.facts.view.token());

@@ -1,4 +1,13 @@
-//! Makes the jobs follow from the crontabs that the hosts have now.
+//! Keeps the cluster's list of jobs in step with the hosts' crontabs.
+//!
+//! The view remembers a scheduled job even when no host requests it, because the hosts may only be
+//! down. But a job whose line was deleted should be forgotten. So each host reports the version of
+//! its copy of the crontab, and each job's state ("mark") records the version that last had the
+//! job. The proposer of a view change forgets a job that no host requests once a newer copy lacks
+//! it.
+//!
+//! A typo, or a host that is still starting, also makes jobs disappear. So the job's file must be
+//! valid in the newer copy, and all jobs of that copy must be requested.
 //!
 //! The proposer compares states and needs no event, so a restart has the same result as a reload.
 
@@ -19,25 +28,25 @@ use super::keys::key_hash;
 /// Member timeouts for which a deployment may run old and new hosts side by side.
 const OVERLAP: u32 = 120;
 
-/// A host, and where it has a job from.
+/// One crontab line: the id of its host, and its file and version.
 type Line = (u16, Origin);
 
-/// One crontab in the view to come.
+/// One crontab as of the next view.
 #[derive(Default)]
 struct Crontab<'a> {
     role: &'a str,
     versions: Versions,
     live: Vec<Sighting>,
-    /// Those of each live copy, and whether all their jobs are asked for.
+    /// For each copy in `live`: its files, and whether all their jobs are requested.
     files: Vec<(&'a Files, OnceCell<bool>)>,
-    /// Whether some host reports no version, as one of release 0.1.3.
+    /// Whether some host reports no version, as hosts of release 0.1.3 don't.
     has_silent_host: bool,
 }
 
 struct Next<'a> {
     view: &'a View,
     crontabs: BTreeMap<u32, Crontab<'a>>,
-    /// Every job that is asked for, with the lines behind its candidates.
+    /// Every requested job, with the crontab lines of its candidates.
     asked: BTreeMap<&'a str, Vec<Line>>,
     changes: BTreeMap<String, Option<(Class, RoleMark)>>,
 }
@@ -68,6 +77,7 @@ pub(super) fn follow(view: &View, change: &Change, changes: Vec<JobChange>, now_
     next.changes.into_iter().map(|(role, state)| JobChange { role, state }).collect()
 }
 
+/// Collects each crontab's known versions and live copies, keyed by the hash of its role's name.
 fn gather<'a>(
     view: &'a View,
     records: &[&'a Member],
@@ -107,7 +117,8 @@ fn sighting(record: &Member, role: &str, report: &CrontabReport, files: &Files) 
     }
 }
 
-/// What a host keeps through a restart. A client may change its member, and a container its host name.
+/// Returns an id for the host that survives a restart. A client may change its member, and a
+/// container its host name.
 fn host(record: &Member, role: &str, report: &CrontabReport) -> u16 {
     let checksum = match &record.seat {
         _ if record.kind_of(role).is_client => report.host ^ report.location.rotate_left(16),
@@ -149,7 +160,7 @@ impl Next<'_> {
             let after = lines.map_or(before, |lines| self.newest(lines, before));
             let is_dropped =
                 lines.is_none() && after.is_some_and(|it| self.drops(role, it) || view.is_dropped(role));
-            let state = self.state(role).filter(|_| !is_dropped);
+            let state = if is_dropped { None } else { self.state(role) };
             let stays = state.is_some();
             if is_dropped || state.is_some_and(|(_, mark)| mark.origin != after) {
                 let state = state.map(|(class, mark)| (class, RoleMark { origin: after, ..mark.clone() }));
@@ -164,7 +175,8 @@ impl Next<'_> {
         }
     }
 
-    /// The origin of a job that is asked for. It has none once it has moved from a crontab to `gms lead`.
+    /// Returns the newest origin among a job's lines. A job has none once it has moved from a
+    /// crontab to `gms lead`.
     fn newest(&self, lines: &[Line], before: Option<Origin>) -> Option<Origin> {
         let Some((_, first)) = lines.first() else {
             return before.filter(|it| self.crontabs.get(&it.crontab).is_some_and(|it| it.has_silent_host));
@@ -178,11 +190,11 @@ impl Next<'_> {
         newest.map(|(_, origin)| origin).or(before).or(Some(*first))
     }
 
-    /// Whether a valid, newer copy lacks a job that nobody asks for. A host that starts or stops asks only for some of
-    /// its jobs, so all of them must be there.
+    /// Whether a valid, newer copy lacks this job, which no host requests.
     fn drops(&self, role: &str, origin: Origin) -> bool {
         let Some(crontab) = self.crontabs.get(&origin.crontab) else { return false };
-        // The newer version may be another crontab. Its host would then bring the job back without its pause.
+        // The newer version may be another crontab. Its host would then bring the job back without
+        // its pause.
         let is_paused = self.state(role).and_then(|(_, mark)| mark.progress?.paused_ms).is_some();
         if is_paused && crontab.versions.is_superseded(origin.version) {
             return false;
@@ -194,12 +206,14 @@ impl Next<'_> {
             let count = || self.asked.values().filter(|lines| lines.iter().any(is_in_copy)).count();
             crontab.versions.succeeds(*copy, origin.version)
                 && files.is_valid(origin.file)
+                // A host that is starting or stopping requests only some of its jobs.
                 && *is_whole.get_or_init(|| count() == files.jobs as usize)
         })
     }
 
-    /// Keeps the versions in the mark of each crontab's role. They outlast its hosts and jobs, because a host
-    /// that the cluster has forgotten would return as a new one, and roll later edits back.
+    /// Keeps the versions in the mark of each crontab's role. They outlast its hosts and jobs,
+    /// because a host that the cluster has forgotten would return as a new one, and roll later
+    /// edits back.
     //= docs/protocol.md#sc-20
     fn write_versions(&mut self, now_ms: u64) {
         for Crontab { role, versions, .. } in std::mem::take(&mut self.crontabs).into_values() {

@@ -1,7 +1,11 @@
-//! What the loss of a host would stop.
+//! Predicts which jobs would stop if a host went down. Only reports for operators use this.
 //!
-//! Members that share an IP address are one host, and a client's label names its own. On loopback, where people try a
-//! cluster out, each member stands for a host.
+//! A job stops if all its candidates depend on that host, or if the remaining seeds (the voting
+//! members) are no majority.
+//!
+//! Members that share an IP address count as one host. A client, which is another program that
+//! takes roles through a member, names its host in its label. On loopback, where people try a
+//! cluster out, each member counts as a host.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +16,7 @@ use crate::seeds::SeedName;
 use crate::view::{Having, View};
 use crate::wire::Feature;
 
-/// What jobs need of a majority of the seeds.
+/// A condition that a majority of the seeds must meet for jobs to run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
@@ -49,7 +53,8 @@ pub struct Failover<'a> {
     doubted: BTreeSet<MemberId>,
 }
 
-/// A candidate needs its member. As a client, it also needs the host that its label names.
+/// Where a candidate runs. It depends on its member, and a client also depends on the host in its
+/// label.
 #[derive(Clone, Copy)]
 struct Place<'a> {
     member: &'a Member,
@@ -64,7 +69,7 @@ struct Host<'a> {
 }
 
 impl<'a> Failover<'a> {
-    /// Only the majorities depend on `warnings`.
+    /// Builds the analysis from a member's status. `warnings` affect only the majorities.
     pub fn of(status: &'a Status, warnings: &'a [Warning]) -> Self {
         let doubted = status.members.iter().filter(|row| row.status != MemberStatus::Alive);
         Self { status, warnings, doubted: doubted.map(|row| row.member.id).collect() }
@@ -84,7 +89,7 @@ impl<'a> Failover<'a> {
         self.view().and_then(|view| self.majorities(view).map(spare).min()).unwrap_or(0)
     }
 
-    /// The host without which nobody could run this job.
+    /// Returns the job's single point of failure, if one host is that.
     pub fn only_host(&self, role: &str) -> Option<&'a str> {
         planted!(StandbysUncounted => return None);
         let view = self.view()?;
@@ -96,7 +101,8 @@ impl<'a> Failover<'a> {
         [first.member.name.as_str(), first.host].into_iter().find(is_needed)
     }
 
-    /// What would stop without this member, seed or client's host. `None` if the cluster knows no such host.
+    /// What would stop without this member, seed or client's host. `None` if the cluster knows no
+    /// such host.
     pub fn without(&self, name: &str) -> Option<Outage> {
         let Some(view) = self.view() else {
             return Some(Outage { lost: Some(Majority::Contact), ..Outage::default() });
@@ -105,10 +111,12 @@ impl<'a> Failover<'a> {
         let holder = seat.and_then(|seat| view.holders().nth(seat)?);
         let host = Host::named(view, holder.map_or(name, |it| &it.name));
         let jobs = view.job_names();
-        // A member may run on the host of its clients under another name, so their seats don't count either.
-        let all = jobs.iter().filter(|_| host.member.is_none()).flat_map(|job| places(view, job));
-        let serving: BTreeSet<MemberId> =
-            all.filter(|(place, _)| host.carries(*place)).map(|(place, _)| place.member.id).collect();
+        // A member may run on its clients' host under another name, so count its vote as lost too.
+        let mut serving = BTreeSet::new();
+        if host.member.is_none() {
+            let all = jobs.iter().flat_map(|job| places(view, job));
+            serving.extend(all.filter(|(place, _)| host.carries(*place)).map(|(place, _)| place.member.id));
+        }
         if seat.is_none() && host.member.is_none() && serving.is_empty() {
             return None;
         }
@@ -136,7 +144,7 @@ impl<'a> Failover<'a> {
     }
 
     fn view(&self) -> Option<&'a View> {
-        self.status.view.as_deref().filter(|_| !self.status.is_stale())
+        if self.status.is_stale() { None } else { self.status.view.as_deref() }
     }
 
     /// The seeds that count towards each majority.
@@ -218,20 +226,21 @@ impl View {
 }
 
 impl Place<'_> {
-    /// Whether both candidates run on one host. A client that changes its member asks at both for a while.
+    /// Whether both candidates run on one host. A client that changes its member is briefly listed
+    /// at both.
     fn is_beside(self, other: Place<'_>) -> bool {
         let is_local = |place: Place<'_>| place.host == place.member.name;
         self.host == other.host || is_local(self) && is_local(other) && share_host(self.member, other.member)
     }
 }
 
-/// All who ask for a job.
+/// Returns all candidates for a job, and where they run.
 fn places<'a>(view: &'a View, role: &str) -> impl Iterator<Item = (Place<'a>, &'a Candidacy)> {
     let wishes =
         view.records_having(Having::Roles).filter_map(move |member| Some((member, member.cover(role)?.0)));
     wishes.filter(|(member, wish)| !member.kind_at(*wish).is_lock).flat_map(move |(member, wish)| {
         view.requests().of(&member.id).candidates(wish).iter().map(move |said| {
-            let label = said.label.as_deref().filter(|_| !is_on_loopback(member));
+            let label = if is_on_loopback(member) { None } else { said.label.as_deref() };
             (Place { member, host: label.unwrap_or(&member.name) }, said)
         })
     })

@@ -1,4 +1,12 @@
-//! What a change makes of the state of jobs. Its proposer works that out, so a takeover needs no further view.
+//! Computes the state of each job in the next view.
+//!
+//! A new owner must know which runs have finished, so the view keeps each job's state (its
+//! [`RoleMark`]). Members can't write that state. They put job updates ("entries") and operators'
+//! commands ("orders") into their own records in the view. The proposer applies them in the view
+//! change that also assigns the roles, so a takeover needs no further view.
+//!
+//! The hard case is a result that arrives with or after the end of its owner's turn (term of
+//! ownership). It is applied first, or the next owner would repeat a finished run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,7 +38,8 @@ struct News<'a> {
     quitters: Vec<MemberId>,
 }
 
-/// The rows with which `change` alters jobs and their terms. Its roles must be assigned.
+/// Returns the rows that `change` needs to update the jobs and their durability setting ("terms").
+/// Assign its roles first.
 pub(crate) fn job_rows(
     facts: &Facts,
     change: &Change,
@@ -82,7 +91,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange>
     for old in view.records() {
         let new = view.member_after(change, &old.id);
         records.extend(new);
-        // A member that goes may have sent its last result.
+        // A departing member may have sent its last result.
         let newest = if new.is_some() { requests } else { view.requests() };
         for (role, update) in &newest.of(&old.id).updates {
             all.entry(role).or_default().updates.insert(old.id, *update);
@@ -90,7 +99,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange>
         if new.is_none_or(|new| new.version != old.version) {
             let quit = old.jobs().filter(|role| new.is_none_or(|new| new.job_place(role).is_none()));
             quit.for_each(|role| all.entry(role).or_default().quitters.push(old.id));
-            // One of its clients may go while it still asks for the others.
+            // One of its clients may leave while others stay. Note now that the job had a standby.
             //= docs/protocol.md#ro-17
             for (_, role, request) in view.requests().named(old) {
                 let has_several = request.candidates.as_ref().is_some_and(|clients| clients.len() > 1);
@@ -110,7 +119,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange>
     within_limits(view, crontabs::follow(view, change, changes.collect(), clock_ms(facts)))
 }
 
-/// When a slot that an owner has proposed comes due.
+/// Returns when the first proposed run comes due, at most one member timeout from now.
 pub(super) fn next_slot_due(facts: &Facts) -> Option<Timestamp> {
     let updates = facts.view.records().flat_map(|m| facts.view.requests().of(&m.id).updates.values());
     let entries = updates.filter_map(|update| update.entry);
@@ -123,7 +132,7 @@ fn clock_ms(facts: &Facts) -> u64 {
     facts.schedule_clock_ms()
 }
 
-/// The view to come.
+/// The inputs from which the next view's job states follow.
 struct Next<'a> {
     facts: &'a Facts,
     change: &'a Change,
@@ -182,7 +191,7 @@ impl Next<'_> {
         Some((class, mark))
     }
 
-    /// The progress with the result of a turn that has ended, if no other attempt has started.
+    /// Applies the result of a turn that has ended, if no other attempt has started.
     //= docs/protocol.md#sc-2
     fn take_late_result(&self, old: Progress, role: &str, news: &News<'_>) -> Option<Progress> {
         let (view, turn) = (&self.facts.view, old.running?.turn);
@@ -193,14 +202,17 @@ impl Next<'_> {
         old.with_late_result(entries, self.token(), clock_ms(self.facts))
     }
 
-    /// Carries out the orders that come with this change. Each is in one record first, so it counts once.
+    /// Applies the operators' commands that are new in this change, so each counts once.
     //= docs/protocol.md#sc-10
     fn take_orders(&self, progress: &mut Progress, role: &str, news: &News<'_>) {
         let view = &self.facts.view;
         let turn = view.role(role).filter(|role| role.member().is_some()).map(|role| view.turn_token(role));
         for (member, update) in &news.updates {
             let known = view.requests().of(member).updates.get(role).and_then(|known| known.order);
-            if let Some((_, order)) = update.order.filter(|_| update.order != known && progress.has_orders) {
+            if let Some((_, order)) = update.order
+                && update.order != known
+                && progress.has_orders
+            {
                 let mut now_ms = clock_ms(self.facts);
                 if order == AnyOrder::Resume && self.facts.schedules_begin_ms().is_none() {
                     // The clock may be what is wrong, and going back would repeat runs.
@@ -211,19 +223,22 @@ impl Next<'_> {
         }
     }
 
-    /// The progress with the owner's entry, if that applies now.
+    /// Applies the owner's job update. Returns `None` if there is none, or if it does not apply
+    /// now.
     //= docs/protocol.md#sc-1
     //= docs/protocol.md#sc-6
     fn advance(&self, old: Progress, (role, owner): (&str, &Member), news: &News<'_>) -> Option<Progress> {
         let view = &self.facts.view;
         let entry = news.updates.get(&owner.id)?.entry?;
-        let new = old
-            .with(entry, self.token(), clock_ms(self.facts))
-            .filter(|_| view.turn_of(&owner.id, role) == Some(entry.turn))?;
+        let new = old.with(entry, self.token(), clock_ms(self.facts))?;
+        if view.turn_of(&owner.id, role) != Some(entry.turn) {
+            return None;
+        }
         let Some(slot_ms) = entry.action.due_ms() else { return Some(new) };
         let is_due = Some(slot_ms) <= self.facts.cluster_time_ms();
         if new.version == old.version {
-            // A skip during a run starts nothing, and a hung run keeps even an owner that should go.
+            // This is a skip during a run, which starts nothing. Accept it even from an owner that
+            // should hand over, because a hung run keeps that owner in place.
             return is_due.then_some(new);
         }
         let owner = self.facts.view.member_after(self.change, &owner.id)?;
@@ -234,6 +249,7 @@ impl Next<'_> {
         (stays && is_due).then_some(new)
     }
 
+    /// Records the start of a turn, and switches the job to the schedule that is now in force.
     //= docs/protocol.md#sc-5
     fn begin_turn(&self, mark: &mut RoleMark, role: &str) {
         mark.since_ms = clock_ms(self.facts);
@@ -292,7 +308,8 @@ impl Next<'_> {
     }
 }
 
-/// Forgets the jobs that don't fit, and the oldest orphans. A change over a limit would apply to no view.
+/// Forgets the jobs that don't fit, and the oldest jobs without a candidate. A view would reject a
+/// change that exceeds a limit.
 fn within_limits(view: &View, mut changes: Vec<JobChange>) -> Vec<JobChange> {
     if changes.is_empty() {
         return changes;
@@ -312,7 +329,9 @@ fn within_limits(view: &View, mut changes: Vec<JobChange>) -> Vec<JobChange> {
         let fits = change.fits()
             && (is_counted || room.next().is_some())
             && (class != Class::Orphan || orphans.next().is_some());
-        change.state.take_if(|_| !fits);
+        if !fits {
+            change.state = None;
+        }
     }
     let is_changed = |role: &String| changes.binary_search_by(|change| change.role.cmp(role)).is_ok();
     let mut kept: Vec<_> = jobs.filter(|job| job.class == Class::Orphan && !is_changed(&job.role)).collect();

@@ -6,7 +6,8 @@ use crate::view::View;
 /// The CRC-32 polynomial, with its bits reversed.
 const POLYNOMIAL: u32 = 0xEDB8_8320;
 
-/// Returns the hash of a key. In a group of `count` shards, the key belongs to shard `hash % count`.
+/// Returns the hash of a key. In a group of `count` shards, the key belongs to shard
+/// `hash % count`.
 ///
 /// The hash is the CRC-32 of zlib and gzip, so that clients in other languages can compute it. It
 /// will never change. It doesn't resist keys that were chosen to collide.

@@ -1,4 +1,7 @@
-//! Which names a member may ask for, and how many. A whole view has to fit one frame.
+//! Limits on the names and the number of a member's role requests ("wishes").
+//!
+//! Each request is stored in the view, and a whole view must fit into one frame (one message on a
+//! stream). So all members share one budget.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +10,8 @@ use crate::model::request::{MEMBER_ROLES_MAX, WISHES_MAX, shard_names, shard_of}
 use crate::view::{Having, View};
 use crate::wire::Feature;
 
-/// Most wishes of all members together, though each may have [`WISHES_MAX`]. With the longest
-/// names, they fill a third of a frame.
+/// Most requests of all members together, though each member may always have [`WISHES_MAX`]. With
+/// the longest names, they fill a third of a frame.
 const CLUSTER_WISHES_MAX: usize = 16_384;
 /// Longest name of a group: its shards add a slash and up to four digits.
 const GROUP_BYTES_MAX: usize = NAME_BYTES_MAX - 5;
@@ -31,14 +34,14 @@ pub(crate) fn overlaps<T>(
         || taken.range(shard_names(name)).filter_map(|(role, _)| shard_of(role)).any(is_own_shard)
 }
 
-/// How many names the member `me` may ask for. Before it has a view, it hopes for the best.
+/// Returns how many names `me` may request. Without a view, this is the largest possible limit.
 //= docs/protocol.md#ro-10
 pub(crate) fn names_max(view: Option<&View>, me: &MemberId) -> usize {
     view.map_or(MEMBER_ROLES_MAX, |view| with_share_of_room(view, me, 1))
 }
 
-/// How many wishes the next record of `me` may have. All members may add some at the same moment,
-/// so each takes only its share of the room.
+/// Returns how many requests `me` may have in its next update to the view. All members may add some
+/// at once, so each takes only its share of the room.
 pub(super) fn next_wishes_max(view: &View, me: &MemberId) -> usize {
     with_share_of_room(view, me, view.len())
 }

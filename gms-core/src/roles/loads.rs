@@ -1,4 +1,10 @@
-//! How many roles each member has, and what it takes to spread the shards of a group evenly.
+//! Counts each member's roles, and balances the shards of a group.
+//!
+//! A member that joins has no shards. While one member has at least two more than another, the
+//! proposer of a view asks it to hand some over. A handover takes several views, so a moving shard
+//! already counts for its target. Otherwise each of those views would start further moves.
+//!
+//! A member may take shards for several client programs, so loads are compared per client.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +14,10 @@ use crate::view::ViewId;
 use crate::view::decoded::RequestTable;
 use crate::view::table::{Owner, RoleChange};
 
-/// Most shards of a group that one member is asked for at a time. A shard stands still while it moves, so the others go on meanwhile;
-/// and each round costs a view, so one at a time would take long.
+/// Most shards of a group that one member hands over at a time.
+///
+/// A shard is unavailable while it moves, so few should move at once. But each round costs a view,
+/// so one at a time would be slow.
 pub(crate) const MOVES_MAX: usize = 4;
 
 /// How many roles each member will have, once all moves that are under way are done.
@@ -21,7 +29,7 @@ pub(super) struct Loads<'a> {
     weights: BTreeMap<(&'a str, MemberId), usize>,
 }
 
-/// A role whose owner goes on.
+/// A role that keeps its owner in the next view. `to` is the target of a planned handover.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Held<'a> {
     pub(super) role: &'a str,
@@ -31,7 +39,7 @@ pub(super) struct Held<'a> {
 }
 
 impl<'a> Loads<'a> {
-    /// None of these members has a role yet.
+    /// Returns a load of zero for each of these members.
     pub(super) fn new(records: &[&'a Member], requests: &RequestTable) -> Self {
         let all = records.iter().flat_map(|m| {
             requests.named(m).filter_map(|(_, group, request)| Some(((group, m.id), request.weight?.into())))
@@ -39,7 +47,7 @@ impl<'a> Loads<'a> {
         Self { weights: all.collect(), ..Self::default() }
     }
 
-    /// A member has a role, or gets it.
+    /// Counts `role` for `member`.
     pub(super) fn add(&mut self, role: &'a str, member: MemberId) {
         *self.all.entry(member).or_default() += 1;
         if let Some((group, _)) = shard_of(role) {
@@ -47,13 +55,15 @@ impl<'a> Loads<'a> {
         }
     }
 
-    /// How many shards of the group of `role` a member has for each client, and how many roles in all.
+    /// How many shards of the group of `role` a member has for each client, and how many roles in
+    /// all.
     pub(super) fn of(&self, role: &str, member: MemberId) -> (usize, usize) {
         let shards = shard_of(role).map_or(0, |(group, _)| self.fewest(group, member));
         (shards, self.all.get(&member).copied().unwrap_or_default())
     }
 
-    /// The shards of the member's client with the fewest. A member without clients counts as one.
+    /// Returns the shard count of the member's least loaded client. A member without clients counts
+    /// as one client.
     //= docs/protocol.md#cl-8
     fn fewest(&self, group: &str, member: MemberId) -> usize {
         let (shards, clients) = self.share(group, member);
@@ -71,8 +81,7 @@ impl<'a> Loads<'a> {
     }
 }
 
-/// Asks members with too many shards of `group` to hand some over to `candidates` with too few. What has moved last stays, so that an
-/// operator's move is not undone.
+/// Asks members with too many shards of `group` to hand some over to `candidates` with too few.
 //= docs/protocol.md#ro-9
 pub(super) fn even_out<'a>(
     group: &'a str,
@@ -90,6 +99,8 @@ pub(super) fn even_out<'a>(
             }
         }
     }
+    // Shards are taken from the end, so those that moved last stay. This preserves an operator's
+    // move.
     by_owner.values_mut().for_each(|shards| shards.sort_by_key(|held| std::cmp::Reverse(held.since)));
     let mut changes = Vec::new();
     planted!(SharesStayUneven => return changes);
@@ -102,7 +113,7 @@ pub(super) fn even_out<'a>(
         let Some((from, room)) = giver else { break };
         *room -= 1;
         let shards = by_owner.get_mut(from).expect("it was looked for");
-        // It may still work on a shard that it lost.
+        // The target can't take a shard that it has lost but still works on.
         let Some(place) = shards.iter().rposition(|held| to.wants(held.role)) else { continue };
         let moved = shards.remove(place);
         *loads.shards.entry((group, *from)).or_default() -= 1;

@@ -1,4 +1,8 @@
-//! Moving a role to a chosen member: its owner is asked first, and goes on until its application has finished.
+//! Checks an operator's request to move a role to a chosen member.
+//!
+//! A move asks the owner to hand over, and the owner keeps the role until its application has
+//! finished. The request names the owner's turn (its term of ownership), so a delayed request can't
+//! affect a later one.
 
 use crate::member::MemberId;
 use crate::model::label::label;
@@ -7,11 +11,11 @@ use crate::token::Token;
 use crate::view::View;
 use crate::view::table::Move;
 
-/// Most roles that a refusal names.
+/// Most roles that an error message lists.
 const NAMED_MAX: usize = 10;
 
 impl Move {
-    /// What the view says: nothing is left to do once the owner is asked, or where the move is not possible any more.
+    /// Whether the move is still possible, and `view` has not yet asked the owner to hand over.
     //= docs/protocol.md#ro-8
     pub(crate) fn is_open(&self, view: &View) -> bool {
         let is_asked = view.role(&self.role).is_some_and(|role| role.to == Some(self.to));
@@ -19,7 +23,7 @@ impl Move {
     }
 }
 
-/// The turn that has to end before `to` can have the role.
+/// Returns the token of the turn that must end before `to` can have the role, or why it can't move.
 pub(crate) fn can_move(view: &View, role: &str, to: &MemberId) -> Result<Token, MoveRefusal> {
     let Some(found) = view.role(role) else {
         return Err(MoveRefusal::NoSuchRole { role: role.to_owned(), known: known_roles(view) });

@@ -1,4 +1,7 @@
-//! How each job is doing, for monitoring. A *job* is any role but a lock. No rule depends on this.
+//! Summarises the health of each job, for monitoring. No protocol rule depends on this.
+//!
+//! A *job* is any role but a lock. The summary combines three parts of the view: the job's owner,
+//! its stored state ("mark"), and the role requests ("wishes") in the members' records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,9 +34,10 @@ pub enum JobState {
     Unhealthy,
     /// The job has no owner, because its candidates are drained.
     Drained,
-    /// The job has no owner, and nobody is left to take it.
+    /// The job has no owner, and no candidate is left.
     Orphaned,
-    /// The job does not run, because an edit has removed it, and only hosts with an older crontab have it.
+    /// The job does not run, because an edit has removed it, and only hosts with an older crontab
+    /// have it.
     Dropped,
 }
 
@@ -45,7 +49,7 @@ pub struct JobStatus<'a> {
     pub state: JobState,
     /// The job's owner.
     pub owner: Option<&'a Member>,
-    /// The token of the owner's turn.
+    /// The fencing token of the owner's turn (its term of ownership).
     pub token: Option<Token>,
     /// The job's history and schedule.
     pub mark: Option<RoleMark>,
@@ -59,7 +63,8 @@ impl JobStatus<'_> {
         self.mark.as_ref()?.progress
     }
 
-    /// Returns whether the job's program needs attention. A scheduled job keeps failing until a run succeeds.
+    /// Returns whether the job's program needs attention. A scheduled job keeps failing until a run
+    /// succeeds.
     pub fn is_failing(&self) -> bool {
         matches!(self.state, JobState::Failing | JobState::Suspended) || has_failed(self.progress())
     }
@@ -78,20 +83,21 @@ impl Progress {
 }
 
 impl Run {
-    /// Returns how long the job's last attempt took, by the owner's clock, or else from its grant to its
-    /// result.
+    /// Returns how long the job's last attempt took, by the owner's clock, or else from its grant
+    /// to its result.
     pub fn duration_ms(&self) -> Option<u64> {
-        let seen = self.ended_ms.checked_sub(self.started_ms).filter(|_| self.started_ms > 0);
+        let seen = if self.started_ms > 0 { self.ended_ms.checked_sub(self.started_ms) } else { None };
         self.took_ms.map(u64::from).or(seen)
     }
 }
 
 impl View {
-    /// Returns the names of all jobs, including those that never had an owner or have lost all candidates.
+    /// Returns the names of all jobs, including those that never had an owner or have lost all
+    /// candidates.
     pub fn job_names(&self) -> BTreeSet<String> {
         let names = self
             .role_marks()
-            // Nobody needs to hear that no host runs an empty crontab.
+            // An empty crontab without hosts is not worth reporting.
             .filter(|(name, mark)| !self.is_empty_crontab(name, mark))
             .map(|(name, _)| name)
             .chain(self.records_having(Having::Roles).flat_map(Member::jobs));
@@ -106,8 +112,8 @@ impl View {
         names.map(String::from).chain(shards).collect()
     }
 
-    /// Returns whether `role` is a job: a member asks for it other than as a lock, or the cluster remembers
-    /// it.
+    /// Returns whether `role` is a job: a member asks for it other than as a lock, or the cluster
+    /// remembers it.
     pub fn is_job(&self, role: &str) -> bool {
         let asks =
             |record: &Member| record.cover(role).is_some_and(|(place, _)| !record.kind_at(place).is_lock);
@@ -167,7 +173,8 @@ impl View {
         }
     }
 
-    /// The jobs whose owner, mark or reports may differ in `other`. Much cheaper than comparing every job.
+    /// The jobs whose owner, mark or reports may differ in `other`. Much cheaper than comparing
+    /// every job.
     #[doc(hidden)]
     pub fn jobs_changed<'a>(&'a self, other: &'a Self) -> BTreeSet<&'a str> {
         let mut names = BTreeSet::new();
@@ -188,7 +195,7 @@ impl View {
         names
     }
 
-    /// The requests of one of its records, but for those of locks.
+    /// Returns the role requests in a member's record, except those for locks.
     fn job_requests<'a>(&'a self, record: &'a Member) -> impl Iterator<Item = (&'a str, &'a RoleRequest)> {
         let jobs = self.requests().named(record).filter(|(place, ..)| !record.kind_at(*place).is_lock);
         jobs.map(|(_, name, request)| (name, request))
@@ -199,8 +206,8 @@ fn has_failed(progress: Option<Progress>) -> bool {
     progress.is_some_and(|progress| progress.has_failed())
 }
 
-/// Whether `next` directly follows `view`, and is only about locks. A lock can change hands a thousand times a second,
-/// which no log wants to show.
+/// Whether `next` directly follows `view` and differs only in locks. A lock can change hands a
+/// thousand times a second, which would flood a log.
 //= docs/protocol.md#ro-11
 #[cfg(feature = "runtime")]
 pub(crate) fn only_locks_differ(view: &View, next: &View) -> bool {

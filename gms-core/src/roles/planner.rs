@@ -1,11 +1,22 @@
-//! The owner's side of a schedule: which slot and attempt come next.
+//! Decides which run and attempt the owner of a scheduled job starts next.
+//!
+//! A finished run must never repeat, even after a takeover. So the owner first proposes a job
+//! update (an [`Entry`]). It starts work only when the job's agreed state (its [`Progress`]) grants
+//! the run to its turn, its term of ownership. It reports the result in the same way.
+//!
+//! A *slot* is the scheduled time of one run. If several slots are due, only the newest runs and
+//! the others count as missed. If an earlier owner left a run open, the planner retries it.
+//!
+//! The hard case is an old member that joins and lowers the wire version. The progress then loses
+//! operators' commands ("orders") and failure notifications ("notices"), and `has_orders` is false.
 
 use std::time::Duration;
 
 use crate::model::job::{Action, Entry, Notice, Outcome, Progress, Retry, Run};
 use crate::token::Token;
 
-/// Most missed slots that are counted in one gap. Counting a year of seconds would outlast the turn.
+/// Most missed slots that are counted in one gap. Counting a year of seconds would outlast the
+/// turn.
 const MISSED_MAX: u32 = 10_000;
 /// The delay between retries doubles until it is this long.
 const DELAY_MAX_MS: u64 = 60 * 60 * 1_000;
@@ -17,7 +28,7 @@ const DELAY_MAX_MS: u64 = 60 * 60 * 1_000;
 pub struct Planner {
     turn: Token,
     attempts: u32,
-    /// The newest progress seen. A client's answers can overtake each other.
+    /// The newest progress seen. Responses to a client can arrive out of order.
     progress: Progress,
     /// Whether the caller never shows an older progress after a newer one.
     is_told_in_order: bool,
@@ -29,9 +40,9 @@ pub struct Planner {
     /// How often a failed run is repeated, and the first delay.
     retries: (u32, u64),
     start_within_ms: u64,
-    /// The number of the last notice that was delivered. `None` if the owner delivers none.
+    /// The number of the last delivered notification. `None` if the owner delivers none.
     noticed: Option<u32>,
-    /// The skip that was proposed during a run, and the time after which it counts.
+    /// The skip that was proposed during a run, with the time that the schedule had reached then.
     skip: Option<(u64, Action)>,
     /// How long the last attempt took, if the owner measures that.
     pub(crate) took_ms: Option<u32>,
@@ -40,18 +51,21 @@ pub struct Planner {
 /// What to do next, returned by [`Planner::step`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// Send this entry, and wait until the progress changes. Until then, the planner returns the entry again.
+    /// Send this entry, and wait until the progress changes. Until then, the planner returns the
+    /// entry again.
     Propose(Entry),
     /// Do the work, and then call [`Planner::finish`]. The planner returns each attempt once.
     Run(Run),
-    /// Wait until this time, or until the progress changes. The wall clock may step, so look often.
+    /// Wait until this time, or until the progress changes. The wall clock may step, so recheck
+    /// often.
     Wait(Option<u64>),
     /// Give the turn up: it winds down, or its run was stopped and needs another turn.
     Done,
 }
 
 impl Planner {
-    /// Returns a planner for the turn with this token, which allows up to `attempts` tries at one slot.
+    /// Returns a planner for the turn with this token, which allows up to `attempts` tries at one
+    /// slot.
     pub fn new(turn: Token, attempts: u32) -> Self {
         let progress = Progress::default();
         Self {
@@ -70,16 +84,17 @@ impl Planner {
         }
     }
 
-    /// Repeats a failed run up to `count` times, unless a newer slot is due. The delay doubles each time, up
-    /// to an hour.
+    /// Repeats a failed run up to `count` times, unless a newer slot is due. The delay doubles each
+    /// time, up to an hour.
     ///
-    /// Like all that follows, this has no effect without [`Progress::supports_orders`].
+    /// This and the following options have no effect without [`Progress::supports_orders`].
     #[must_use]
     pub fn retries(self, count: u32, first_delay: Duration) -> Self {
         Self { retries: (count, millis(first_delay)), ..self }
     }
 
-    /// Counts a slot as missed instead of starting it later than this. No further attempt starts later either.
+    /// Counts a slot as missed instead of starting it later than this. No further attempt starts
+    /// later either.
     #[must_use]
     pub fn start_within(self, time: Duration) -> Self {
         Self { start_within_ms: millis(time), ..self }
@@ -92,7 +107,8 @@ impl Planner {
         self
     }
 
-    /// Trusts each progress to be the newest. Revisions begin anew after a lower wire version, which an owner can miss.
+    /// Trusts each progress to be the newest, whatever its revision. Revisions restart after a wire
+    /// downgrade, which an owner can miss.
     pub(crate) const fn told_in_order(mut self) -> Self {
         self.is_told_in_order = true;
         self
@@ -104,7 +120,8 @@ impl Planner {
         self.progress.notices.into_iter().flatten().find(|notice| notice.number > noticed)
     }
 
-    /// Like [`notice`](Self::notice), with all times of its span in the count.
+    /// Like [`notice`](Self::notice), but counts every slot in the span that the notification
+    /// covers.
     //= docs/protocol.md#sc-15
     pub(crate) fn counted_notice(
         &self,
@@ -117,9 +134,11 @@ impl Planner {
         Some(Notice { count: notice.count.saturating_add(further), ..notice })
     }
 
-    /// Says that the notices up to this number are delivered. The next entry tells the cluster.
+    /// Marks the notifications up to this number as delivered. The next entry reports that to the
+    /// cluster.
     ///
-    /// Call it only while [`notice`](Self::notice) still returns what you delivered: a lower wire version drops that.
+    /// Call it only while [`notice`](Self::notice) still returns what you delivered, because a wire
+    /// downgrade drops notifications.
     pub fn noticed(&mut self, number: u32) {
         self.noticed = self.noticed.max(Some(number));
     }
@@ -138,14 +157,18 @@ impl Planner {
         } else if progress.version == self.progress.version
             && (self.is_told_in_order
                 || progress.revision >= self.progress.revision
-                // A lower wire version drops the orders, and their revision with them.
+                // A wire downgrade drops the commands, and the revision with them.
                 || progress.has_orders != self.progress.has_orders)
             && *progress != self.progress
         {
             self.adopt(progress);
-            // An order changes the plan, but not a result that is on its way.
-            self.proposed = self.proposed.filter(|_| self.has_started);
-            if let Some(Action::Retry(retry)) = self.proposed.filter(|_| !progress.has_orders) {
+            // A command changes the plan, but not a result that is in flight.
+            if !self.has_started {
+                self.proposed = None;
+            }
+            if !progress.has_orders
+                && let Some(Action::Retry(retry)) = self.proposed
+            {
                 self.proposed = Some(Action::End(retry.outcome));
             }
             self.proposed.take_if(|action| *action == Action::Stop && !progress.has_orders);
@@ -156,7 +179,7 @@ impl Planner {
             }
             return self.entry().map_or(Step::Done, Step::Propose);
         }
-        // Otherwise the next owner would deliver them again.
+        // Confirm delivered notifications, or the next owner would deliver them again.
         let has_noticed = self.progress.notices[0].is_some_and(|notice| Some(notice.number) <= self.noticed);
         let receipt = has_noticed.then_some(Action::Announce(self.progress.next_ms));
         if self.winds_down {
@@ -173,7 +196,8 @@ impl Planner {
         self.entry().map_or_else(|| Step::Wait(self.wakes_at()), Step::Propose)
     }
 
-    /// Takes the place of [`step`](Self::step) while the work goes on. It proposes to skip the slots that can't run any more.
+    /// Replaces [`step`](Self::step) while a run is in progress. Proposes to skip the slots that
+    /// can no longer run.
     //= docs/protocol.md#sc-14
     pub(crate) fn step_during_run(
         &mut self,
@@ -182,12 +206,14 @@ impl Planner {
         slot_after: impl Fn(u64) -> Option<u64>,
     ) -> Step {
         planted!(AlarmsWaitForRun => return Step::Wait(None));
-        // Otherwise the next start counts them, which takes no view.
+        // A skip costs a view. Without notifications or a start limit, the next start counts the
+        // missed slots instead.
         let is_awaited = self.noticed.is_some() || self.start_within_ms < u64::MAX;
         if !is_awaited || progress.version != self.progress.version {
             return Step::Wait(None);
         }
-        // The worker shows only its newest progress. The revision can't tell, because a lower wire version drops it.
+        // The worker passes only its newest progress. The revision is no guide, because a wire
+        // downgrade drops it.
         self.adopt(progress);
         if !progress.has_orders {
             return Step::Wait(None);
@@ -203,7 +229,8 @@ impl Planner {
             return Step::Wait(Some(lost_at(first)));
         }
         let action = match self.skip {
-            // The cluster may have taken it, and a longer one would then count its slots again.
+            // Repeat the same skip. The cluster may have applied it, and a longer one would count
+            // its slots twice.
             Some((after_ms, action)) if after_ms == reached_ms => action,
             _ => {
                 let lost_after = |time| slot_after(time).filter(|slot| lost_at(*slot) <= now_ms);
@@ -215,12 +242,15 @@ impl Planner {
         Step::Propose(self.entry_for(action))
     }
 
-    /// Ends the run, and returns the entry to send before the turn is given up. `None` without a run.
+    /// Ends the run, and returns the entry to send before the turn is given up. `None` without a
+    /// run.
     ///
     /// Don't call it for a run that you stopped because its turn ended.
     pub fn finish(&mut self, outcome: Outcome) -> Option<Entry> {
-        let (mut run, (retries, first_delay)) =
-            (self.progress.running.filter(|_| self.has_started)?, self.retries);
+        if !self.has_started {
+            return None;
+        }
+        let (mut run, (retries, first_delay)) = (self.progress.running?, self.retries);
         planted!(RetriesNeverEnd => run.failures = 0);
         let has_failed = outcome.is_worth_retrying();
         self.proposed = Some(if has_failed && run.failures < retries && self.progress.has_orders {
@@ -233,7 +263,8 @@ impl Planner {
         self.entry()
     }
 
-    /// Says that the run was stopped as planned, so that it costs no attempt. Send the entry, and give the turn up.
+    /// Says that the run was stopped as planned, so that it costs no attempt. Send the entry, and
+    /// give the turn up.
     pub fn stop(&mut self) -> Option<Entry> {
         self.proposed = Some((self.has_started && self.progress.has_orders).then_some(Action::Stop)?);
         self.entry()
@@ -245,7 +276,7 @@ impl Planner {
         self.winds_down = true;
     }
 
-    /// Takes newer progress. After a lower wire version, which the owner may not have seen, notices count from 1 again.
+    /// Stores newer progress.
     //= docs/protocol.md#sc-11
     fn adopt(&mut self, progress: &Progress) {
         let old = std::mem::replace(&mut self.progress, *progress).notices;
@@ -253,6 +284,8 @@ impl Planner {
         let is_known = |new: &Notice| {
             old.iter().flatten().any(|it| (it.number, it.slot_ms) == (new.number, new.slot_ms))
         };
+        // Notification numbers restart at 1 after a wire downgrade, which the owner may not have
+        // seen.
         if !progress.has_orders
             || progress.notices[0].is_some_and(|first| !is_known(&first) && first.number <= *noticed)
         {
@@ -267,10 +300,12 @@ impl Planner {
     fn entry_for(&self, action: Action) -> Entry {
         let newest = self.progress.notices.iter().flatten().next_back().map_or(0, |notice| notice.number);
         let noticed = self.noticed.unwrap_or(newest).min(newest);
-        let took_ms = self.took_ms.filter(|_| action.is_result() && self.progress.has_orders);
+        let took_ms = if action.is_result() && self.progress.has_orders { self.took_ms } else { None };
         Entry { noticed, took_ms, ..Entry::new(self.turn, self.progress.version, action) }
     }
 
+    /// Picks the next action: a due slot, a retry, a manual run, or else an announcement of the
+    /// next slot.
     //= docs/protocol.md#sc-4
     fn plan(&self, now_ms: u64, slot_after: impl Fn(u64) -> Option<u64>) -> Option<Action> {
         let progress = &self.progress;
@@ -278,7 +313,7 @@ impl Planner {
             return Some(Action::End(Outcome::Interrupted));
         }
         let is_late = |slot_ms| progress.has_orders && now_ms.saturating_sub(slot_ms) > self.start_within_ms;
-        // After a change of the schedule, the last run is older than its beginning.
+        // After a change of schedule, the last run is older than the schedule's start.
         let next_ms = slot_after(progress.through_ms().max(progress.from_ms));
         if let Some(first) = next_ms.filter(|slot| *slot <= now_ms && progress.paused_ms.is_none()) {
             let (slot_ms, missed) = newest_due(first, now_ms, &slot_after);
@@ -290,7 +325,8 @@ impl Planner {
                 Action::Start { slot_ms, missed, next_ms }
             });
         }
-        match self.open_run().filter(|_| self.next_attempt_ms() <= Some(now_ms)) {
+        let due_retry = if self.next_attempt_ms() <= Some(now_ms) { self.open_run() } else { None };
+        match due_retry {
             Some(run)
                 if run.attempt.saturating_sub(run.failures.saturating_add(run.stops))
                     >= self.attempts.max(1) =>
@@ -322,7 +358,7 @@ impl Planner {
     }
 
     fn wakes_at(&self) -> Option<u64> {
-        let next = self.progress.next_ms.filter(|_| self.progress.paused_ms.is_none());
+        let next = if self.progress.paused_ms.is_none() { self.progress.next_ms } else { None };
         [next, self.next_attempt_ms(), self.manual_slot()].into_iter().flatten().min()
     }
 }
@@ -331,7 +367,7 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The newest slot from `slot` on that is due, and how many that skips.
+/// Returns the newest due slot from `slot` on, and how many slots that skips.
 //= docs/protocol.md#sc-3
 fn newest_due(mut slot: u64, now_ms: u64, slot_after: impl Fn(u64) -> Option<u64>) -> (u64, u32) {
     let due_after = |time| slot_after(time).filter(|slot| *slot <= now_ms);

@@ -1,4 +1,12 @@
-//! Compares the candidates for one role: whose schedule holds, who is eligible, and who may preempt.
+//! Compares the candidates for one role: whose schedule applies, who is eligible, and who may
+//! preempt.
+//!
+//! Candidates may disagree on a job's schedule, for example during a deployment. One schedule is in
+//! force, normally the last owner's for as long as any candidate has it. A candidate is eligible if
+//! it has that schedule and does not report itself unfit. Eligible candidates rank by [`Merit`].
+//!
+//! Unfit candidates keep their schedule in force only for a while. Otherwise a broken host could
+//! keep the job from ever running.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,29 +19,32 @@ use crate::view::decoded::RequestTable;
 use crate::view::table::Role;
 use crate::wire::Feature;
 
-/// Member timeouts for which unfit candidates keep a role without an owner from another schedule.
+/// For this many member timeouts, unfit candidates keep their schedule in force on a role without
+/// an owner.
 const UNFIT_HOLDS_FOR: u32 = 12;
 
 /// How good a candidate is. The largest wins, field by field.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Merit {
-    /// A scheduled program on a host with a wrong clock would name and expire its files by that clock.
+    /// A scheduled program on a host with a wrong clock would name and expire its files by that
+    /// clock.
     //= docs/protocol.md#sc-13
     has_right_clock: bool,
     priority: i32,
 }
 
 impl Merit {
-    /// That of a candidate without options.
+    /// The merit of a candidate without options.
     pub(super) const PLAIN: Self = Self { has_right_clock: true, priority: 0 };
 }
 
-/// All who ask for one role as a job, and not as a lock or a shard.
+/// All candidates that request one role as a job, and not as a lock or a shard.
 pub(super) struct Ranking<'a> {
     /// Oldest member first.
     candidates: Vec<(MemberId, &'a Candidacy)>,
     /// The schedule in force.
     pub(super) schedule: Option<&'a str>,
+    /// Whether the view has room to store that schedule.
     has_room: bool,
     wrong_clocks: Vec<MemberId>,
 }
@@ -43,7 +54,8 @@ impl<'a> Ranking<'a> {
         Self::of(view, view.records(), view.requests(), role, None)
     }
 
-    /// Ranks `records`, which may be those of the view after `view`. Only a proposer gives the time.
+    /// Ranks the candidates in the members' `records`, which may belong to the view after `view`.
+    /// Only the proposer of that view passes `now_ms`.
     //= docs/protocol.md#sc-7
     pub(super) fn of<'m>(
         view: &View,
@@ -68,12 +80,14 @@ impl<'a> Ranking<'a> {
         let fits = is_counted
             || candidates.iter().all(|(_, said)| said.schedule.is_none())
             || view.room_for_schedules() > 0;
-        // Unfit candidates count for a while, or a health check that flaps would change the schedule each time.
+        // Unfit candidates count for a while, or a health check that flaps would change the
+        // schedule each time.
         let patience_ms = (view.timing().member_timeout * UNFIT_HOLDS_FOR).as_millis() as u64;
         let has_waited =
             |since_ms: u64| now_ms.is_some_and(|now_ms| now_ms.abs_diff(since_ms) >= patience_ms);
         let is_stuck = owner.is_none() && view.job_state(role).is_none_or(|mark| has_waited(mark.since_ms));
-        // A candidate without a schedule would run a nightly job in a loop, so it comes last, if a schedule has room.
+        // A candidate without a schedule would run a nightly job in a loop, so it comes last, if a
+        // schedule has room.
         let leading = candidates.iter().min_by_key(|(id, said)| {
             let is_new = remembered != Some(&said.schedule);
             let gives_way = is_stuck && said.report.unfit.is_some();
@@ -84,7 +98,7 @@ impl<'a> Ranking<'a> {
         Self { candidates, schedule, has_room, wrong_clocks }
     }
 
-    /// Ranks the candidates of each role for which somebody has more than a bare wish.
+    /// Ranks the candidates of each role for which some candidate has options or a report.
     pub(super) fn all(
         view: &View,
         records: &[&'a Member],
@@ -109,7 +123,8 @@ impl<'a> Ranking<'a> {
         self.eligible().filter(|(id, _)| *id == member.id).map(|it| self.merit(it)).max()
     }
 
-    /// The members that may take the role from `owner`, with their merits. The owner is among them if it has a better client.
+    /// Returns the members that may take the role from `owner`, with their merits. The owner is
+    /// among them if another of its client programs is a better candidate.
     //= docs/protocol.md#ro-14
     pub(super) fn challengers(&self, owner: MemberId) -> impl DoubleEndedIterator<Item = (MemberId, Merit)> {
         let holder = self.candidates.iter().find(|(id, _)| *id == owner);
@@ -136,16 +151,18 @@ impl<'a> Ranking<'a> {
 }
 
 impl View {
-    /// Returns the members that would take a role now. [`View::candidacies`] also lists those that are unfit.
+    /// Returns the members that would take a role now. [`View::candidacies`] also lists those that
+    /// are unfit.
     pub fn candidates<'a>(&'a self, role: &'a str) -> impl Iterator<Item = &'a Member> {
         let count = shard_of(role).and_then(|(group, _)| self.shard_count(group));
         let ranking = Ranking::in_view(self, role);
         self.records().filter(move |m| m.suits(role, count) && ranking.priority(m, role).is_some())
     }
 
-    /// Returns all members that ask for a role, including those that [can't get it now](Self::candidates).
+    /// Returns all members that ask for a role, including those that [can't get it
+    /// now](Self::candidates).
     ///
-    /// A member lists up to eight of its clients. The owner lists the one with the turn first.
+    /// A member lists up to eight of its clients. The owner lists the one that has the role first.
     pub fn candidacies(&self, role: &str) -> Vec<(&Member, Candidacy)> {
         let asking = self.records().filter_map(|m| Some((m, m.cover(role)?.0)));
         asking
@@ -160,7 +177,8 @@ impl View {
         if let Some(old) = self.member_without(Feature::Jobs) {
             return schedule.map(|_| ScheduleConflict::OldMember(old.name.clone()));
         }
-        // Members ask this for each of their schedules in each view, so the usual answer reads no record.
+        // Members call this for each of their schedules in each view, so the usual case reads no
+        // record.
         if schedule.is_some() && self.job_state(role).is_some_and(|mark| mark.schedule.as_deref() == schedule)
         {
             return None;

@@ -1,6 +1,13 @@
-//! How a new cluster takes over the schedules of the last one, from the memos of its members.
+//! Restores the scheduled jobs of the previous cluster after a new bootstrap.
 //!
-//! Every holder collects them, because any may have to propose. One change then writes all schedules.
+//! The new cluster must not repeat a finished run, so each member keeps a snapshot ("memo") of the
+//! schedules. Every voting member (a seed, or "holder") fetches the snapshots, because any of them
+//! may have to propose. One view change then writes all schedules.
+//!
+//! A majority voted for each run, so intact snapshots from a majority contain every run, and the
+//! schedules continue. A minority may lack a finished run. The proposer then waits a while for more
+//! voters. If they don't come, each schedule restarts after the "rest", the startup grace period in
+//! which the old cluster's leases expire. The skipped span is reported as a *gap*.
 
 use std::collections::BTreeMap;
 
@@ -17,19 +24,19 @@ use crate::view::View;
 use crate::view::decoded::{JobChange, SCHEDULES_MAX};
 use crate::wire::Feature;
 
-/// Member timeouts for which schedules wait for a seed whose memo would make a majority.
+/// How many member timeouts to wait for a voter whose snapshot would make a majority.
 const WAIT: u32 = 12;
-/// The same for durable schedules. Their memos outlast a reboot, which may take minutes.
+/// The same for durable schedules. Their snapshots outlast a reboot, which may take minutes.
 const DURABLE_WAIT: u32 = 60;
 
-/// The memos that this member has fetched.
+/// The snapshots that this member has fetched.
 #[derive(Debug, Default)]
 pub(crate) struct Restorer {
-    /// Since when the cluster restores, as this member has seen it.
+    /// When this member first saw that the cluster is restoring.
     since: Option<Timestamp>,
     memos: BTreeMap<MemberId, Option<Schedules>>,
     has_asked: bool,
-    /// Where a schedule would have begun anew right after the rest.
+    /// The time from which a new schedule would have run, read right after the grace period.
     after_rest_ms: Option<u64>,
 }
 
@@ -43,14 +50,15 @@ impl Restorer {
         self.since.is_some()
     }
 
-    /// Whether no schedule may get an owner yet. The first one would outdate the memo of a seed that is still to come.
+    /// Whether scheduled jobs must still wait for owners. The first owner would make the snapshot
+    /// of a late voter obsolete.
     pub(super) fn awaits_memos(&self, facts: &Facts) -> bool {
         let view = &facts.view;
         let is_new = facts.now < facts.rest_ends && view.has(Feature::Memos) && !view.has_own_schedules();
         self.is_restoring() || is_new && view.holders().any(|holder| holder.is_none())
     }
 
-    /// Asks for the memos that are missing. `own` is this member's.
+    /// Requests the missing snapshots. `own` is this member's.
     pub(crate) fn fetch(&mut self, facts: &Facts, own: Option<&Memo>, out: &mut Outbox) {
         if self.is_restoring() && facts.view.is_holder(&facts.me.id) {
             if facts.now >= facts.rest_ends && self.after_rest_ms.is_none() {
@@ -73,7 +81,8 @@ impl Restorer {
         }
     }
 
-    /// The holders that have a memo, and the member with the newest schedules, unless they have answered.
+    /// Returns the members that still owe a snapshot. The sources are all voters that have one, and
+    /// the member with the newest schedules.
     fn missing<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Member> {
         let token = |m: &Member| Summary::of(m).filter(|it| it.has_schedules).map(|it| it.token);
         let witness = view.records().max_by_key(|m| token(m)).filter(|m| !view.is_holder(&m.id));
@@ -81,11 +90,13 @@ impl Restorer {
         sources.filter(|m| !self.memos.contains_key(&m.id))
     }
 
-    /// Whether the schedules go on or begin anew. `None` while it is worth waiting.
+    /// Returns `true` if the schedules continue, `false` if they restart, and `None` while it is
+    /// worth waiting.
     //= docs/protocol.md#sc-8
     fn is_intact(&self, facts: &Facts, newest: Option<&Schedules>) -> Option<bool> {
         let (view, timing) = (&facts.view, facts.timing());
-        // A memo that says otherwise shows that runs may have started without waiting for disks.
+        // Trust disks only if the newest snapshot is durable. Otherwise runs may have started
+        // without waiting for them.
         let is_durable = newest.is_some_and(|newest| newest.is_durable);
         let is_intact = |holder: &&Member| {
             let memo = self.memos.get(&holder.id).and_then(Option::as_ref);
@@ -105,11 +116,11 @@ impl Restorer {
         } else {
             timing.removal_silence() * u32::from(self.missing(view).next().is_some())
         };
-        // During the rest, members without a seat come back with what they know.
+        // During the grace period, non-voting members may still return with their snapshots.
         (facts.now >= facts.rest_ends && facts.now.since(self.since?) >= patience).then_some(false)
     }
 
-    /// Whether a seed that is still to come may know how an open run has ended. Hosts don't boot equally fast.
+    /// Whether a missing voter may know how an open run has ended. Hosts don't boot equally fast.
     //= docs/protocol.md#sc-17
     fn awaits_result(&self, view: &View, newest: &Schedules) -> bool {
         let is_to_come = |host: &str| {
@@ -125,24 +136,26 @@ impl Restorer {
             })
     }
 
-    /// No older cluster can act after the rest, so the slots that came due while this one waited have not run.
+    /// Returns the end of the gap. No older cluster can act after the grace period, so runs that
+    /// came due since then have not started.
     //= docs/protocol.md#sc-8
     fn gap_end_ms(&self, facts: &Facts, from_ms: u64) -> u64 {
         planted!(GapsLastUntilRestore => return from_ms);
         let waited_ms = u64::try_from(facts.now.since(facts.rest_ends).as_millis()).unwrap_or(u64::MAX);
-        // Counting back alone would trust this clock's rate, and the reading alone that no clock was corrected since.
+        // Use both estimates. Counting back relies on this clock's rate, and the stored reading is
+        // wrong if a clock was corrected since.
         self.after_rest_ms
             .map_or(from_ms, |read_ms| read_ms.clamp(from_ms.saturating_sub(waited_ms), from_ms))
     }
 
-    /// The versions of the crontabs in the newest memo.
+    /// Returns the crontab versions in the newest snapshot.
     pub(super) fn crontabs(&self) -> impl Iterator<Item = JobChange> {
         let newest = self.memos.values().flatten().max_by_key(|memo| memo.rank());
         newest.into_iter().flat_map(|memo| &memo.rows).filter_map(|row| JobChange::read_crontab(row))
     }
 
-    /// The schedules and the terms for the view with this token, once they can be told. `from_ms` is where a
-    /// schedule would begin anew.
+    /// Returns the schedules and their durability setting for the view with this token, once the
+    /// wait is over. `from_ms` is when a new schedule would start.
     pub(super) fn restored(
         &self,
         facts: &Facts,
@@ -157,7 +170,9 @@ impl Restorer {
         } else {
             Some(self.gap_end_ms(facts, from_ms?))
         };
-        // Another release needs a majority to run a job. The memo of a seed that was down meanwhile is just as stale.
+        // A snapshot is distrusted if another release has used its directory since. That release
+        // may have run jobs, unless a majority of the snapshots is trusted. The snapshot of a voter
+        // that was down meanwhile is then just as stale.
         //= docs/protocol.md#sc-9
         let trusted = memos.iter().filter(|memo| memo.is_from_seat() && !memo.is_distrusted()).count();
         let is_stale = memos.iter().any(|memo| memo.is_distrusted() && !memos[0].succeeds(memo))
@@ -173,7 +188,7 @@ impl Restorer {
                 };
             }
             if let Some(progress) = &mut mark.progress {
-                // A gap would close the run as interrupted.
+                // Apply late results first, because a gap would close the run as interrupted.
                 let entries = facts
                     .view
                     .records()
@@ -191,9 +206,10 @@ impl Restorer {
     }
 }
 
-/// The schedules of the first memo, each as far as any memo has it.
+/// Returns the schedules of the first snapshot, each with the furthest progress in any snapshot.
 ///
-/// A cluster that never ran anything can leave the largest token, if its founder's clock was ahead.
+/// The newest need not be the furthest. A cluster that ran nothing can leave the largest token, if
+/// it was bootstrapped with a clock that was ahead.
 fn merge<'a>(memos: &[&'a Schedules]) -> BTreeMap<&'a str, RoleMark> {
     let jobs = |memo: &&'a Schedules| memo.rows.iter().filter_map(|row| JobChange::read_schedule(row));
     let mut marks: BTreeMap<_, _> = memos.iter().take(1).flat_map(jobs).collect();

@@ -1,4 +1,10 @@
-//! Spreads scheduled jobs over hosts of equal priority. Between two runs, a handover interrupts nothing.
+//! Spreads scheduled jobs over hosts of equal priority.
+//!
+//! After a rolling restart, one host may own every job. If a host has at least two more jobs than
+//! another, the proposer of a view asks it to hand some over.
+//!
+//! Balancing must not disturb a job. So a job moves only between two runs, with enough time before
+//! the next, and only to a host that has been stable for a while.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +20,18 @@ use crate::wire::Feature;
 use super::keys::key_hash;
 use super::loads::{Held, MOVES_MAX};
 
-/// Member timeouts for which a job stays with an owner, and a host stands by before it gets any.
+/// For this many member timeouts, a job stays with a new owner, and a new host gets no job by
+/// balancing.
 const STEADY: u32 = 6;
 /// The least time for a handover before the next run. It takes three views.
 const HANDOVER_MS: u64 = 750;
 
-/// A member, and the host of one of its candidates. Clients on several hosts may share a member.
+/// A member, and a hash of the host of one of its candidates. Client programs on several hosts may
+/// take jobs through one member.
 type Host = (MemberId, u32);
 
-/// How many scheduled candidates each member has, and since when. A host that keeps restarting would cut runs short.
+/// How many scheduled candidates each member has, and since when. A host that keeps restarting
+/// would cut runs short.
 #[derive(Debug, Default)]
 pub(super) struct Steadiness(BTreeMap<MemberId, (usize, Timestamp)>);
 
@@ -48,7 +57,7 @@ impl Steadiness {
     }
 }
 
-/// The view to come.
+/// The members and role requests of the next view.
 pub(super) struct Spread<'a> {
     pub(super) facts: &'a Facts,
     pub(super) records: &'a [&'a Member],
@@ -56,7 +65,8 @@ pub(super) struct Spread<'a> {
 }
 
 impl Spread<'_> {
-    /// Which of the `jobs` should move to which member. Each move narrows a difference, so the moves come to an end.
+    /// Which of the `jobs` should move to which member. Each move narrows a difference, so the
+    /// moves come to an end.
     //= docs/protocol.md#sc-22
     pub(super) fn moves<'j>(
         &self,
@@ -92,6 +102,7 @@ impl Spread<'_> {
         moves
     }
 
+    /// Whether the job with this state can move now without disturbing a run.
     fn may_move(&self, mark: &RoleMark, now_ms: u64) -> bool {
         let Some(progress) = &mark.progress else { return false };
         let t_ms =
@@ -119,7 +130,8 @@ impl Spread<'_> {
         self.candidate(job, self.record(job.owner)?, 0)
     }
 
-    /// Who gets the job if it moves to this member. A client that gives a turn up goes to the end of the queue.
+    /// Returns the candidate that gets the job if it moves to this member. At the owner that is the
+    /// second client, because the first goes to the end of the queue.
     fn successor(&self, job: &Held<'_>, record: &Member) -> Option<(Host, &Candidacy)> {
         self.candidate(job, record, usize::from(record.id == job.owner))
     }
@@ -132,7 +144,8 @@ impl Spread<'_> {
     }
 }
 
-/// Evening out must not change what a job does, so both need the same line.
+/// Whether a candidate can replace `owner`. Balancing must not change what a job does, so both need
+/// the same crontab line.
 fn is_as_good(said: &Candidacy, owner: &Candidacy) -> bool {
     let content = |it: &Candidacy| it.report.crontab.as_ref().and_then(|line| line.content());
     said.is_eligible(owner.schedule.as_deref())

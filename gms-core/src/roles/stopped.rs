@@ -1,4 +1,13 @@
-//! Whether a removed owner has stopped for certain. If not, its roles wait.
+//! Decides whether a removed owner has certainly stopped working.
+//!
+//! Two owners of a role must never overlap, but waiting for a lease to expire is slow. The role
+//! passes on at once in three cases: the owner released it, the owner was removed for silence, or
+//! there is proof of its death. The proof is a suspect report that its watch connection closed. A
+//! member keeps that connection to its ring successor, and the kernel closes it when the process
+//! dies.
+//!
+//! The proof does not cover a client, another program that has the role through the dead member.
+//! Without proof, the role is blocked until the lease has expired.
 
 use crate::config::CrashDetection;
 use crate::event::{Event, Subject};
@@ -13,7 +22,8 @@ use crate::view::table::Owner;
 use crate::view::{Change, Crashed, View};
 use crate::wire::Feature;
 
-/// Whether an owner that the change removes has stopped working for certain.
+/// Whether an owner that `change` removes has certainly stopped working. `turn` is the token of its
+/// term of ownership.
 //= docs/protocol.md#ro-6
 pub(super) fn has_stopped(
     facts: &Facts,
@@ -22,12 +32,12 @@ pub(super) fn has_stopped(
 ) -> bool {
     planted!(RemovedHasStopped => return true);
     let crashed = change.crashed.iter().find(|crashed| crashed.member == owner);
-    // A silent member lost its lease before the holders granted their fences.
+    // A silent member lost its lease before the voters agreed to remove it.
     crashed.is_some_and(|c| c.evidence.verdict == Verdict::Silent || proof(&facts.view, c, role).is_ok())
         || facts.view.member(&owner).is_some_and(|record| record.has_given_up(role, turn))
 }
 
-/// Whether the evidence proves that the work on `role` of a member that is `gone` has ended.
+/// Checks that the evidence of a crash proves that the work on `role` has ended.
 fn proof(view: &View, crashed: &Crashed, role: &str) -> Result<(), NoProof> {
     if view.timing().crash_detection == CrashDetection::Strict {
         return Err(NoProof::Strict);
@@ -38,20 +48,21 @@ fn proof(view: &View, crashed: &Crashed, role: &str) -> Result<(), NoProof> {
     if serves_client(view, &crashed.member, role) {
         return Err(NoProof::Client);
     }
-    // A verdict outlives views, so an accuser that has left may have been an old build.
+    // Evidence can outlive a view. Ignore reporters that have left, because they may have been old
+    // builds.
     let mut accusations = crashed.evidence.accusations.iter().filter(|a| view.contains(&a.by));
     if accusations.any(|a| a.reason == Reason::Disconnected) { Ok(()) } else { Err(NoProof::Unreported) }
 }
 
-/// A member's death says nothing about its clients.
+/// Whether `member` has `role` for a client, which may outlive it.
 //= docs/protocol.md#cl-5
 fn serves_client(view: &View, member: &MemberId, role: &str) -> bool {
     planted!(ClientsDieWithMember => return false);
     view.member(member).is_some_and(|record| record.kind_of(role).is_client)
 }
 
-/// Tells the application why `change` blocks the roles of crashed owners. `seen_here` gives what
-/// this member's own watch connection lacked.
+/// Reports to the application why `change` blocks the roles of crashed owners. `seen_here` returns
+/// why this member's own watch connection gave no proof.
 pub(crate) fn explain_waits(
     base: &View,
     change: &Change,
@@ -61,7 +72,7 @@ pub(crate) fn explain_waits(
     for crashed in &change.crashed {
         let blocked = change.roles.iter().filter(|role| role.owner == Some(Owner::Blocked));
         let lost = blocked.filter(|role| base.turn_of(&crashed.member, &role.role).is_some());
-        // That clients' roles wait is normal, so the reason for another role says more.
+        // Clients' roles normally wait, so prefer to explain another role.
         let Some(lost) = lost.min_by_key(|role| base.is_client_turn(&role.role)) else { continue };
         let why = match proof(base, crashed, &lost.role) {
             Ok(()) | Err(NoProof::Unreported) => seen_here(&crashed.member),

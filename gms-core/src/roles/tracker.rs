@@ -1,5 +1,12 @@
-//! What a member remembers for the roles in case it has to propose: how long ago it installed views, who lost a role, and since when a
-//! role has waited for a change.
+//! Keeps the history that a member needs to assign roles, in case it has to propose a view.
+//!
+//! A view shows only the present. But a blocked role may get a new owner only when the old owner's
+//! turn (term of ownership) is certainly over. That takes the removal silence (R, 1.25 member
+//! timeouts), after which the lease has expired. So the tracker records when this member installed
+//! each view, who lost each role, and which client programs have reported that they stopped. It
+//! also schedules a recheck when time alone may free a role.
+//!
+//! A member that skipped a view can't know a blocked role's last owner, so it waits the full time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +31,7 @@ pub(crate) struct RoleTracker {
     pub(crate) absences: Absences,
     pub(crate) restorer: Restorer,
     pub(super) steadiness: Steadiness,
-    /// When the views of the last moments were installed, oldest first.
+    /// When the recent views were installed, oldest first.
     recent: Vec<(ViewId, Timestamp)>,
     /// The newest view that was installed R ago or earlier.
     settled: ViewId,
@@ -32,13 +39,14 @@ pub(crate) struct RoleTracker {
     deposed: BTreeMap<String, LastTurn>,
     /// For each role, the newest turn whose client has said that it has stopped.
     released: BTreeMap<String, Token>,
-    /// For members that were isolated: the newest view whose turns that has ended. They stay ended when contact comes back.
+    /// For each member that was isolated: its turns up to this view have ended. They stay ended
+    /// when contact returns.
     lapsed: BTreeMap<MemberId, ViewId>,
     /// Since when each role has waited for a change.
     waiting: BTreeMap<String, Timestamp>,
     /// The earliest of those times and that of this member's vote.
     waiting_since: Option<Timestamp>,
-    /// When to look again, if the next heartbeat may be too late.
+    /// When to recheck, if the next heartbeat may be too late.
     look_at: Option<Timestamp>,
     is_due: bool,
 }
@@ -47,7 +55,7 @@ pub(crate) struct RoleTracker {
 struct LastTurn {
     owner: MemberId,
     token: Token,
-    /// From the owner's record, which leaves the view with it.
+    /// Verifies a client's release. It is copied here, because the owner may leave the view.
     key: Option<TurnKey>,
 }
 
@@ -82,16 +90,17 @@ impl RoleTracker {
         }
         self.released.retain(|role, _| view.role(role).is_some());
         self.lapsed.retain(|id, _| view.contains(id));
-        // A view that leaves a role as it is does not start its time anew: other roles and locks may cause many.
+        // Keep the waiting time of a role that this view leaves unchanged. Other roles and locks
+        // may cause many views.
         //= docs/protocol.md#st-8
         self.waiting.retain(|name, _| old.is_some_and(|old| old.role(name) == view.role(name)));
-        // The next look tells whether they still wait.
+        // The next recheck finds out whether they still wait.
         self.waiting_since = None;
         self.is_due = view.has_roles();
         self.look_at = (self.is_due && view.is_holder(&facts.me.id)).then_some(facts.now);
     }
 
-    /// Keeps those words of clients that have the secret of a role's last turn.
+    /// Stores the clients' releases that carry the secret of a role's last turn.
     //= docs/protocol.md#ro-16
     pub(crate) fn handle_stopped(&mut self, facts: &Facts, turns: &[StoppedTurn]) {
         for turn in turns {
@@ -113,13 +122,14 @@ impl RoleTracker {
         self.released.get(role) == Some(&turn) && facts.view.has(Feature::HoldersWord)
     }
 
-    /// A member that holds the view `shown` says that it is isolated.
+    /// Notes that `member` reports itself cut off from the majority, in the view `shown`.
     pub(crate) fn handle_isolated(&mut self, facts: &Facts, member: MemberId, shown: ViewId) {
         // An owner that was named just now may be about to get its lease.
         self.lapsed.insert(member, shown.min(self.expected(facts)));
     }
 
-    /// Notes the roles that are `waiting` for the next view. `voted_at` says when this member voted for a change.
+    /// Notes the roles that are `waiting` for the next view. `voted_at` says when this member voted
+    /// for a change.
     pub(crate) fn look(&mut self, facts: &Facts, waiting: Vec<String>, voted_at: Option<Timestamp>) {
         self.is_due = facts.view.has_roles();
         let known = std::mem::take(&mut self.waiting);
@@ -129,19 +139,20 @@ impl RoleTracker {
         let since = |name: &String| known.get(name).copied().unwrap_or(facts.now);
         let waiting = waiting.into_iter().map(|name| (since(&name), name));
         self.waiting = waiting.map(|(since, name)| (name, since)).collect();
-        // The echoes of a voter count for no owner that has not voted alike, so a half-decided view ends leases.
+        // After a vote, a voter's acks renew only the leases of owners that voted alike. So an
+        // undecided view ends leases, and counts as waiting too.
         self.waiting_since = self.waiting.values().copied().chain(voted_at).min();
         let is_calm = self.waiting_since.is_none()
             && self.is_settled(facts, ViewId::NONE.next())
             && facts.view.each_role().all(|role| is_calm(facts, role));
-        // A look that was planned for a slot may be up to T away.
+        // A recheck that was planned for a scheduled run may be a whole member timeout away.
         let latest = facts.now + facts.timing().ask_interval();
         let planned = self.look_at.filter(|at| *at > facts.now);
         let soon = (!is_calm).then(|| planned.map_or(latest, |at| at.min(latest)));
         self.look_at = soon.into_iter().chain(next_slot_due(facts)).min();
     }
 
-    /// Asks for a look at once.
+    /// Schedules an immediate recheck, if this member is a voter and the view has roles.
     pub(crate) fn look_now(&mut self, facts: &Facts) {
         if facts.view.has_roles() && facts.view.is_holder(&facts.me.id) {
             self.look_at = Some(facts.now);
@@ -153,27 +164,28 @@ impl RoleTracker {
         self.look_at
     }
 
-    /// Since when a role has waited for the next view, as of the last look.
+    /// Since when a role has waited for the next view, as of the last recheck.
     pub(crate) const fn waiting_since(&self) -> Option<Timestamp> {
         self.waiting_since
     }
 
-    /// Whether somebody should see if roles need another owner.
+    /// Whether the proposer should check if roles need another owner.
     pub(crate) const fn is_due(&self) -> bool {
         self.is_due
     }
 
-    /// Has the proposer look whether the schedules can be restored.
+    /// Makes the proposer check whether the previous cluster's schedules can be restored.
     pub(crate) const fn look_at_memos(&mut self) {
         self.is_due |= self.restorer.is_restoring();
     }
 
-    /// Somebody has seen to it, until the next look.
+    /// Notes that the proposer has checked the roles.
     pub(crate) const fn looked(&mut self) {
         self.is_due = false;
     }
 
-    /// Whether `view`, or a later one, was installed here R ago: whoever has not followed it since has no contact any more.
+    /// Whether `view`, or a later one, was installed here at least R ago. A member that still lacks
+    /// it has lost its lease.
     //= docs/protocol.md#ro-6
     pub(super) fn is_settled(&self, facts: &Facts, view: ViewId) -> bool {
         view <= self.installed_ago(facts, facts.timing().removal_silence())
@@ -201,7 +213,7 @@ impl RoleTracker {
                 || self.absences.is_missed(facts, &owner.id))
     }
 
-    /// The newest view that every member with working links has shown by now.
+    /// Returns the newest view that every member with working links has confirmed by now.
     pub(super) fn expected(&self, facts: &Facts) -> ViewId {
         self.installed_ago(facts, time_to_follow(facts))
     }
@@ -213,7 +225,8 @@ impl RoleTracker {
     }
 }
 
-/// Enough for a member to learn of a view from a heartbeat, ask for it twice, and show it.
+/// Returns the time that a member needs to learn of a view from a heartbeat, request it twice, and
+/// confirm it.
 fn time_to_follow(facts: &Facts) -> Duration {
     facts.timing().reaction_time() + facts.timing().member_timeout / 10
 }

@@ -1,4 +1,15 @@
-//! This member's turns: when each begins and ends.
+//! Starts and ends this member's turns. A *turn* is one term of ownership of a role.
+//!
+//! Two members must never work in one role at once. So a turn starts only when the member has a
+//! lease, and its view names it as the owner with an unused fencing token. The turn ends when
+//! either condition fails, or when the member votes for a view that takes the role away.
+//!
+//! The application may still be working then. So an ended turn is kept until the application *gives
+//! it up*, even across a rejoin, and no new turn in that role starts meanwhile.
+//!
+//! This module also holds what the member must publish in its record (its entry in the view): role
+//! requests ("wishes"), job updates ("entries") and operators' commands ("orders"). They come from
+//! its own application, or from clients, which are other programs that take roles through it.
 
 mod record;
 
@@ -25,7 +36,7 @@ struct Turn {
     /// The incarnation whose turn it is.
     me: MemberId,
     token: Token,
-    /// The lease under which it began.
+    /// The number of the lease under which it started.
     lease: u64,
     /// When it ended. The application may still be at work.
     ended: Option<Timestamp>,
@@ -37,17 +48,17 @@ struct Turn {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Wanted {
     is_wanted: bool,
-    /// The newest turn that is over and done with.
+    /// The newest turn that was given up or declined.
     done: Token,
     turn: Option<Turn>,
     /// The address of the client that took the turn.
     address: Option<String>,
-    /// The newest progress on which the turn may act.
+    /// The newest state of the schedule that the turn may act on.
     progress: Option<Box<Progress>>,
 }
 
-/// The roles that a process asks for, and its turns in them. They survive a rejoin, so an application that
-/// still works in an old turn takes no new one.
+/// The roles that a process asks for, and its turns in them. They survive a rejoin, so an
+/// application that still works in an old turn takes no new one.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Turns {
     /// Single roles, and the shards that it has owned.
@@ -56,13 +67,14 @@ pub struct Turns {
     groups: BTreeMap<String, Group>,
     /// The single roles and the groups that it asks for now.
     asked: BTreeMap<String, RequestOptions>,
-    /// Locks and clients' roles whose turn began, ended or was asked for, until `Clients` has seen that.
+    /// Claimed roles whose turn started, ended or should be handed over, until `Clients` polls
+    /// them.
     changed: BTreeSet<String>,
-    /// What the record says for the state of jobs.
+    /// The job updates to publish, by role.
     updates: BTreeMap<String, JobUpdate>,
-    /// How many orders operators have given here.
+    /// How many commands operators have issued at this member.
     orders: u32,
-    /// Makes the secrets of clients' turns. A node without an engine has none.
+    /// Derives the secrets with which clients release turns. A node without an engine has no key.
     pub(crate) key: Option<TurnKey>,
 }
 
@@ -88,7 +100,7 @@ pub(crate) struct TurnFacts<'a> {
 }
 
 impl TurnFacts<'_> {
-    /// The roles that others get if the change is decided for which this member has voted.
+    /// Returns the roles that this member can't own if the change that it voted for is decided.
     //= docs/protocol.md#ro-4
     fn taken(&self) -> BTreeSet<&str> {
         planted!(VoterKeepsItsTurn => return BTreeSet::new());
@@ -97,7 +109,8 @@ impl TurnFacts<'_> {
         changes.filter(|new| new.owner.is_some_and(is_taken)).map(|new| new.role.as_str()).collect()
     }
 
-    /// Whether a record gives the turn up: the application quit the role and took it again, or it had a larger token elsewhere.
+    /// Whether a record that was already sent gives this turn up. That happens if the application
+    /// quit the role and took it again, or had a larger token in an earlier cluster.
     //= docs/protocol.md#ro-4
     fn is_withdrawn(&self, role: &str, token: Token) -> bool {
         planted!(UsedTurnsBeginAgain => return false);
@@ -105,7 +118,8 @@ impl TurnFacts<'_> {
         in_view.into_iter().chain(self.pending).any(|record| record.has_given_up(role, token))
     }
 
-    /// Whether every later proposer will see this kind of turn for what it is.
+    /// Whether the current and the pending record both show correctly if the turn is a client's.
+    /// Proposers rely on that, because a client may outlive its member.
     //= docs/protocol.md#cl-5
     fn is_marked(&self, role: &str, kind: Kind) -> bool {
         let mut records = self.view.member(&self.me).into_iter().chain(self.pending);
@@ -127,20 +141,20 @@ impl Turns {
         self.roles.is_empty() && self.groups.is_empty() && self.updates.is_empty()
     }
 
-    /// The application wants a role.
+    /// Requests a role.
     pub(crate) fn take(&mut self, role: &str) {
         self.roles.entry(role.to_owned()).or_default().is_wanted = true;
         self.asked.entry(role.to_owned()).or_default();
     }
 
-    /// Says how a role or group that was taken is asked for.
+    /// Sets the options of a requested role or group.
     pub(crate) fn set_options(&mut self, name: &str, asked_as: RequestOptions) {
         if let Some(asked) = self.asked.get_mut(name) {
             *asked = asked_as;
         }
     }
 
-    /// Puts a new wish for a lock behind those that members made before the view with this token.
+    /// Queues a new lock request behind those made before the view with this token.
     //= docs/protocol.md#ro-11
     pub(crate) fn queue_after(&mut self, lock: &str, token: Token) {
         if let Some(wanted) = self.roles.get_mut(lock).filter(|wanted| wanted.turn.is_none()) {
@@ -155,7 +169,7 @@ impl Turns {
         }
     }
 
-    /// The application wants its share of a group.
+    /// Requests a share of a group of shards.
     pub(crate) fn take_shards(&mut self, group: &str, count: u16) {
         self.groups.insert(group.to_owned(), Group { count, is_closed: false });
         self.asked.entry(group.to_owned()).or_default();
@@ -164,7 +178,7 @@ impl Turns {
         }
     }
 
-    /// The application wants no further shards of a group.
+    /// Stops taking further shards of a group.
     pub(crate) fn close_shards(&mut self, name: &str) {
         let Some(group) = self.groups.get_mut(name) else { return };
         group.is_closed = true;
@@ -173,7 +187,7 @@ impl Turns {
         }
     }
 
-    /// The application wants a role or a group no more, and has stopped working on it.
+    /// Withdraws the request for a role or group. The application must have stopped working on it.
     pub(crate) fn quit(&mut self, name: &str, events: &mut Vec<Event>) {
         let near = self.roles.range(shard_names(name)).map(|(role, _)| role.as_str());
         let shards = near.filter(|role| wish_name(&self.groups, role) == name);
@@ -188,7 +202,7 @@ impl Turns {
         self.asked.remove(name);
     }
 
-    /// The application has stopped working in a turn.
+    /// Gives a turn up, once the application has stopped working in it.
     //= docs/protocol.md#ro-5
     pub(crate) fn give_up(&mut self, role: &str, token: Token, events: &mut Vec<Event>) {
         let Some(wanted) = self.roles.get_mut(role) else { return };
@@ -204,7 +218,7 @@ impl Turns {
         }
     }
 
-    /// Ends and begins turns.
+    /// Ends and starts turns to match the view and the lease. `facts` is `None` outside a view.
     pub(crate) fn follow(&mut self, now: Timestamp, facts: Option<TurnFacts<'_>>, events: &mut Vec<Event>) {
         if let Some(facts) = &facts {
             self.note_shards(facts);
@@ -217,7 +231,7 @@ impl Turns {
             wanted.follow(
                 now,
                 (role, kind, self.asked.get(role)),
-                facts.filter(|_| !taken.contains(role.as_str())),
+                if taken.contains(role.as_str()) { None } else { facts },
                 safe,
                 events,
             );
@@ -229,7 +243,8 @@ impl Turns {
                 }
             }
         }
-        // A role that comes back into the view has a newer token, so its used ones need no memory.
+        // Forget unwanted roles that have left the view. If one returns, it has a newer token
+        // anyway.
         //= docs/protocol.md#ro-11
         let is_in_view = |role: &str| facts.is_some_and(|facts| facts.view.role(role).is_some());
         self.roles.retain(|role, wanted| wanted.is_wanted || wanted.turn.is_some() || is_in_view(role));
@@ -253,12 +268,12 @@ impl Turns {
         }
     }
 
-    /// When the turns ended that the application has not given up.
+    /// Returns the end time of each ended turn that the application has not given up.
     pub(crate) fn ends(&self) -> impl Iterator<Item = Timestamp> {
         self.roles.values().filter_map(|wanted| wanted.turn?.ended)
     }
 
-    /// Takes a lock or a client's role that has news.
+    /// Returns the next claimed role whose turn has changed.
     pub(crate) fn poll_changed(&mut self) -> Option<String> {
         self.changed.pop_first()
     }
@@ -282,12 +297,13 @@ impl Turns {
         kind_of(&self.asked, name)
     }
 
-    /// The turn in `role` that was not given up, though it may have ended, and whether a handover is asked.
+    /// Returns the turn in `role` that is not given up, even if it has ended, and whether a
+    /// handover is requested.
     pub(crate) fn held(&self, role: &str) -> Option<(Token, bool)> {
         self.roles.get(role)?.turn.map(|turn| (turn.token, turn.is_asked))
     }
 
-    /// The turn in `role` that goes on, if there is one.
+    /// Returns the active turn in `role`.
     pub(crate) fn current(&self, role: &str) -> Option<Token> {
         let turn = self.roles.get(role)?.turn.filter(|turn| turn.ended.is_none())?;
         Some(turn.token)
@@ -295,10 +311,11 @@ impl Turns {
 
     /// The progress on which this turn may act.
     pub(crate) fn progress(&self, role: &str, turn: Token) -> Option<Progress> {
-        self.roles.get(role)?.progress.as_deref().copied().filter(|_| self.current(role) == Some(turn))
+        let progress = self.roles.get(role)?.progress.as_deref()?;
+        if self.current(role) == Some(turn) { Some(*progress) } else { None }
     }
 
-    /// Passes an order on, unless one for this role is still on its way. Returns whether it did.
+    /// Queues an operator's command. Returns `false` if one for this role is still pending.
     pub(crate) fn order(&mut self, role: &str, order: AnyOrder) -> bool {
         let is_free = !self.has_order(role);
         if is_free {
@@ -308,19 +325,19 @@ impl Turns {
         is_free
     }
 
-    /// Whether no view has taken this member's last order for a role yet.
+    /// Whether this member's last command for `role` still waits for a view.
     pub(crate) fn has_order(&self, role: &str) -> bool {
         self.updates.get(role).is_some_and(|update| update.order.is_some())
     }
 
-    /// Takes a report of the member's own application.
+    /// Stores a health report of the member's own application.
     pub(crate) fn report(&mut self, role: &str, report: Report) {
         if let Some(asked_as) = self.asked.get_mut(role) {
             asked_as.options.candidate.set_report(report);
         }
     }
 
-    /// Takes an entry for a turn that is not given up, unless a later one has overtaken it.
+    /// Queues a job update for a turn that is not given up, unless a newer update is queued.
     pub(crate) fn propose(&mut self, role: &str, entry: Entry) {
         if self.held(role).is_some_and(|(turn, _)| turn == entry.turn) {
             let known = &mut self.update(role).entry;
@@ -330,7 +347,8 @@ impl Turns {
         }
     }
 
-    /// Takes the result of a turn that this member does not hold. Its client has lost its claim, or its member.
+    /// Queues the result of a turn that this member does not hold. The client has lost its claim or
+    /// its member.
     //= docs/protocol.md#sc-2
     pub(crate) fn propose_late(&mut self, view: &View, role: &str, entry: Entry) {
         if is_awaited(view, role, &entry) && self.held(role).is_none_or(|(turn, _)| turn != entry.turn) {
@@ -338,11 +356,13 @@ impl Turns {
         }
     }
 
-    /// Keeps a result while the member is in no view. Its next view tells whether that still counts.
+    /// Keeps a result while the member is in no view. Its next view tells whether that still
+    /// counts.
     //= docs/protocol.md#sc-17
     pub(crate) fn keep_result(&mut self, role: &str, entry: Entry) {
         let is_held = self.held(role).is_some_and(|(turn, _)| turn == entry.turn);
-        // Nothing shows yet whether another turn is real, so its result displaces none.
+        // Without a view, a turn held elsewhere can't be verified, so its result replaces no other
+        // result.
         let gives_way = |known: Entry| {
             if known.turn == entry.turn {
                 !entry.is_outdated_by(known)
@@ -378,7 +398,7 @@ impl Turns {
         if view.has(Feature::HoldersWord) { self.key } else { None }
     }
 
-    /// Says why a turn is given up, if the proposer can't see that.
+    /// Records why a turn is given up, for causes that the proposer can't see.
     pub(crate) fn blame(&mut self, role: &str, turn: Token, cause: Option<Cause>) {
         if let Some(cause) = cause {
             self.update(role).ended = Some((turn, cause));
@@ -390,7 +410,7 @@ impl Turns {
         self.update(role).is_orphaned = true;
     }
 
-    /// Asks the cluster to drop the mark of a role that nobody asks for.
+    /// Asks the cluster to drop the stored state of a role that no member requests.
     pub(crate) fn forget(&mut self, role: &str) {
         self.update(role).forget = true;
     }
@@ -409,7 +429,8 @@ impl Turns {
         self.updates.entry(role.to_owned()).or_default()
     }
 
-    /// Times the application's candidates, and drops the updates that the view has outdated.
+    /// Updates the candidates' preemption timers, and drops the job updates that the view has made
+    /// obsolete.
     fn follow_reports(&mut self, now: Timestamp, facts: Option<TurnFacts<'_>>) {
         let me = facts.and_then(|facts| facts.view.member(&facts.me));
         let is_able = facts.is_some_and(|facts| facts.lease.is_some()) && me.is_some_and(|me| !me.drains);
@@ -420,7 +441,8 @@ impl Turns {
             asked_as.options.candidate.count_standby(now, is_able && waits);
         }
         let Some((TurnFacts { view, .. }, me)) = facts.zip(me) else {
-            // The last incarnation's record may have made it into a view, and an order must not count twice.
+            // The last incarnation's record may have reached a view, and a command must not apply
+            // twice.
             return self.updates.values_mut().for_each(|update| update.order = None);
         };
         self.updates.retain(|role, update| {
@@ -438,7 +460,7 @@ impl Turns {
     }
 }
 
-/// Whether `entry` is the result of a run that the cluster still takes for open, or may yet restore.
+/// Whether `entry` is the result of a run that is still open in the view, or may yet be restored.
 //= docs/protocol.md#sc-2
 fn is_awaited(view: &View, role: &str, entry: &Entry) -> bool {
     let running = view.job_state(role).and_then(|mark| mark.progress?.running);
@@ -456,6 +478,8 @@ fn kind_of(asked: &BTreeMap<String, RequestOptions>, name: &str) -> Kind {
 }
 
 impl Wanted {
+    /// Ends or starts this role's turn. `safe` is the newest revision of a schedule that no longer
+    /// waits for the voters' disks.
     fn follow(
         &mut self,
         now: Timestamp,
@@ -515,22 +539,22 @@ impl Wanted {
     }
 }
 
-/// How a role or a group is asked for.
+/// The options with which this member requests a role or group.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct RequestOptions {
     pub(crate) kind: Kind,
-    /// Whether `Clients` asks, and so takes the changes of its turns.
+    /// Whether `Clients` made the request, and so polls the changes of its turns.
     pub(crate) is_claimed: bool,
     /// For a group: how many clients share this member's shards.
     pub(crate) weight: u16,
-    /// Those of the member's own application.
+    /// The options of the member's own application.
     pub(crate) options: RoleOptions,
     /// The client with the turn and the next in line, if any has options.
     pub(crate) clients: Vec<Candidacy>,
 }
 
 impl RequestOptions {
-    /// At least one.
+    /// Returns the candidates behind this request. There is at least one.
     fn candidacies(&self) -> &[Candidacy] {
         if self.clients.is_empty() {
             std::slice::from_ref(&self.options.candidate.said)

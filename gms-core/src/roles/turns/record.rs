@@ -1,4 +1,12 @@
-//! What this member's record is to say about its wishes and turns.
+//! Builds the role requests ("wishes") in this member's record, its entry in the view.
+//!
+//! The record is the way to request a role, and also to release one. A request names the newest
+//! turn (term of ownership) that the member has given up, and a missing request means that all work
+//! on the role has stopped. Each new record costs a view, so one is built only if something
+//! changed.
+//!
+//! The hard case is a record that is still in flight. A view may yet accept it, so its replacement
+//! must not request anything that it gave up.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +32,7 @@ pub(crate) struct Wishes {
 }
 
 impl Wishes {
-    /// Puts them into `record`.
+    /// Writes the requests into `record`.
     pub(crate) fn write(self, record: &mut Member) {
         record.set_extension(self.key.as_ref());
         record.set_requests(self.list, &self.kinds, &self.requests);
@@ -32,14 +40,15 @@ impl Wishes {
 }
 
 impl Turns {
-    /// What this member's record is to say, unless `told` says it. An application that has not given a turn up R after its end has had
-    /// its time, and one that still works for an earlier incarnation is no candidate.
+    /// Returns the requests for this member's next record, or `None` if `sent` already has them.
     //= docs/protocol.md#ro-2
     //= docs/protocol.md#ro-5
     pub(crate) fn news(&self, now: Timestamp, facts: &TurnFacts<'_>, told: &Member) -> Option<Wishes> {
         let (me, patience) = (facts.me, facts.view.timing().removal_silence());
         let is_able = |wanted: &Wanted| match wanted.turn {
             None => wanted.is_wanted,
+            // An application that still works for an earlier incarnation is no candidate. Neither
+            // is one that has not stopped within `timeout` after its turn ended.
             Some(turn) => turn.me == me && turn.ended.is_none_or(|ended| now.since(ended) < patience),
         };
         let mut list =
@@ -49,7 +58,7 @@ impl Turns {
         }
         let may_describe = facts.view.has(Feature::Requests) && told.supports(Feature::Requests);
         if !may_describe {
-            // A candidate can decline only by not asking.
+            // This wire version can't mark a candidate as unfit, so omit its request.
             let is_eligible =
                 |role: &str| self.asked.get(role).is_none_or(|asked_as| asked_as.is_eligible(None));
             list.retain(|wish| is_eligible(&wish.role) || self.held(&wish.role).is_some());
@@ -63,7 +72,7 @@ impl Turns {
             self.add_candidates(&mut requests, &list);
             requests.updates.clone_from(&self.updates);
         }
-        // The key travels with the wish, so that secrets cost no view.
+        // The key for clients' release secrets travels with the request, so it costs no extra view.
         let key = if kinds.iter().any(|kind| kind.is_client) { self.key_in(facts.view) } else { None };
         let is_told = list.len() == told.roles.len()
             && list.iter().zip(&told.roles).all(|(wish, told)| wish.is_said_by(told))
@@ -72,10 +81,11 @@ impl Turns {
         (!is_told).then_some(Wishes { list, kinds, requests, key })
     }
 
-    /// What the record of a joiner is to say, so that the view which lets it in seldom needs a correction. It may meet an old build, so
-    /// the rest follows in that view.
+    /// Returns the requests to send with a join, so that the admitting view seldom needs a
+    /// correction.
     pub(crate) fn first_wishes(&self) -> Vec<RoleWish> {
         let wishes = self.wishes(|wanted| wanted.is_wanted && wanted.turn.is_none(), |_, _| false);
+        // The cluster may run an old build, so requests with options follow after the join.
         let is_bare = |asked_as: &RequestOptions| {
             asked_as.kind == Kind::default() && asked_as.options.candidate.is_plain()
         };
@@ -86,8 +96,7 @@ impl Turns {
             .collect()
     }
 
-    /// Makes `wish` ask for no more than `pending` does, and returns whether anything is left. A view may still take any record that was
-    /// sent, so the newest has to show every turn that one of them gives up.
+    /// Reduces `wish` so that it requests no more than `pending`. Returns whether anything is left.
     //= docs/protocol.md#ro-4
     fn narrow(&self, wish: &mut RoleWish, pending: &Member) -> bool {
         let Some(place) = pending.wish_place(wish.key()) else { return false };
@@ -101,6 +110,7 @@ impl Turns {
         pending.kind_at(place).is_client == self.kind(&wish.role).is_client
     }
 
+    /// Adds the options and health reports of the candidates behind each request.
     //= docs/protocol.md#ro-13
     fn add_candidates(&self, requests: &mut Requests, wishes: &[RoleWish]) {
         let all = wishes
@@ -109,7 +119,7 @@ impl Turns {
             .filter_map(|(place, wish)| Some((place, self.asked.get(&wish.role)?.candidacies())));
         let described: Vec<_> =
             all.filter(|(_, all)| all.iter().any(|said| *said != Candidacy::default())).collect();
-        // Their details are all that status knows of a mistake in a file.
+        // Crontabs keep their details, because status has no other source for an error in a file.
         let mut crontabs = 0..WISHES_MAX;
         for (place, all) in &described {
             // A view has to fit a frame, so a crowded record says only what decides the owner.
@@ -123,6 +133,7 @@ impl Turns {
         }
     }
 
+    /// Adds a request's published addresses, and the number of clients that share a group.
     //= docs/protocol.md#ro-12
     fn add_request(&self, requests: &mut Requests, place: usize, wish: &RoleWish) {
         let Some(asked) = self.asked.get(&wish.role) else { return };
@@ -150,7 +161,8 @@ impl Turns {
         }
     }
 
-    /// Wishes for what this member is able to own. `is_given_up` says whether the view still names a turn that is done with.
+    /// Returns requests for all that this member can own. `is_given_up` says whether the view still
+    /// names a turn that was given up.
     fn wishes(
         &self,
         is_able: impl Fn(&Wanted) -> bool,
@@ -177,7 +189,8 @@ impl Turns {
             }
         }
         for (name, (_, shards)) in groups.iter_mut().filter(|(name, _)| self.groups[**name].is_closed) {
-            // All but those that it still works on: they go to others.
+            // A closed group takes no new shards. Mark all but its current ones as busy, so they go
+            // to other members.
             let works_on = |shard: &u16| self.roles.get(&format!("{name}/{shard}")).is_some_and(&is_able);
             shards.busy = (0..shards.count).filter(|shard| !works_on(shard)).collect();
         }
@@ -191,7 +204,8 @@ impl Turns {
     }
 }
 
-/// Leaves new wishes beyond `limit` for a later record. Those in the view stay, because a missing wish says that the work has stopped.
+/// Leaves new requests beyond `limit` for a later record. Those in the view stay, because a missing
+/// request means that the work has stopped.
 //= docs/protocol.md#ro-10
 fn defer_new_wishes(wishes: &mut Vec<RoleWish>, in_view: &Member, limit: usize) {
     if wishes.len() <= limit {
