@@ -1,7 +1,11 @@
 //! Clients: other programs that take roles, locks and shards through a member.
 //!
-//! The view names the member as the owner, and the member lends each turn to one client. The client
-//! keeps its own time, because it may be cut off from the member or outlive it.
+//! A client registers for a role with a *claim*. The view names the member as the owner, and the
+//! member lends each *turn* (one term of ownership) to one client.
+//!
+//! A client may be cut off from its member, or outlive it. So each renewal grants a limited time
+//! within the member's own lease, and the client enforces that deadline itself. The member keeps
+//! the turn until the client releases it, is proved dead, or has run out of time.
 //!
 //! ```text
 //!  open ─▶ waiting ─▶ offered ── renew, naming the turn ─▶ running ── release, or time is up ─┐
@@ -9,11 +13,11 @@
 //!             └───────────────────────────── unless it is a lock ──────────────────────────────┘
 //! ```
 //!
-//! The roles and locks of the member's own process are claims too. They have no deadline, because their work dies with
-//! the member, and the driver takes each offer for them.
+//! The roles and locks of the member's own process are claims too. They have no deadline, because
+//! their work dies with the member, and the driver takes each offer for them.
 //!
-//! A server gets all this from [`Gms::claim`](crate::Gms::claim). [`Clients`] is for those who drive
-//! a [`Node`] themselves.
+//! A server gets all this from [`Gms::claim`](crate::Gms::claim). [`Clients`] is for those who
+//! drive a [`Node`] themselves.
 
 mod claim;
 mod queue;
@@ -45,7 +49,7 @@ pub use sessions::{Renewal, Renewed, SessionId};
 /// Most claims that one member serves, including the locks that its own tasks hold or wait for.
 pub const CLAIMS_MAX: usize = 8_192;
 
-/// The claims that one member serves: a state machine beside its [`Node`], and as pure.
+/// The claims that one member serves. Like its [`Node`], this is a state machine without I/O.
 ///
 /// Keep it across the incarnations of the process. After any calls to either machine, and at
 /// [`poll_timeout`](Self::poll_timeout), call [`advance`](Self::advance). Then drain
@@ -55,17 +59,19 @@ pub const CLAIMS_MAX: usize = 8_192;
 pub struct Clients {
     claims: BTreeMap<ClaimId, Claim>,
     queues: BTreeMap<String, Queue>,
-    /// How many of each are for roles and groups of the member's own process. Those share their names with no other claim.
+    /// How many claims are for roles and groups of the member's own process. Each has a queue to
+    /// itself.
     own_roles: usize,
     attempts: BTreeMap<ClaimId, Attempt>,
     sessions: Sessions,
     stopped: StoppedTurns,
     timers: BTreeSet<(Timestamp, ClaimId)>,
-    /// The names whose queues need a look.
+    /// The names whose queues need a recheck.
     touched: BTreeSet<String>,
     /// The claims that have an update, with the reason if they have ended.
     updates: BTreeMap<ClaimId, Option<ClaimError>>,
-    /// The view's token, the member's obstacle and whether turns have secrets, as of the last look.
+    /// As of the last recheck: the view's token, why the member gets no turns, and whether turns
+    /// have secrets.
     view: Token,
     obstacle: Option<ClaimError>,
     has_secrets: bool,
@@ -103,11 +109,12 @@ impl Clients {
         self.claims.insert(id, Claim::new(now, node, request));
         queue.claims.push(id);
         if queue.claims.len() == 1 {
-            // At once, so that the next request finds the name counted.
+            // Request the name at once, so that it counts towards the limit for the next claim.
             queue.ask(node, &self.claims, &name);
         }
         if queue.is_own_role {
-            // It hears only of turns and conflicts. The next look at the view finds the conflicts of all new roles at once.
+            // An own role is notified only of turns and conflicts. Force one recheck of the view,
+            // which finds the conflicts of all new roles.
             self.view = Token::NONE;
         } else {
             self.touched.insert(name);
@@ -116,10 +123,12 @@ impl Clients {
         Ok(())
     }
 
+    /// Returns why `request` must be rejected, if it must.
     fn refusal(&self, node: &Node, request: &ClaimRequest) -> Option<ClaimError> {
         let taken = || ClaimError::Taken(request.name.clone());
         if request.is_own_role() {
-            // Its caller has had its answer, so what does not fit the cluster waits until it does.
+            // The application's call has already returned, so a request that does not fit the
+            // cluster waits until it does.
             return node.turns().overlaps((&request.name, request.shards)).then(taken);
         }
         refusals::malformed(request)
@@ -132,10 +141,11 @@ impl Clients {
                 Some(queue) => refusals::mismatch(request, queue.shards),
                 None => refusals::no_room(node, request),
             })
-            .or_else(|| refusals::obstacle(node).filter(|_| !request.waits))
+            .or_else(|| if request.waits { None } else { refusals::obstacle(node) })
     }
 
-    /// Keeps a claim alive, and gives time in the `named` turns. Read `now` after the request arrived.
+    /// Keeps a claim alive, and extends the client's time in the `named` turns. Read `now` after
+    /// the request arrived.
     ///
     /// # Errors
     ///
@@ -151,7 +161,8 @@ impl Clients {
         self.renew_from((now, now), node, id, named)
     }
 
-    /// Time counts from when the request `arrived`, so a wait for news gives a dead client no more of it.
+    /// Renews a claim. Time counts from when the request `arrived`, so a long poll gives a dead
+    /// client no extra time.
     fn renew_from(
         &mut self,
         (arrived, now): (Timestamp, Timestamp),
@@ -168,7 +179,9 @@ impl Clients {
         for (role, token) in named {
             let found = state.turns.binary_search_by(|turn| (&turn.role, turn.token).cmp(&(role, *token)));
             let (Ok(place), Some(lease)) = (found, claim.leases.get_mut(role)) else { continue };
-            if let Some(address) = claim.request.options.address.as_ref().filter(|_| lease.until.is_none()) {
+            if lease.until.is_none()
+                && let Some(address) = &claim.request.options.address
+            {
                 node.turns_mut().publish(role, address);
             }
             state.turns[place].valid_for = Some(lease.extend(arrived, node));
@@ -178,14 +191,15 @@ impl Clients {
             }
         }
         if claim.request.kind.is_lock && claim.refresh_wait_status(node) {
-            // A record becomes overdue without a view.
+            // The member's request for the lock can become overdue without any new view.
             self.announce(id);
         }
         self.arm(id);
         Ok(state)
     }
 
-    /// The client has stopped working in the `named` turns. Returns those of them that it had.
+    /// Releases the `named` turns, in which the client has stopped working. Returns those that it
+    /// had.
     //= docs/protocol.md#cl-6
     pub fn release(
         &mut self,
@@ -217,7 +231,8 @@ impl Clients {
         turns
     }
 
-    /// Ends a claim whose client may still be at work. Its turns pass on when their time has run out.
+    /// Ends a claim whose client may still be at work. Its turns pass on when their time has run
+    /// out.
     //= docs/protocol.md#cl-4
     pub fn abandon(&mut self, node: &mut Node, id: ClaimId) {
         planted!(HangUpIsDeath => self.close(node, id););
@@ -228,12 +243,12 @@ impl Clients {
         self.end(node, id, ClaimError::Closed);
     }
 
-    /// Makes a claim no further offers. It ends with the last turn that it has.
+    /// Stops offering turns to a claim. The claim ends with its last turn.
     pub(crate) fn stop_waiting(&mut self, node: &mut Node, id: ClaimId) {
         let Some(claim) = self.claims.get_mut(&id) else { return };
         claim.waits_until = None;
         let name = claim.request.name.clone();
-        // At once, or a record that gives a turn up could win it back.
+        // Update the request at once, or the member could win back a turn that it gives up.
         self.queues.entry(name.clone()).and_modify(|queue| queue.ask(node, &self.claims, &name));
         self.give_up(node, id, &[]);
     }
@@ -322,7 +337,8 @@ impl Clients {
         Ok(state)
     }
 
-    /// Like [`report`](Self::report), for any claim. A role of the member's own process has no rivals here, so the node keeps its candidate.
+    /// Like [`report`](Self::report), for any claim. A role of the member's own process has only
+    /// one candidate, so the node stores its report.
     pub(crate) fn pass_report(
         &mut self,
         now: Timestamp,
@@ -337,7 +353,7 @@ impl Clients {
         claim.state(now, node)
     }
 
-    /// Passes an entry on to the cluster, if it is for the client's turn. It renews nothing.
+    /// Forwards a job update to the cluster, if it is for the client's turn. It renews nothing.
     ///
     /// # Errors
     ///
@@ -352,11 +368,11 @@ impl Clients {
         let claim = self.claims.get(&id).ok_or(ClaimError::Expired)?;
         claim.request.schedule().ok_or(OptionError::NoSchedule)?;
         let role = &claim.request.name;
-        // The member keeps the newest entry, so one from the future would shut out all others.
+        // The member keeps the newest update, so one from the future would shut out all others.
         let is_known = node.view().is_some_and(|view| entry.after <= view.token());
         if is_known && claim.leases.get(role).is_some_and(|lease| lease.token == entry.turn) {
             node.turns_mut().propose(role, entry);
-        } else if let Some(view) = node.view().filter(|_| is_known).cloned() {
+        } else if is_known && let Some(view) = node.view().cloned() {
             node.turns_mut().propose_late(&view, role, entry);
         } else if node.view().is_none() {
             node.turns_mut().keep_result(role, entry);
@@ -370,7 +386,7 @@ impl Clients {
         self.close(node, id)
     }
 
-    /// Tells clients of a new view's progress and obstacles.
+    /// Notifies the clients whose schedule or reason for waiting has changed with the view.
     fn follow_wait_statuses(&mut self, node: &Node) {
         let Some(view) = node.view() else { return };
         let (scheduled, mut changed) = (view.scheduled_roles(), Vec::new());
@@ -390,7 +406,7 @@ impl Clients {
         changed.into_iter().for_each(|id| self.announce(id));
     }
 
-    /// Does what follows from the last calls and from the time.
+    /// Handles expired timers and the effects of earlier calls.
     pub fn advance(&mut self, now: Timestamp, node: &mut Node) {
         while let Some(&(_, id)) = self.timers.first().filter(|(at, _)| *at <= now) {
             self.expire(now, node, id);
@@ -439,7 +455,8 @@ impl Clients {
         }
     }
 
-    /// Tells clients what a new view or obstacle means for them. Returns whether there is one.
+    /// Notifies clients of a new view, or of a change in the member's ability to take turns.
+    /// Returns whether anything changed.
     fn follow_member(&mut self, node: &mut Node) -> bool {
         if self.claims.is_empty() {
             return false;
@@ -471,7 +488,7 @@ impl Clients {
         true
     }
 
-    /// Passes on which of the member's turns began, ended or are asked for.
+    /// Updates the queues and claims for turns that started, ended or should be handed over.
     fn follow_turns(&mut self, node: &mut Node) {
         let mut holders = BTreeSet::new();
         while let Some(role) = node.poll_changed_role() {
@@ -484,7 +501,8 @@ impl Clients {
             }
         }
         for id in holders {
-            // An ended turn that got time stays with its client, which may not have heard.
+            // Take back only offers. A client that was granted time may not know that its turn has
+            // ended.
             //= docs/protocol.md#cl-3
             let unused = self.leases(id, |role, lease| {
                 planted!(ClientsStopAtOnce => return node.turn(role).is_none());
@@ -498,7 +516,7 @@ impl Clients {
         }
     }
 
-    /// Makes offers, and has the node ask for what clients want now.
+    /// Offers new turns to clients, and updates the node's role requests.
     fn serve(&mut self, now: Timestamp, node: &mut Node) {
         while let Some(name) = self.touched.pop_first() {
             let Some(queue) = self.queues.get_mut(&name) else { continue };
@@ -513,7 +531,8 @@ impl Clients {
         }
     }
 
-    /// The client has had these turns. It queues again, or its claim ends for this reason if it was for one turn.
+    /// Gives these turns up and requeues the client. A claim for a single turn ends with `why`
+    /// instead.
     fn finish_turns(&mut self, node: &mut Node, id: ClaimId, roles: &[String], why: ClaimError) {
         let request = &self.claims[&id].request;
         if request.kind.is_lock || !request.waits {

@@ -1,4 +1,12 @@
-//! One client's claim, the time that the member has given it, and how the client counts that time.
+//! One claim: a client program's registration with a member for a role, a lock or shards.
+//!
+//! The member lends the client *turns* (terms of ownership). The client must stop before another
+//! owner starts, even if it is cut off. So each renewal grants a duration within the member's own
+//! lease.
+//!
+//! Their clocks need not agree, and a response may be delayed. So the client counts from before it
+//! sent the request ([`TurnDeadline`]). The member counts from the request's arrival, and adds a
+//! margin ([`ClientLease`]).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,14 +38,15 @@ pub(super) struct Claim {
     pub(super) version: u64,
     /// Until when the client gets offers without another renewal. `None` if it seems gone.
     pub(super) waits_until: Option<Timestamp>,
-    /// Why the claim is over. It is kept while its client may be at work.
+    /// Why the claim has ended. An ended claim is kept while its client may still be working.
     pub(super) end: Option<ClaimError>,
     pub(super) leases: BTreeMap<String, ClientLease>,
     /// When the client was last heard.
     pub(super) renewed_at: Timestamp,
-    /// Whether it died or fell silent.
+    /// Whether the client died or fell silent.
     pub(super) is_lost: bool,
-    /// What held it up and the revision of its schedule's progress, when it was last told.
+    /// As of the last notification: why the client waits, and the revision of its schedule's
+    /// progress.
     pub(super) wait_status: (Option<ClaimError>, Option<(Token, bool)>),
     /// Its entry among the timers.
     pub(super) timer: Timestamp,
@@ -47,9 +56,9 @@ pub(super) struct Claim {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ClientLease {
     pub(super) token: Token,
-    /// The end of all time given. `None` while the turn is only offered.
+    /// When the granted time ends. `None` while the turn is only offered.
     pub(super) until: Option<Timestamp>,
-    /// When the member gives the turn up without a word from the client.
+    /// When the member gives the turn up if the client stays silent.
     pub(super) free_at: Timestamp,
     /// Whether another client of this member should have it.
     pub(super) is_recalled: bool,
@@ -95,11 +104,14 @@ impl Claim {
         !self.request.is_job() || self.request.options.candidate.said.is_eligible(schedule)
     }
 
-    /// What to blame if its turn is given up now.
+    /// Returns the cause to record if the turn is given up now.
     pub(super) fn cause(&self) -> Option<Cause> {
         // The node has the newest report of its own application.
-        let reported =
-            self.request.options.candidate.said.report.cause().filter(|_| !self.request.is_own_role());
+        let reported = if self.request.is_own_role() {
+            None
+        } else {
+            self.request.options.candidate.said.report.cause()
+        };
         if self.is_lost && self.request.is_job() { Some(Cause::ClientLost) } else { reported }
     }
 
@@ -114,7 +126,7 @@ impl Claim {
         node.turns().progress(role, lease.token)
     }
 
-    /// When time alone changes something.
+    /// Returns when the claim or one of its leases next expires.
     pub(super) fn deadline(&self) -> Timestamp {
         if self.request.is_own_role() {
             return Timestamp::FAR_FUTURE;
@@ -123,7 +135,7 @@ impl Claim {
         deadlines.min().unwrap_or(Timestamp::FAR_FUTURE)
     }
 
-    /// What the client is told. It gives no time.
+    /// Returns the state to send to the client. This grants no time.
     pub(super) fn state(&self, now: Timestamp, node: &Node) -> Result<ClaimState, ClaimError> {
         if let Some(end) = &self.end {
             return Err(end.clone());
@@ -149,7 +161,8 @@ impl Claim {
             turns: turns.collect(),
             renew_within: node.member_timeout() / 4,
             obstacle: if self.request.is_own_role() {
-                // It can't go to another member, so only a conflict with the last view matters to it.
+                // An own role can't fail over to another member, so only a conflict with the last
+                // view matters.
                 self.wait_status.0.clone()
             } else {
                 obstacle(node).or_else(|| holdup(node, &self.request))
@@ -176,19 +189,25 @@ impl ClientLease {
     }
 }
 
-/// Others wait only for the member's lease, or for R if a single seed had a lease without an end.
+/// Returns the time that a renewal grants: the rest of the member's lease, up to one member
+/// timeout.
+///
+/// Other members wait only for that lease. A sole voter's lease never ends, and they then wait 1.25
+/// member timeouts.
 //= docs/protocol.md#cl-1
 pub(super) fn time_to_give(now: Timestamp, node: &Node) -> Duration {
     planted!(TimeOutlastsLease => return node.member_timeout());
     node.lease().map_or(Duration::ZERO, |lease| lease.until.since(now)).min(node.member_timeout())
 }
 
-/// The member's turn in `role`. The node may not have seen `now` yet.
+/// Returns the member's turn in `role`. Also checks the lease, because the node may not have seen
+/// `now` yet.
 pub(super) fn valid_turn(now: Timestamp, node: &Node, role: &str) -> Option<Token> {
-    node.turn(role).filter(|_| node.lease().is_some_and(|lease| now < lease.until))
+    let token = node.turn(role)?;
+    if node.lease().is_some_and(|lease| now < lease.until) { Some(token) } else { None }
 }
 
-/// Whether the cluster has asked this member for the role.
+/// Whether this member has been asked to hand the role over.
 pub(super) fn is_wanted_elsewhere(node: &Node, role: &str) -> bool {
     node.turns().held(role).is_some_and(|(_, is_asked)| is_asked)
 }
@@ -200,9 +219,10 @@ pub(super) fn is_wanted_elsewhere(node: &Node, role: &str) -> bool {
 pub struct TurnDeadline(Option<Timestamp>);
 
 impl TurnDeadline {
-    /// Takes the answer to a renewal. The client read `sent` from its clock before it asked.
+    /// Applies the response to a renewal. The client read `sent` from its clock before it sent the
+    /// request.
     ///
-    /// Once the deadline has passed, no answer extends it.
+    /// Once the deadline has passed, no response extends it.
     //= docs/protocol.md#cl-1
     //= docs/protocol.md#cl-2
     pub fn extend(&mut self, sent: Timestamp, now: Timestamp, valid_for: Duration) {

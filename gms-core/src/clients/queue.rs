@@ -1,4 +1,12 @@
-//! The clients that ask one member for the same name, and which of them gets each turn.
+//! The queue of client programs that want the same role, lock or shards from one member.
+//!
+//! The cluster assigns roles to members, not to clients. So the queue merges its clients' claims
+//! (registrations) into one role request, and offers each turn (term of ownership) that the member
+//! wins to one client. Clients rank by fitness, priority and arrival. Shards go to the client with
+//! the fewest.
+//!
+//! A lock and a job may share a name, but the member's request has only one kind. A turn goes only
+//! to a client of that kind, or else back to the cluster.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +20,7 @@ use super::claim::{Claim, is_wanted_elsewhere};
 use super::refusals::obstacle;
 use crate::model::claim::{ClaimId, ClaimRequest};
 
-/// Most clients for one role that a record describes.
+/// Most clients for one role that a member lists in the view.
 const LISTED_MAX: usize = 8;
 
 type Claims = BTreeMap<ClaimId, Claim>;
@@ -25,13 +33,13 @@ pub(super) struct Queue {
     pub(super) is_own_role: bool,
     /// The claim that has waited longest comes first.
     pub(super) claims: Vec<ClaimId>,
-    /// Who has each turn.
+    /// The claim that holds each role.
     pub(super) holders: BTreeMap<String, ClaimId>,
-    /// Roles with a turn that is offered to nobody yet.
+    /// Roles with a new turn that has not been offered yet.
     pub(super) fresh: Vec<String>,
     /// Whether a client has had options or a report, so that arrival alone does not decide.
     pub(super) is_ranked: bool,
-    /// How the node was last told to ask.
+    /// The options that were last passed to the node.
     request_options: Option<RequestOptions>,
 }
 
@@ -64,14 +72,15 @@ impl Queue {
 
     /// The clients that would take a fresh turn, in order.
     fn takers<'a>(&'a self, node: &Node, claims: &'a Claims) -> Vec<(ClaimId, &'a Claim)> {
-        let Some(role) = self.fresh.first().filter(|_| self.is_ranked) else {
+        let (true, Some(role)) = (self.is_ranked, self.fresh.first()) else {
             return self.waiting(claims).collect();
         };
         let schedule = node.view().and_then(|view| view.role_mark(role)?.schedule);
         let mut line = self.ranked(claims, schedule.as_deref());
         line.retain(|(_, claim)| claim.is_waiting() && claim.is_eligible(schedule.as_deref()));
-        // A wish for a lock hides this member's schedules from `ask`, which may then rank otherwise.
-        // Refusing the turn that it asked for would only bring the same one again.
+        // Keep the clients of the requested kind. A lock request hides this member's schedules from
+        // the view, so `ask` may have ranked differently. Declining the turn would only bring the
+        // same kind again.
         line.retain(|(_, claim)| {
             self.request_options
                 .as_ref()
@@ -80,7 +89,7 @@ impl Queue {
         line
     }
 
-    /// Times the clients that will preempt. Each of their renewals leads here.
+    /// Updates the clients' preemption timers. It runs on each renewal of a preempting client.
     pub(super) fn count_standby(&self, now: Timestamp, node: &Node, claims: &mut Claims) {
         if !self.is_ranked {
             return;
@@ -92,7 +101,8 @@ impl Queue {
         }
     }
 
-    /// Offers each fresh turn to the first client with the fewest, and returns those clients.
+    /// Offers each new turn to the first client with the fewest turns. Returns the clients that got
+    /// offers.
     //= docs/protocol.md#cl-6
     pub(super) fn offer(
         &mut self,
@@ -111,7 +121,8 @@ impl Queue {
             takers.enumerate().map(|(place, (id, claim))| (kept(node, claim).count(), place, id)).collect();
         for role in std::mem::take(&mut self.fresh) {
             let Some((token, _)) = node.turns().held(&role) else { continue };
-            // A turn that began for a task of this process has no mark, so no client may have it.
+            // Lend a turn only if the view marks it as a client's. Otherwise the cluster would
+            // assume that the work dies with this member.
             //= docs/protocol.md#cl-5
             let is_marked = node.view().is_some_and(|view| view.is_client_turn(&role));
             let may_lend =
@@ -128,7 +139,7 @@ impl Queue {
         served
     }
 
-    /// Recalls shards from clients that have two more than another, and returns those clients.
+    /// Recalls shards from clients that have at least two more than another. Returns those clients.
     //= docs/protocol.md#cl-8
     pub(super) fn even_out(&self, node: &Node, claims: &mut Claims) -> Vec<ClaimId> {
         if self.shards.is_none() || self.claims.len() < 2 {
@@ -150,7 +161,7 @@ impl Queue {
         {
             let claim = claims.get_mut(&id).expect("it is in the queue");
             let has_room = claim.leases.values().filter(|lease| lease.is_recalled).count() < MOVES_MAX;
-            let role = kept(node, claim).next().filter(|_| has_room).cloned();
+            let role = if has_room { kept(node, claim).next().cloned() } else { None };
             if let Some(lease) = role.and_then(|role| claim.leases.get_mut(&role)) {
                 lease.is_recalled = true;
                 give_one(&mut loads);
@@ -169,14 +180,15 @@ impl Queue {
         mine.filter(|(_, role)| !self.holders.contains_key(&role.name)).count()
     }
 
-    /// Updates the candidates at once. A record that gives a turn up must not win the next for a client that is gone.
+    /// Updates the candidates at once. Otherwise giving a turn up could win the next one for a
+    /// client that is gone.
     pub(super) fn rerank(&mut self, node: &mut Node, claims: &Claims, name: &str) {
         if self.is_ranked {
             self.ask(node, claims, name);
         }
     }
 
-    /// Has the node ask for `name` on behalf of the holder, or else of the next client.
+    /// Makes the node request `name` for the client that holds it, or else for the next in line.
     //= docs/protocol.md#cl-7
     pub(super) fn ask(&mut self, node: &mut Node, claims: &Claims, name: &str) {
         let Some(first) = self.holders.values().chain(&self.claims).next() else { return };
@@ -193,15 +205,17 @@ impl Queue {
             request_options.options = claims[first].request.options.clone();
         }
         if self.is_ranked {
-            // A wish for a lock hides this member's schedules from the view. A job without one would then
-            // come first again, and undo that wish.
+            // A lock request hides this member's schedules from the view, so fall back on the local
+            // ones. Otherwise a job without a schedule would come first again, and undo that
+            // request.
             let schedules = || {
                 self.waiting(claims)
                     .filter(|(_, it)| it.request.is_job())
                     .map(|(_, it)| it.request.schedule())
             };
             let own = || {
-                schedules().flatten().next().filter(|_| schedules().any(|it| it.is_none())).map(str::to_owned)
+                let first = schedules().flatten().next()?;
+                if schedules().any(|it| it.is_none()) { Some(first.to_owned()) } else { None }
             };
             let schedule = node.view().and_then(|view| view.schedule_in_force(name)).or_else(own);
             let line = self.ranked(claims, schedule.as_deref());
@@ -222,10 +236,9 @@ impl Queue {
             Some(count) => RoleCommand::TakeShards(count),
         };
         node.handle_role_command(name, command);
-        if let Some(token) = node
-            .view()
-            .map(|view| view.token())
-            .filter(|_| self.request_options.is_none() && request_options.kind.is_lock)
+        if self.request_options.is_none()
+            && request_options.kind.is_lock
+            && let Some(token) = node.view().map(|view| view.token())
         {
             node.turns_mut().queue_after(name, token);
         }
@@ -234,7 +247,7 @@ impl Queue {
     }
 }
 
-/// The roles that a client has and is not asked for.
+/// Returns the roles that a client has and need not hand over.
 fn kept<'a>(node: &'a Node, claim: &'a Claim) -> impl Iterator<Item = &'a String> {
     let kept =
         claim.leases.iter().filter(|(role, lease)| !lease.is_recalled && !is_wanted_elsewhere(node, role));

@@ -1,4 +1,10 @@
-//! Why a member can't serve a request: at all, in this cluster, or at this moment.
+//! Finds out why a member can't serve a claim, a client's request for a role, a lock or shards.
+//!
+//! A claim is rejected if it is malformed, conflicts with others or exceeds a limit. Temporary
+//! trouble, such as a lost majority, only makes it wait.
+//!
+//! A try-lock ([`Attempt`]) can't wait, but must not fail because of a stale view. So the member
+//! sends a new version of its record (its entry in the view), and decides by a view that has it.
 
 use crate::event::State;
 use crate::node::Node;
@@ -25,7 +31,7 @@ pub(super) fn malformed(request: &ClaimRequest) -> Option<ClaimError> {
     count.map(ClaimError::NoShardCount).or_else(|| request.options.bad_address().map(ClaimError::Address))
 }
 
-/// Why the request does not fit this view. That also ends a client's claim that is open.
+/// Returns how the request conflicts with this view. A conflict also ends a client's open claim.
 //= docs/protocol.md#cl-5
 pub(super) fn conflict(view: &View, request: &ClaimRequest) -> Option<ClaimError> {
     if request.kind.is_client
@@ -36,7 +42,7 @@ pub(super) fn conflict(view: &View, request: &ClaimRequest) -> Option<ClaimError
     mismatch(request, Some(request.shards.and_then(|_| view.shard_count(&request.name))?))
 }
 
-/// Why the request does not fit others for that name, which ask for this number of shards.
+/// Returns how the request conflicts with other requests for its name, which have this shard count.
 pub(super) fn mismatch(request: &ClaimRequest, shards: Option<u16>) -> Option<ClaimError> {
     (request.shards != shards).then(|| match request.shards.zip(shards) {
         Some((asked, there)) => ClaimError::ShardCount { group: request.name.clone(), asked, there },
@@ -66,12 +72,13 @@ fn table_full(view: &View, request: &ClaimRequest) -> Option<ClaimError> {
     (view.role_count() + new > ROLES_MAX).then_some(ClaimError::TableFull)
 }
 
-/// Why the member gets no new turns at this moment.
+/// Returns why the member can get no new roles at the moment.
 pub(super) fn obstacle(node: &Node) -> Option<ClaimError> {
     match node.state() {
         State::Leaving => Some(ClaimError::Draining),
         _ if node.me().drains => Some(ClaimError::Draining),
-        // Datagrams keep the lease, but can't carry every record. A successor would have taken it by now.
+        // Datagrams renew the lease, but can't carry every record. After this long, even a new
+        // coordinator would have accepted the record.
         //= docs/protocol.md#vw-25
         _ if node.lease().is_some() => {
             (node.record_waited() > node.member_timeout() * 3).then_some(ClaimError::NoMajority)
@@ -82,26 +89,26 @@ pub(super) fn obstacle(node: &Node) -> Option<ClaimError> {
     }
 }
 
-/// Why one request waits, if not for its member or for a holder.
+/// Returns why a request waits, unless the reason is its member's state or another owner.
 pub(super) fn holdup(node: &Node, request: &ClaimRequest) -> Option<ClaimError> {
     let (view, name) = (node.view()?, &request.name);
     if request.is_job() {
         return view.schedule_conflict(name, request.schedule()).map(ClaimError::from);
     }
     if request.shards.is_some() {
-        // This ends a client's claim instead.
-        return conflict(view, request).filter(|_| request.is_own_role());
+        // For a client, a conflict ends the claim instead.
+        return if request.is_own_role() { conflict(view, request) } else { None };
     }
     let is_free = match view.role(name).map(|role| role.owner) {
         None | Some(Owner::Free) => true,
-        // Only a handover that is stuck counts, or each would wake the whole queue twice.
+        // Report only a stuck handover, or every handover would wake the whole queue twice.
         Some(Owner::Member(id)) => id == node.me().id && node.is_record_overdue(),
         Some(Owner::Blocked) => false,
     };
     (request.kind.is_lock && is_free && node.turns().held(name).is_none()).then_some(ClaimError::Undecided)
 }
 
-/// A request that does not wait for the role, only for an answer.
+/// A request that fails instead of waiting if the role or lock is taken.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Attempt {
     /// The version of the member's record when the client asked.
@@ -120,12 +127,16 @@ impl Attempt {
             return Some(ClaimError::Held { by: Some(node.me().name.clone()) });
         }
         let is_late = now >= self.deadline;
-        // Echoes renew the lease, so one that has run down this far shows that the seeds don't answer.
+        // Acks renew the lease, so a lease that is half used up shows that the voters don't
+        // respond.
         let is_heard = node.lease().is_some_and(|lease| lease.until.since(now) > node.member_timeout() / 2);
         let unanswered =
             is_late.then_some(if is_heard { ClaimError::Undecided } else { ClaimError::NoMajority });
         // An older view may name a holder that had released the lock before the client asked.
-        let Some(view) = node.view().filter(|_| node.me().is_newer_than(self.version)) else {
+        if !node.me().is_newer_than(self.version) {
+            return unanswered;
+        }
+        let Some(view) = node.view() else {
             return unanswered;
         };
         match view.role(&request.name).map(|role| role.owner) {

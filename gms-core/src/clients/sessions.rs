@@ -1,4 +1,11 @@
-//! Sessions: one renewal for many claims, whose answer has only what changed.
+//! Sessions let a client renew many claims (its registrations for roles) with one request.
+//!
+//! A crontab may have a thousand claims, too many to renew one by one. So the member remembers
+//! which turns (terms of ownership) the client last named for each claim. Requests and responses
+//! then carry only the changes. A request may also wait for updates, as a long poll.
+//!
+//! If a response omits a claim, the client assumes that its turns were extended. So the client must
+//! see every response, and a session ends when another one takes any of its claims.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,7 +27,8 @@ pub struct SessionId(pub u64);
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Renewal {
-    /// When the request reached the member, before any wait for news. Time counts from then.
+    /// When the request reached the member, before any long poll. The granted time counts from
+    /// then.
     pub arrived: Timestamp,
     /// Claims that join the session or name other turns, each with all turns to renew.
     pub claims: Vec<(ClaimId, Vec<(String, Token)>)>,
@@ -35,7 +43,7 @@ impl Renewal {
     }
 }
 
-/// The answer to a [`Renewal`]. A client that misses one must begin a new session.
+/// The response to a [`Renewal`]. A client that misses one must start a new session.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Renewed {
@@ -43,9 +51,10 @@ pub struct Renewed {
     pub valid_for: Option<Duration>,
     /// How soon the client should renew.
     pub renew_within: Duration,
-    /// The time by which schedules are due.
+    /// The cluster's wall-clock time, which decides when runs are due.
     pub cluster_time_ms: Option<u64>,
-    /// The claims that were listed or have news. Those with an error have left the session.
+    /// The claims that the renewal listed or that have changed. Those with an error have left the
+    /// session.
     pub claims: Vec<(ClaimId, Result<ClaimState, ClaimError>)>,
 }
 
@@ -54,18 +63,19 @@ pub(super) struct Sessions {
     open: BTreeMap<SessionId, Session>,
     /// The session of each claim, and the turns that it renews.
     named: BTreeMap<ClaimId, (SessionId, Vec<(String, Token)>)>,
-    /// The open sessions that got news since the driver last asked.
+    /// The open sessions that got updates since the driver last polled.
     woken: BTreeSet<SessionId>,
 }
 
 #[derive(Debug, Default)]
 struct Session {
     claims: BTreeSet<ClaimId>,
-    /// The claims for the next answer, with the reason if they have ended.
+    /// The claims for the next response, with the reason if they have ended.
     news: BTreeMap<ClaimId, Option<ClaimError>>,
-    /// Until when an answer with news leaves the other claims alone.
+    /// Until this time, a response with updates does not renew the unchanged claims.
     fresh_until: Option<Timestamp>,
-    /// Whether another session has taken one of its claims. Its answers would promise time in that claim.
+    /// Whether another session has taken one of its claims. Further responses would wrongly extend
+    /// that claim.
     is_replaced: bool,
 }
 
@@ -147,7 +157,7 @@ impl Clients {
         let (arrived, session) = (renewal.arrived.min(now), self.sessions.session(id));
         let mut news = std::mem::take(&mut session.news);
         let (due, valid_for): (Vec<ClaimId>, _) = if !news.is_empty() && Some(now) < session.fresh_until {
-            // A burst of news must not cost a pass over all claims for each answer.
+            // In a burst of updates, don't visit every claim for each response.
             (news.keys().copied().collect(), None)
         } else {
             let time = time_to_give(arrived, node);
@@ -170,7 +180,8 @@ impl Clients {
         Some(Renewed { valid_for, renew_within, cluster_time_ms, claims })
     }
 
-    /// Renews a claim of a session. Also returns whether each named turn got time: one can expire without news.
+    /// Renews a claim of a session. Also returns whether every named turn was extended, because a
+    /// turn can expire without an update.
     fn renew_named(
         &mut self,
         times: (Timestamp, Timestamp),

@@ -1,6 +1,12 @@
-//! Clients' words that their turns have stopped, kept until a view has passed those turns on.
+//! Forwards the releases of client programs that have lost their member.
 //!
-//! A restarted member can't check such a word: it has never seen the record of the member that lent the turn.
+//! A client can outlive the member that lent it a turn (one term of ownership of a role). The
+//! cluster then blocks the role until the client's time has run out. To end that wait, the client
+//! can send a release with the turn's secret to any member.
+//!
+//! That member may be unable to check the secret: after a restart, it has never seen the lender's
+//! key. So it repeats the release to the voting members, until its view shows that the release is
+//! wrong or no longer needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,25 +22,27 @@ use crate::wire::Feature;
 
 use super::{CLAIMS_MAX, ClaimId, Clients};
 
-/// Most words that are repeated every T/20.
+/// Most releases that are repeated at the fast rate.
 const FEW_WORDS: usize = 128;
 
 #[derive(Debug, Default)]
 pub(super) struct StoppedTurns {
-    /// Each word, and when its role has passed on without it.
+    /// Each release, and the time by which its role will have passed on anyway.
     kept: BTreeMap<StoppedTurn, Timestamp>,
     /// Those to send as soon as the member has a view.
     due: BTreeSet<StoppedTurn>,
-    /// When all are due again, because notes can get lost.
+    /// When to send all releases again, because messages can get lost.
     pub(super) repeat_at: Option<Timestamp>,
 }
 
 impl StoppedTurns {
-    /// Many words are repeated less often, or checking them would keep the holders from deciding.
+    /// Returns the pause between repeats. It is longer for many releases, or checking them would
+    /// keep the voters from deciding.
     fn repeat_interval(&self, node: &Node) -> Duration {
         if self.kept.len() > FEW_WORDS { node.member_timeout() / 4 } else { node.member_timeout() / 20 }
     }
 
+    /// Sends the releases that are due, and drops obsolete ones.
     //= docs/protocol.md#cl-10
     pub(super) fn pass_on(&mut self, now: Timestamp, node: &mut Node) {
         let Some(repeat_at) = self.repeat_at else { return };
@@ -46,9 +54,10 @@ impl StoppedTurns {
         let Some(view) = node.view() else { return };
         let mut turns = Vec::new();
         for turn in std::mem::take(&mut self.due) {
-            // A word that is held back comes here with every step, so its secret is checked only afterwards.
+            // A release that is held back comes here on every step, so check its secret only
+            // afterwards.
             if node.turns().has_late_result(view, &turn.role, turn.token) {
-                // The next owner would repeat a run that has finished.
+                // Wait until a view has the result, or the next owner would repeat a finished run.
                 self.due.insert(turn);
             } else if !may_count(view, &turn) {
                 self.kept.remove(&turn);
@@ -62,7 +71,7 @@ impl StoppedTurns {
     }
 }
 
-/// Whether the word may free a role, as far as this view tells.
+/// Whether the release may free a role, as far as this view shows.
 fn may_count(view: &View, turn: &StoppedTurn) -> bool {
     if !view.has(Feature::HoldersWord) {
         return false;
@@ -80,7 +89,8 @@ fn may_count(view: &View, turn: &StoppedTurn) -> bool {
 }
 
 impl Clients {
-    /// Takes the words of any member's clients. Returns `false`, and does nothing, if too many are kept.
+    /// Accepts releases from any member's clients. Returns `false`, and does nothing, if too many
+    /// are pending.
     pub(crate) fn release_by_secret(
         &mut self,
         now: Timestamp,
@@ -101,7 +111,7 @@ impl Clients {
 
     /// Releases those of the turns that this member has lent.
     pub(crate) fn release_lent(&mut self, node: &mut Node, turns: &[StoppedTurn]) {
-        // Each release passes over all turns of its claim, so a claim gets only one.
+        // Each call to `release` visits all turns of its claim, so make one call per claim.
         let mut by_claim: BTreeMap<ClaimId, Vec<(String, Token)>> = BTreeMap::new();
         for turn in turns {
             let queue = self.queues.get(node.turns().wish_name(&turn.role));
