@@ -1,4 +1,7 @@
-//! The plain values that records, views and the wire format are made of. The public modules export them.
+//! The plain data types that members' records, views and the wire format are built from.
+//!
+//! They live here so that views and the codec need not depend on the logic of roles and clients.
+//! The public modules re-export them.
 
 pub(crate) mod candidacy;
 pub(crate) mod claim;

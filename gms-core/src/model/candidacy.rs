@@ -1,4 +1,11 @@
-//! What a candidate for a role tells the cluster about itself.
+//! What a candidate for a role publishes about itself: its priority, schedule and health.
+//!
+//! A candidate is a member's own application, or a client program that takes roles through the
+//! member. The view carries each [`Candidacy`], and the proposer of the next view picks owners by
+//! it.
+//!
+//! A candidate may preempt an owner with a lower priority, but only after it has been fit for a set
+//! time without a break. So a flapping host can't keep interrupting a working owner.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +20,14 @@ use super::job::Cause;
 /// Longest [`Report::detail`], in bytes.
 const DETAIL_BYTES_MAX: usize = 100;
 
-/// One candidate for a role, as every member sees it: a member's application, or one of its clients.
+/// One candidate for a role, as every member sees it: a member's application, or one of its
+/// clients.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Candidacy {
-    /// A name that tells it from other clients of its member.
+    /// A name that distinguishes it from other clients of its member.
     pub label: Option<String>,
-    /// A free role goes to the highest.
+    /// A free role goes to the candidate with the highest priority.
     pub priority: i32,
     /// Whether it has been fit for long enough to take the role from a lower priority.
     pub preempts: bool,
@@ -87,7 +95,7 @@ impl Candidacy {
         },
     };
 
-    /// Whether it can take a turn while `schedule` is in force.
+    /// Whether it can own the role while `schedule` is in force.
     //= docs/protocol.md#ro-13
     pub(crate) fn is_eligible(&self, schedule: Option<&str>) -> bool {
         self.report.unfit.is_none() && self.schedule.as_deref() == schedule
@@ -95,7 +103,7 @@ impl Candidacy {
 }
 
 impl Report {
-    /// What to blame if the candidate gives a turn up now.
+    /// Returns the cause to record if the candidate gives its role up now.
     pub(crate) fn cause(&self) -> Option<Cause> {
         match self.unfit {
             Some(Unfit::Unhealthy) => Some(Cause::Unhealthy),
@@ -105,7 +113,7 @@ impl Report {
     }
 }
 
-/// A candidate as its own member keeps it.
+/// A candidate as its own member keeps it: the published part, and the preemption timer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Candidate {
     pub(crate) said: Candidacy,
@@ -114,7 +122,7 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
-    /// Whether a bare wish says all about it.
+    /// Whether it has neither options nor a report.
     pub(crate) fn is_plain(&self) -> bool {
         *self == Self::default()
     }
@@ -129,10 +137,11 @@ impl Candidate {
         self.said.report = report;
     }
 
-    /// Counts the time for which it has been fit and has stood by: without a turn, at a member that could give it one.
+    /// Updates the preemption timer. `stands_by` means that the candidate lacks the role, and its
+    /// member could take it.
     //= docs/protocol.md#ro-14
     pub(crate) fn count_standby(&mut self, now: Timestamp, stands_by: bool) {
-        let after = self.preempt_after.filter(|_| stands_by && may_preempt(&self.said.report));
+        let after = if stands_by && may_preempt(&self.said.report) { self.preempt_after } else { None };
         self.preempts_at = after.map(|after| self.preempts_at.unwrap_or_else(|| now + after));
         self.said.preempts = self.preempts_at.is_some_and(|at| at <= now);
     }
@@ -142,7 +151,8 @@ impl Candidate {
     }
 }
 
-/// A host whose program keeps failing would stop a working owner again and again.
+/// Whether this report allows preemption. A host whose program keeps failing would stop a working
+/// owner again and again.
 const fn may_preempt(report: &Report) -> bool {
     report.unfit.is_none() && !report.failing
 }

@@ -1,4 +1,8 @@
-//! What a client asks for, and what it is told.
+//! The request that opens a claim, and the state that the member returns.
+//!
+//! A *claim* is a client program's registration with a member for a role, a lock or shards. The
+//! member offers the client *turns*: terms of ownership, each with a fencing token. The client
+//! takes and keeps a turn by renewing its claim.
 
 use std::time::Duration;
 
@@ -10,12 +14,14 @@ use super::refusals::ClaimError;
 use super::request::Kind;
 use super::secret::TurnSecret;
 
-/// Names a claim. The caller of [`Clients::open`](crate::clients::Clients::open) picks it, and uses it once.
+/// Identifies a claim (a client's registration for a role). The caller of
+/// [`Clients::open`](crate::clients::Clients::open) picks it, and uses it once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ClaimId(pub u64);
 
-/// What one client asks for: a role, a lock or a share of a group of shards.
+/// A client's registration for a role, a lock or a share of a group of shards.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(alias = "registration")]
 pub struct ClaimRequest {
     pub(crate) name: String,
     pub(crate) shards: Option<u16>,
@@ -74,21 +80,22 @@ impl ClaimRequest {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct ClaimState {
-    /// Grows whenever there is news for the client.
+    /// Grows whenever the client has an update to read.
     pub version: u64,
     /// The turns that are offered or running, by name. If one of the client's turns is missing, it
     /// has ended: the client stops its work and then releases it.
     pub turns: Vec<ClientTurn>,
     /// How soon the client should renew, also while it waits.
     pub renew_within: Duration,
-    /// Why the client gets no new turn now, if not because others have it. Another member may do
+    /// Why the client gets no new turn now, unless the role is simply taken. Another member may do
     /// better, except with [`ClaimError::Undecided`] and [`ClaimError::ScheduleConflict`].
     pub obstacle: Option<ClaimError>,
 }
 
-/// A turn that a member offers to a client, or that the client has taken.
+/// A term of ownership that a member offers to a client, or that the client has taken.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
+#[doc(alias = "term")]
 pub struct ClientTurn {
     /// The name of the role. A shard's name ends with its number.
     pub role: String,
@@ -96,14 +103,15 @@ pub struct ClientTurn {
     pub shard: Option<u16>,
     /// The fencing token.
     pub token: Token,
-    /// How long the client may work, counted from before it sent the renewal. Only the answer to a
-    /// renewal that named this turn has it.
+    /// How long the client may work, counted from before it sent the renewal. Only the response to
+    /// a renewal that named this turn has it.
     pub valid_for: Option<Duration>,
     /// Whether the client should finish its work and release the turn.
     pub handover_asked: bool,
     /// How far the schedule has come, if the claim has one.
     pub progress: Option<Progress>,
-    /// The [time by which the schedule is due](crate::protocol::Node::cluster_time_ms), as of this answer.
+    /// The [cluster time](crate::protocol::Node::cluster_time_ms) of this response, which decides
+    /// when runs are due.
     pub cluster_time_ms: Option<u64>,
     /// Lets the client release the turn at any member. `None` below wire version 4.
     pub secret: Option<TurnSecret>,

@@ -1,4 +1,10 @@
-//! What hosts tell the cluster about their crontabs. It is all checksums: no command leaves its host.
+//! What hosts report to the cluster about their crontabs.
+//!
+//! Each host of `gms cron` has its own copy of a crontab. It is a candidate for one role per job,
+//! and for one role that stands for the whole crontab. Each candidate carries a [`CrontabReport`],
+//! so the cluster can distinguish a deleted job from one whose file is unreadable.
+//!
+//! Reports hold only checksums, so no command leaves its host.
 
 mod versions;
 
@@ -6,28 +12,30 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use versions::{Sighting, Versions};
 
-/// How the role begins that stands for a whole crontab.
+/// The prefix of the name of a role that stands for a whole crontab.
 pub const CRONTAB_PREFIX: &str = "crontab:";
-/// Most files with mistakes that a copy names.
+/// Most invalid files that one report lists.
 pub(crate) const FLAWED_MAX: usize = 32;
 
 /// Ties a candidate to one version of a crontab.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CrontabReport {
-    /// Of the crontab's role.
+    /// A checksum of the name of the crontab's role.
     pub(crate) crontab: u32,
-    /// Of which files are valid, and of the names of their jobs. An edit of a command or a time leaves it alone.
+    /// A checksum of which files are valid, and of their jobs' names. Editing a command or a time
+    /// does not change it.
     pub(crate) version: u32,
-    /// Of the host's name.
+    /// A checksum of the host's name.
     pub(crate) host: u32,
-    /// Tells the copies on one host apart.
+    /// Distinguishes several copies on one host.
     pub(crate) location: u32,
     pub(crate) part: Part,
 }
 
+/// The part of a crontab that a report describes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Part {
-    /// The candidate for the crontab's own role speaks for the host's whole copy.
+    /// The host's whole copy, reported by the candidate for the crontab's own role.
     Copy(Files),
     /// A job, with a checksum of its command, user and variables.
     Line(FileId, u32),
@@ -38,20 +46,20 @@ pub(crate) enum Part {
 pub(crate) struct Files {
     /// How many jobs its valid files have.
     pub(crate) jobs: u32,
-    /// The bits of the paths that are missing, empty, or files with a mistake.
+    /// A bit mask of the command line's paths that are missing, empty or invalid.
     pub(crate) unread: u8,
-    /// The bits of the other paths.
+    /// A bit mask of the other paths.
     pub(crate) read: u8,
-    /// The same kinds of files within folders.
+    /// The invalid files within folders.
     pub(crate) flawed: Vec<FileId>,
 }
 
 /// A file, in terms that are the same on all hosts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct FileId {
-    /// One bit, for the place of its path on the command line.
+    /// One bit, for the position of its path on the command line.
     pub(crate) path: u8,
-    /// Of its name within a folder.
+    /// A checksum of its name within a folder.
     pub(crate) name: u32,
 }
 
@@ -64,7 +72,8 @@ pub(crate) struct Origin {
 }
 
 impl Files {
-    /// Whether a job that this file lacks was left out on purpose.
+    /// Whether `file` was read without errors, so that a job missing from it was removed on
+    /// purpose.
     pub(crate) fn is_valid(&self, file: FileId) -> bool {
         self.read & !self.unread & file.path != 0 && !self.flawed.contains(&file)
     }
@@ -89,7 +98,8 @@ impl CrontabReport {
         self.crontab != other.crontab && self.content() != other.content()
     }
 
-    /// Returns whether this copy shows that `line` was removed on purpose, given that it lacks the line.
+    /// Returns whether this copy shows that `line` was removed on purpose, given that it lacks the
+    /// line.
     pub fn vouches_for(&self, line: &Self) -> bool {
         self.files().zip(line.origin()).is_some_and(|(files, origin)| files.is_valid(origin.file))
     }

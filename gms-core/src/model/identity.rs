@@ -1,4 +1,6 @@
-//! How members and clusters are told apart: names, ids and addresses.
+//! The names, ids and addresses that identify members and clusters.
+//!
+//! Ids are random, so a restarted process or a new cluster is never mistaken for the old one.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -6,20 +8,21 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// Longest name of a member, a cluster or a tag key, in bytes. Keeps every record small enough that a view of
-/// 10 000 members fits one frame.
+/// Longest name of a member, a cluster or a tag key, in bytes. It lets a view of 10 000 members fit
+/// into one message.
 pub const NAME_BYTES_MAX: usize = 64;
-/// Whether a text can name a member, a cluster or a role: 1 to [`NAME_BYTES_MAX`] bytes without control characters.
+/// Whether a text can name a member, a cluster or a role: 1 to [`NAME_BYTES_MAX`] bytes without
+/// control characters.
 pub fn is_name(text: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control)
 }
 
-/// One incarnation of a process: a random 128-bit id drawn at start. A restart is a new member.
+/// One incarnation of a process: a 128-bit id picked at random on start. A restart is a new member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MemberId([u8; 16]);
 
 impl MemberId {
-    /// The id with these bytes; draw them from the system's randomness.
+    /// Returns the id with these bytes. Take them from the system's random generator.
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(bytes)
     }
@@ -29,7 +32,8 @@ impl MemberId {
         &self.0
     }
 
-    /// The first 8 bytes, as heads of messages carry them. Unique within a view: a joiner that clashes is refused.
+    /// Returns the first 8 bytes, which message headers carry. They are unique within a view,
+    /// because a joiner that clashes is rejected.
     pub const fn short(&self) -> ShortId {
         let b = &self.0;
         ShortId([b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7]])
@@ -40,7 +44,7 @@ impl MemberId {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct ShortId(pub [u8; 8]);
 
-/// Random 128-bit number drawn when a cluster is founded.
+/// A 128-bit id, picked at random when a cluster bootstraps.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterId([u8; 16]);
 
@@ -55,14 +59,15 @@ impl ClusterId {
         &self.0
     }
 
-    /// The first 8 bytes, as heads of messages carry them.
+    /// Returns the first 8 bytes, which message headers carry.
     pub const fn tag(&self) -> ClusterTag {
         let b = &self.0;
         ClusterTag([b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7]])
     }
 }
 
-/// The first 8 bytes of a [`ClusterId`]; all zero in messages of a process that is in no cluster yet.
+/// The first 8 bytes of a [`ClusterId`]; all zero in messages of a process that is in no cluster
+/// yet.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct ClusterTag(pub [u8; 8]);
 
@@ -71,7 +76,8 @@ impl ClusterTag {
     pub const NONE: Self = Self([0; 8]);
 }
 
-/// Orders ids by their bytes. The derived order can call `memcmp`, and ids are the keys of most maps.
+/// Orders ids by their bytes. The derived order can call `memcmp`, and ids are the keys of most
+/// maps.
 macro_rules! order_as_number {
     ($($name:ident: $number:ty),*) => {$(
         impl Ord for $name {
@@ -108,7 +114,8 @@ macro_rules! hex_display {
 }
 hex_display!(MemberId ShortId ClusterId ClusterTag);
 
-/// An IPv4-mapped IPv6 address is the IPv4 address; every address that enters the protocol passes through here.
+/// Converts an IPv4-mapped IPv6 address to IPv4. Every address that enters the protocol passes
+/// through here.
 //= docs/protocol.md#wr-5
 pub fn canonical(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(addr.ip().to_canonical(), addr.port())

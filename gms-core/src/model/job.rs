@@ -1,7 +1,14 @@
-//! The state of a job: why its last turn ended, how far its schedule has come, and how its owner moves that forward.
+//! The replicated state of a job, and the updates that change it.
 //!
-//! A *slot* is one scheduled time. All times are milliseconds since 1970, in UTC. Serde writes the fields of wire
-//! version 2, and `wire/v3.rs` those that it skips.
+//! The view keeps a [`RoleMark`] (job state) for each job, so that a new owner can continue where
+//! the last one stopped. For a scheduled job it includes a [`Progress`]. The owner changes that
+//! with an [`Entry`] (job update), and an operator with an [`Order`] (command). A failure queues a
+//! [`Notice`] (notification).
+//!
+//! A *turn* is one term of ownership, identified by its fencing token. A *slot* is the scheduled
+//! time of one run. All times are milliseconds since 1970, in UTC.
+//!
+//! Serde writes the fields of wire version 2, and `wire/v3.rs` writes those that serde skips.
 
 mod steps;
 mod stop;
@@ -12,7 +19,8 @@ use crate::token::Token;
 
 use super::crontab::{Origin, Versions};
 
-/// A role's history in the view: its last owner, its schedule and its runs. Locks and shards have no mark.
+/// A job's state in the view: its last owner, its schedule and its runs. Locks and shards have
+/// none.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 #[doc(alias = "job state")]
@@ -30,19 +38,19 @@ pub struct RoleMark {
     /// The member that started the newest run.
     #[serde(skip)]
     pub ran_on: Option<String>,
-    /// Whether two hosts have asked for it at once.
+    /// Whether the job has ever had candidates on two hosts at once.
     #[serde(skip)]
     pub(crate) had_standby: bool,
     /// The fields that only a later build can read.
     #[serde(skip)]
     pub(crate) unknown: Vec<u8>,
-    /// For a job of a crontab.
+    /// For a job of a crontab: the file and version that last had its line.
     #[serde(skip)]
     pub(crate) origin: Option<Origin>,
-    /// For the role of a crontab.
+    /// For the role that stands for a whole crontab: the order of its versions.
     #[serde(skip)]
     pub(crate) versions: Option<Box<Versions>>,
-    /// Whether the proposer has asked for the handover of a scheduled job, and no operator.
+    /// Whether the proposer, and not an operator, requested this scheduled job's handover.
     #[serde(skip)]
     pub(crate) is_spreading: bool,
 }
@@ -56,8 +64,8 @@ pub enum Cause {
     Released,
     /// An operator moved the role.
     Moved,
-    /// A better candidate took over. It has a higher priority, or it has a schedule or a correct clock that
-    /// the owner lacked.
+    /// A better candidate took over. It has a higher priority, or it has a schedule or a correct
+    /// clock that the owner lacked.
     Preempted,
     /// The member was drained.
     Drained,
@@ -86,20 +94,23 @@ impl Cause {
     }
 }
 
-/// What a member's record says for the state of one job. It belongs to no wish, so the record
-/// that drops a wish can still carry the last result.
+/// The changes that a member requests to one job's state.
+///
+/// They are separate from its request for the role, so a member that withdraws can still report its
+/// last result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct JobUpdate {
     pub(crate) entry: Option<Entry>,
     /// A turn that was given up, and why.
     pub(crate) ended: Option<(Token, Cause)>,
-    /// Whether the wish went because its last client was lost.
+    /// Whether the member withdrew because its last client was lost.
     pub(crate) is_orphaned: bool,
     pub(crate) forget: bool,
     /// An operator accepts that the job has one host.
     #[serde(skip)]
     pub(crate) forgets_standbys: bool,
-    /// An operator's order, with a number that tells it from the member's last.
+    /// An operator's command, with a sequence number that distinguishes it from the member's
+    /// previous one.
     #[serde(skip)]
     pub(crate) order: Option<(u32, AnyOrder)>,
 }
@@ -107,19 +118,22 @@ pub(crate) struct JobUpdate {
 /// An operator's command for a scheduled job, for [`Gms::control_job`](crate::Gms::control_job).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
+#[doc(alias = "command")]
 pub enum Order {
-    /// One extra run, after the one that is under way. If a scheduled time is due by then, its run serves.
+    /// Requests one extra run, after any current one. If a scheduled run is due by then, it counts
+    /// as that run.
     Run,
     /// No scheduled run starts until the job is resumed.
     Pause,
-    /// Ends a pause, and leaves its times out. Without a pause, it takes back a progress that lies in the
-    /// future, so those times run again.
+    /// Ends a pause, and skips the runs that fell into it. Without a pause, it rewinds a progress
+    /// that lies in the future, so those runs repeat.
     Resume,
     /// The last failure and the gap need no attention any more.
     Acknowledge,
 }
 
-/// An [`Order`], or a stop. Programs may cast an `Order` to an integer, so none of its variants can have a field.
+/// An [`Order`], or a stop. Programs may cast an `Order` to an integer, so none of its variants can
+/// have a field.
 #[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -128,9 +142,10 @@ pub enum AnyOrder {
     Pause,
     Resume,
     Acknowledge,
-    /// Ends the open run without a further attempt. Its owner sees that in [`Progress::is_stopping`].
+    /// Ends the open run without a further attempt. Its owner sees that in
+    /// [`Progress::is_stopping`].
     Stop {
-        /// The run's slot. The order does nothing to any other run.
+        /// The run's slot. The command affects no other run.
         slot_ms: u64,
     },
 }
@@ -156,11 +171,11 @@ pub(crate) enum Class {
     /// A job without a schedule whose last candidate crashed.
     Orphan,
     Schedule,
-    /// No job, but the [`Terms`] of all schedules.
+    /// Not a job: the row that holds the [`Terms`].
     Terms,
 }
 
-/// How a cluster keeps its schedules.
+/// The cluster's durability setting: whether runs wait until a majority has their state on disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Terms {
     pub(crate) is_durable: bool,
@@ -168,16 +183,19 @@ pub(crate) struct Terms {
     pub(crate) since: Token,
 }
 
-/// The agreed state of a scheduled job: its open run, last result and next slot. A slot is a scheduled time.
+/// The agreed state of a scheduled job: its open run, last result and next slot. A slot is a
+/// scheduled time.
 ///
 /// Each slot after `from_ms`, up to the newest that was started, is running or in exactly one of
-/// the three counts. Manual runs are in none. The counts and runs of an earlier schedule stay. Times are milliseconds since 1970, in UTC.
+/// the three counts. Manual runs are in none. The counts and runs of an earlier schedule stay.
+/// Times are milliseconds since 1970, in UTC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Progress {
     /// The token of the view that last changed the job's runs. An [`Entry`] names it.
     pub version: Token,
-    /// No slot up to this time starts anew, because it was missed or left out, or an earlier cluster or schedule may have run it.
+    /// No new run starts for a slot up to this time. Those slots were missed or skipped, or an
+    /// earlier cluster or schedule may have run them.
     pub from_ms: u64,
     /// The first slot that is not started yet, once an owner has announced it.
     pub next_ms: Option<u64>,
@@ -206,14 +224,15 @@ pub struct Progress {
     /// The slot whose run an operator has stopped, until that run has ended.
     #[serde(skip)]
     pub stop_ms: Option<u64>,
-    /// Times that may or may not have run. It stays until a run succeeds or an operator acknowledges it.
+    /// Scheduled runs that may or may not have happened. The gap stays until a run succeeds or an
+    /// operator acknowledges it.
     #[serde(skip)]
     pub gap: Option<Gap>,
     /// Whether an operator has acknowledged the last result.
     #[serde(skip)]
     pub is_acknowledged: bool,
-    /// The last result from before a gap or a pause. Read it with [`Self::last_result`]. It is kept apart
-    /// from `last`, from which owners of release 0.1.2 continue the schedule.
+    /// The last result from before a gap or a pause. Read it with [`Self::last_result`]. It is kept
+    /// apart from `last`, from which owners of release 0.1.2 continue the schedule.
     #[serde(skip)]
     pub earlier: Option<(Run, Outcome)>,
     /// Why the open run waits, and until when.
@@ -225,7 +244,8 @@ pub struct Progress {
     /// The failures that no owner has reported yet, oldest first.
     #[serde(skip)]
     pub notices: [Option<Notice>; 4],
-    /// The newest slot that was missed since the last run began, unless `last` shows it or an operator has acknowledged it.
+    /// The newest slot that was missed since the last run began, unless `last` shows it or an
+    /// operator has acknowledged it.
     #[serde(skip)]
     pub passed_ms: Option<u64>,
     /// How many notices there have been.
@@ -233,8 +253,8 @@ pub struct Progress {
     pub(crate) notices_made: u32,
 }
 
-/// A span of scheduled times whose results were lost with an earlier cluster. They may have run, so the new
-/// cluster skips them.
+/// A span of scheduled times whose results were lost with an earlier cluster. They may have run, so
+/// the new cluster skips them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Gap {
@@ -248,14 +268,16 @@ pub struct Gap {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Retry {
-    /// A time in a [`Progress`], but a delay in an [`Action`]. Read it with [`Self::due_ms`] or [`Self::delay_ms`].
+    /// A time in a [`Progress`], but a delay in an [`Action`]. Read it with [`Self::due_ms`] or
+    /// [`Self::delay_ms`].
     pub at_ms: u64,
     /// How the last attempt ended. It is the run's outcome if a newer slot comes first.
     pub outcome: Outcome,
 }
 
 impl Retry {
-    /// Creates a retry of an attempt that ended with `outcome`. In an [`Action`], `at_ms` is the delay.
+    /// Creates a retry of an attempt that ended with `outcome`. In an [`Action`], `at_ms` is the
+    /// delay.
     pub const fn new(at_ms: u64, outcome: Outcome) -> Self {
         Self { at_ms, outcome }
     }
@@ -265,29 +287,33 @@ impl Retry {
         self.at_ms
     }
 
-    /// Returns how long the next attempt waits once the cluster has the entry, for the retry of an [`Action`].
+    /// Returns how long the next attempt waits once the cluster has the entry, for the retry of an
+    /// [`Action`].
     pub const fn delay_ms(&self) -> u64 {
         self.at_ms
     }
 }
 
-/// A report of a failed or missed run. The cluster keeps it until an owner of the job has delivered it.
+/// A notification of a failed or missed run. The cluster keeps it until an owner of the job has
+/// delivered it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
+#[doc(alias = "notification")]
 pub struct Notice {
     /// The sequence number among the job's notices, from 1.
     pub number: u32,
-    /// The scheduled time. Missed times are this one or lie just before it, unless `until_ms` is set.
+    /// The scheduled time. Missed runs were due at or just before it, unless `until_ms` is set.
     pub slot_ms: u64,
     /// The last attempt, or 0 for missed times and for a gap, whose outcome is `Interrupted`.
     pub attempt: u32,
     /// The outcome to report.
     pub outcome: Outcome,
-    /// How many scheduled times the notice covers: those that were missed, and those that found the queue
-    /// full.
+    /// How many scheduled times the notice covers: those that were missed, and those that found the
+    /// queue full.
     pub count: u32,
-    /// Set for a gap, and for times that a pause or another schedule has dropped. The notice then covers all times
-    /// from `slot_ms` to this one. The cluster reads no schedule, so it counts them as one.
+    /// Set for a gap, and for runs dropped by a pause or a change of schedule. The notice then
+    /// covers all runs from `slot_ms` to this time. The cluster can't parse schedules, so it counts
+    /// them as one.
     #[serde(skip)]
     pub until_ms: Option<u64>,
 }
@@ -298,7 +324,8 @@ impl Notice {
         Self { number, slot_ms, attempt, outcome, count, until_ms: None }
     }
 
-    /// Returns whether it only warns that a run holds this time up. The worker makes such notices, and no progress has them.
+    /// Returns whether this only warns that a long run delays the next one. The worker creates such
+    /// notices locally, and no progress has them.
     #[doc(hidden)]
     pub const fn is_overdue(&self) -> bool {
         self.count == 0
@@ -322,8 +349,8 @@ pub struct Run {
     pub turn: Token,
     /// How many slots were missed just before this one.
     pub missed: u32,
-    /// Whether an operator asked for this run. Its slot is then the time of the request, or just after the
-    /// previous slot.
+    /// Whether an operator asked for this run. Its slot is then the time of the request, or just
+    /// after the previous slot.
     #[serde(skip)]
     pub is_manual: bool,
     /// How many earlier attempts failed.
@@ -366,7 +393,8 @@ pub enum Outcome {
     Interrupted,
     /// The run was too late to start.
     Missed,
-    /// The program succeeded with this exit code, but its owner killed work that it had left in the background.
+    /// The program succeeded with this exit code, but its owner killed work that it had left in the
+    /// background.
     #[serde(skip)]
     Killed(i32),
     /// An operator stopped the run.
@@ -374,7 +402,8 @@ pub enum Outcome {
     Cancelled,
 }
 
-/// The outcomes that older builds can read. The others travel in fields, and look interrupted to those builds.
+/// The outcomes that older builds can read. The others travel in fields, and look interrupted to
+/// those builds.
 #[derive(Serialize)]
 #[serde(rename = "Outcome")]
 enum WireOutcome {
@@ -412,15 +441,16 @@ impl Outcome {
     }
 }
 
-/// A request by a scheduled job's owner to update the job's [`Progress`], such as to start or end a run. A
-/// [`Planner`](crate::roles::Planner) creates entries.
+/// A job update: the owner's request to change a scheduled job's [`Progress`], such as to start or
+/// end a run. A [`Planner`](crate::roles::Planner) creates entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
+#[doc(alias = "job update")]
 pub struct Entry {
     /// The token of the owner's turn.
     pub turn: Token,
-    /// The [`Progress::version`] that this entry applies to. It has no effect on any other, so repeating it
-    /// is harmless.
+    /// The [`Progress::version`] that this entry applies to. It has no effect on any other, so
+    /// repeating it is harmless.
     pub after: Token,
     /// The change to make to the progress.
     pub action: Action,
@@ -433,7 +463,8 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Creates an entry in which the owner of `turn` applies `action` to version `after` of the progress.
+    /// Creates an entry in which the owner of `turn` applies `action` to version `after` of the
+    /// progress.
     pub const fn new(turn: Token, after: Token, action: Action) -> Self {
         Self { turn, after, action, noticed: 0, took_ms: None }
     }
@@ -486,7 +517,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// The slot that has to be due for it.
+    /// Returns the slot that must be due before this action applies.
     pub(crate) const fn due_ms(self) -> Option<u64> {
         match self {
             Self::Start { slot_ms, .. } | Self::Manual { slot_ms } | Self::Skip { slot_ms, .. } => {

@@ -1,8 +1,12 @@
-//! Role names that look like other names: `backup` and `backup ` are two roles, each with an owner.
+//! Displays role names so that lookalikes stand out.
+//!
+//! `backup` and `backup ` are two roles, each with its own owner, so an unseen space would run a
+//! job twice.
 
 use std::borrow::Cow;
 
-/// A role's name for people to read: in quotes and with escapes if it has spaces or characters that a reader would miss.
+/// A role's name for people to read: in quotes and with escapes if it has spaces or characters that
+/// a reader would miss.
 ///
 /// ```
 /// use gms_core::roles::label;
@@ -14,15 +18,17 @@ pub fn label(name: &str) -> Cow<'_, str> {
     if appearance(name) == name { name.into() } else { format!("{name:?}").into() }
 }
 
-/// What a reader takes the name for. Each part counts by itself, because a shard's number follows the name of its group.
+/// Returns the name as a reader sees it, without invisible characters or extra spaces.
 pub(crate) fn appearance(name: &str) -> String {
     let visible: String = name.chars().filter(|c| c.is_whitespace() || is_visible(*c)).collect();
+    // Trim each part, because a shard's name is its group's name, a slash and a number.
     let parts = visible.split('/').map(|part| part.split_whitespace().collect::<Vec<_>>().join(" "));
     parts.collect::<Vec<_>>().join("/")
 }
 
 fn is_visible(c: char) -> bool {
-    // The standard library escapes what is not printable. It also escapes an accent, unless a letter comes first.
+    // The standard library escapes what is not printable. It also escapes an accent, unless a
+    // letter comes first.
     c.is_ascii_graphic() || format!("a{c}").escape_debug().count() == 2
 }
 

@@ -1,4 +1,7 @@
-//! What a candidate can say about a role besides its name.
+//! The options with which a candidate requests a role, and their validation.
+//!
+//! A candidate is a member's own application, or a client program that takes roles through a
+//! member. A *turn* is one term of ownership of the role.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,8 +16,9 @@ pub const ADDRESS_BYTES_MAX: usize = 128;
 
 /// Optional settings of one candidate for a role, a lock or a group of shards.
 ///
-/// Locks and shards take only an address and [`kill_if_late`](Self::kill_if_late). All other settings
-/// need wire version 2. Below it, priorities have no effect, and a candidate with a schedule waits.
+/// Locks and shards take only an address and [`kill_if_late`](Self::kill_if_late). All other
+/// settings need wire version 2. Below it, priorities have no effect, and a candidate with a
+/// schedule waits.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RoleOptions {
     pub(crate) address: Option<String>,
@@ -35,7 +39,7 @@ pub enum OptionError {
     /// A lock or a group of shards has an option that only roles have.
     #[error("locks and shards have no priority, preemption, schedule, label or report: use a role")]
     OnlyForRoles,
-    /// A client without a schedule sent an entry.
+    /// A client without a schedule sent a job update.
     #[error("the claim has no schedule: open one with a schedule to send entries")]
     NoSchedule,
     /// [`RoleOptions::kill_if_late`] can't work here, for this reason.
@@ -65,32 +69,38 @@ impl RoleOptions {
         self.address(addr.to_string())
     }
 
-    /// Sets the priority, which is 0 by default. A free role goes to the fit candidate with the highest.
+    /// Sets the priority, which is 0 by default. A free role goes to the fit candidate with the
+    /// highest.
     #[must_use]
     pub const fn priority(mut self, priority: i32) -> Self {
         self.candidate.said.priority = priority;
         self
     }
 
-    /// Asks an owner with a lower priority to hand over, once this candidate has been fit for `time`.
+    /// Asks an owner with a lower priority to hand over, once this candidate has been fit for
+    /// `time`.
     ///
-    /// The time starts again after each of its turns, and when its member drains or loses its lease.
+    /// The time starts again after each of its turns, and when its member drains or loses its
+    /// lease.
     #[must_use]
     pub const fn preempt_after(mut self, time: Duration) -> Self {
         self.candidate.preempt_after = Some(time);
         self
     }
 
-    /// Has the cluster keep the [`Progress`](crate::roles::Progress) of a schedule, for a [`Planner`](crate::roles::Planner).
+    /// Makes the cluster keep the [`Progress`](crate::roles::Progress) of a schedule, for a
+    /// [`Planner`](crate::roles::Planner).
     ///
-    /// The cluster only compares the text, of 1 to 128 bytes. A candidate waits while the role has another.
+    /// The cluster only compares the text, of 1 to 128 bytes. A candidate waits while the role has
+    /// another.
     #[must_use]
     pub fn schedule(mut self, schedule: impl Into<String>) -> Self {
         self.candidate.said.schedule = Some(schedule.into());
         self
     }
 
-    /// Names this candidate for operators, with 1 to 64 bytes. It tells the clients of one member apart.
+    /// Names this candidate for operators, with 1 to 64 bytes. It tells the clients of one member
+    /// apart.
     #[must_use]
     pub fn label(mut self, label: impl Into<String>) -> Self {
         self.candidate.said.label = Some(label.into());
@@ -104,21 +114,22 @@ impl RoleOptions {
         self
     }
 
-    /// Has the kernel kill this process if it still holds a turn shortly after that turn has ended.
+    /// Makes the kernel kill this process if it still holds a turn shortly after that turn has
+    /// ended.
     ///
     /// The SIGKILL comes half a check timeout after the end, an eighth of the member timeout by
     /// default, and so before the next owner may begin. It also comes if the process is stopped or
     /// its executor is blocked. Dropping the turn in time prevents it.
     ///
-    /// Taking the role or lock fails with [`OptionError::CannotKill`] outside Linux, in process 1 of
-    /// a PID namespace, if the kernel refuses a timer, and in a claim for another program.
+    /// Taking the role or lock fails with [`OptionError::CannotKill`] outside Linux, in process 1
+    /// of a PID namespace, if the kernel refuses a timer, and in a claim for another program.
     #[must_use]
     pub const fn kill_if_late(mut self) -> Self {
         self.kill_if_late = true;
         self
     }
 
-    /// What is wrong with them, apart from the address.
+    /// Validates all options but the address. `is_job` is false for locks and shards.
     pub(crate) fn fault(&self, is_job: bool) -> Option<OptionError> {
         if !is_job {
             return (!self.candidate.is_plain()).then_some(OptionError::OnlyForRoles);
@@ -128,7 +139,7 @@ impl RoleOptions {
         schedule.or_else(|| said.label.clone().filter(|label| !is_name(label)).map(OptionError::Label))
     }
 
-    /// The address, if it is out of bounds.
+    /// Returns the address if it is invalid.
     pub(crate) fn bad_address(&self) -> Option<String> {
         self.address.clone().filter(|address| !is_address(address))
     }

@@ -1,8 +1,11 @@
-//! Why a claim, a candidate or a move is refused.
+//! The errors of claims, schedules and role moves.
+//!
+//! A *claim* is a client program's registration with a member for a role, a lock or shards. A
+//! *turn* is one term of ownership, and the *seeds* are the cluster's voting members.
 
 use super::options::OptionError;
 
-/// Why a lock or a client's claim was refused, has to wait, or has ended.
+/// Why a lock or a client's claim was rejected, has to wait, or has ended.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, strum::IntoStaticStr)]
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
@@ -37,11 +40,11 @@ pub enum ClaimError {
     /// The member serves [`CLAIMS_MAX`](crate::clients::CLAIMS_MAX) claims.
     #[error("a member serves at most 8192 claims: use another member")]
     TooManyClaims,
-    /// The member asks for as many names as it may.
+    /// The member has reached its limit of requested names.
     #[error("this member can ask for at most {limit} roles, locks and groups: release some, or use shards")]
     #[non_exhaustive]
     TooManyRoles {
-        /// How many that are in this cluster.
+        /// The limit in this cluster.
         limit: usize,
     },
     /// The cluster has no room for the new roles.
@@ -54,14 +57,15 @@ pub enum ClaimError {
         /// The name of a member that holds the version down.
         member: String,
     },
-    /// Somebody else has the lock or role.
+    /// Another client or member has the lock or role.
     #[error("{}", held(by.as_deref()))]
     #[non_exhaustive]
     Held {
         /// The holder's member. `None` if the holder is lost and may still be at work.
         by: Option<String>,
     },
-    /// The member has just started, or the cluster is so new that an earlier one may still be at work.
+    /// The member has just started, or the cluster is so new that an earlier one may still be at
+    /// work.
     #[error("the cluster is still starting: try again in a moment")]
     Starting,
     /// The member can't reach a majority of the seeds, so it can't tell who has the lock.
@@ -79,7 +83,7 @@ pub enum ClaimError {
     /// The member has stopped.
     #[error("the member has stopped")]
     Stopped,
-    /// Nobody is known to hold the lock, but no view has granted it yet.
+    /// The lock has no known holder, but no view has granted it yet.
     #[error("nobody is known to hold it, but the coordinator has not granted it yet: try again in a moment")]
     Undecided,
     /// An option is invalid.
@@ -142,13 +146,13 @@ pub enum MoveRefusal {
     NoSuchRole {
         /// The role's name.
         role: String,
-        /// A sentence that names those there are.
+        /// A sentence that lists the existing roles.
         known: String,
     },
     /// The member is not in the view.
     #[error("no member of the view has that id")]
     NoSuchMember,
-    /// Nobody owns the role.
+    /// The role has no owner.
     #[error("nobody owns {0:?} at the moment: a candidate gets it as soon as that is safe")]
     NotOwned(String),
     /// The member already owns the role.

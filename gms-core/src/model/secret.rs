@@ -1,4 +1,9 @@
-//! The secret of a turn, with which its client can tell any member that it has stopped.
+//! The secret that lets a client release its turn (one term of ownership of a role) at any member.
+//!
+//! A client is another program that takes roles through a member. If that member dies, the client
+//! can report elsewhere that it has stopped. A false report would let two owners overlap, so it
+//! needs a secret that only this client received. The secret is a keyed hash of the role and the
+//! fencing token, so any member with the key can check it.
 
 use std::fmt;
 
@@ -6,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::token::Token;
 
-/// What a member makes the secrets of its turns from. Other members know it from its record, and clients never do.
+/// The key from which a member derives its turns' secrets. Other members read it from the view, and
+/// clients never see it.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TurnKey(pub(crate) [u8; 32]);
 
@@ -26,7 +32,7 @@ impl TurnKey {
     }
 }
 
-/// Shows that a client was lent a turn. The token can't, because it is public.
+/// Proves that a client was lent a turn. The fencing token can't, because it is public.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TurnSecret(pub(crate) [u8; 16]);
 
@@ -45,7 +51,7 @@ impl TurnSecret {
     }
 }
 
-/// A client's word that its work in a turn has stopped for good.
+/// A client's statement that its work in a turn has stopped permanently.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub struct StoppedTurn {
@@ -64,7 +70,7 @@ impl StoppedTurn {
     }
 }
 
-// Neither must reach a log.
+// Keys and secrets must not reach a log.
 impl fmt::Debug for TurnKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("TurnKey").finish_non_exhaustive()

@@ -1,11 +1,19 @@
-//! Which version of a crontab is the newer one.
+//! Decides which version of a crontab is newer.
 //!
-//! Contents can't tell a rollback from a host that missed an edit, and neither can file times, which images and copies
-//! keep. So the cluster remembers what each host had last: a version is newer if a host has changed to it.
+//! Each host has its own copy, and a version is a checksum of that copy's job names and valid
+//! files. The cluster forgets a job that a newer version lacks, so it needs their order. But a
+//! rollback looks just like a host that missed an edit. File times don't help, because images and
+//! copies keep them. So the cluster remembers each host's last version: a version is newer if a
+//! host has changed to it.
+//!
+//! Two cases are hard. A typo changes the checksum, but must not count as an edit. And a new host
+//! with another version may be a deployment, or an unrelated crontab with the same name. The old
+//! version is then only *superseded*, and becomes current again if its hosts stay.
 
 use serde::{Deserialize, Serialize};
 
-/// Each list fits one field of a mark. There are more versions than hosts, so every host's version stays known.
+/// Each list must fit one field of a job's state in the view. More versions than hosts are kept, so
+/// every host's version stays known.
 const HOSTS_MAX: usize = 15;
 const VERSIONS_MAX: usize = 32;
 
@@ -22,42 +30,49 @@ pub(crate) struct Versions {
 pub(crate) struct Version {
     id: u32,
     standing: Standing,
-    /// Whether an edit has dropped a job since. Its copies then bring no job back.
+    /// Whether a later edit has dropped a job. A copy of a stale version brings no job back.
     is_stale: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 enum Standing {
     Current,
-    /// A new host has brought another version. That is a deployment, or else another crontab with the same name.
+    /// A new host has brought another version. That is a deployment, or else another crontab with
+    /// the same name.
     Superseded,
     /// A host has changed from it to another.
     Replaced,
 }
 
+/// The last known state of one host.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Host {
     seen: Sighting,
-    /// The version of its last edit. A typo or a lost mount is no edit, so it neither deletes nor revives a job.
+    /// The version of its last edit. A typo or a lost mount is no edit, so it neither deletes nor
+    /// revives a job.
     base: u32,
+    /// The [`Sighting::damage`] at that edit.
     base_damage: u8,
 }
 
-/// The copy of one host.
+/// One host's copy of the crontab, as reported.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Sighting {
     pub(crate) host: u16,
     pub(crate) version: u32,
-    /// A checksum of which files are not valid, and a measure of how many.
+    /// A checksum of which files are invalid.
     pub(crate) flaws: u8,
+    /// Grows with the number of invalid files.
     pub(crate) damage: u8,
 }
 
 impl Versions {
-    /// Takes all copies that hosts have now. A deployment runs two versions side by side for at most `overlap_ms`.
+    /// Updates the order from all copies that hosts have now. A deployment runs two versions side
+    /// by side for at most `overlap_ms`.
     //= docs/protocol.md#sc-20
     pub(crate) fn observe(&mut self, live: &[Sighting], now_ms: u64, overlap_ms: u64) {
         live.iter().for_each(|copy| self.observe_one(*copy, live, now_ms));
+        // A superseded version that is still in use by now was not being replaced.
         if now_ms.abs_diff(self.superseded_ms) >= overlap_ms {
             let bases = self.bases(live);
             for version in self
@@ -73,6 +88,7 @@ impl Versions {
     fn observe_one(&mut self, copy: Sighting, live: &[Sighting], now_ms: u64) {
         let is_live = |host: &Host| live.contains(&host.seen);
         let own: Vec<Host> = self.hosts.iter().copied().filter(|host| host.seen.host == copy.host).collect();
+        // The copy that this host used to have, if that is gone now.
         let before = own.iter().copied().find(|host| !is_live(host));
         if own.iter().any(|host| host.seen == copy && (before.is_none() || self.is_current(host.base))) {
             return;
@@ -81,6 +97,7 @@ impl Versions {
         let has_current = self.bases(live).iter().any(|id| self.is_current(*id));
         let mut host = Host { seen: copy, base: copy.version, base_damage: copy.damage };
         match before {
+            // A known host has changed its only copy.
             Some(old) if own.len() == 1 => {
                 let is_damaged = copy.damage > old.base_damage
                     && (copy.flaws, copy.damage) != (old.seen.flaws, old.seen.damage);
@@ -112,17 +129,19 @@ impl Versions {
         trim(&mut self.list, VERSIONS_MAX, |version| self.hosts.iter().any(|host| host.base == version.id));
     }
 
+    /// Returns the version of the last edit of each live copy.
     fn bases(&self, live: &[Sighting]) -> Vec<u32> {
         self.hosts.iter().filter(|host| live.contains(&host.seen)).map(|host| host.base).collect()
     }
 
-    /// The version that this one of `host` stands for, if it is known.
+    /// Returns the edit that this `version` of `host` stands for, if it is known.
     pub(crate) fn base(&self, host: u16, version: u32) -> Option<u32> {
         let known = self.hosts.iter().find(|it| (it.seen.host, it.seen.version) == (host, version));
         known.map(|it| it.base).or_else(|| self.place(version).map(|_| version))
     }
 
-    /// Whether a line comes from a stale copy. It may arrive before its copy, and then the host's last one counts.
+    /// Whether a job's line comes from a stale copy. The line may be reported before its copy, and
+    /// the host's last copy then counts.
     pub(crate) fn is_stale_line(&self, host: u16, version: u32) -> bool {
         let last = || self.hosts.iter().find(|it| it.seen.host == host).map(|it| it.base);
         self.base(host, version).or_else(last).is_some_and(|id| self.is_stale(id))
@@ -140,7 +159,8 @@ impl Versions {
 
     /// Notes that the cluster has forgotten a job of version `id`.
     pub(crate) fn note_dropped(&mut self, id: u32, live: &[Sighting]) {
-        // Holding jobs back on a guess could stop those of another crontab.
+        // Mark versions as stale only after a certain edit. A guess could stop the jobs of another
+        // crontab.
         if self.find(id).is_some_and(|version| version.standing == Standing::Replaced) {
             let bases = self.bases(live);
             for version in self.list.iter_mut().skip(1) {
@@ -149,13 +169,13 @@ impl Versions {
         }
     }
 
-    /// Whether this copy has taken the place of the one in which a job of version `old` was seen.
+    /// Whether `copy` is current and newer than version `old`, in which a job was last seen.
     pub(crate) fn succeeds(&self, copy: Sighting, old: u32) -> bool {
         let Some(new) = self.base(copy.host, copy.version).filter(|new| self.is_current(*new)) else {
             return false;
         };
         if new == old {
-            // The job came with a typo, and went with it.
+            // The job was only in a copy with a typo, so it is gone once no host has that copy.
             return self.hosts.iter().all(|host| host.base != old || host.seen.version == old);
         }
         self.find(old).is_none_or(|it| it.standing != Standing::Current && self.place(new) < self.place(old))

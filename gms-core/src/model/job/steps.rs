@@ -1,4 +1,15 @@
-//! How entries, orders and foundings move a schedule's progress.
+//! The state transitions of a scheduled job's [`Progress`].
+//!
+//! The proposer of a view applies the owner's job updates ("entries") and operators' commands
+//! ("orders") here. A *slot* is the scheduled time of one run, and a *turn* is one term of
+//! ownership.
+//!
+//! Updates can arrive late or twice, and a finished run must not repeat. So each update names the
+//! `version` that it applies to, like a compare-and-swap. A run that fails or is missed queues a
+//! notification ("notice").
+//!
+//! The hard case is a change during a run. An owner takes any new `version` that grants it a run
+//! for a new attempt. So such a change raises only `revision`.
 
 use std::time::Duration;
 
@@ -7,8 +18,8 @@ use crate::token::Token;
 use super::{Action, AnyOrder, Entry, Gap, Notice, Outcome, Progress, Retry, Run};
 
 impl Progress {
-    /// Returns whether the cluster takes an [`Order`](super::Order) and every [`Action`], as it does from wire version 3. Below that,
-    /// the fields from `paused_ms` on are empty.
+    /// Returns whether the cluster takes an [`Order`](super::Order) and every [`Action`], as it
+    /// does from wire version 3. Below that, the fields from `paused_ms` on are empty.
     pub const fn supports_orders(&self) -> bool {
         self.has_orders
     }
@@ -18,7 +29,8 @@ impl Progress {
         self.last.or(self.earlier)
     }
 
-    /// Returns whether there is a gap or the last run failed, and no operator has acknowledged that.
+    /// Returns whether there is a gap or the last run failed, and no operator has acknowledged
+    /// that.
     pub fn has_failed(&self) -> bool {
         let is_bad = self.last_result().is_some_and(|(_, outcome)| outcome != Outcome::Exited(0));
         self.gap.is_some() || is_bad && !self.is_acknowledged
@@ -30,23 +42,24 @@ impl Progress {
         self.running.or(last).map_or(self.from_ms, |run| run.slot_ms)
     }
 
-    /// How far it has come beyond this time.
+    /// Returns how far the schedule is ahead of `now_ms`.
     pub(crate) fn lead(&self, now_ms: u64) -> Duration {
         Duration::from_millis(self.through_ms().max(self.from_ms).saturating_sub(now_ms))
     }
 
-    /// Grows with every step towards the end of a slot, in whichever cluster.
+    /// Returns a key that orders progress by how far it has come, even across clusters.
     pub(crate) fn reach(&self) -> impl Ord + use<> {
         let attempt = self.running.map(|run| (run.attempt, run.turn == Token::NONE));
         (self.through_ms().max(self.from_ms), self.through_ms(), attempt.is_none(), attempt)
     }
 
-    /// The same in the view with the token `version`. Entries for earlier versions no longer apply.
+    /// Returns this progress with a new version. Updates for earlier versions no longer apply.
     pub(crate) const fn renewed(self, version: Token) -> Self {
         Self { version, revision: version, ..self }
     }
 
-    /// The progress with `entry` in the view with the token `version`, unless that is no step forward.
+    /// Applies `entry` in the view with the token `version`. Returns `None` if it is stale or does
+    /// not move forward.
     //= docs/protocol.md#sc-1
     //= docs/protocol.md#sc-2
     pub(crate) fn with(mut self, entry: Entry, version: Token, now_ms: u64) -> Option<Self> {
@@ -71,7 +84,7 @@ impl Progress {
         Some(self.renewed(version))
     }
 
-    /// The progress with the result of its open run, if that is among `entries`. The run's turn must be over.
+    /// Applies the result of the open run, if it is among `entries`. The run's turn must be over.
     pub(crate) fn with_late_result(
         self,
         mut entries: impl Iterator<Item = Entry>,
@@ -100,7 +113,8 @@ impl Progress {
         self.next_ms.filter(|next_ms| self.from_ms < *next_ms && *next_ms < self.paused_ms.unwrap_or(now_ms))
     }
 
-    /// Counts a slot as missed that no run or result will show. Others may have followed it up to `until_ms`.
+    /// Counts a slot as missed that no run or result will show. Others may have followed it up to
+    /// `until_ms`.
     //= docs/protocol.md#sc-15
     fn pass_over(&mut self, slot_ms: u64, until_ms: u64) {
         self.missed = self.missed.saturating_add(1);
@@ -127,7 +141,8 @@ impl Progress {
         Some(())
     }
 
-    /// Takes the action of a turn that has no run. `new` has that turn and the time.
+    /// Applies the action of an owner that has no run in progress. `new` holds its turn and the
+    /// current time.
     fn go_on(&mut self, action: Action, new: Run) -> Option<()> {
         let is_newer = action.due_ms().is_some_and(|slot_ms| slot_ms > self.through_ms());
         let is_paused = self.paused_ms.is_some();
@@ -143,16 +158,18 @@ impl Progress {
             }
             Action::End(Outcome::Interrupted) if self.running.is_some() => self.give_up_run(),
             Action::Start { slot_ms, missed, next_ms } if is_newer && !is_paused => {
-                // An owner of 0.1.2 counts from the last run, even if that belongs to an earlier schedule.
+                // An owner of 0.1.2 counts from the last run, even if that belongs to an earlier
+                // schedule.
                 let missed = if slot_ms <= self.from_ms { 0 } else { missed };
                 self.begin(Run { slot_ms, missed, ..new });
                 self.miss(slot_ms, missed);
                 self.next_ms = next_ms;
             }
-            // An older owner knows nothing of the stop.
+            // An owner of an older release does not know that an operator has stopped the run.
             Action::Start { .. } if self.is_stopping() => self.give_up_run(),
             Action::Start { slot_ms, next_ms, .. } => {
-                // A changed schedule has not told it yet.
+                // This retries the open run. After a change of schedule, the next slot may still be
+                // unknown.
                 self.next_ms = self.next_ms.or(next_ms);
                 let run = self
                     .running
@@ -215,7 +232,8 @@ impl Progress {
             (Some((run, outcome)), None, None, false);
     }
 
-    /// Queues a notice. In a full queue it takes the last place, and stands for that one too.
+    /// Queues a notification. In a full queue it replaces the last one, and includes that one's
+    /// count.
     //= docs/protocol.md#sc-11
     fn notify(&mut self, notice: Notice) {
         self.notices_made = self.notices_made.saturating_add(1);
@@ -224,34 +242,37 @@ impl Progress {
         self.notices[place] = Some(Notice { number: self.notices_made, count, ..notice });
     }
 
-    /// Leaves out all slots up to `from_ms`.
+    /// Skips all slots up to `from_ms`.
     fn begin_at(&mut self, from_ms: u64) {
         (self.from_ms, self.next_ms) = (from_ms, self.next_ms.filter(|next_ms| *next_ms > from_ms));
         self.earlier = self.last.take().or(self.earlier);
     }
 
-    /// Goes over to another schedule. The results and the open run stay, so the next owner retries that run or reports it.
+    /// Switches to another schedule. The results and the open run stay, so the next owner retries
+    /// that run or reports it.
     //= docs/protocol.md#sc-5
     pub(crate) fn change_schedule(&mut self, now_ms: u64) {
         let reached_ms = self.through_ms().max(self.from_ms);
         let newest = self.running.or_else(|| Some(self.last?.0));
         let clear_until_ms = match self.next_ms {
             Some(next_ms) => now_ms.min(next_ms.saturating_sub(1)),
-            // That run's start has said that the old schedule is over.
+            // That run started without a next slot, so the old schedule is over.
             None if newest.is_some_and(|run| !run.is_manual && run.slot_ms > self.from_ms) => now_ms,
-            // No owner has told the next slot, so any time may have been one.
+            // No owner has announced the next slot, so a run may have been due at any time.
             None => reached_ms,
         };
-        // The old schedule would not have retried it either.
+        // A newer slot is due, so the old schedule would not have retried the open run either.
         if self.next_ms.is_some_and(|next_ms| next_ms <= now_ms) {
             self.give_up_run();
         }
         self.from_ms = reached_ms.max(clear_until_ms);
-        // If the new schedule lacks that slot, it counts as missed when the owner tells a later one.
+        // If the new schedule lacks that slot, it counts as missed when the owner announces a later
+        // one.
         self.next_ms = self.overdue_ms(now_ms);
     }
 
-    /// What still holds if another release has run the job since: the past, but no order, alarm or open run.
+    /// Returns what stays valid if another release has run the job since: the counts and position,
+    /// but no command, notification or open run.
     pub(crate) fn history(mut self) -> Self {
         self.give_up_run();
         Self {
@@ -266,11 +287,12 @@ impl Progress {
         }
     }
 
-    /// Begins anew at `from_ms`, because an earlier cluster may have come further than this.
+    /// Restarts the schedule at `from_ms`, because an earlier cluster may have run more than this
+    /// progress shows.
     //= docs/protocol.md#sc-8
     pub(crate) fn begin_after_gap(&mut self, from_ms: u64) {
         let until_ms = from_ms.max(self.through_ms()).max(self.from_ms);
-        // If no owner has told the next slot, any time may have been one.
+        // If no owner has announced the next slot, a run may have been due at any time.
         let first = self.next_ms.unwrap_or_else(|| self.through_ms().max(self.from_ms).saturating_add(1));
         let was_due = self.paused_ms.is_none() || self.overdue_ms(until_ms).is_some();
         self.give_up_run();
@@ -278,7 +300,8 @@ impl Progress {
         if first <= until_ms && was_due {
             self.gap = Some(Gap { from_ms: self.gap.map_or(first, |older| older.from_ms), until_ms });
             planted!(GapsAreSilent => return);
-            // Older members can read no further outcome.
+            // Report the gap as `Interrupted`, because older members can't read a new kind of
+            // outcome.
             self.notify(Notice {
                 until_ms: Some(until_ms),
                 ..Notice::new(0, first, 0, Outcome::Interrupted, 1)
@@ -286,7 +309,8 @@ impl Progress {
         }
     }
 
-    /// Carries an order out in the view with the token `revision`. `turn` is that of the owner, and `t` the member timeout.
+    /// Applies an operator's command in the view with the token `revision`. `turn` is the owner's
+    /// turn, and `t` the member timeout.
     //= docs/protocol.md#sc-10
     pub(crate) fn obey(
         &mut self,
@@ -308,8 +332,9 @@ impl Progress {
         }
     }
 
+    /// Ends a pause, or rewinds a progress that lies in the future.
     fn resume(&mut self, (version, now_ms): (Token, u64), turn: Option<Token>, t: Duration) {
-        // A young schedule begins up to T + R in the future on purpose.
+        // A new schedule starts up to 2.25 member timeouts in the future on purpose.
         let is_ahead = self.lead(now_ms) > t * 9 / 4 || self.through_ms() > now_ms.max(self.from_ms);
         planted!(PausesDropDueSlots => self.next_ms = None);
         if let Some(paused_ms) = self.paused_ms
@@ -317,18 +342,20 @@ impl Progress {
         {
             self.pass_over(due_ms, paused_ms - 1);
         }
-        // The end of a pause never goes back, because this clock may be the wrong one.
+        // Ending a pause never rewinds, because this clock may be the wrong one.
         let goes_back = match self.paused_ms.take() {
             Some(_) => false,
             None if is_ahead => true,
             None => return,
         };
-        // An owner takes each version with a run of its turn for a new attempt.
+        // Keep the version during a run, or the owner would start that run again.
         let is_working = self.running.is_some_and(|run| Some(run.turn) == turn);
         if goes_back && !is_working {
             self.give_up_run();
         }
-        self.next_ms.take_if(|_| goes_back);
+        if goes_back {
+            self.next_ms = None;
+        }
         self.begin_at(if goes_back { now_ms } else { now_ms.max(self.from_ms).max(self.through_ms()) });
         if !is_working {
             self.version = version;
