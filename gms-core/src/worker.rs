@@ -1,10 +1,17 @@
-//! All jobs of one process: their claims, turns, runs, results and notices.
+//! Runs all jobs of one process, each only while this process owns the job's role.
 //!
-//! The worker is as pure as the engine. `gms lead`, `gms lock`, `gms cron` and the simulator drive it, so the code that
-//! is tested is the one that ships. It is public for those crates only, and may change in any release.
+//! For each job, the worker keeps a *claim* (a registration for the role) open at a member. The
+//! member grants *turns*: terms of ownership with a deadline. The worker renews them, starts and
+//! stops the job's program, and reports its results. One *session* per member can renew all claims
+//! with one request.
 //!
-//! A driver calls [`Worker::handle`] for whatever has happened, and then drains [`Worker::poll_output`]. It comes back
-//! with [`Input::Timeout`] at [`Worker::poll_timeout`]. An input costs only the jobs that it concerns.
+//! The worker is a state machine without I/O. `gms lead`, `gms lock`, `gms cron` and the simulator
+//! drive it, so the tested code is the code that ships. It is public for those crates only, and may
+//! change in any release.
+//!
+//! A driver calls [`Worker::handle`] for each input, and then drains [`Worker::poll_output`]. It
+//! sends [`Input::Timeout`] at [`Worker::poll_timeout`]. An input advances only the jobs that it
+//! concerns.
 
 mod calls;
 mod candidate;
@@ -37,9 +44,10 @@ pub use crontab::CrontabCopy;
 pub use io::{Ended, Event, Finish, Input, JobInput, JobOutput, Output, RunEnd, Start};
 pub use spec::{Calendar, JobKind, JobSpec, LockSpec, Members, ScheduleSpec};
 
-/// Service managers and shells may send two signals within this time that mean one.
+/// Stop signals within this time count as one, because service managers and shells may send two.
 const SAME_STOP: Duration = Duration::from_secs(1);
-/// Member timeouts after which a member that has refused a session may have room, or be upgraded.
+/// How many member timeouts to wait after a member has rejected a session. It may then have room,
+/// or be upgraded.
 const SESSION_AGAIN: u32 = 12;
 
 /// The state machine that takes turns and runs jobs in them.
@@ -74,11 +82,11 @@ impl Worker {
         Self { cx, jobs: BTreeMap::new(), names: BTreeMap::new(), timers: BTreeSet::new() }
     }
 
-    /// Takes an input, and does all that is due.
+    /// Handles an input, and everything that is due.
     ///
     /// # Panics
     ///
-    /// If the driver uses a job's id twice, or answers what the worker has not asked.
+    /// If the driver uses a job's id twice, or responds to a request that the worker has not made.
     pub fn handle(&mut self, now: Timestamp, input: Input) {
         self.cx.now = self.cx.now.max(now);
         match input {
@@ -108,12 +116,12 @@ impl Worker {
         }
     }
 
-    /// Takes the next thing to do.
+    /// Returns the next action for the driver.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.cx.outputs.pop_front()
     }
 
-    /// When to come back, if nothing else happens.
+    /// Returns when to send [`Input::Timeout`].
     pub fn poll_timeout(&self) -> Option<Timestamp> {
         let renewals = self.cx.members.iter().map(|member| member.session.wakes_at());
         renewals.chain(self.next_timer().map(|(at, _)| at)).min().filter(|at| *at < Timestamp::FAR_FUTURE)
@@ -186,7 +194,7 @@ impl Worker {
         match (&sent.call, answer) {
             (Call::RenewAll(renewal), Ok(Answer::Renewed(renewed))) => self.renewed(&sent, renewal, renewed),
             (Call::RenewAll(renewal), Err(error)) => self.renewal_failed(&sent, renewal, &error),
-            // Its job has finished meanwhile.
+            // The job has finished meanwhile, so close the new claim.
             (Call::Open(claim, ..), Ok(_)) => {
                 self.cx.call(sent.member, self.cx.open_timeout, Call::Close(*claim))
             }
@@ -194,6 +202,7 @@ impl Worker {
         }
     }
 
+    /// Applies the response to a session's renewal.
     fn renewed(&mut self, sent: &Sent, renewal: &Renewal, renewed: Renewed) {
         let (now, member) = (self.cx.now, &mut self.cx.members[sent.member]);
         let session = &mut member.session;
@@ -220,7 +229,8 @@ impl Worker {
         }
     }
 
-    /// Gives the session's time to the turns that its answer does not show. An idle job only gets a new timer.
+    /// Extends the turns that a session's response omits because they are unchanged. An idle job
+    /// only gets a new timer.
     fn extend_all(&mut self, sent: &Sent, renewed: &Renewed) {
         let shown: BTreeSet<ClaimId> = renewed.claims.iter().map(|(id, _)| *id).collect();
         let (now, mut earliest, mut running) = (self.cx.now, Timestamp::FAR_FUTURE, Vec::new());
@@ -250,7 +260,8 @@ impl Worker {
         let (now, member) = (self.cx.now, &mut self.cx.members[sent.member]);
         let session = &mut member.session;
         if renewal.session == session.number {
-            // A kept connection or a session may end while the member is well.
+            // A reused connection or a session may end while the member is healthy, so retry at
+            // once.
             if session.is_established {
                 return session.restart(now);
             }
@@ -271,7 +282,7 @@ impl Worker {
                 member.lacks_sessions_until = now + member.member_timeout * SESSION_AGAIN;
                 for id in claims {
                     self.update_claim(id, |claim, cx| {
-                        // The next session must give no time to a turn that it does not have yet.
+                        // The next session must not extend a turn that it does not know yet.
                         claim.session_turn = None;
                         cx.members[sent.member].session.remove(id);
                     });
@@ -281,6 +292,7 @@ impl Worker {
     }
 }
 
+/// Sets the job's timer to its next wake-up or the end of its turn, whichever is first.
 fn arm(timers: &mut BTreeSet<(Timestamp, JobId)>, id: JobId, job: &mut Job) {
     let at = job.candidate.claim.as_ref().map_or(Timestamp::FAR_FUTURE, Claim::expires_at).min(job.wakes_at);
     if at != job.timer {

@@ -1,4 +1,8 @@
-//! What a worker asks of a member, and what it hears back.
+//! The requests that a worker (which runs a process's jobs) sends to members, and their responses.
+//!
+//! A *claim* is a job's registration for a role. The member offers it *turns* (terms of ownership),
+//! which the worker takes and extends by renewing the claim. A *session* renews many claims at
+//! once. The driver carries these calls to a remote member, or to the member in its own process.
 
 use std::time::Duration;
 
@@ -10,35 +14,37 @@ use crate::token::Token;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct JobId(pub u64);
 
-/// A call to a member. The driver answers each exactly once, with an error if the timeout passes.
+/// A call to a member. The driver responds to each exactly once, with an error if the timeout
+/// passes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Request {
-    /// The number that its answer names.
+    /// Matches the response to this request.
     pub id: u64,
-    /// The member's place in the list.
+    /// The member's index in the worker's list.
     pub member: usize,
-    /// How long the driver waits for the answer.
+    /// How long the driver waits for the response.
     pub timeout: Duration,
-    /// What the member is asked.
+    /// The operation to perform.
     pub call: Call,
 }
 
 /// The steps of the client protocol. Ids of claims and sessions are unique only within one worker.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Call {
-    /// Opens a claim for this job, with its first report unless it is a lock. The answer is a status.
+    /// Opens a claim for this job, with its first health report unless it is a lock. Returns a
+    /// status.
     Open(ClaimId, JobId, Option<Report>),
-    /// Keeps a claim alive, and asks for time in this turn. The answer is a status.
+    /// Keeps a claim alive, and extends this turn. Returns a status.
     Renew(ClaimId, Option<Token>),
-    /// Waits at most so long for a version above this one. The answer is a status.
+    /// Waits up to this long for a version above this one. Returns a status.
     Watch(ClaimId, u64, Duration),
-    /// Renews all claims of a session, and waits for their news.
+    /// Renews all claims of a session, and waits for updates to them.
     RenewAll(Renewal),
-    /// Has the waiting renewal of this session answer now.
+    /// Makes this session's waiting renewal return now.
     Wake(u64),
-    /// Replaces the claim's report.
+    /// Replaces the claim's health report.
     Report(ClaimId, Report),
-    /// Sends an entry.
+    /// Sends an update to a scheduled job's state.
     Propose(ClaimId, Entry),
     /// Gives a turn up. It fails as [`Reason::Lapsed`] if the member does not know the claim.
     Release(ClaimId, Token),
@@ -46,55 +52,56 @@ pub enum Call {
     Close(ClaimId),
     /// Gives a turn up whose claim is lost: the role, the token and the turn's secret.
     ReleaseBySecret(String, Token, TurnSecret),
-    /// Has the cluster forget the job with this name.
+    /// Makes the cluster forget the job with this name.
     Forget(String),
 }
 
 /// One renewal of a session.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Renewal {
-    /// The session. A new number begins one.
+    /// The session's number. A new number starts a new session.
     pub session: u64,
     /// The claims that are new to the session, or name another turn.
     pub claims: Vec<(ClaimId, Option<Token>)>,
     /// The claims that leave the session.
     pub forget: Vec<ClaimId>,
-    /// How long the member may wait for news.
+    /// How long the member may wait for updates.
     pub wait: Duration,
 }
 
-/// The answer to a call that has succeeded.
+/// The response to a call that has succeeded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer {
-    /// The member has taken the call.
+    /// The member has accepted the call.
     Done,
-    /// Where the claim stands.
+    /// The claim's current state.
     Status(Status),
-    /// The answer to [`Call::RenewAll`].
+    /// The response to [`Call::RenewAll`].
     Renewed(Renewed),
 }
 
 /// What a session has renewed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Renewed {
-    /// The time for each turn that had time when the session last showed it, unless it is among `claims`.
+    /// The time granted to the claims that are not in `claims`. It applies to each turn that was
+    /// extended when the session last listed it.
     pub valid_for: Option<Duration>,
-    /// The time by which schedules are due.
+    /// The cluster's wall-clock time, which decides when runs are due.
     pub cluster_time_ms: Option<u64>,
-    /// The claims that were listed, have news or have ended.
+    /// The claims that the renewal listed, and those that have changed or ended.
     pub claims: Vec<(ClaimId, Result<Status, Obstacle>)>,
 }
 
-/// Where a claim stands.
+/// The current state of a claim.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Status {
-    /// Grows with each piece of news.
+    /// Grows with each update.
     pub version: u64,
     /// The cluster's member timeout.
     pub member_timeout: Duration,
     /// The turn that is offered or running.
     pub turn: Option<Box<TurnStatus>>,
-    /// Why no new turn comes, if not because others have it.
+    /// Why no new turn comes, unless the role is simply taken.
     pub obstacle: Option<Obstacle>,
 }
 
@@ -109,31 +116,31 @@ pub struct TurnStatus {
     pub handover_asked: bool,
     /// How far the schedule has come. A durable one has none until a majority has stored it.
     pub progress: Option<Progress>,
-    /// The time by which the schedule is due.
+    /// The cluster's wall-clock time, which decides when runs are due.
     pub cluster_time_ms: Option<u64>,
     /// What lets the holder release the turn at any member.
     pub secret: Option<TurnSecret>,
 }
 
-/// Why a call has failed, or why a job has no turn.
+/// An error: why a call has failed, or why a job has no turn.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Obstacle {
-    /// What the worker goes by.
+    /// The kind of error, which decides what the worker does next.
     pub reason: Reason,
-    /// What people are told.
+    /// The message for people.
     pub sentence: String,
 }
 
-/// Obstacles, sorted by what a worker does next.
+/// The kinds of [`Obstacle`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reason {
-    /// Another client or member has it.
+    /// Another client or member has the role.
     Held,
-    /// Nobody is known to have it, but the cluster has not granted it yet.
+    /// The role has no known owner, but the cluster has not granted it yet.
     Undecided,
     /// The role has another schedule.
     Conflict,
-    /// The cluster is new, which passes by itself.
+    /// The cluster is still starting.
     Starting,
     /// The member has forgotten the claim, the session or the proof, and would take a new one.
     Lapsed,
@@ -145,9 +152,10 @@ pub enum Reason {
     Full,
     /// The member is too old for this call.
     Unsupported,
-    /// A refusal without a code, such as 403. It may be the fault of one address, or of a proxy.
+    /// A rejection without a GMS error code, such as HTTP 403. One address or a proxy may be at
+    /// fault.
     Denied,
-    /// Asking again would not help.
+    /// The request was rejected, and a retry would not help.
     Refused,
 }
 

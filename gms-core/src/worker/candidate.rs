@@ -1,4 +1,11 @@
-//! Keeps a claim open for one job, and fails over from one member to the next.
+//! Keeps one job's claim (its registration for a role) open, and fails over between members.
+//!
+//! The worker tries its members in order, and moves on if one is down, draining or cut off. It
+//! closes a claim only after the work in its turn (term of ownership) has stopped.
+//!
+//! If the member dies during a turn, the cluster waits until that turn has certainly expired. To
+//! shorten the wait, the worker releases the turn at any member, using the turn's secret. It must
+//! deliver the last run's result first, or the next owner would repeat that run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,33 +25,33 @@ use crate::token::Token;
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 /// The same for the jobs of a crontab, which may be a thousand.
 const CRONTAB_PAUSE: Duration = Duration::from_secs(1);
-/// How long a job that ends looks for a member that takes the release of a lost turn.
+/// How long a finishing job searches for a member that accepts the release of a lost turn.
 const LEAVE_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct Candidate {
     pub(super) claim: Option<Claim>,
     pub(super) outbox: Outbox,
-    /// Why it asks no more.
+    /// The final error, after which no further claim is opened.
     pub(super) refusal: Option<Obstacle>,
     /// The member to ask next, and when.
     member: usize,
     open_at: Timestamp,
     is_opening: bool,
     searches_since: Option<Timestamp>,
-    /// Why it has had no turn so far.
+    /// The latest reason why the job has no turn.
     obstacle: Option<Obstacle>,
-    /// The warnings since a member last had no obstacle.
+    /// The warnings that were logged since a member last reported no trouble.
     warned: BTreeSet<String>,
-    /// The claims whose closing has no answer yet, each with its last turn.
+    /// The claims that are being closed, each with its last turn.
     closing: Vec<(ClaimId, Option<LostTurn>)>,
     lost_turn: Option<LostTurn>,
     is_releasing: bool,
-    /// Since when the job only waits for a member that takes its last result.
+    /// Since when the job has only been waiting to deliver its last result.
     delivers_since: Option<Timestamp>,
 }
 
-/// A turn whose work has stopped, but whose member may never say so.
+/// A turn whose work has stopped, but whose member may never report that to the cluster.
 #[derive(Debug)]
 struct LostTurn {
     token: Token,
@@ -63,7 +70,8 @@ impl Candidate {
             let obstacle = claim.lost.clone().unwrap_or_else(|| claim.obstacle());
             if claim.lost.is_some() && obstacle.reason != Reason::Unavailable && claim.released != Token::NONE
             {
-                // This member has given turns before, so only a new claim tells whether it refuses.
+                // This member has granted turns before, so only a new claim shows whether it now
+                // rejects the job.
                 self.start_over(cx);
             } else if claim.lost.is_some()
                 || claim.is_queued() && !self.outbox.is_urgent && !self.stays(cx, obstacle.reason)
@@ -85,25 +93,26 @@ impl Candidate {
         self.release_lost_turn(cx, spec);
     }
 
-    /// Closes its claim. Returns whether the members have heard all that they will.
+    /// Closes the claim of a finishing job. Returns `true` once nothing is left to deliver.
     pub(super) fn leave(&mut self, cx: &mut Context, spec: &JobSpec, report: Report) -> bool {
         if self.keeps_delivering(cx) {
-            // It wants no further turn.
+            // Report as unfit, so that the claim gets no further turn.
             self.advance(cx, spec, Some(Report { unfit: Some(Unfit::Pausing), ..report }));
             return false;
         }
         self.close(cx);
         let has_tried = |turn: &LostTurn| turn.tries >= cx.members.len() && cx.now >= turn.since + LEAVE_MAX;
-        // A release without the result would only hurry the repeat.
+        // A release without the result would only make the next owner repeat the run sooner.
         self.lost_turn.take_if(|turn| has_tried(turn) || self.outbox.has_undelivered_result());
         self.release_lost_turn(cx, spec);
         self.closing.is_empty() && self.lost_turn.is_none() && !self.is_releasing
     }
 
-    /// Whether a job that ends still looks for a member that takes its result. The cluster waits as long for the turn.
+    /// Whether a finishing job should keep trying to deliver its result. It tries for as long as
+    /// the cluster waits for the turn.
     //= docs/protocol.md#sc-17
     fn keeps_delivering(&mut self, cx: &mut Context) -> bool {
-        // An own member does not come back.
+        // A member in this process does not come back.
         if !self.outbox.has_only_copy() || cx.is_own_member {
             return false;
         }
@@ -114,7 +123,8 @@ impl Candidate {
             (self.outbox, self.lost_turn) = (Outbox::default(), None);
             return false;
         }
-        // Only a member with a majority can pass it on before the next owner starts.
+        // At first, insist on a member that reaches a majority. Only that one can forward the
+        // result before the next owner starts.
         (self.outbox.is_last, self.outbox.is_urgent) = (true, cx.is_due(since + t / 4));
         true
     }
@@ -145,7 +155,7 @@ impl Candidate {
         self.outbox.start_over();
     }
 
-    /// Whether this is no reason to try the next member.
+    /// Whether to stay with the current member despite this error.
     fn stays(&self, cx: &Context, reason: Reason) -> bool {
         match reason {
             Reason::Held | Reason::Undecided | Reason::Conflict => true,
@@ -155,6 +165,7 @@ impl Candidate {
         }
     }
 
+    /// Picks the member to try next, or gives up if the error is final.
     fn fail_over(&mut self, cx: &mut Context, spec: &JobSpec, obstacle: Obstacle) {
         let reason = obstacle.reason;
         self.note(cx, spec, obstacle.clone());
@@ -178,12 +189,13 @@ impl Candidate {
         }
     }
 
+    /// Records why the job waits, and logs each warning once.
     fn note(&mut self, cx: &mut Context, spec: &JobSpec, obstacle: Obstacle) {
         let is_trouble = match obstacle.reason {
             Reason::Conflict => true,
             // The crontab's own claim warns once for all its jobs.
             Reason::Unavailable | Reason::Draining => !spec.is_in_crontab,
-            // The refusal of the last address is reported as an error.
+            // A rejection by the last address is reported as an error instead.
             Reason::Denied | Reason::Unsupported => !spec.is_in_crontab && self.member + 1 < cx.members.len(),
             _ => false,
         };
@@ -207,13 +219,14 @@ impl Candidate {
         Some(obstacle)
     }
 
-    /// Spares the cluster the wait for a turn whose member has died.
+    /// Releases a turn whose member has died, so that the cluster need not wait for it to expire.
     //= docs/protocol.md#cl-10
     fn release_lost_turn(&mut self, cx: &mut Context, spec: &JobSpec) {
         // By then the cluster no longer waits for it.
         self.lost_turn.take_if(|turn| cx.now >= turn.since + turn.member_timeout * 5 / 4);
         let Some(turn) = &mut self.lost_turn else { return };
-        // The next owner would repeat the run. The member that has the result passes it on first.
+        // Deliver the result first, or the next owner would repeat the run. The release then goes
+        // to the same member, which forwards both in order.
         if self.is_releasing || self.outbox.has_undelivered_result() || !cx.is_due(turn.again_at) {
             return;
         }

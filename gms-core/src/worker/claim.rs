@@ -1,6 +1,15 @@
-//! One open claim: it takes offers, counts the time of its turn, and carries reports and entries.
+//! The worker's side of one open claim, a job's registration for a role at one member.
 //!
-//! A claim lasts from turn to turn, so that the cluster also sees a candidate that is unfit.
+//! The member offers a *turn* (one term of ownership), and the worker takes it by naming its token
+//! in a renewal. Each renewal grants a limited time, counted from when it was sent. So the job
+//! stops in time even if the member is unreachable. A claim renews by itself, or together with
+//! others in a *session*.
+//!
+//! Responses can arrive late or out of order, so a turn that has expired or was released never
+//! resumes.
+//!
+//! The claim also carries health reports and job updates ("entries"). It stays open between turns,
+//! so that the cluster also sees a candidate that is unfit.
 
 use std::time::Duration;
 
@@ -13,34 +22,35 @@ use crate::roles::{Progress, Report};
 use crate::time::Timestamp;
 use crate::token::Token;
 
-/// Without a session, so many claims wait for news at one member. Each needs a connection. The others get their
-/// news with the next renewal.
+/// Most claims that long-poll one member without a session. Each needs a connection. The others get
+/// their updates with the next renewal.
 const WATCHES_MAX: usize = 32;
 
 #[derive(Debug)]
 pub(super) struct Claim {
     pub(super) id: ClaimId,
     pub(super) member: usize,
-    /// The newest that the member has shown.
+    /// The newest status from the member.
     status: Status,
     pub(super) heard_at: Timestamp,
-    /// The turn that it has taken, until its work has stopped.
+    /// The turn that was taken. It is kept until its work has stopped.
     pub(super) lease: Option<Lease>,
-    /// The newest turn that it has given up. A late answer may still show it.
+    /// The newest turn that was given up. A late response may still show it.
     pub(super) released: Token,
     is_releasing: bool,
     /// The newest turn that came with a secret.
     pub(super) secret: Option<(Token, TurnSecret)>,
-    /// Why it is of no further use.
+    /// The error that has made this claim unusable.
     pub(super) lost: Option<Obstacle>,
-    /// The turn that had time when the session last showed this claim.
+    /// The turn that was extended when a session's response last listed this claim.
     pub(super) session_turn: Option<Token>,
     /// The report that the member is known to have.
     reported: Option<Report>,
     report_at: Timestamp,
-    /// Entries, reports and releases go one at a time, so that none overtakes another.
+    /// Whether a job update, report or release is in flight. They go one at a time, to keep their
+    /// order.
     is_busy: bool,
-    /// The turn that its last own renewal named, and when the next is due.
+    /// Without a session: the turn that the last renewal named, and when the next is due.
     renewal: (Option<Token>, Timestamp),
     is_watching: bool,
     may_watch: bool,
@@ -55,7 +65,8 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    /// Time that was given also holds after the turn has ended, so the program can use it to stop.
+    /// Returns when the granted time ends. It also holds after the turn has ended, so the program
+    /// can use it to stop.
     pub(super) fn deadline(&self) -> Timestamp {
         Timestamp::ZERO + self.deadline.remaining(Timestamp::ZERO)
     }
@@ -104,7 +115,7 @@ impl Claim {
         self.status.turn.as_deref().filter(|turn| turn.token > self.released)
     }
 
-    /// The turn in which it wants time.
+    /// Returns the turn to name in the next renewal.
     //= docs/protocol.md#cl-2
     fn wanted(&self) -> Option<Token> {
         match self.lease {
@@ -118,7 +129,7 @@ impl Claim {
         self.lease.filter(|lease| !lease.is_over).map_or(Timestamp::FAR_FUTURE, |lease| lease.deadline())
     }
 
-    /// Whether it only stands in the queue.
+    /// Whether the claim only waits, with no turn, offer or pending release.
     pub(super) fn is_queued(&self) -> bool {
         self.lease.is_none() && !self.is_releasing && self.offer().is_none()
     }
@@ -132,7 +143,7 @@ impl Claim {
         }
     }
 
-    /// Takes a status for which it asked at `sent`, or the claim's end.
+    /// Handles a status that was requested at `sent`, or the end of the claim.
     pub(super) fn hear(&mut self, cx: &mut Context, sent: Timestamp, news: Result<Status, Obstacle>) {
         let status = match news {
             Ok(status) => status,
@@ -144,12 +155,12 @@ impl Claim {
         if let Some(turn) = status.turn.as_ref().filter(|turn| turn.valid_for.is_some() && !cx.is_own_member)
         {
             given = turn.valid_for.map(|time| (turn.token, time));
-            // Only the answer to a renewal is fresh.
+            // Only the response to a renewal has a fresh clock reading.
             if turn.progress.is_some() || turn.cluster_time_ms.is_some() {
                 cx.members[self.member].cluster_time = turn.cluster_time_ms.map(|ms| Reading(ms, cx.now));
             }
         }
-        // Answers can overtake each other.
+        // Responses can arrive out of order.
         if status.version >= self.status.version {
             self.status = status;
         }
@@ -161,7 +172,7 @@ impl Claim {
         }
     }
 
-    /// Takes the time that a renewal has given. The first time in a turn begins it.
+    /// Applies the time that a renewal has granted. The first grant starts the turn.
     //= docs/protocol.md#cl-1
     pub(super) fn extend(&mut self, now: Timestamp, sent: Timestamp, token: Token, time: Duration) {
         if self.lost.is_none() && self.wanted() == Some(token) {
@@ -185,7 +196,7 @@ impl Claim {
         lease.is_over |= shown.is_none() || self.lost.is_some() || cx.now >= lease.deadline();
     }
 
-    /// The work of its turn has stopped.
+    /// Queues the release of the turn, whose work must have stopped.
     pub(super) const fn release(&mut self) {
         self.released = self.lease.take().expect("only a turn that was taken is released").token;
         self.is_releasing = true;
@@ -195,11 +206,12 @@ impl Claim {
         self.lost.get_or_insert(why);
     }
 
-    /// A renewal has failed. A turn lasts as long as its time, but a waiting client does better elsewhere.
+    /// Handles a failed renewal. If the member is unreachable, a turn lasts until its deadline, but
+    /// a waiting claim fails over.
     pub(super) fn fail(&mut self, sent: Timestamp, error: Obstacle) {
         let is_lost = match error.reason {
             Reason::Unavailable => self.lease.is_none() && self.heard_at <= sent,
-            // A proxy may answer so while the member still has the claim.
+            // These may come from a proxy while the member still has the claim.
             Reason::Denied | Reason::Unsupported => self.lease.is_none(),
             _ => true,
         };
@@ -220,7 +232,7 @@ impl Claim {
             }
             (Call::Watch(..), Ok(Answer::Status(status))) => {
                 self.is_watching = false;
-                // Without news, the member repeats an old status.
+                // If nothing has changed, the member repeats an old status.
                 if status.version > self.status.version {
                     self.hear(cx, sent.at, Ok(status));
                 }
@@ -266,7 +278,8 @@ impl Claim {
     }
 
     fn next_call(&self, cx: &mut Context, report: Option<Report>, outbox: &Outbox) -> Option<Call> {
-        // Such a member can't pass the entry on yet, and one of release 0.1.3 would drop it.
+        // A member without a majority can't forward a job update yet, and one of release 0.1.3
+        // would drop it.
         let is_cut_off = |it: &Obstacle| matches!(it.reason, Reason::Starting | Reason::Unavailable);
         let takes_entries = self.lease.is_some()
             || outbox.is_urgent
@@ -274,7 +287,8 @@ impl Claim {
         if takes_entries && let Some(entry) = outbox.due(cx, self.lease.is_some()) {
             return Some(Call::Propose(self.id, entry));
         }
-        // The report comes before a release: it has the reason, and keeps the role from coming straight back.
+        // The report comes before a release: it has the reason, and keeps the role from coming
+        // straight back.
         if report != self.reported
             && let Some(report) = report
             && cx.is_due(self.report_at)
@@ -284,10 +298,12 @@ impl Claim {
         self.is_releasing.then_some(Call::Release(self.id, self.released))
     }
 
+    /// Renews and long-polls this claim without a session.
     fn renew_alone(&mut self, cx: &mut Context, expects_news: bool) {
         let (t, wanted) = (self.member_timeout(), self.wanted());
         if wanted.is_some() && wanted != self.renewal.0 || cx.is_due(self.renewal.1) {
-            // One lost packet must not cost the turn, and neither must a slow path. So a late request gets company.
+            // Neither a lost packet nor a slow path may cost the turn. So send the next request
+            // before this one times out.
             let (again, timeout) = if wanted.is_some() { (t / 8, t / 2) } else { (t / 2, t) };
             self.renewal = (wanted, cx.now + again);
             cx.wake_at(self.renewal.1);

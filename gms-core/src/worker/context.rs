@@ -1,4 +1,8 @@
-//! What the jobs of a worker share: the clocks, the members, and the calls that are under way.
+//! The state that all jobs of a worker share: clocks, members and requests in flight.
+//!
+//! Each job has a *claim* (a registration for its role) at one member. The worker advances one job
+//! at a time, and passes it this context. The job uses it to send requests, emit outputs and set
+//! its next wake-up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -13,7 +17,9 @@ use crate::time::Timestamp;
 #[derive(Debug, Default)]
 pub(super) struct Context {
     pub(super) now: Timestamp,
+    /// The driver's last reading of the wall clock.
     pub(super) clock: Reading,
+    /// Whether the worker's only member runs in this process.
     pub(super) is_own_member: bool,
     pub(super) uses_sessions: bool,
     pub(super) open_timeout: Duration,
@@ -25,10 +31,11 @@ pub(super) struct Context {
     pub(super) claims: BTreeMap<ClaimId, JobId>,
     pub(super) in_flight: BTreeMap<u64, Sent>,
     pub(super) outputs: VecDeque<Output>,
-    /// The job that is being advanced, and the earliest time for which it has asked.
+    /// The job that is being advanced.
     pub(super) job: Option<JobId>,
+    /// The earliest wake-up that this job has requested.
     pub(super) wakes_at: Timestamp,
-    /// The same by the clock of a member's schedules.
+    /// Its wake-up by wall clock: a member's index, and a time on that member's schedule clock.
     pub(super) alarm: Option<(usize, u64)>,
     pub(super) last_id: u64,
 }
@@ -37,22 +44,24 @@ pub(super) struct Context {
 #[derive(Debug, Default)]
 pub(super) struct Member {
     pub(super) is_local: bool,
-    /// Until when each claim renews by itself, because the member has refused a session.
+    /// Until when each claim renews by itself, because the member has rejected a session (a batched
+    /// renewal).
     pub(super) lacks_sessions_until: Timestamp,
     pub(super) member_timeout: Duration,
+    /// The last reported cluster time: the wall-clock time that a majority of voters has reached.
     pub(super) cluster_time: Option<Reading>,
     pub(super) session: Session,
-    /// How many calls wait there for the news of a single claim.
+    /// How many long polls for single claims are open at this member.
     pub(super) watches: usize,
     /// When jobs are due by that member's cluster time, which may step.
     pub(super) alarms: BTreeSet<(u64, JobId)>,
 }
 
-/// A time in milliseconds since 1970, and when it was told.
+/// A wall-clock time in milliseconds since 1970, and the monotonic time at which it was received.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Reading(pub(super) u64, pub(super) Timestamp);
 
-/// A call that has no answer yet.
+/// A request in flight.
 #[derive(Debug)]
 pub(super) struct Sent {
     pub(super) job: Option<JobId>,
@@ -97,11 +106,14 @@ impl Context {
         self.stopped_at.is_some()
     }
 
-    /// The clock by which schedules are due. The member may be on another host, and one of release 0.1.2 tells no time.
+    /// Returns the clock that decides when runs are due: the cluster time, or the local clock if
+    /// that is slightly behind.
     fn schedule_clock(&self, member: &Member) -> Reading {
+        // A member of release 0.1.2 reports no time.
         let Some(told) = member.cluster_time else { return self.clock };
         let [cluster, own] =
             [told, self.clock].map(|Reading(ms, at)| Duration::from_millis(ms) + self.now.since(at));
+        // The member may be on another host, and a run must not start early by this host's clock.
         if owners_time(cluster, own, member.member_timeout) == own { self.clock } else { told }
     }
 

@@ -1,4 +1,7 @@
-//! Sums a host's crontab up in the reports of its candidates.
+//! Summarises this host's copy of a crontab as checksums.
+//!
+//! `gms cron` sends one report for the whole crontab and one for each job. The cluster compares the
+//! hosts' reports to find out which jobs were deleted on purpose.
 
 use std::collections::BTreeMap;
 
@@ -6,25 +9,28 @@ use crate::model::crontab::{CrontabReport, FLAWED_MAX, FileId, Files, Part};
 use crate::roles::key_hash;
 use crate::wire::decode::{read_large_value, value_bytes};
 
-/// The files of one crontab as this host has read them. Add each path, then its files, each followed by its jobs.
+/// The files of one crontab as this host has read them. Add each path, then its files, each
+/// followed by its jobs.
 #[derive(Debug, Default)]
 pub struct CrontabCopy {
     files: Files,
-    /// The file that was added last.
+    /// The bit of the path that was added last.
     path: u8,
+    /// A checksum of the name of the file that was added last.
     name: u32,
     lines: BTreeMap<String, Part>,
 }
 
 impl CrontabCopy {
-    /// Adds a file or folder of the command line. A folder is valid if it could be listed and has any entry.
+    /// Adds a file or folder of the command line. A folder is valid if it could be listed and has
+    /// any entry.
     pub fn add_path(&mut self, is_valid: bool) {
         // From the eighth on, paths share a bit, and count as valid only together.
         (self.path, self.name) = (self.path.saturating_mul(2).clamp(1, 0x80), 0);
         *(if is_valid { &mut self.files.read } else { &mut self.files.unread }) |= self.path;
     }
 
-    /// Adds a file of that folder.
+    /// Adds a file of the folder that was added last.
     pub fn add_file(&mut self, name: &[u8], is_valid: bool) {
         self.name = key_hash(name);
         if !is_valid && self.files.flawed.len() < FLAWED_MAX {
@@ -39,7 +45,8 @@ impl CrontabCopy {
         self.lines.insert(name.into(), Part::Line(FileId { path: self.path, name: self.name }, content));
     }
 
-    /// Returns the reports for the crontab's `role` and for each job. `location` tells the copies on one host apart.
+    /// Returns the reports for the crontab's `role` and for each job. `location` tells the copies
+    /// on one host apart.
     pub fn reports(
         self,
         role: &str,
@@ -59,12 +66,12 @@ impl CrontabCopy {
 }
 
 impl CrontabReport {
-    /// Returns the form in which a client sends it.
+    /// Encodes the report, for a client to send to its member.
     pub fn to_bytes(&self) -> Vec<u8> {
         value_bytes(self)
     }
 
-    /// Reads that form.
+    /// Decodes a report. Returns `None` if it is invalid.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         read_large_value::<Self>(bytes)
             .filter(|it| it.files().is_none_or(|files| files.flawed.len() <= FLAWED_MAX))

@@ -1,6 +1,10 @@
-//! How a job is doing on this host, and the backoff before its program starts again.
+//! Tracks a job's health on this host, and the backoff before its program restarts.
 //!
-//! The host has no role during a backoff, so another one can take over at once.
+//! A host that retried a broken program in place would keep the job from a host where it works. So
+//! during a backoff, or while its health check fails, the host reports itself unfit. It then gets
+//! no turn (term of ownership), and another host can take over at once.
+//!
+//! Waiting proves nothing, so only a long turn without a failure resets the backoff.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +16,13 @@ use crate::model::crontab::CrontabReport;
 use crate::roles::{Report, Unfit};
 use crate::time::Timestamp;
 
-/// The pause doubles each time: where the program fails on all hosts, each turn costs the cluster some views.
+/// The first pause. It doubles each time, because a program that fails on all hosts costs the
+/// cluster several views per turn.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// After so long without a failure, the trouble is over.
+/// After this long without a failure, the program no longer counts as failing.
 const CALM: Duration = Duration::from_secs(60);
-/// So many failures in a row make a program count as failing.
+/// This many failures in a row make a program count as failing.
 const FAILURES_MAX: u32 = 3;
 
 #[derive(Debug, Default)]
@@ -39,7 +44,7 @@ pub(super) struct Fitness {
 }
 
 impl JobSpec {
-    /// Returns the report with which the job's first claim is opened.
+    /// Returns the health report with which the job first registers at a member.
     pub fn first_report(&self) -> Report {
         Fitness::new(self).report()
     }
@@ -76,7 +81,7 @@ impl Fitness {
     }
 
     pub(super) fn begin_turn(&mut self, now: Timestamp) {
-        // With many hosts, each waits long enough between its turns to calm down.
+        // Restore the flag. With many hosts, the wait between two turns is long enough to clear it.
         (self.is_failing, self.calm_at) = (self.failures >= FAILURES_MAX, Some(now + CALM));
     }
 
@@ -84,7 +89,7 @@ impl Fitness {
         self.calm_at = Some(self.pause_ends.unwrap_or(now) + CALM);
     }
 
-    /// Begins a pause, because the program has ended with this code.
+    /// Starts a backoff after the program has ended with this code.
     pub(super) fn back_off(&mut self, cx: &mut Context, code: i32) {
         self.last_pause = (self.last_pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
         self.pause_ends = Some(cx.now + self.last_pause);
@@ -94,7 +99,8 @@ impl Fitness {
         (self.restarts, self.last_exit) = (self.restarts.saturating_add(1), Some(code));
     }
 
-    /// Begins a pause that is just long enough for another host to get the role, even one with a lower priority.
+    /// Starts a pause that is just long enough for another host to get the role, even one with a
+    /// lower priority.
     pub(super) fn step_aside(&mut self, now: Timestamp) {
         self.pause_ends = Some(now + PAUSE_MIN);
     }

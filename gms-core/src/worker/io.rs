@@ -1,4 +1,9 @@
-//! What a driver tells a worker, and what it does for it.
+//! The inputs and outputs of the worker, the state machine that runs a process's jobs.
+//!
+//! Its driver does the I/O: it calls members, and starts and stops programs. A *claim* is a job's
+//! registration for a role at a member, and a *turn* is one term of ownership. A *guardian* is a
+//! separate process that stops the program at the turn's deadline, even if the worker hangs. A
+//! *notice* is a failure notification, which the user's hook command delivers.
 
 use std::time::Duration;
 
@@ -15,18 +20,22 @@ use crate::token::Token;
 pub enum Input {
     /// The time of [`Worker::poll_timeout`](super::Worker::poll_timeout) has come.
     Timeout,
-    /// The time in milliseconds since 1970: an own member's cluster time, or else the wall clock. Tell it first, and
-    /// then every second. A client prefers what its member says, unless that is a little later.
+    /// The time in milliseconds since 1970: the cluster time of a member in this process, or else
+    /// the wall clock.
+    ///
+    /// Send it first, and then every second. A client prefers its member's time, unless that is
+    /// slightly later.
     Clock(u64),
     /// Adds a job. It retires an earlier one with the same name, and begins when that has finished.
     Add(JobId, JobSpec),
-    /// Stops all jobs. Once a second has passed, a further one also stops the runs that got time to finish.
+    /// Stops all jobs. Another `Stop`, at least a second later, also stops the runs that were
+    /// allowed to finish.
     Stop,
-    /// The member at this place runs on the worker's host.
+    /// The member with this index runs on the worker's host.
     Local(usize),
-    /// The request with this id has ended.
+    /// The response to the request with this id.
     Answer(u64, Result<Answer, Obstacle>),
-    /// An own member has news for a claim whose opening it has answered.
+    /// An update to an open claim, from the member in this process.
     News(ClaimId, Result<Status, Obstacle>),
     /// Something has happened to one job.
     Job(JobId, JobInput),
@@ -43,11 +52,12 @@ pub enum JobInput {
     Crontab(CrontabReport),
     /// The verdict of the health checks has changed.
     Health(Result<(), String>),
-    /// What the report says if there is no other trouble. An error counts as failing.
+    /// The text for the health report if there is no other trouble. An error counts as failing.
     Detail(Result<String, String>),
     /// Whether a signal has suspended a process of the program.
     Suspended(bool),
-    /// The program has left work in the background, and the driver has cut that short. It comes just before its end.
+    /// The program left work in the background, and the driver has killed it. This comes just
+    /// before `Ended`.
     Daemonized,
     /// The program and all its descendants have ended. Each start gets exactly one.
     Ended(Ended),
@@ -60,7 +70,7 @@ pub enum JobInput {
 /// How one run of the program ended. The numbers are exit codes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ended {
-    /// Nobody stopped it.
+    /// It exited without being stopped.
     ByItself(i32),
     /// The worker or a guardian stopped it.
     Told(i32),
@@ -86,7 +96,8 @@ pub enum Output {
 /// What the driver has to do for one job.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum JobOutput {
-    /// Whether a scheduled run is near. Many may be due at once, and preparing them then would delay them all.
+    /// Whether a scheduled run is near. Many may be due at once, and preparing them then would
+    /// delay them all.
     Standby(bool),
     /// Start the program.
     Start(Start),
@@ -94,10 +105,12 @@ pub enum JobOutput {
     Extend(Timestamp),
     /// Stop the program.
     Stop,
-    /// Have the run's member keep its output. The turn lasts until then, because the next owner may fetch it.
+    /// Store the run's output at its member. The turn lasts until that is done, because the next
+    /// owner may fetch it.
     Record(Run, RunEnd),
-    /// Run the hook for this notice. The member at this place can find the run's output. The number is 0 if the
-    /// cluster is too old to hold notices, or if the time is only overdue.
+    /// Run the hook for this notice. The member with this index can find the run's output. The
+    /// notice's number is 0 if the cluster is too old to store notices, or if a run is only
+    /// overdue.
     Notify(Notice, usize),
     /// Kill that hook, and don't report its end. The next owner repeats the notice.
     CancelNotice,
@@ -107,10 +120,10 @@ pub enum JobOutput {
     Finished(Finish),
 }
 
-/// The terms of one run of the program.
+/// The parameters of one run of the program.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Start {
-    /// The place of the member that gave the turn.
+    /// The index of the member that granted the turn.
     pub member: usize,
     /// The claim that has the turn.
     pub claim: ClaimId,
@@ -118,7 +131,8 @@ pub struct Start {
     pub token: Token,
     /// The cluster's member timeout.
     pub member_timeout: Duration,
-    /// When the program must have ended, even if the worker is frozen. For an own member, its lease says that.
+    /// When the program must have ended, even if the worker is frozen. With a member in this
+    /// process, that member's lease applies instead.
     pub deadline: Timestamp,
     /// The attempt, if the job has a schedule.
     pub run: Option<Run>,
@@ -142,7 +156,7 @@ pub enum Finish {
     Stopped,
     /// It ends with its program, which had this exit code.
     Exited(i32),
-    /// It got no turn, and asks no more.
+    /// It got no turn, and has stopped trying.
     GaveUp(Obstacle),
     /// No member answered while it waited for its lock.
     Unanswered,
@@ -150,7 +164,7 @@ pub enum Finish {
     LockLost,
 }
 
-/// What people may want to know about a job.
+/// An event for a job's log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
     /// A turn has begun.
@@ -161,15 +175,15 @@ pub enum Event {
     HandingOver,
     /// The job waits because of this trouble.
     StillWaiting(String),
-    /// A job of a crontab was refused, and asks again.
+    /// A member has rejected a job of a crontab, which will try again.
     Refused(String),
     /// The schedule's progress has changed.
     Progress(Box<Progress>),
     /// Some of the job's options have no effect until all members are upgraded.
     NeedsUpgrade,
-    /// The program has ended with this code, and this host pauses for so long.
+    /// The program has ended with this code, and this host pauses for this long.
     Backoff(i32, Duration),
-    /// The worker stops, and the run gets so long to finish.
+    /// The worker is stopping, and the run gets this long to finish.
     Finishing(Duration),
     /// The job ends, and no member is known to have the result of its last run.
     ResultLost,
@@ -177,7 +191,7 @@ pub enum Event {
     NoticeSent,
     /// The hook has failed for this reason, and runs again.
     NoticeFailed(String),
-    /// The hook has failed so many times, and runs no more for this notice.
+    /// The hook has failed this many times, and is not retried for this notice.
     NoticeDropped(String, u32),
     /// The last run of a removed job is over.
     Removed,

@@ -1,4 +1,11 @@
-//! One job: takes one turn after another, and runs its program in each.
+//! The life cycle of one job in a worker: a service, a scheduled job, or a command under a lock.
+//!
+//! The job keeps a claim (a registration for its role) open at a member, and waits for a *turn*,
+//! one term of ownership. It runs its program in that turn, releases the turn, and then waits
+//! again, backs off or finishes.
+//!
+//! Two hosts must never run the job at once. So the program starts only within a turn, is stopped
+//! when the turn ends, and must have exited before the turn is released.
 
 use std::time::Duration;
 
@@ -13,7 +20,8 @@ use super::scheduler::{Parts, Scheduler};
 use super::spec::{JobKind, JobSpec};
 use crate::time::Timestamp;
 
-/// Hosts that drop a job together must each find the others gone.
+/// How often to ask each member to forget a removed job. That fails until all other hosts have
+/// dropped it too.
 const FORGET_ROUNDS: usize = 10;
 const FORGET_PAUSE: Duration = Duration::from_secs(1);
 
@@ -117,7 +125,7 @@ impl Job {
         }
     }
 
-    /// Does what follows from the last input and from the time. Returns why the job is over, if it is.
+    /// Advances the job after an input or a timeout. Returns why the job is over, if it is.
     pub(super) fn advance(&mut self, cx: &mut Context) -> Option<Finish> {
         if cx.is_stopped() {
             self.retire();
@@ -154,8 +162,9 @@ impl Job {
         has_waited.then(|| self.candidate.last_obstacle(cx.now).map_or(Finish::Unanswered, Finish::GaveUp))
     }
 
-    /// Keeps status from missing a job that was removed. The cluster refuses while another host still has it.
-    /// Returns whether that is settled.
+    /// Asks the cluster to forget a removed job, so that status does not report it as missing. The
+    /// cluster rejects that while another host has the job. Returns `true` once no further try
+    /// follows.
     fn forget(&mut self, cx: &mut Context) -> bool {
         let Some((tries, again_at)) = self.removal else { return true };
         if cx.is_due(again_at) {
@@ -168,7 +177,8 @@ impl Job {
         false
     }
 
-    /// Works in the claim's turn, if it has one. Returns what follows, once that is to be given up.
+    /// Drives the program in the current turn, if there is one. Returns the next step once the turn
+    /// should be released.
     fn work(&mut self, cx: &mut Context) -> Option<Next> {
         let claim = self.candidate.claim.as_mut()?;
         claim.refresh(cx);
@@ -225,16 +235,16 @@ impl Job {
         self.candidate.claim.as_mut().expect("a turn has a claim").release();
         self.candidate.outbox.start_over();
         if self.spec.lock().is_some() {
-            // Its claim is for one turn.
+            // A lock's claim lasts for only one turn.
             self.candidate.start_over(cx);
         }
     }
 }
 
-/// Why the program must stop, although nobody has stopped the worker.
+/// Returns the log event for a stop that the user has not requested.
 fn reason_to_stop(kind: &JobKind, claim: &Claim, lease: Lease, is_unfit: bool) -> Option<Event> {
     Some(Event::Stopping(match (kind, &claim.lost) {
-        // Its finish says so.
+        // `Finish::LockLost` reports this instead.
         (JobKind::Lock(_), _) => return None,
         (_, Some(lost)) if lost.reason == Reason::Lapsed => {
             "its member has restarted, or got no renewal in time".into()
@@ -277,7 +287,8 @@ const fn after_service(cx: &Context, ended: Ended, exits: bool) -> Next {
 }
 
 fn after_lock(cx: &Context, ended: Ended, lease: Lease) -> Next {
-    // After a freeze, nobody knows whether the program ended in time.
+    // If this process was frozen past the deadline, it can't know whether the program ended in
+    // time.
     let in_time = cx.now < lease.deadline();
     Next::Finish(match ended {
         Ended::NotStarted => return Next::Wait,

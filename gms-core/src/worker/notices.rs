@@ -1,4 +1,8 @@
-//! Delivers the notices of one turn, one at a time and beside the job's runs.
+//! Delivers a scheduled job's failure notifications ("notices") by running the user's hook.
+//!
+//! The cluster stores each numbered notification until an owner of the job confirms it, so it
+//! survives a takeover. The owner delivers them one at a time, concurrently with the job's runs,
+//! and retries a failed hook with backoff. A notification with number 0 exists only on this host.
 
 use std::time::Duration;
 
@@ -21,12 +25,13 @@ pub(super) struct Notices {
 }
 
 impl Notices {
-    /// Takes a notice that the cluster does not hold, unless it has one already. Returns whether it did.
+    /// Queues a local notification, unless another is being delivered. Returns whether it did.
     pub(super) fn queue(&mut self, notice: Notice) -> bool {
         *self.current.get_or_insert(notice) == notice
     }
 
-    /// Takes the oldest notice, unless it has one already, and starts the hook if it is time.
+    /// Picks the oldest notification if none is being delivered, and starts the hook when a try is
+    /// due.
     pub(super) fn advance(
         &mut self,
         cx: &mut Context,
@@ -43,7 +48,7 @@ impl Notices {
         }
     }
 
-    /// The hook has ended. Returns the notice if no further try follows.
+    /// Handles the end of the hook. Returns the notification if no further try follows.
     pub(super) fn ended(&mut self, cx: &mut Context, result: Result<(), String>) -> Option<Notice> {
         if !std::mem::take(&mut self.is_busy) {
             return None;
@@ -53,7 +58,8 @@ impl Notices {
         planted!(FailedNoticeIsDropped => return std::mem::take(self).current);
         match result {
             Ok(()) => cx.log(Event::NoticeSent),
-            // Only this turn knows of a failure without a number, and it is about to end.
+            // A failure with number 0 is not retried. Only this owner knows of it, and is about to
+            // give the job up.
             Err(why) if self.tries < TRIES_MAX && (number > 0 || notice.is_overdue()) => {
                 cx.log(Event::NoticeFailed(why));
                 self.again_at = cx.now + FIRST_PAUSE * (1 << (self.tries - 1));

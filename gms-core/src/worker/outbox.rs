@@ -1,4 +1,11 @@
-//! The one place that sends an entry again. If a result is lost, its run is repeated.
+//! Resends a scheduled job's newest update (an [`Entry`]) until the cluster has applied it.
+//!
+//! A member may accept an update and die before it reaches a view. So the worker repeats it until
+//! the job's agreed state (its [`Progress`]) has a new version.
+//!
+//! An update that only plans a run can be dropped. A run's result can't, or the next owner would
+//! repeat the run. So a result outlives both the turn (the term of ownership) and the claim (the
+//! job's registration at one member), and is sent again through the next claim.
 
 use std::time::Duration;
 
@@ -7,21 +14,22 @@ use crate::clients::ClaimId;
 use crate::roles::{Entry, Progress};
 use crate::time::Timestamp;
 
-/// The pause between equal entries doubles so many times. Each costs the member time, so a slow one would get slower.
+/// How often the pause between repeats doubles. Each repeat costs the member time, so a slow member
+/// would get slower.
 const DOUBLINGS_MAX: u32 = 4;
 
-/// A job's newest entry. The result of a run stays until a progress shows it, even beyond its turn and its claim.
+/// A job's newest update, and the state of its delivery.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     entry: Option<Entry>,
     is_result: bool,
-    /// How often the present claim has taken it, or refused it for good.
+    /// How often the current claim's member has accepted the update, or rejected it permanently.
     deliveries: u32,
-    /// The claim that took it last, unless its member turned out to have lost that claim.
+    /// The claim that delivered it last, unless the member has since lost that claim.
     taken_by: Option<ClaimId>,
-    /// Whether the job ends, so that one delivery is enough.
+    /// Whether the job is finishing, so that one delivery is enough.
     pub(super) is_last: bool,
-    /// Whether even a member that is cut off will do.
+    /// Whether to deliver even to a member that can't reach a majority.
     pub(super) is_urgent: bool,
     has_failed: bool,
     again_at: Timestamp,
@@ -38,13 +46,14 @@ impl Outbox {
         *self = Self { entry: Some(entry), is_result: true, ..Self::default() };
     }
 
-    /// Drops an entry that is only a plan.
+    /// Drops the update, unless it is a result.
     pub(super) fn withdraw(&mut self) {
         if !self.is_result {
             *self = Self::default();
         }
     }
 
+    /// Drops the update once the progress has left the version that it applies to.
     pub(super) fn confirm(&mut self, progress: &Progress) {
         if self.entry.is_some_and(|entry| entry.after != progress.version) {
             *self = Self::default();
@@ -78,7 +87,8 @@ impl Outbox {
         self.has_failed
     }
 
-    /// The turn or the claim has ended, and the member may have lost the entry with it.
+    /// Restarts delivery after the turn or the claim has ended, because the member may have lost
+    /// the update.
     pub(super) fn start_over(&mut self) {
         planted!(ResultsAreSentOnce => self.is_result = false);
         self.withdraw();
@@ -87,13 +97,16 @@ impl Outbox {
         }
     }
 
-    /// Returns the entry if it is to be sent now. Without a turn no progress can confirm it, so one delivery must do.
+    /// Returns the update if it should be sent now. Without a turn the worker sees no progress, so
+    /// it delivers only once.
     pub(super) fn due(&self, cx: &mut Context, has_turn: bool) -> Option<Entry> {
         let entry = self.entry?;
         planted!(ResultsAreSentOnce => if self.is_result && self.has_failed { return None });
         ((has_turn || self.deliveries == 0) && cx.is_due(self.again_at)).then_some(entry)
     }
 
+    /// Schedules the next repeat. `t` is the member timeout, and `taken_by` is `None` if the
+    /// delivery failed.
     pub(super) fn answered(&mut self, now: Timestamp, t: Duration, entry: Entry, taken_by: Option<ClaimId>) {
         if self.entry != Some(entry) {
             return;

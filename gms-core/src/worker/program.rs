@@ -1,4 +1,8 @@
-//! The program of one turn: whether it runs, and what its driver has been told.
+//! Tracks a job's program during one turn (term of ownership of the job's role).
+//!
+//! The worker does no I/O, so this emits the outputs that make its driver start the program, extend
+//! its deadline and stop it. Assertions check that no program starts or is extended after its
+//! deadline.
 
 use super::claim::Claim;
 use super::context::Context;
@@ -18,17 +22,18 @@ pub(super) enum Program {
         is_stopping: bool,
     },
     Ended(Ended, Timestamp),
-    /// The driver keeps the output of a scheduled run.
+    /// The driver is storing the output of a scheduled run.
     Recording,
 }
 
 /// What a job does after a turn.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Next {
+    /// Wait for the next turn.
     Wait,
     /// A scheduled run has failed, so another host should try the next.
     StepAside,
-    /// The program has ended with this code.
+    /// Pause before the next turn, because the program has ended with this code.
     BackOff(i32),
     Finish(Finish),
 }

@@ -1,4 +1,12 @@
-//! One turn of a scheduled job. The [`Planner`] says what may start, and this runs it and reports the result.
+//! Runs a scheduled job during one turn (term of ownership).
+//!
+//! The [`Planner`] decides which *slot* (scheduled run) may start, from the job's agreed state, its
+//! [`Progress`]. This module starts the program, reports its result as a job update ("entry"), and
+//! passes failure notifications ("notices") to the user's hook.
+//!
+//! The hard case is a program that ends during a shutdown. A finished run must not repeat, but an
+//! interrupted one must. A signal may reach the program before the worker, so the worker waits
+//! briefly before it believes a failure.
 
 use std::time::Duration;
 
@@ -17,13 +25,14 @@ use crate::token::Token;
 const SIGNAL_LAG: Duration = Duration::from_millis(200);
 /// The exit codes of a program that died of SIGINT or SIGTERM.
 const SIGNAL_CODES: [i32; 2] = [130, 143];
-/// The exit code after an operator's stop: that of SIGTERM, even if the program has given up with 0.
+/// The exit code after an operator's stop: that of SIGTERM, even if the program has given up with
+/// 0.
 const CANCELLED: i32 = 143;
-/// Member timeouts after which a time is overdue, as in status.
+/// A scheduled run is overdue after this many member timeouts, as in `gms status`.
 const OVERDUE_TIMEOUTS: u32 = 3;
-/// The driver prepares a run so long before its time.
+/// The driver prepares a run this long before it is due.
 const STANDBY_MS: u64 = 3_000;
-/// The rules of a time zone may change during a long wait.
+/// How often to plan again during a long wait, because the rules of a time zone may change.
 const PLAN_AGAIN: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -34,9 +43,9 @@ pub(super) struct Scheduler {
     /// The newest run that this turn has started.
     run: Run,
     started_at: Timestamp,
-    /// Whether the driver has cut short what that run left in the background.
+    /// Whether the driver has killed work that this run left in the background.
     pub(super) has_killed_work: bool,
-    /// The newest run of which the hook has heard that it holds a time up.
+    /// The newest run that was reported to the hook for delaying the next one.
     warned_of: Option<Run>,
     next: Next,
     /// Whether a run was cut short, and needs another turn.
@@ -77,6 +86,7 @@ impl Scheduler {
         }
     }
 
+    /// Handles the end of the notification hook.
     pub(super) fn notified(&mut self, cx: &mut Context, result: Result<(), String>) {
         if let Some(Notice { number, slot_ms, .. }) = self.notices.ended(cx, result)
             // A lower wire version may have dropped the notice while its hook ran.
@@ -86,7 +96,7 @@ impl Scheduler {
         }
     }
 
-    /// Returns what follows, once the turn is to be given up.
+    /// Advances the turn. Returns the job's next step once the turn should be released.
     pub(super) fn advance(&mut self, cx: &mut Context, mut job: Parts<'_>) -> Option<Next> {
         if let Program::Ended(ended, at) = *job.program {
             self.conclude(cx, &mut job, ended, at);
@@ -101,7 +111,7 @@ impl Scheduler {
             {
                 job.program.stop(cx);
             }
-            // A run may take days or hang, and no notice must wait for its end.
+            // A run may take days or hang, so notifications must not wait for its end.
             self.skip_lost_slots(cx, &mut job);
             self.warn_of_overdue_slot(cx, &job);
             self.notify(cx, &job);
@@ -124,7 +134,8 @@ impl Scheduler {
         self.notices.advance(cx, job.claim.member, oldest);
     }
 
-    /// Otherwise the hook of a daily job would hear of a hang only a day after the next time.
+    /// Notifies the hook once if the current run makes the next one overdue. Otherwise a hung daily
+    /// job would be reported a day later.
     //= docs/protocol.md#sc-14
     fn warn_of_overdue_slot(&mut self, cx: &mut Context, job: &Parts<'_>) {
         if !job.spec.has_notices || self.warned_of == Some(self.run) {
@@ -144,6 +155,7 @@ impl Scheduler {
         }
     }
 
+    /// Proposes to count as missed the slots that the current run has displaced.
     fn skip_lost_slots(&mut self, cx: &mut Context, job: &mut Parts<'_>) {
         let (Some(progress), false) = (job.claim.progress(), job.lease.is_over) else { return };
         self.log(cx, &progress);
@@ -163,7 +175,7 @@ impl Scheduler {
         claim.progress().is_some_and(|progress| progress.stop_ms == Some(self.run.slot_ms))
     }
 
-    /// Whether the worker stops, and the run has had its time to finish.
+    /// Whether the worker is stopping, and the run has used up its time to finish.
     fn has_had_time(&mut self, cx: &mut Context, spec: &ScheduleSpec) -> bool {
         let Some(stopped_at) = cx.stopped_at else { return false };
         if !spec.finish_timeout.is_zero() && !std::mem::replace(&mut self.is_finishing, true) {
@@ -202,7 +214,8 @@ impl Scheduler {
                 (self.run, self.started_at) = (run, cx.now);
                 job.program.start(cx, job.claim, Some(run));
             }
-            // A result that was sent counts without this host. Only a notice needs it to wait for the cluster.
+            // A result that was sent applies without this host. Wait for the cluster only to
+            // deliver a notification.
             _ if must_stop && !(job.spec.has_notices && cx.is_stopped()) => return true,
             Step::Done => return !self.notices.is_busy,
             Step::Wait(until_ms) => self.wait(cx, member, until_ms),
@@ -232,7 +245,7 @@ impl Scheduler {
         }
     }
 
-    /// Tells the cluster how the run ended, even if the turn has ended too.
+    /// Reports how the run ended, even if the turn has ended too.
     fn conclude(&mut self, cx: &mut Context, job: &mut Parts<'_>, ended: Ended, at: Timestamp) {
         let Some((mut end, mut code)) = judge(cx, job.spec, ended, self.has_killed_work, at) else { return };
         if !matches!(end, RunEnd::Finished(_)) && self.is_cancelled(job.claim) {
@@ -255,6 +268,7 @@ impl Scheduler {
         }
         self.set_standby(cx, false);
         let failure = outcome.filter(|outcome| *outcome != Outcome::Exited(0));
+        // A cluster with old members stores no notifications, so create one locally.
         if let Some(outcome) = failure
             && job.spec.has_notices
             && job.claim.progress().is_some_and(|progress| !progress.has_orders)
@@ -273,7 +287,8 @@ impl Scheduler {
     }
 }
 
-/// What the program's end means, and the code for a job that exits. `None` while a signal may still explain it.
+/// Returns what the program's end means for the run, and the exit code for a job that exits with
+/// it. Returns `None` while a stop signal may still arrive.
 //= docs/protocol.md#sc-24
 fn judge(
     cx: &mut Context,
@@ -292,8 +307,9 @@ fn judge(
             (RunEnd::Finished(Outcome::Exited(0)), Some(0))
         }
         Ended::ByItself(code) => {
-            // Ctrl-C and some service managers signal the program together with this process. It may handle
-            // the signal and exit with a code of its own. A success is reported without delay.
+            // Ctrl-C and some service managers signal the program together with this process. It
+            // may handle the signal and exit with a code of its own. A success is reported without
+            // delay.
             let may_have_signal = spec.finish_timeout.is_zero() || SIGNAL_CODES.contains(&code);
             if may_have_signal && cx.is_stopped() {
                 (RunEnd::Stopped, Some(code))

@@ -1,4 +1,11 @@
-//! Renews all claims at one member with one request at a time, which also waits for their news.
+//! Renews all of a worker's claims (registrations for roles) at one member with a single request.
+//!
+//! A crontab may have a thousand claims, too many to renew one by one. In a *session*, the member
+//! remembers which turn (term of ownership) each claim renews, so requests and responses carry only
+//! changes. A request without changes is a long poll for updates.
+//!
+//! A lost response would hide some changes. So if a response is overdue, the worker starts a new
+//! session and lists all claims again. Throughout, `t` is the member timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,9 +17,10 @@ use crate::token::Token;
 
 /// Keeps renewals below the member's limit on requests, however short the member timeout is.
 const PAUSE_MIN: Duration = Duration::from_millis(3);
-/// A member that was killed is back after about 100 ms, and its turns pass on as soon as their holders notice.
+/// The longest pause before a retry. A killed member is back after about 100 ms, and its roles pass
+/// on as soon as their clients notice.
 const RETRY_MAX: Duration = Duration::from_millis(50);
-/// A busy member may need so long for each claim that a renewal lists.
+/// A busy member may need this long for each claim that a renewal lists.
 const TIME_PER_CLAIM: Duration = Duration::from_millis(1);
 
 /// The pause after a renewal has failed.
@@ -20,7 +28,8 @@ pub(super) fn retry_pause(t: Duration) -> Duration {
     (t / 50).clamp(PAUSE_MIN, RETRY_MAX)
 }
 
-/// How long a renewal can wait. Two may get lost before the guardians would send SIGTERM.
+/// Returns how long the next renewal can wait. Two renewals may get lost before the program would
+/// get SIGTERM.
 pub(super) fn renewal_interval(remaining: Duration, t: Duration) -> Duration {
     (remaining.saturating_sub(t / 4) / 3).min(t / 4).max(t / 50).max(PAUSE_MIN)
 }
@@ -29,22 +38,23 @@ pub(super) fn renewal_interval(remaining: Duration, t: Duration) -> Duration {
 pub(super) struct Session {
     /// Counts the sessions at this member.
     pub(super) number: u64,
-    /// Whether the member has answered in this one.
+    /// Whether the member has responded in this session.
     pub(super) is_established: bool,
     /// The turn that each claim names.
     pub(super) claims: BTreeMap<ClaimId, Option<Token>>,
-    /// What the member has not been told yet.
+    /// The changes that have not been sent yet.
     changed: BTreeMap<ClaimId, Option<Token>>,
     forget: Vec<ClaimId>,
+    /// Whether a change should interrupt the long poll.
     is_urgent: bool,
     in_flight: Option<InFlight>,
     send_at: Timestamp,
     /// No turn ends before this.
     pub(super) earliest_deadline: Timestamp,
-    /// When that was last worked out from all turns.
+    /// When `earliest_deadline` was last computed from all turns.
     pub(super) scanned_at: Timestamp,
     pub(super) heard_at: Timestamp,
-    /// How much longer than its wait the last answer took.
+    /// How long the last response took, beyond its requested wait.
     pub(super) latency: Duration,
 }
 
@@ -55,6 +65,7 @@ struct InFlight {
 }
 
 impl Session {
+    /// Adds a claim to the session, or sets the turn that it renews.
     pub(super) fn name(&mut self, claim: ClaimId, turn: Option<Token>) {
         let before = self.claims.insert(claim, turn);
         if before != Some(turn) {
@@ -66,7 +77,8 @@ impl Session {
     pub(super) fn remove(&mut self, claim: ClaimId) {
         if self.claims.remove(&claim).is_some() {
             self.changed.remove(&claim);
-            // If its closing got lost, the session would keep its turn for ever.
+            // Otherwise, if the request to close the claim got lost, the session would renew its
+            // turn for ever.
             self.forget.push(claim);
             if self.claims.is_empty() {
                 self.restart(Timestamp::ZERO);
@@ -74,7 +86,7 @@ impl Session {
         }
     }
 
-    /// Begins a new session at that time. Without an answer, nobody knows what the old one has shown.
+    /// Starts a new session at `at`, whose first request lists all claims.
     pub(super) fn restart(&mut self, at: Timestamp) {
         self.number += 1;
         (self.is_established, self.in_flight, self.send_at) = (false, None, at);
@@ -93,7 +105,8 @@ impl Session {
             return wakes.then_some((Call::Wake(self.number), t / 2));
         }
         if self.in_flight.is_some() {
-            // One lost packet must not cost the turns. The late request goes on, in case the path is only slow.
+            // One lost packet must not cost the turns. The late request goes on, in case the path
+            // is only slow.
             self.restart(now);
         }
         let claims: Vec<_> = std::mem::take(&mut self.changed).into_iter().collect();

@@ -1,4 +1,8 @@
-//! What a worker is told about its members and its jobs.
+//! The configuration of a worker, the state machine that runs a process's jobs.
+//!
+//! For each job, the worker opens a *claim* (a registration for the job's role) at a member of the
+//! cluster. The job's program runs only during a *turn*, one term of ownership that the member
+//! grants. The *driver* is the caller that does the worker's I/O.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -11,9 +15,10 @@ use crate::token::Token;
 /// Where a worker gets its turns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Members {
-    /// From the member in its own process. Such turns need no renewal, and the driver says when they end.
+    /// From the member in its own process. Such turns need no renewal, and the driver says when
+    /// they end.
     Own,
-    /// As a client, which tries its members in order.
+    /// From members in other processes, which the worker tries in order as their client.
     Remote {
         /// How many addresses it has.
         count: usize,
@@ -24,7 +29,8 @@ pub enum Members {
     },
 }
 
-/// What the worker needs to know of a job. The driver keeps the program, and the options of the claim.
+/// What the worker needs to know of a job. The driver keeps the program, and the options of the
+/// claim.
 #[derive(Clone, Debug)]
 pub struct JobSpec {
     /// The name of the role or lock.
@@ -33,11 +39,12 @@ pub struct JobSpec {
     pub kind: JobKind,
     /// Whether the job finishes when its program has ended.
     pub exits: bool,
-    /// Whether it is unfit until the first health check has passed.
+    /// Whether the job takes no turn until its first health check has passed.
     pub has_health_check: bool,
-    /// Whether it is one of many. It then asks less often, and outlasts a refusal.
+    /// Whether it is one of a crontab's many jobs. It then retries less often, and keeps trying
+    /// after a rejection.
     pub is_in_crontab: bool,
-    /// The version of that crontab, for its first report.
+    /// The version of that crontab, which the job reports when it opens its first claim.
     pub crontab: Option<Arc<CrontabReport>>,
 }
 
@@ -79,13 +86,13 @@ pub struct LockSpec {
     pub is_try: bool,
     /// How long it waits in all.
     pub wait: Duration,
-    /// How long it looks for a member that takes its claim.
+    /// How long it searches for a member that accepts its claim.
     pub connect_timeout: Duration,
 }
 
 /// The times of a schedule, in milliseconds since 1970.
 pub trait Calendar: Debug + Send + Sync {
-    /// Returns the first time after `ms`.
+    /// Returns the time of the first scheduled run after `ms`.
     fn slot_after(&self, progress: &Progress, ms: u64) -> Option<u64>;
 }
 
@@ -100,9 +107,9 @@ pub struct ScheduleSpec {
     pub retries: u32,
     /// The delay before the first retry.
     pub retry_delay: Duration,
-    /// A time that can't start within this counts as missed.
+    /// A run that can't start within this delay counts as missed.
     pub start_within: Option<Duration>,
-    /// Whether the driver can deliver notices.
+    /// Whether the driver can deliver failure notifications.
     pub has_notices: bool,
     /// How long a run may go on when the worker is told to stop.
     pub finish_timeout: Duration,
@@ -136,7 +143,7 @@ impl ScheduleSpec {
         if self.has_notices { planner.with_notices() } else { planner }
     }
 
-    /// Whether it asks for something that a cluster with members of 0.1.2 lacks.
+    /// Whether it uses an option that has no effect while the cluster has members of release 0.1.2.
     pub(super) const fn needs_orders(&self) -> bool {
         self.retries > 0 || self.start_within.is_some() || self.has_notices
     }
