@@ -1,7 +1,15 @@
-//! What a member remembers of its cluster for the next one: the timing, the wire version, the tokens and the schedules.
+//! The snapshot ("memo") that a member carries from one cluster to the next.
 //!
-//! A memo outlives the incarnation, and with a state directory the process. Its [`Summary`] is in the member's record,
-//! where a founder finds it. The schedules are too large for that, so the holders fetch them after the founding.
+//! A cluster that loses its majority is replaced by a newly bootstrapped one. The new cluster must
+//! use larger fencing tokens, wait out the old leases, and repeat no finished run. So each member
+//! keeps the last token, timing, wire version and schedules. With a state directory, they also
+//! survive a restart.
+//!
+//! The member advertises a short [`Summary`] for the bootstrap. The schedules are too large for
+//! that, so the voting members (the seeds, each holding one "seat") fetch them afterwards.
+//!
+//! A view may be decided just before the cluster fails, without being installed. So the snapshot
+//! also includes the schedules that the member has only voted for.
 
 pub(crate) mod durable;
 
@@ -21,19 +29,23 @@ use crate::wire::{Feature, WireVersion, v2};
 
 pub(crate) use crate::view::inherited::Summary;
 
-/// How far a cluster's tokens may have passed those of a memo on disk. Locks make views faster than a disk writes.
+/// How far a cluster's tokens may be ahead of a snapshot on disk. Locks make views faster than a
+/// disk writes.
 pub(crate) const TOKEN_HEADROOM: u64 = 100_000;
 
-/// What a member remembers of its last cluster.
+/// A snapshot of what a member knows about its last cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[doc(alias = "snapshot")]
 pub struct Memo {
     pub(crate) token: Token,
     pub(crate) timing: Timing,
-    /// How long the leases of that cluster, or of one before it, can outlast the member.
+    /// The next startup grace period: how long the leases of this or an earlier cluster can outlast
+    /// the member.
     pub(crate) rest: Duration,
     pub(crate) wire: WireVersion,
     pub(crate) schedules: Option<Schedules>,
-    /// The results that no view had taken, by role. Only a disk has them, after the fields that release 0.1.3 reads.
+    /// Results of runs that reached no view, by role. They exist only on disk, after the fields
+    /// that release 0.1.3 reads.
     #[serde(skip)]
     pub(crate) results: Vec<(String, Entry)>,
 }
@@ -44,12 +56,13 @@ pub(crate) struct Schedules {
     token: Token,
     /// The ballot in which the member voted for that view, unless it installed it.
     vote: Option<Ballot>,
-    /// `None` for a sole seed, whose name changes with its address.
+    /// Identifies the seed list. `None` for a sole seed, whose name changes with its address.
     seeds: Option<SeedsTag>,
-    /// The seat whose votes it has all of.
+    /// The member's seat, if it was a voter. The snapshot reflects every vote of that seat.
     seat: Option<SeedName>,
-    /// A disk may lack the last votes.
+    /// Whether the snapshot comes from disk, and so may lack the last votes.
     pub(crate) is_from_disk: bool,
+    /// Whether runs waited until a majority had synced them to disk.
     pub(crate) is_durable: bool,
     /// Whether some disks may still say that they are durable.
     pub(crate) was_durable: bool,
@@ -62,7 +75,9 @@ impl Memo {
         self.token
     }
 
-    /// How long a new cluster has to wait for the leases of its cluster.
+    /// Returns the startup grace period: how long a new cluster must wait for the old leases to
+    /// expire.
+    #[doc(alias = "startup grace period")]
     pub const fn rest(&self) -> Duration {
         self.rest
     }
@@ -87,25 +102,25 @@ impl Memo {
         }
     }
 
-    /// The memo as the next process may believe it. A member without a seat stores no schedules.
+    /// Returns the form to store on disk. A non-voting member stores no schedules.
     pub(crate) fn for_disk(mut self) -> Self {
         self.schedules.take_if(|schedules| schedules.seat.is_none());
         self.schedules.iter_mut().for_each(|schedules| schedules.is_from_disk = true);
         self
     }
 
-    /// Takes it that a cluster has gone on without writing here.
+    /// Marks the snapshot as stale, because a cluster has run since without updating it.
     #[cfg(feature = "runtime")]
     pub(crate) fn distrust(&mut self) {
         // That cluster may have had older members, which must be let in again.
         self.wire = WireVersion::COMMON;
         self.results.clear();
-        // The token and the rest stay, because larger ones are always safe.
+        // The token and the grace period stay, because larger ones are always safe.
         let schedules = self.schedules.get_or_insert_default();
         (schedules.seeds, schedules.is_durable) = (Some(SeedsTag::default()), false);
     }
 
-    /// Whether a disk that has `stored` needs this one.
+    /// Whether this snapshot differs enough from `stored` to be written to disk.
     pub(crate) fn outdates(&self, stored: &Self) -> bool {
         fn content(memo: &Memo) -> impl PartialEq {
             let schedules = memo.schedules.as_ref();
@@ -122,7 +137,7 @@ impl Memo {
         if results.is_empty() { value_bytes(self) } else { value_bytes(&(self, results)) }
     }
 
-    /// The memo in `bytes`, if a cluster could have left it. Later builds may append fields.
+    /// Decodes a snapshot, and rejects implausible values. Later builds may append fields.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (mut memo, results): (Self, Vec<Vec<u8>>) =
             read_large_value(bytes).or_else(|| Some((read_large_value(bytes)?, Vec::new())))?;
@@ -134,13 +149,14 @@ impl Memo {
 }
 
 impl Schedules {
-    /// Those of `view` as `me` has them. With a ballot, it has only voted for that view in `base`.
+    /// Copies the schedules of `view`. If `vote` is set, `me` is still in `base` and has only voted
+    /// for `view`.
     fn of(view: &View, me: &Member, base: &View, vote: Option<Ballot>) -> Self {
         Self {
             token: view.token(),
             vote,
             seeds: seeds_of(base),
-            seat: me.seat.clone().filter(|_| base.is_holder(&me.id)),
+            seat: if base.is_holder(&me.id) { me.seat.clone() } else { None },
             is_from_disk: false,
             // The vote may have lost.
             is_durable: base.has_durable_schedules() && view.has_durable_schedules(),
@@ -151,12 +167,12 @@ impl Schedules {
         }
     }
 
-    /// Orders memos by age, as Paxos orders votes.
+    /// Returns a key that orders snapshots by age, as Paxos orders votes.
     pub(crate) fn rank(&self) -> impl Ord + use<> {
         (self.token, self.vote.is_none(), self.vote, !self.is_distrusted())
     }
 
-    /// Whether a later cluster has left it than `other`.
+    /// Whether this snapshot comes from a later cluster than `other`.
     pub(crate) const fn succeeds(&self, other: &Self) -> bool {
         self.token.0.saturating_sub(other.token.0) > TOKEN_HEADROOM
     }
@@ -170,7 +186,8 @@ impl Schedules {
         self.seeds == Some(SeedsTag::default())
     }
 
-    /// Whether it has all that the seat of `holder` has agreed to, or on disk all that the seat has called synced.
+    /// Whether the snapshot has every vote cast for the seat of `holder`. One from disk has only
+    /// what that seat reported as synced.
     //= docs/protocol.md#sc-8
     pub(crate) fn is_intact(&self, holder: &Member, view: &View, trusts_disks: bool) -> bool {
         self.seat.is_some()
@@ -184,7 +201,7 @@ fn seeds_of(view: &View) -> Option<SeedsTag> {
     (view.seats() > 1).then(|| view.seeds().tag())
 }
 
-/// The memo with which an incarnation began, and how much of it still holds.
+/// The snapshot with which an incarnation started, and how much of it still applies.
 #[derive(Debug, Default)]
 pub(crate) struct Heritage {
     pub(crate) memo: Option<Memo>,
@@ -204,12 +221,12 @@ impl Heritage {
         self.is_outdated |= view.has_own_schedules() || has_lease && !is_restoring;
     }
 
-    /// Changes whenever the next memo may, apart from a new view.
+    /// Returns the flags that affect the next snapshot, so that the caller can detect a change.
     pub(crate) const fn stage(&self) -> (bool, bool) {
         (self.has_acted, self.is_outdated)
     }
 
-    /// The memo of `me`, which has installed `view` and may have voted for the next.
+    /// Returns the snapshot of `me`, which has installed `view` and may have voted for the next.
     //= docs/protocol.md#st-17
     pub(crate) fn next(
         &self,
@@ -222,19 +239,19 @@ impl Heritage {
         let newest = vote.map_or(view, |(next, _)| next);
         let is_own = self.is_outdated || newest.has_own_schedules();
         if !has_joined && !is_own {
-            // The founding may have failed.
+            // The bootstrap may have failed, so keep the old snapshot.
             return self.memo.clone();
         }
         let inherited = self.memo.as_ref();
-        let older_rest = inherited.filter(|_| !self.has_acted).map_or(Duration::ZERO, |memo| memo.rest);
+        let still_binding = if self.has_acted { None } else { inherited };
+        let older_rest = still_binding.map_or(Duration::ZERO, |memo| memo.rest);
         let own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
         Some(Memo {
             token: view.token(),
             timing: view.timing().clone(),
             rest: view.timing().removal_silence().max(older_rest),
-            // Until the rest is over, members of an older version may still come back.
-            wire: inherited
-                .filter(|_| !self.has_acted)
+            // Until the grace period is over, members of an older version may still return.
+            wire: still_binding
                 .map_or_else(|| view.wire_version(), |memo| memo.wire.min(view.wire_version())),
             schedules: own.or_else(|| inherited?.schedules.clone()),
             results: Vec::new(),
@@ -243,8 +260,8 @@ impl Heritage {
 }
 
 impl View {
-    /// Returns whether this new cluster is still collecting the schedules of the previous one. No scheduled
-    /// job has an owner until it is done.
+    /// Returns whether this new cluster is still collecting the schedules of the previous one. No
+    /// scheduled job has an owner until it is done.
     pub fn is_restoring_schedules(&self) -> bool {
         self.has(Feature::Memos)
             && !self.has_own_schedules()
@@ -256,7 +273,8 @@ impl View {
         self.terms().is_some() || self.schedule_count() > 0
     }
 
-    /// The version of the last cluster, to which a joiner may bring this one down while it rests.
+    /// Returns the previous cluster's wire version. During the startup grace period, a joiner may
+    /// lower this cluster to it.
     pub(crate) fn wire_floor(&self) -> WireVersion {
         Summary::newest(self.records()).map_or(WireVersion::COMMON, |summary| summary.wire)
     }

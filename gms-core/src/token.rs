@@ -1,14 +1,21 @@
-//! The fencing token: one number that only grows, whatever restarts.
+//! The fencing token: a number that grows with every view, even across restarts of the whole
+//! cluster.
+//!
+//! Within a cluster, each view adds one. A new cluster may remember nothing of the previous one, so
+//! it starts from the wall clock. That clock may be behind, so the cluster also starts above every
+//! token that its members do remember.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// How far a new cluster's tokens begin above the largest one that anybody remembers.
+/// How far a new cluster's tokens start above the largest one that its members remember.
 const EPOCH_STEP: u64 = 1000;
 
-/// A number that is larger in every later view, also across restarts of the whole cluster. Hand it to a store with each
-/// write, and let the store refuse a token that is smaller than the largest it has seen.
+/// A fencing token, which is larger in every later view, even after a restart of the whole cluster.
+///
+/// Send it to a store with each write. The store should reject a token that is smaller than the
+/// largest it has seen.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct Token(pub u64);
 
@@ -16,11 +23,13 @@ impl Token {
     /// No token: smaller than that of any view.
     pub const NONE: Self = Self(0);
 
-    /// The largest that is believed. The clock gets there in 146 000 years, and beyond it no cluster could be founded.
+    /// The largest plausible token. The clock reaches it in 146 000 years.
     pub(crate) const MAX: Self = Self(u64::MAX / 4);
 
-    /// Where the tokens of a cluster begin that is founded at `unix_us` microseconds after 1970, by processes that know
-    /// `largest`. Views are decided far more slowly than once a microsecond, so a cluster never overtakes the clock.
+    /// Returns the base of the tokens of a cluster that bootstraps `unix_us` microseconds after
+    /// 1970. `largest` is the largest token that its members remember.
+    ///
+    /// A view takes far longer than a microsecond, so a cluster never overtakes the clock.
     //= docs/protocol.md#st-10
     pub(crate) fn epoch(unix_us: u64, largest: Self) -> u64 {
         planted!(EpochWithoutClock => return EPOCH_STEP);

@@ -1,6 +1,12 @@
-//! Durable schedules: an owner sees a progress only once a majority of the seats has synced it.
+//! Durable schedules: a job's owner acts on a new state only once a majority has it on disk.
 //!
-//! Votes never wait for a disk. Each holder says in its record how far it has synced, so the view shows what is safe.
+//! Otherwise a power cut could erase a run's record, and the run would repeat. Votes never wait for
+//! a disk. Instead, each voting member ("holder") publishes the token of the newest view that it
+//! has synced. The view therefore shows which state is safe.
+//!
+//! A majority turns durability on or off; [`Terms`] holds the setting. After it is turned off, runs
+//! still wait until a majority has synced that change. Otherwise a later cluster would trust stale
+//! disks.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +17,7 @@ use crate::token::Token;
 use crate::view::{Change, View};
 use crate::wire::v3::{self, Extension};
 
-/// What a record says of its member's state directory.
+/// What a member publishes in the view about its state directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Storage {
     pub(crate) wants_durable: bool,
@@ -29,20 +35,20 @@ impl Storage {
     }
 }
 
-/// How far `holder` counts as synced.
+/// Returns the newest view that a voter counts as having synced.
 fn synced(holder: &Member, terms: Terms) -> Token {
-    // This is the way out of hung disks: seeds without a directory can turn durability off.
+    // This is the way out if disks hang: voters without a state directory can turn durability off.
     if terms.is_durable || holder.stores_seeds() { Storage::of(holder).synced } else { Token::MAX }
 }
 
 impl View {
-    /// Returns whether the cluster's schedules survive a restart of every member. `false` until the cluster
-    /// has had a schedule.
+    /// Returns whether the cluster's schedules survive a restart of every member. `false` until the
+    /// cluster has had a schedule.
     pub fn has_durable_schedules(&self) -> bool {
         self.terms().is_some_and(|terms| terms.is_durable)
     }
 
-    /// The newest revision of a progress on which an owner may act.
+    /// Returns the newest revision of a schedule's state that an owner may act on.
     //= docs/protocol.md#sc-9
     pub(crate) fn safe_revision(&self) -> Token {
         planted!(RunsDontWaitForDisks => return Token::MAX);
@@ -57,25 +63,26 @@ impl View {
         }
     }
 
-    /// The view that the holders have to sync, if runs depend on their disks.
+    /// Returns the view that the voters must sync, if runs depend on their disks.
     pub(crate) fn token_to_sync(&self) -> Option<Token> {
         let terms = self.terms().filter(|terms| terms.since != Token::NONE)?;
-        self.newest_revision().filter(|_| terms.is_durable).max(Some(terms.since))
+        if terms.is_durable { self.newest_revision().max(Some(terms.since)) } else { Some(terms.since) }
     }
 
-    /// Whether runs can't count on `holder` for the view with this token.
+    /// Whether a voter has yet to sync the view with this token.
     pub(crate) fn awaits_sync(&self, holder: &Member, token: Token) -> bool {
         planted!(WitnessBlocksRuns => if !holder.stores_seeds() { return false });
         self.terms().is_some_and(|terms| synced(holder, terms) < token)
     }
 
-    /// The terms after `change`, whose view has this token.
+    /// Returns the durability setting after `change`, whose view has this token.
     //= docs/protocol.md#sc-9
     pub(crate) fn terms_after(&self, change: &Change, old: Terms, token: Token) -> Terms {
         let is_majority = |counts: &dyn Fn(&Member) -> bool| {
             self.is_majority(|id| self.member_after(change, id).is_some_and(counts))
         };
-        // Between two majorities the setting stays, so a seed that is down changes nothing.
+        // Only a majority for the opposite value changes the setting, so a voter that is down
+        // changes nothing.
         if is_majority(&|holder| Storage::of(holder).wants_durable != old.is_durable) {
             return Terms { is_durable: !old.is_durable, since: token };
         }
