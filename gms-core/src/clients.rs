@@ -67,7 +67,7 @@ pub struct Clients {
     stopped: StoppedTurns,
     timers: BTreeSet<(Timestamp, ClaimId)>,
     /// The names whose queues need a recheck.
-    touched: BTreeSet<String>,
+    dirty: BTreeSet<String>,
     /// The claims that have an update, with the reason if they have ended.
     updates: BTreeMap<ClaimId, Option<ClaimError>>,
     /// As of the last recheck: the view's token, why the member gets no turns, and whether turns
@@ -95,8 +95,8 @@ impl Clients {
         request: ClaimRequest,
     ) -> Result<(), ClaimError> {
         assert!(!self.claims.contains_key(&id), "the caller uses each id once");
-        if let Some(refusal) = self.refusal(node, &request) {
-            return Err(refusal);
+        if let Some(rejection) = self.rejection(node, &request) {
+            return Err(rejection);
         }
         if !request.waits {
             let deadline = now + node.member_timeout() / 2;
@@ -117,14 +117,14 @@ impl Clients {
             // which finds the conflicts of all new roles.
             self.view = Token::NONE;
         } else {
-            self.touched.insert(name);
+            self.dirty.insert(name);
             self.announce(id);
         }
         Ok(())
     }
 
     /// Returns why `request` must be rejected, if it must.
-    fn refusal(&self, node: &Node, request: &ClaimRequest) -> Option<ClaimError> {
+    fn rejection(&self, node: &Node, request: &ClaimRequest) -> Option<ClaimError> {
         let taken = || ClaimError::Taken(request.name.clone());
         if request.is_own_role() {
             // The application's call has already returned, so a request that does not fit the
@@ -173,18 +173,18 @@ impl Clients {
         let claim = self.claims.get_mut(&id).ok_or(ClaimError::Expired)?;
         let mut state = claim.state(now, node)?;
         if !claim.is_waiting() || claim.request.options.candidate.preempt_after.is_some() {
-            self.touched.insert(claim.request.name.clone());
+            self.dirty.insert(claim.request.name.clone());
         }
         claim.keep_alive((arrived, now), node);
         for (role, token) in named {
             let found = state.turns.binary_search_by(|turn| (&turn.role, turn.token).cmp(&(role, *token)));
-            let (Ok(place), Some(lease)) = (found, claim.leases.get_mut(role)) else { continue };
+            let (Ok(index), Some(lease)) = (found, claim.leases.get_mut(role)) else { continue };
             if lease.until.is_none()
                 && let Some(address) = &claim.request.options.address
             {
                 node.turns_mut().publish(role, address);
             }
-            state.turns[place].valid_for = Some(lease.extend(arrived, node));
+            state.turns[index].valid_for = Some(lease.extend(arrived, node));
             if !claim.request.kind.is_client {
                 // A task of this process reads the member's lease itself.
                 (lease.until, lease.free_at) = (Some(Timestamp::FAR_FUTURE), Timestamp::FAR_FUTURE);
@@ -313,7 +313,7 @@ impl Clients {
         }
         claim.request.options.candidate.set_report(report);
         self.queues.entry(claim.request.name.clone()).and_modify(|queue| queue.is_ranked = true);
-        self.touched.insert(claim.request.name.clone());
+        self.dirty.insert(claim.request.name.clone());
         claim.state(now, node)
     }
 
@@ -330,8 +330,8 @@ impl Clients {
             return Err(ClaimError::Address(text.into()));
         }
         let state = claim.state(now, node)?;
-        let has_begun = |role: &String| claim.leases.get(role).is_some_and(|lease| lease.until.is_some());
-        for turn in state.turns.iter().filter(|turn| has_begun(&turn.role)) {
+        let has_started = |role: &String| claim.leases.get(role).is_some_and(|lease| lease.until.is_some());
+        for turn in state.turns.iter().filter(|turn| has_started(&turn.role)) {
             node.turns_mut().publish(&turn.role, text);
         }
         Ok(state)
@@ -400,7 +400,7 @@ impl Clients {
             if may_differ && claim.refresh_wait_status(node) {
                 changed.push(*id);
                 // The schedule in force decides who is next in line.
-                self.touched.extend(claim.request.is_job().then(|| claim.request.name.clone()));
+                self.dirty.extend(claim.request.is_job().then(|| claim.request.name.clone()));
             }
         }
         changed.into_iter().for_each(|id| self.announce(id));
@@ -413,12 +413,12 @@ impl Clients {
         }
         self.stopped.pass_on(now, node);
         loop {
-            let is_new = self.follow_member(node) | !self.touched.is_empty();
+            let is_new = self.follow_member(node) | !self.dirty.is_empty();
             self.follow_turns(node);
             self.serve(now, node);
             if is_new {
                 for id in self.attempts.keys().copied().collect::<Vec<_>>() {
-                    self.judge_attempt(now, node, id);
+                    self.check_attempt(now, node, id);
                 }
                 self.serve(now, node);
             }
@@ -444,10 +444,10 @@ impl Clients {
         } else {
             self.finish_turns(node, id, &overdue, ClaimError::Expired);
         }
-        self.judge_attempt(now, node, id);
+        self.check_attempt(now, node, id);
     }
 
-    fn judge_attempt(&mut self, now: Timestamp, node: &mut Node, id: ClaimId) {
+    fn check_attempt(&mut self, now: Timestamp, node: &mut Node, id: ClaimId) {
         let Some(attempt) = self.attempts.get(&id) else { return };
         let request = &self.claims[&id].request;
         if let Some(failure) = attempt.failure(now, node, request) {
@@ -467,15 +467,15 @@ impl Clients {
         if is_new {
             (self.obstacle, self.has_secrets) = (obstacle, has_secrets);
             let ranked = self.queues.iter().filter(|(_, queue)| queue.is_ranked);
-            self.touched.extend(ranked.map(|(name, _)| name.clone()));
-            let told = self.claims.iter().filter(|(_, claim)| !claim.request.is_own_role());
-            told.map(|(id, _)| *id).collect::<Vec<_>>().into_iter().for_each(|id| self.announce(id));
+            self.dirty.extend(ranked.map(|(name, _)| name.clone()));
+            let notified = self.claims.iter().filter(|(_, claim)| !claim.request.is_own_role());
+            notified.map(|(id, _)| *id).collect::<Vec<_>>().into_iter().for_each(|id| self.announce(id));
         }
         let Some(view) = node.view().filter(|view| view.token() != self.view) else { return is_new };
         self.view = view.token();
         // A shard that was expected here may have gone elsewhere.
         let shared = self.queues.iter().filter(|(_, queue)| queue.shards.is_some() && queue.claims.len() > 1);
-        self.touched.extend(shared.map(|(name, _)| name.clone()));
+        self.dirty.extend(shared.map(|(name, _)| name.clone()));
         let conflicts = self
             .claims
             .iter()
@@ -494,7 +494,7 @@ impl Clients {
         while let Some(role) = node.poll_changed_role() {
             let name = node.turns().wish_name(&role);
             let Some(queue) = self.queues.get_mut(name) else { continue };
-            self.touched.insert(name.to_owned());
+            self.dirty.insert(name.to_owned());
             match queue.holders.get(&role) {
                 Some(id) => drop(holders.insert(*id)),
                 None => queue.fresh.push(role),
@@ -518,7 +518,7 @@ impl Clients {
 
     /// Offers new turns to clients, and updates the node's role requests.
     fn serve(&mut self, now: Timestamp, node: &mut Node) {
-        while let Some(name) = self.touched.pop_first() {
+        while let Some(name) = self.dirty.pop_first() {
             let Some(queue) = self.queues.get_mut(&name) else { continue };
             let mut served = queue.offer(now, node, &mut self.claims);
             served.extend(queue.even_out(node, &mut self.claims));
@@ -563,7 +563,7 @@ impl Clients {
             node.handle_role_command(&role, RoleCommand::GiveUp(lease.token));
             node.turns_mut().blame(&role, lease.token, cause);
         }
-        self.touched.insert(name.clone());
+        self.dirty.insert(name.clone());
         if claim.is_waiting() || !claim.leases.is_empty() {
             queue.rerank(node, &self.claims, &name);
             return self.announce(id);

@@ -34,9 +34,9 @@ use std::time::Duration;
 use crate::clients::ClaimId;
 use crate::time::Timestamp;
 
-use claim::Claim;
-use context::{Context, Member, Reading, Sent};
-use job::Job;
+use claim::OpenClaim;
+use context::{Context, MemberState, Reading, Sent};
+use job::WorkerJob;
 
 pub use crate::model::crontab::{CRONTAB_PREFIX, CrontabReport};
 pub use calls::{Answer, Call, JobId, Obstacle, Reason, Renewal, Renewed, Request, Status, TurnStatus};
@@ -54,7 +54,7 @@ const SESSION_AGAIN: u32 = 12;
 #[derive(Debug)]
 pub struct Worker {
     cx: Context,
-    jobs: BTreeMap<JobId, Box<Job>>,
+    jobs: BTreeMap<JobId, Box<WorkerJob>>,
     /// The jobs with each name, oldest first. Only the first is at work.
     names: BTreeMap<String, VecDeque<JobId>>,
     timers: BTreeSet<(Timestamp, JobId)>,
@@ -76,7 +76,7 @@ impl Worker {
             is_own_member: members == Members::Own,
             uses_sessions,
             open_timeout,
-            members: (0..count).map(|_| Member::default()).collect(),
+            members: (0..count).map(|_| MemberState::default()).collect(),
             ..Context::default()
         };
         Self { cx, jobs: BTreeMap::new(), names: BTreeMap::new(), timers: BTreeSet::new() }
@@ -101,17 +101,19 @@ impl Worker {
                 }
             }
             Input::Local(member) => self.cx.members[member].is_local = true,
-            Input::Answer(id, answer) => self.answered(id, answer),
-            Input::News(claim, news) => self.update_claim(claim, |claim, cx| claim.hear(cx, now, news)),
+            Input::Answer(id, response) => self.handle_response(id, response),
+            Input::News(claim, update) => {
+                self.update_claim(claim, |claim, cx| claim.handle_status(cx, now, update))
+            }
             Input::Job(id, input) => self.update(id, |job, cx| job.handle(cx, input)),
         }
         while let Some((_, id)) = self.next_timer().filter(|(at, _)| *at <= now) {
             self.update(id, |_, _| {});
         }
-        for place in 0..self.cx.members.len() {
-            let member = &mut self.cx.members[place];
+        for index in 0..self.cx.members.len() {
+            let member = &mut self.cx.members[index];
             if let Some((call, timeout)) = member.session.poll_call(now, member.member_timeout) {
-                self.cx.call(place, timeout, call);
+                self.cx.call(index, timeout, call);
             }
         }
     }
@@ -136,7 +138,7 @@ impl Worker {
         let namesakes = self.names.entry(spec.name.clone()).or_default();
         let earlier = namesakes.back().copied();
         namesakes.push_back(id);
-        let known = self.jobs.insert(id, Box::new(Job::new(self.cx.now, spec, earlier.is_some())));
+        let known = self.jobs.insert(id, Box::new(WorkerJob::new(self.cx.now, spec, earlier.is_some())));
         assert!(known.is_none(), "the driver uses each id once");
         match earlier {
             Some(earlier) => self.update(earlier, |job, _| job.retire()),
@@ -145,7 +147,7 @@ impl Worker {
     }
 
     /// Changes a job unless it has finished, advances it, and sets its timers.
-    fn update(&mut self, id: JobId, change: impl FnOnce(&mut Job, &mut Context)) {
+    fn update(&mut self, id: JobId, change: impl FnOnce(&mut WorkerJob, &mut Context)) {
         let (Some(job), cx) = (self.jobs.get_mut(&id), &mut self.cx) else { return };
         (cx.job, cx.wakes_at, cx.alarm) = (Some(id), Timestamp::FAR_FUTURE, None);
         change(job, cx);
@@ -165,7 +167,7 @@ impl Worker {
         assert!(job.timer > cx.now, "a job that was advanced has nothing due");
     }
 
-    fn update_claim(&mut self, id: ClaimId, change: impl FnOnce(&mut Claim, &mut Context)) {
+    fn update_claim(&mut self, id: ClaimId, change: impl FnOnce(&mut OpenClaim, &mut Context)) {
         if let Some(&job) = self.cx.claims.get(&id) {
             self.update(job, |job, cx| change(job.candidate.claim.as_mut().expect("it is open"), cx));
         }
@@ -185,13 +187,13 @@ impl Worker {
         }
     }
 
-    fn answered(&mut self, id: u64, answer: Result<Answer, Obstacle>) {
+    fn handle_response(&mut self, id: u64, response: Result<Answer, Obstacle>) {
         let sent = self.cx.in_flight.remove(&id).expect("the driver answers each request once");
         self.cx.members[sent.member].watches -= usize::from(matches!(sent.call, Call::Watch(..)));
         if let Some(job) = sent.job.filter(|job| self.jobs.contains_key(job)) {
-            return self.update(job, |job, cx| job.answered(cx, sent, answer));
+            return self.update(job, |job, cx| job.handle_response(cx, sent, response));
         }
-        match (&sent.call, answer) {
+        match (&sent.call, response) {
             (Call::RenewAll(renewal), Ok(Answer::Renewed(renewed))) => self.renewed(&sent, renewal, renewed),
             (Call::RenewAll(renewal), Err(error)) => self.renewal_failed(&sent, renewal, &error),
             // The job has finished meanwhile, so close the new claim.
@@ -211,18 +213,18 @@ impl Worker {
         if is_current {
             member.cluster_time = renewed.cluster_time_ms.map(|ms| Reading(ms, now));
             let is_scan_due = now.since(session.scanned_at) >= member.member_timeout / 16;
-            session.answered();
+            session.handle_response();
             if renewed.valid_for.is_some() || is_scan_due {
                 self.extend_all(sent, &renewed);
             }
         }
-        for (id, news) in renewed.claims {
+        for (id, update) in renewed.claims {
             self.update_claim(id, |claim, cx| {
                 if is_current {
-                    let turn = news.as_ref().ok().and_then(|status| status.turn.as_ref());
+                    let turn = update.as_ref().ok().and_then(|status| status.turn.as_ref());
                     claim.session_turn = turn.filter(|turn| turn.valid_for.is_some()).map(|turn| turn.token);
                 }
-                claim.hear(cx, sent.at, news);
+                claim.handle_status(cx, sent.at, update);
                 let session = &mut cx.members[sent.member].session;
                 session.earliest_deadline = session.earliest_deadline.min(claim.expires_at());
             });
@@ -293,8 +295,9 @@ impl Worker {
 }
 
 /// Sets the job's timer to its next wake-up or the end of its turn, whichever is first.
-fn arm(timers: &mut BTreeSet<(Timestamp, JobId)>, id: JobId, job: &mut Job) {
-    let at = job.candidate.claim.as_ref().map_or(Timestamp::FAR_FUTURE, Claim::expires_at).min(job.wakes_at);
+fn arm(timers: &mut BTreeSet<(Timestamp, JobId)>, id: JobId, job: &mut WorkerJob) {
+    let at =
+        job.candidate.claim.as_ref().map_or(Timestamp::FAR_FUTURE, OpenClaim::expires_at).min(job.wakes_at);
     if at != job.timer {
         timers.remove(&(job.timer, id));
         timers.insert((at, id));

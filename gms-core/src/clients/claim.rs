@@ -17,7 +17,7 @@ use crate::roles::{Cause, Progress, shard_of};
 use crate::time::Timestamp;
 use crate::token::Token;
 
-use super::refusals::{holdup, obstacle};
+use super::refusals::{obstacle, wait_reason};
 use crate::model::claim::{ClaimRequest, ClaimState, ClientTurn};
 use crate::model::refusals::ClaimError;
 
@@ -101,7 +101,7 @@ impl Claim {
 
     /// Whether the client can take a turn under this schedule.
     pub(super) fn is_eligible(&self, schedule: Option<&str>) -> bool {
-        !self.request.is_job() || self.request.options.candidate.said.is_eligible(schedule)
+        !self.request.is_job() || self.request.options.candidate.candidacy.is_eligible(schedule)
     }
 
     /// Returns the cause to record if the turn is given up now.
@@ -110,14 +110,15 @@ impl Claim {
         let reported = if self.request.is_own_role() {
             None
         } else {
-            self.request.options.candidate.said.report.cause()
+            self.request.options.candidate.candidacy.report.cause()
         };
         if self.is_lost && self.request.is_job() { Some(Cause::ClientLost) } else { reported }
     }
 
     /// Returns whether the wait status has changed.
     pub(super) fn refresh_wait_status(&mut self, node: &Node) -> bool {
-        let new = (holdup(node, &self.request), self.progress(node).map(|it| (it.revision, it.has_orders)));
+        let new =
+            (wait_reason(node, &self.request), self.progress(node).map(|it| (it.revision, it.has_orders)));
         std::mem::replace(&mut self.wait_status, new) != self.wait_status
     }
 
@@ -165,7 +166,7 @@ impl Claim {
                 // view matters.
                 self.wait_status.0.clone()
             } else {
-                obstacle(node).or_else(|| holdup(node, &self.request))
+                obstacle(node).or_else(|| wait_reason(node, &self.request))
             },
         })
     }

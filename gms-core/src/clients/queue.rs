@@ -59,12 +59,12 @@ impl Queue {
         let mut line: Vec<_> =
             all.filter(|(_, claim)| claim.is_waiting() || !claim.leases.is_empty()).collect();
         line.sort_by_key(|(_, claim)| {
-            let said = &claim.request.options.candidate.said;
+            let candidacy = &claim.request.options.candidate.candidacy;
             (
                 claim.leases.is_empty(),
-                said.report.unfit.is_some(),
+                candidacy.report.unfit.is_some(),
                 !claim.is_eligible(schedule),
-                Reverse(said.priority),
+                Reverse(candidacy.priority),
             )
         });
         line
@@ -118,7 +118,7 @@ impl Queue {
         let takers =
             self.takers(node, claims).into_iter().take_while(|(_, claim)| Some(claim.request.kind) == kind);
         let mut takers: BTreeSet<_> =
-            takers.enumerate().map(|(place, (id, claim))| (kept(node, claim).count(), place, id)).collect();
+            takers.enumerate().map(|(index, (id, claim))| (kept(node, claim).count(), index, id)).collect();
         for role in std::mem::take(&mut self.fresh) {
             let Some((token, _)) = node.turns().held(&role) else { continue };
             // Lend a turn only if the view marks it as a client's. Otherwise the cluster would
@@ -127,11 +127,11 @@ impl Queue {
             let is_marked = node.view().is_some_and(|view| view.is_client_turn(&role));
             let may_lend =
                 node.turn(&role).is_some() && (is_marked || kind.is_some_and(|kind| !kind.is_client));
-            let Some((load, place, id)) = may_lend.then(|| takers.pop_first()).flatten() else {
+            let Some((load, index, id)) = may_lend.then(|| takers.pop_first()).flatten() else {
                 node.handle_role_command(&role, RoleCommand::GiveUp(token));
                 continue;
             };
-            takers.insert((load + 1, place, id));
+            takers.insert((load + 1, index, id));
             self.holders.insert(role.clone(), id);
             claims.get_mut(&id).expect("it is in the queue").offer(now, node, role, token);
             served.insert(id);
@@ -224,7 +224,7 @@ impl Queue {
                 line.iter().filter(|(_, claim)| !request_options.kind.is_lock && claim.request.is_job());
             request_options.clients = jobs
                 .take(LISTED_MAX)
-                .map(|(_, claim)| claim.request.options.candidate.said.clone())
+                .map(|(_, claim)| claim.request.options.candidate.candidacy.clone())
                 .collect();
         }
         if self.request_options.as_ref() == Some(&request_options) {

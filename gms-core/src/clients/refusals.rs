@@ -90,7 +90,7 @@ pub(super) fn obstacle(node: &Node) -> Option<ClaimError> {
 }
 
 /// Returns why a request waits, unless the reason is its member's state or another owner.
-pub(super) fn holdup(node: &Node, request: &ClaimRequest) -> Option<ClaimError> {
+pub(super) fn wait_reason(node: &Node, request: &ClaimRequest) -> Option<ClaimError> {
     let (view, name) = (node.view()?, &request.name);
     if request.is_job() {
         return view.schedule_conflict(name, request.schedule()).map(ClaimError::from);

@@ -71,7 +71,7 @@ pub(super) struct Sessions {
 struct Session {
     claims: BTreeSet<ClaimId>,
     /// The claims for the next response, with the reason if they have ended.
-    news: BTreeMap<ClaimId, Option<ClaimError>>,
+    updates: BTreeMap<ClaimId, Option<ClaimError>>,
     /// Until this time, a response with updates does not renew the unchanged claims.
     fresh_until: Option<Timestamp>,
     /// Whether another session has taken one of its claims. Further responses would wrongly extend
@@ -83,7 +83,7 @@ impl Sessions {
     /// Notes that a claim has changed or ended.
     pub(super) fn note(&mut self, claim: ClaimId, end: Option<ClaimError>) {
         let Some(&(id, _)) = self.named.get(&claim) else { return };
-        self.session(id).news.insert(claim, end);
+        self.session(id).updates.insert(claim, end);
         self.woken.insert(id);
     }
 
@@ -98,12 +98,12 @@ impl Sessions {
         self.named.insert(claim, (id, turns));
         let session = self.session(id);
         session.claims.insert(claim);
-        session.news.entry(claim).or_default();
+        session.updates.entry(claim).or_default();
     }
 
     fn remove(&mut self, id: SessionId, claim: ClaimId) {
         let session = self.session(id);
-        session.news.remove(&claim);
+        session.updates.remove(&claim);
         if session.claims.remove(&claim) {
             self.named.remove(&claim);
         }
@@ -130,7 +130,7 @@ impl Clients {
     /// Whether a renewal of this session has nothing to wait for.
     #[doc(hidden)]
     pub fn has_news(&self, id: SessionId) -> bool {
-        self.sessions.open.get(&id).is_none_or(|session| session.is_replaced || !session.news.is_empty())
+        self.sessions.open.get(&id).is_none_or(|session| session.is_replaced || !session.updates.is_empty())
     }
 
     pub(crate) fn poll_woken_session(&mut self) -> Option<SessionId> {
@@ -155,10 +155,10 @@ impl Clients {
             self.sessions.add(id, claim, turns);
         }
         let (arrived, session) = (renewal.arrived.min(now), self.sessions.session(id));
-        let mut news = std::mem::take(&mut session.news);
-        let (due, valid_for): (Vec<ClaimId>, _) = if !news.is_empty() && Some(now) < session.fresh_until {
+        let mut updates = std::mem::take(&mut session.updates);
+        let (due, valid_for): (Vec<ClaimId>, _) = if !updates.is_empty() && Some(now) < session.fresh_until {
             // In a burst of updates, don't visit every claim for each response.
-            (news.keys().copied().collect(), None)
+            (updates.keys().copied().collect(), None)
         } else {
             let time = time_to_give(arrived, node);
             session.fresh_until = Some(arrived + time / 16);
@@ -166,13 +166,13 @@ impl Clients {
         };
         let mut claims = Vec::new();
         for claim in due {
-            let news = news.remove(&claim);
+            let updates = updates.remove(&claim);
             match self.renew_named((arrived, now), node, claim) {
-                Ok((_, true)) if news.is_none() => {}
+                Ok((_, true)) if updates.is_none() => {}
                 Ok((state, _)) => claims.push((claim, Ok(state))),
                 Err(why) => {
                     self.sessions.remove(id, claim);
-                    claims.push((claim, Err(news.flatten().unwrap_or(why))));
+                    claims.push((claim, Err(updates.flatten().unwrap_or(why))));
                 }
             }
         }

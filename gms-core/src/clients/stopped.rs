@@ -23,7 +23,7 @@ use crate::wire::Feature;
 use super::{CLAIMS_MAX, ClaimId, Clients};
 
 /// Most releases that are repeated at the fast rate.
-const FEW_WORDS: usize = 128;
+const FEW_RELEASES: usize = 128;
 
 #[derive(Debug, Default)]
 pub(super) struct StoppedTurns {
@@ -39,7 +39,7 @@ impl StoppedTurns {
     /// Returns the pause between repeats. It is longer for many releases, or checking them would
     /// keep the voters from deciding.
     fn repeat_interval(&self, node: &Node) -> Duration {
-        if self.kept.len() > FEW_WORDS { node.member_timeout() / 4 } else { node.member_timeout() / 20 }
+        if self.kept.len() > FEW_RELEASES { node.member_timeout() / 4 } else { node.member_timeout() / 20 }
     }
 
     /// Sends the releases that are due, and drops obsolete ones.

@@ -116,7 +116,7 @@ impl Report {
 /// A candidate as its own member keeps it: the published part, and the preemption timer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Candidate {
-    pub(crate) said: Candidacy,
+    pub(crate) candidacy: Candidacy,
     pub(crate) preempt_after: Option<Duration>,
     preempts_at: Option<Timestamp>,
 }
@@ -132,18 +132,18 @@ impl Candidate {
             detail[..detail.floor_char_boundary(DETAIL_BYTES_MAX)].replace(char::is_control, " ")
         });
         if !may_preempt(&report) {
-            (self.preempts_at, self.said.preempts) = (None, false);
+            (self.preempts_at, self.candidacy.preempts) = (None, false);
         }
-        self.said.report = report;
+        self.candidacy.report = report;
     }
 
     /// Updates the preemption timer. `stands_by` means that the candidate lacks the role, and its
     /// member could take it.
     //= docs/protocol.md#ro-14
     pub(crate) fn count_standby(&mut self, now: Timestamp, stands_by: bool) {
-        let after = if stands_by && may_preempt(&self.said.report) { self.preempt_after } else { None };
+        let after = if stands_by && may_preempt(&self.candidacy.report) { self.preempt_after } else { None };
         self.preempts_at = after.map(|after| self.preempts_at.unwrap_or_else(|| now + after));
-        self.said.preempts = self.preempts_at.is_some_and(|at| at <= now);
+        self.candidacy.preempts = self.preempts_at.is_some_and(|at| at <= now);
     }
 
     pub(crate) const fn preempts_at(&self) -> Option<Timestamp> {
@@ -169,7 +169,7 @@ mod tests {
                 Candidate { preempt_after: Some(Duration::from_secs(1)), ..Candidate::default() };
             candidate.set_report(Report { failing, ..Report::default() });
             [0, 1_000].into_iter().for_each(|ms| candidate.count_standby(Timestamp::from_millis(ms), true));
-            assert_eq!(candidate.said.preempts, !failing);
+            assert_eq!(candidate.candidacy.preempts, !failing);
         }
     }
 }

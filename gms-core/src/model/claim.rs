@@ -66,7 +66,7 @@ impl ClaimRequest {
     }
 
     pub(crate) fn schedule(&self) -> Option<&str> {
-        self.options.candidate.said.schedule.as_deref()
+        self.options.candidate.candidacy.schedule.as_deref()
     }
 
     /// A lock for a task of the member's own process, which needs no renewals and dies with it.

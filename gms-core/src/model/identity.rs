@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn ids_have_the_order_of_their_bytes() {
-        let id = |at: usize| MemberId(std::array::from_fn(|place| if place == at { 0x80 } else { 1 }));
+        let id = |at: usize| MemberId(std::array::from_fn(|index| if index == at { 0x80 } else { 1 }));
         for (a, b) in (0..16).flat_map(|a| (0..16).map(move |b| (id(a), id(b)))) {
             assert_eq!(a.cmp(&b), a.0.cmp(&b.0));
             assert_eq!(a.short().cmp(&b.short()), a.0[..8].cmp(&b.0[..8]));

@@ -73,7 +73,7 @@ impl RoleOptions {
     /// highest.
     #[must_use]
     pub const fn priority(mut self, priority: i32) -> Self {
-        self.candidate.said.priority = priority;
+        self.candidate.candidacy.priority = priority;
         self
     }
 
@@ -95,7 +95,7 @@ impl RoleOptions {
     /// another.
     #[must_use]
     pub fn schedule(mut self, schedule: impl Into<String>) -> Self {
-        self.candidate.said.schedule = Some(schedule.into());
+        self.candidate.candidacy.schedule = Some(schedule.into());
         self
     }
 
@@ -103,7 +103,7 @@ impl RoleOptions {
     /// apart.
     #[must_use]
     pub fn label(mut self, label: impl Into<String>) -> Self {
-        self.candidate.said.label = Some(label.into());
+        self.candidate.candidacy.label = Some(label.into());
         self
     }
 
@@ -134,9 +134,10 @@ impl RoleOptions {
         if !is_job {
             return (!self.candidate.is_plain()).then_some(OptionError::OnlyForRoles);
         }
-        let said = &self.candidate.said;
-        let schedule = said.schedule.clone().filter(|text| !is_schedule(text)).map(OptionError::Schedule);
-        schedule.or_else(|| said.label.clone().filter(|label| !is_name(label)).map(OptionError::Label))
+        let candidacy = &self.candidate.candidacy;
+        let schedule =
+            candidacy.schedule.clone().filter(|text| !is_schedule(text)).map(OptionError::Schedule);
+        schedule.or_else(|| candidacy.label.clone().filter(|label| !is_name(label)).map(OptionError::Label))
     }
 
     /// Returns the address if it is invalid.

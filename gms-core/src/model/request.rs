@@ -69,17 +69,17 @@ impl RoleWish {
 
     /// Whether `sent` already says all that this request does. It may also list given-up shards
     /// that have moved on since.
-    pub(crate) fn is_said_by(&self, told: &Self) -> bool {
-        let says = |shards: &ShardsWish, told: &ShardsWish| {
-            shards.count == told.count
-                && shards.busy == told.busy
-                && shards.given_up.iter().all(|shard| told.given_up.contains(shard))
+    pub(crate) fn is_covered_by(&self, sent: &Self) -> bool {
+        let says = |shards: &ShardsWish, sent: &ShardsWish| {
+            shards.count == sent.count
+                && shards.busy == sent.busy
+                && shards.given_up.iter().all(|shard| sent.given_up.contains(shard))
         };
-        self.role == told.role
-            && self.done <= told.done
-            && match (&self.shards, &told.shards) {
+        self.role == sent.role
+            && self.done <= sent.done
+            && match (&self.shards, &sent.shards) {
                 (None, None) => true,
-                (Some(shards), Some(told)) => says(shards, told),
+                (Some(shards), Some(sent)) => says(shards, sent),
                 _ => false,
             }
     }
@@ -117,9 +117,9 @@ pub(crate) struct Requests {
 impl Requests {
     /// Returns the candidates behind the wish at `index`. A wish without details has one default
     /// candidate.
-    pub(crate) fn candidates(&self, place: usize) -> &[Candidacy] {
+    pub(crate) fn candidates(&self, index: usize) -> &[Candidacy] {
         static BARE: [Candidacy; 1] = [Candidacy::BARE];
-        self.by_wish.get(&place).and_then(|request| request.candidates.as_deref()).unwrap_or(&BARE)
+        self.by_wish.get(&index).and_then(|request| request.candidates.as_deref()).unwrap_or(&BARE)
     }
 }
 

@@ -68,8 +68,8 @@ impl Absences {
         }
         let known = self.own_outdated.filter(|(version, _)| *version == me.version);
         self.own_outdated = (!stuck.is_empty()).then(|| known.unwrap_or((me.version, *now)));
-        let patience = facts.timing().member_timeout * 3 / 4;
-        if self.own_outdated.is_some_and(|(_, since)| now.since(since) >= patience) {
+        let timeout = facts.timing().member_timeout * 3 / 4;
+        if self.own_outdated.is_some_and(|(_, since)| now.since(since) >= timeout) {
             stuck
         } else {
             BTreeSet::new()

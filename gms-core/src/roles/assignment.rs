@@ -72,7 +72,7 @@ pub(crate) fn assign(
         return Vec::new();
     }
     let requests = facts.view.requests_after(change);
-    let next = Next::new(facts, change, &requests, tracker);
+    let next = Assigner::new(facts, change, &requests, tracker);
     let new = next.new_roles();
     let known = facts.view.each_role().map(|role| role.name.as_str());
     let (mut loads, mut open) = (Loads::new(&next.records, &requests), Vec::new());
@@ -138,7 +138,7 @@ pub(crate) fn waiting_roles(facts: &Facts, change: &Change, tracker: &RoleTracke
         return Vec::new();
     }
     let requests = facts.view.requests_after(change);
-    let next = Next::new(facts, change, &requests, tracker);
+    let next = Assigner::new(facts, change, &requests, tracker);
     let new = next.new_roles();
     let waits = |name: &&String| match next.fate(name) {
         Fate::Stays => false,
@@ -157,7 +157,7 @@ pub(crate) fn has_idle_role(
     condemned: &[MemberId],
 ) -> bool {
     let requests = facts.view.requests_after(change);
-    let next = Next::new(facts, change, &requests, tracker);
+    let next = Assigner::new(facts, change, &requests, tracker);
     let new = next.new_roles();
     let mut names = facts.view.each_role().map(|role| &role.name).chain(&new);
     // Too few voters may be left to report an absent owner.
@@ -169,7 +169,7 @@ pub(crate) fn has_idle_role(
 
 /// The inputs of an assignment: the remaining members' records, and each group's shard count.
 /// Joiners are left out, because they have no view yet.
-struct Next<'a> {
+struct Assigner<'a> {
     facts: &'a Facts,
     change: &'a Change,
     tracker: &'a RoleTracker,
@@ -182,7 +182,7 @@ struct Next<'a> {
     protects_clients: bool,
 }
 
-impl<'a> Next<'a> {
+impl<'a> Assigner<'a> {
     fn new(
         facts: &'a Facts,
         change: &'a Change,
@@ -211,7 +211,7 @@ impl<'a> Next<'a> {
     /// Whether the request is for a client or has a schedule, and the next view supports neither.
     //= docs/protocol.md#cl-5
     fn is_barred(&self, member: &Member, role: &str) -> bool {
-        let needs_protection = |(place, _)| member.kind_at(place).is_client || member.is_scheduled_at(place);
+        let needs_protection = |(index, _)| member.kind_at(index).is_client || member.is_scheduled_at(index);
         !self.protects_clients && member.cover(role).is_some_and(needs_protection)
     }
 
@@ -275,8 +275,8 @@ impl<'a> Next<'a> {
         // one member timeout.
         let deaf_after = facts.timing().reaction_time() * 4;
         let is_deaf = |id: &MemberId| {
-            let echoed = facts.contacts.get(id).and_then(|record| record.echoed(|_| true));
-            echoed.is_some_and(|sent| facts.now.since(sent) > deaf_after)
+            let acked = facts.contacts.get(id).and_then(|record| record.echoed(|_| true));
+            acked.is_some_and(|sent| facts.now.since(sent) > deaf_after)
         };
         if facts.is_me(&member.id) {
             let renews = |id: &MemberId| facts.is_me(id) || is_heard(facts, id, deaf_after) && !is_deaf(id);
@@ -327,7 +327,7 @@ impl<'a> Next<'a> {
         if let Some(chosen) = chosen.filter(|chosen| candidates().any(|m| m.id == *chosen)) {
             return Some(chosen);
         }
-        let given_up = |m: &Member| m.wish_place((false, name)).map(|place| m.roles[place].done);
+        let given_up = |m: &Member| m.wish_place((false, name)).map(|index| m.roles[index].done);
         //= docs/protocol.md#ro-11
         if self.records.iter().any(|m| m.kind_of(name).is_lock) {
             // If a job has the lock's name, only its highest-priority candidates join the lock's
@@ -368,8 +368,8 @@ impl<'a> Next<'a> {
 
     fn is_stale(&self, member: &Member, role: &str) -> bool {
         let first =
-            member.job_place(role).and_then(|place| self.requests.of(&member.id).candidates(place).first());
-        first.is_some_and(|said| self.facts.view.is_stale(member, role, said))
+            member.job_place(role).and_then(|index| self.requests.of(&member.id).candidates(index).first());
+        first.is_some_and(|candidacy| self.facts.view.is_stale(member, role, candidacy))
     }
 
     fn spread<'j>(&self, jobs: &[Held<'j>]) -> Vec<(&'j str, MemberId)> {
@@ -387,7 +387,7 @@ impl<'a> Next<'a> {
     fn suits(&self, member: &Member, role: &str) -> bool {
         //= docs/protocol.md#sc-8
         let awaits_memos = self.tracker.restorer.awaits_memos(self.facts)
-            && member.job_place(role).is_some_and(|place| member.is_scheduled_at(place));
+            && member.job_place(role).is_some_and(|index| member.is_scheduled_at(index));
         !awaits_memos
             && self.would_take(member, role)
             && !(member.job_place(role).is_some() && self.awaits_clocks(role))
@@ -411,7 +411,7 @@ impl<'a> Next<'a> {
         // an endless series of views.
         //= docs/protocol.md#ro-2
         let is_ahead =
-            member.cover(role).is_some_and(|(place, _)| member.roles[place].done > self.facts.view.token());
+            member.cover(role).is_some_and(|(index, _)| member.roles[index].done > self.facts.view.token());
         member.suits(role, count)
             && !is_ahead
             && !self.is_barred(member, role)

@@ -43,7 +43,7 @@ struct Crontab<'a> {
     has_silent_host: bool,
 }
 
-struct Next<'a> {
+struct Reconciler<'a> {
     view: &'a View,
     crontabs: BTreeMap<u32, Crontab<'a>>,
     /// Every requested job, with the crontab lines of its candidates.
@@ -71,7 +71,7 @@ pub(super) fn follow(view: &View, change: &Change, changes: Vec<JobChange>, now_
         }
     }
     let changes = changes.into_iter().map(|it| (it.role, it.state)).collect();
-    let mut next = Next { view, crontabs, asked, changes };
+    let mut next = Reconciler { view, crontabs, asked, changes };
     next.follow_jobs();
     next.write_versions(now_ms);
     next.changes.into_iter().map(|(role, state)| JobChange { role, state }).collect()
@@ -92,9 +92,9 @@ fn gather<'a>(
         let roles = record.roles[first..].iter().map(|wish| wish.role.as_str());
         for role in roles.take_while(|role| role.starts_with(CRONTAB_PREFIX)) {
             let crontab = all.entry(key_hash(role)).or_insert_with(|| Crontab { role, ..Crontab::default() });
-            for said in candidates(record, requests, role) {
+            for candidacy in candidates(record, requests, role) {
                 let Some((report, files)) =
-                    said.report.crontab.as_deref().and_then(|it| Some((it, it.files()?)))
+                    candidacy.report.crontab.as_deref().and_then(|it| Some((it, it.files()?)))
                 else {
                     crontab.has_silent_host = true;
                     continue;
@@ -129,15 +129,16 @@ fn host(record: &Member, role: &str, report: &CrontabReport) -> u16 {
 }
 
 fn candidates<'a>(record: &Member, requests: &'a RequestTable, role: &str) -> &'a [Candidacy] {
-    record.job_place(role).map_or(&[], |place| requests.of(&record.id).candidates(place))
+    record.job_place(role).map_or(&[], |index| requests.of(&record.id).candidates(index))
 }
 
 fn lines(record: &Member, requests: &RequestTable, role: &str) -> impl Iterator<Item = Line> {
-    let reports = candidates(record, requests, role).iter().filter_map(|said| said.report.crontab.as_deref());
+    let reports =
+        candidates(record, requests, role).iter().filter_map(|candidacy| candidacy.report.crontab.as_deref());
     reports.filter_map(move |report| Some((host(record, role, report), report.origin()?)))
 }
 
-impl Next<'_> {
+impl Reconciler<'_> {
     fn state(&self, role: &str) -> Option<(Class, &RoleMark)> {
         match self.changes.get(role) {
             Some(state) => state.as_ref().map(|(class, mark)| (*class, mark)),
@@ -184,7 +185,7 @@ impl Next<'_> {
         let known = lines.iter().filter_map(|(host, line)| {
             let versions = &self.crontabs.get(&line.crontab)?.versions;
             let version = versions.base(*host, line.version)?;
-            Some((versions.place(version), Origin { version, ..*line }))
+            Some((versions.age(version), Origin { version, ..*line }))
         });
         let newest = known.min_by_key(|(age, origin)| (*age, Some(*origin) != before));
         newest.map(|(_, origin)| origin).or(before).or(Some(*first))
@@ -244,9 +245,12 @@ impl View {
     }
 
     /// Whether a candidate's crontab is from before an edit that dropped a job.
-    pub(super) fn is_stale(&self, record: &Member, role: &str, said: &Candidacy) -> bool {
-        let line =
-            said.report.crontab.as_deref().filter(|it| it.origin().is_some() && self.has(Feature::Crontabs));
+    pub(super) fn is_stale(&self, record: &Member, role: &str, candidacy: &Candidacy) -> bool {
+        let line = candidacy
+            .report
+            .crontab
+            .as_deref()
+            .filter(|it| it.origin().is_some() && self.has(Feature::Crontabs));
         line.is_some_and(|line| {
             let crontab = self.crontabs().find(|(name, _)| key_hash(name) == line.crontab);
             crontab
@@ -261,7 +265,7 @@ impl View {
         } else {
             Vec::new()
         };
-        !all.is_empty() && all.iter().all(|(record, said)| self.is_stale(record, role, said))
+        !all.is_empty() && all.iter().all(|(record, candidacy)| self.is_stale(record, role, candidacy))
     }
 }
 

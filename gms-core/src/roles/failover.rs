@@ -56,7 +56,7 @@ pub struct Failover<'a> {
 /// Where a candidate runs. It depends on its member, and a client also depends on the host in its
 /// label.
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct Site<'a> {
     member: &'a Member,
     host: &'a str,
 }
@@ -96,7 +96,7 @@ impl<'a> Failover<'a> {
         let first = self.fit(view, role).next().or_else(|| owner(view, role))?;
         let is_needed = |name: &&str| {
             let host = Host::named(view, name);
-            self.fit(view, role).all(|place| host.carries(place))
+            self.fit(view, role).all(|site| host.carries(site))
         };
         [first.member.name.as_str(), first.host].into_iter().find(is_needed)
     }
@@ -114,8 +114,8 @@ impl<'a> Failover<'a> {
         // A member may run on its clients' host under another name, so count its vote as lost too.
         let mut serving = BTreeSet::new();
         if host.member.is_none() {
-            let all = jobs.iter().flat_map(|job| places(view, job));
-            serving.extend(all.filter(|(place, _)| host.carries(*place)).map(|(place, _)| place.member.id));
+            let all = jobs.iter().flat_map(|job| sites(view, job));
+            serving.extend(all.filter(|(site, _)| host.carries(*site)).map(|(site, _)| site.member.id));
         }
         if seat.is_none() && host.member.is_none() && serving.is_empty() {
             return None;
@@ -132,11 +132,11 @@ impl<'a> Failover<'a> {
                     || view.job_state(&job).is_some_and(|mark| mark.schedule.is_some())
             });
             // A host that is drained already still counts, because the job waits for it.
-            let lacks_host = self.fit(view, &job).all(|place| host.carries(place))
-                && places(view, &job).any(|(place, _)| host.carries(place));
+            let lacks_host = self.fit(view, &job).all(|site| host.carries(site))
+                && sites(view, &job).any(|(site, _)| host.carries(site));
             if lacks_majority || lacks_host {
                 outage.stops.push(job);
-            } else if owner(view, &job).is_some_and(|place| host.carries(place)) {
+            } else if owner(view, &job).is_some_and(|site| host.carries(site)) {
                 outage.moves.push(job);
             }
         }
@@ -174,17 +174,17 @@ impl<'a> Failover<'a> {
     }
 
     /// The candidates that could run a job now.
-    fn fit(&self, view: &'a View, role: &str) -> impl Iterator<Item = Place<'a>> {
+    fn fit(&self, view: &'a View, role: &str) -> impl Iterator<Item = Site<'a>> {
         let count = view.group_of(role).and_then(|group| view.shard_count(group));
         // Shards have no schedule, and ranking thousands of them would read every record each time.
         let schedule = if count.is_some() { None } else { view.schedule_in_force(role) };
-        let is_fit = move |(place, said): &(Place<'_>, &Candidacy)| {
-            place.member.suits(role, count)
-                && !self.doubted.contains(&place.member.id)
-                && said.is_eligible(schedule.as_deref())
-                && !said.report.failing
+        let is_fit = move |(site, candidacy): &(Site<'_>, &Candidacy)| {
+            site.member.suits(role, count)
+                && !self.doubted.contains(&site.member.id)
+                && candidacy.is_eligible(schedule.as_deref())
+                && !candidacy.report.failing
         };
-        places(view, role).filter(is_fit).map(|(place, _)| place)
+        sites(view, role).filter(is_fit).map(|(site, _)| site)
     }
 }
 
@@ -197,8 +197,8 @@ impl<'a> Host<'a> {
         self.member.is_some_and(|own| share_host(own, member))
     }
 
-    fn carries(self, place: Place<'_>) -> bool {
-        place.host == self.name || self.runs(place.member)
+    fn carries(self, site: Site<'_>) -> bool {
+        site.host == self.name || self.runs(site.member)
     }
 }
 
@@ -206,8 +206,9 @@ impl View {
     /// Whether two hosts ask for a job, in a wire version that can remember that.
     //= docs/protocol.md#ro-17
     pub(crate) fn has_standby(&self, role: &str) -> bool {
-        let mut all = places(self, role).map(|(place, _)| place);
-        self.has(Feature::Memos) && all.next().is_some_and(|first| all.any(|other| !first.is_beside(other)))
+        let mut all = sites(self, role).map(|(site, _)| site);
+        self.has(Feature::Memos)
+            && all.next().is_some_and(|first| all.any(|other| !first.is_on_same_host(other)))
     }
 
     /// Whether a job that had two hosts is left with one.
@@ -215,9 +216,10 @@ impl View {
     pub fn has_lost_standbys(&self, role: &str) -> bool {
         planted!(StandbysUncounted => return false);
         // Clients of one member that don't name their hosts may run on several.
-        let are_named = || places(self, role).all(|(place, said)| said.label.as_deref() == Some(place.host));
+        let are_named =
+            || sites(self, role).all(|(site, candidacy)| candidacy.label.as_deref() == Some(site.host));
         self.job_state(role).is_some_and(|mark| mark.had_standby)
-            && match places(self, role).take(2).count() {
+            && match sites(self, role).take(2).count() {
                 0 => false,
                 1 => true,
                 _ => !self.has_standby(role) && are_named(),
@@ -225,30 +227,30 @@ impl View {
     }
 }
 
-impl Place<'_> {
+impl Site<'_> {
     /// Whether both candidates run on one host. A client that changes its member is briefly listed
     /// at both.
-    fn is_beside(self, other: Place<'_>) -> bool {
-        let is_local = |place: Place<'_>| place.host == place.member.name;
+    fn is_on_same_host(self, other: Site<'_>) -> bool {
+        let is_local = |site: Site<'_>| site.host == site.member.name;
         self.host == other.host || is_local(self) && is_local(other) && share_host(self.member, other.member)
     }
 }
 
 /// Returns all candidates for a job, and where they run.
-fn places<'a>(view: &'a View, role: &str) -> impl Iterator<Item = (Place<'a>, &'a Candidacy)> {
+fn sites<'a>(view: &'a View, role: &str) -> impl Iterator<Item = (Site<'a>, &'a Candidacy)> {
     let wishes =
         view.records_having(Having::Roles).filter_map(move |member| Some((member, member.cover(role)?.0)));
     wishes.filter(|(member, wish)| !member.kind_at(*wish).is_lock).flat_map(move |(member, wish)| {
-        view.requests().of(&member.id).candidates(wish).iter().map(move |said| {
-            let label = if is_on_loopback(member) { None } else { said.label.as_deref() };
-            (Place { member, host: label.unwrap_or(&member.name) }, said)
+        view.requests().of(&member.id).candidates(wish).iter().map(move |candidacy| {
+            let label = if is_on_loopback(member) { None } else { candidacy.label.as_deref() };
+            (Site { member, host: label.unwrap_or(&member.name) }, candidacy)
         })
     })
 }
 
-fn owner<'a>(view: &'a View, role: &str) -> Option<Place<'a>> {
+fn owner<'a>(view: &'a View, role: &str) -> Option<Site<'a>> {
     let id = view.owner_record(role)?.id;
-    places(view, role).map(|(place, _)| place).find(|place| place.member.id == id)
+    sites(view, role).map(|(site, _)| site).find(|site| site.member.id == id)
 }
 
 fn share_host(one: &Member, other: &Member) -> bool {

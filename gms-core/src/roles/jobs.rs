@@ -31,7 +31,7 @@ const ORPHANS_MAX: usize = 256;
 
 /// What a change and its records say about one role.
 #[derive(Default)]
-struct News<'a> {
+struct JobInputs<'a> {
     change: Option<&'a RoleChange>,
     updates: BTreeMap<MemberId, JobUpdate>,
     /// The members that stop asking for it.
@@ -83,7 +83,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange>
         return Vec::new();
     }
     let requests = &view.requests_after(change);
-    let mut all: BTreeMap<&str, News<'_>> = BTreeMap::new();
+    let mut all: BTreeMap<&str, JobInputs<'_>> = BTreeMap::new();
     for role in &change.roles {
         all.entry(&role.role).or_default().change = Some(role);
     }
@@ -109,9 +109,9 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange>
             }
         }
     }
-    let next = Next { facts, change, records, requests, moves };
-    let changes = all.iter().filter(|(role, _)| is_name(role)).filter_map(|(role, news)| {
-        let state = next.state(role, news);
+    let next = NextJobs { facts, change, records, requests, moves };
+    let changes = all.iter().filter(|(role, _)| is_name(role)).filter_map(|(role, inputs)| {
+        let state = next.state(role, inputs);
         let old = view.remembered_job(role).map(|job| (job.class, job.mark.as_ref()));
         let differs = old != state.as_ref().map(|(class, mark)| (*class, Some(mark)));
         differs.then(|| JobChange { role: (*role).to_owned(), state })
@@ -133,7 +133,7 @@ fn clock_ms(facts: &Facts) -> u64 {
 }
 
 /// The inputs from which the next view's job states follow.
-struct Next<'a> {
+struct NextJobs<'a> {
     facts: &'a Facts,
     change: &'a Change,
     records: Vec<&'a Member>,
@@ -141,51 +141,51 @@ struct Next<'a> {
     moves: &'a [Move],
 }
 
-impl Next<'_> {
+impl NextJobs<'_> {
     /// The state of a job after the change, if the view is to remember it.
-    fn state(&self, role: &str, news: &News<'_>) -> Option<(Class, RoleMark)> {
+    fn state(&self, role: &str, inputs: &JobInputs<'_>) -> Option<(Class, RoleMark)> {
         let view = &self.facts.view;
         let is_job = |record: &&Member| record.job_place(role).is_some();
         let is_lost = |id: &MemberId| {
-            self.change.evicts(id) || news.updates.get(id).is_some_and(|update| update.is_orphaned)
+            self.change.evicts(id) || inputs.updates.get(id).is_some_and(|update| update.is_orphaned)
         };
         let is_wanted = self.records.iter().any(is_job);
-        let is_orphaned = !is_wanted && news.quitters.iter().any(is_lost);
-        let named = news.change.and_then(|change| change.owner);
+        let is_orphaned = !is_wanted && inputs.quitters.iter().any(is_lost);
+        let named = inputs.change.and_then(|change| change.owner);
         let begins = self.records.iter().any(|m| named == Some(Owner::Member(m.id)) && is_job(m));
         let new = || RoleMark { since_ms: clock_ms(self.facts), ..RoleMark::default() };
         let mut mark = view.role_mark(role).or_else(|| (begins || is_orphaned).then(new))?;
-        mark.progress = mark.progress.map(|old| self.take_late_result(old, role, news).unwrap_or(old));
+        mark.progress = mark.progress.map(|old| self.take_late_result(old, role, inputs).unwrap_or(old));
         if let Some(owner) = view.owner_record(role).filter(is_job) {
             // The result comes first, so the next owner never sees a finished run as running.
             //= docs/protocol.md#sc-2
-            if let Some(new) = mark.progress.and_then(|old| self.advance(old, (role, owner), news)) {
+            if let Some(new) = mark.progress.and_then(|old| self.advance(old, (role, owner), inputs)) {
                 mark.progress = Some(new);
                 if new.running.is_some_and(|run| Some(run.turn) == view.turn_of(&owner.id, role)) {
                     mark.ran_on = Some(owner.name.clone());
                 }
             }
             if named.is_some() {
-                (mark.last_owner, mark.cause) = (Some(owner.name.clone()), self.cause((role, owner), news));
+                (mark.last_owner, mark.cause) = (Some(owner.name.clone()), self.cause((role, owner), inputs));
                 mark.since_ms = clock_ms(self.facts);
             }
         }
-        if let Some(change) = news.change {
+        if let Some(change) = inputs.change {
             let may_spread = mark.schedule.is_some() && view.has(Feature::Crontabs);
             mark.is_spreading =
                 may_spread && change.to.is_some() && self.moves.iter().all(|it| it.role != role);
         }
-        mark.progress.iter_mut().for_each(|progress| self.take_orders(progress, role, news));
+        mark.progress.iter_mut().for_each(|progress| self.apply_commands(progress, role, inputs));
         if begins {
-            self.begin_turn(&mut mark, role);
+            self.start_turn(&mut mark, role);
         }
-        let forgets = news.updates.values().any(|update| update.forgets_standbys);
+        let forgets = inputs.updates.values().any(|update| update.forgets_standbys);
         mark.had_standby = mark.had_standby && !forgets || view.has_standby(role);
         let class = match mark.schedule {
-            _ if !is_wanted && news.updates.values().any(|update| update.forget) => return None,
+            _ if !is_wanted && inputs.updates.values().any(|update| update.forget) => return None,
             Some(_) => Class::Schedule,
             None if is_wanted => Class::Job,
-            None if is_orphaned || news.quitters.is_empty() => Class::Orphan,
+            None if is_orphaned || inputs.quitters.is_empty() => Class::Orphan,
             None => return None,
         };
         Some((class, mark))
@@ -193,21 +193,21 @@ impl Next<'_> {
 
     /// Applies the result of a turn that has ended, if no other attempt has started.
     //= docs/protocol.md#sc-2
-    fn take_late_result(&self, old: Progress, role: &str, news: &News<'_>) -> Option<Progress> {
+    fn take_late_result(&self, old: Progress, role: &str, inputs: &JobInputs<'_>) -> Option<Progress> {
         let (view, turn) = (&self.facts.view, old.running?.turn);
         if view.role(role).is_some_and(|role| view.turn_token(role) == turn) {
             return None;
         }
-        let entries = news.updates.values().filter_map(|update| update.entry);
+        let entries = inputs.updates.values().filter_map(|update| update.entry);
         old.with_late_result(entries, self.token(), clock_ms(self.facts))
     }
 
     /// Applies the operators' commands that are new in this change, so each counts once.
     //= docs/protocol.md#sc-10
-    fn take_orders(&self, progress: &mut Progress, role: &str, news: &News<'_>) {
+    fn apply_commands(&self, progress: &mut Progress, role: &str, inputs: &JobInputs<'_>) {
         let view = &self.facts.view;
         let turn = view.role(role).filter(|role| role.member().is_some()).map(|role| view.turn_token(role));
-        for (member, update) in &news.updates {
+        for (member, update) in &inputs.updates {
             let known = view.requests().of(member).updates.get(role).and_then(|known| known.order);
             if let Some((_, order)) = update.order
                 && update.order != known
@@ -218,7 +218,7 @@ impl Next<'_> {
                     // The clock may be what is wrong, and going back would repeat runs.
                     now_ms = now_ms.max(progress.through_ms()).max(progress.from_ms);
                 }
-                progress.obey(order, (self.token(), now_ms), turn, view.timing().member_timeout);
+                progress.apply_command(order, (self.token(), now_ms), turn, view.timing().member_timeout);
             }
         }
     }
@@ -227,9 +227,14 @@ impl Next<'_> {
     /// now.
     //= docs/protocol.md#sc-1
     //= docs/protocol.md#sc-6
-    fn advance(&self, old: Progress, (role, owner): (&str, &Member), news: &News<'_>) -> Option<Progress> {
+    fn advance(
+        &self,
+        old: Progress,
+        (role, owner): (&str, &Member),
+        inputs: &JobInputs<'_>,
+    ) -> Option<Progress> {
         let view = &self.facts.view;
-        let entry = news.updates.get(&owner.id)?.entry?;
+        let entry = inputs.updates.get(&owner.id)?.entry?;
         let new = old.with(entry, self.token(), clock_ms(self.facts))?;
         if view.turn_of(&owner.id, role) != Some(entry.turn) {
             return None;
@@ -244,14 +249,14 @@ impl Next<'_> {
         let owner = self.facts.view.member_after(self.change, &owner.id)?;
         let is_fit =
             self.requests.of(&owner.id).candidates(owner.job_place(role)?).first()?.report.unfit.is_none();
-        let stays = news.change.is_none() && view.role(role)?.to.is_none() && !owner.drains && is_fit;
+        let stays = inputs.change.is_none() && view.role(role)?.to.is_none() && !owner.drains && is_fit;
         planted!(OwnersClockDecides => return stays.then_some(new));
         (stays && is_due).then_some(new)
     }
 
     /// Records the start of a turn, and switches the job to the schedule that is now in force.
     //= docs/protocol.md#sc-5
-    fn begin_turn(&self, mark: &mut RoleMark, role: &str) {
+    fn start_turn(&self, mark: &mut RoleMark, role: &str) {
         mark.since_ms = clock_ms(self.facts);
         let schedule = Ranking::of(
             &self.facts.view,
@@ -278,17 +283,18 @@ impl Next<'_> {
     }
 
     /// Why the change ends the turn of `owner`.
-    fn cause(&self, (role, owner): (&str, &Member), news: &News<'_>) -> Option<Cause> {
+    fn cause(&self, (role, owner): (&str, &Member), inputs: &JobInputs<'_>) -> Option<Cause> {
         let (view, id) = (&self.facts.view, &owner.id);
         let (turn, to) = (view.turn_of(id, role)?, view.role(role)?.to);
-        let told = news.updates.get(id).and_then(|update| update.ended).filter(|(ended, _)| *ended == turn);
+        let reported =
+            inputs.updates.get(id).and_then(|update| update.ended).filter(|(ended, _)| *ended == turn);
         let is_preempted = || Ranking::in_view(view, role).challengers(*id).any(|(m, _)| Some(m) == to);
         let leaves = if self.facts.is_me(id) {
             self.facts.leaving
         } else {
             self.facts.contacts.get(id).is_some_and(|it| it.flags().leaving)
         };
-        Some(match (self.facts.view.member_after(self.change, id), told) {
+        Some(match (self.facts.view.member_after(self.change, id), reported) {
             (None, _) if self.change.removes_crashed(id) => Cause::Crashed,
             (None, _) if self.change.evicts(id) => Cause::Removed,
             (None, _) => Cause::Left,

@@ -114,8 +114,8 @@ pub(super) fn even_out<'a>(
         *room -= 1;
         let shards = by_owner.get_mut(from).expect("it was looked for");
         // The target can't take a shard that it has lost but still works on.
-        let Some(place) = shards.iter().rposition(|held| to.wants(held.role)) else { continue };
-        let moved = shards.remove(place);
+        let Some(index) = shards.iter().rposition(|held| to.wants(held.role)) else { continue };
+        let moved = shards.remove(index);
         *loads.shards.entry((group, *from)).or_default() -= 1;
         *loads.shards.entry((group, to.id)).or_default() += 1;
         planted!(ShardsMoveUnasked => {

@@ -116,7 +116,7 @@ impl View {
     /// remembers it.
     pub fn is_job(&self, role: &str) -> bool {
         let asks =
-            |record: &Member| record.cover(role).is_some_and(|(place, _)| !record.kind_at(place).is_lock);
+            |record: &Member| record.cover(role).is_some_and(|(index, _)| !record.kind_at(index).is_lock);
         self.records_having(Having::Roles).any(asks) || self.job_state(role).is_some()
     }
 
@@ -197,7 +197,7 @@ impl View {
 
     /// Returns the role requests in a member's record, except those for locks.
     fn job_requests<'a>(&'a self, record: &'a Member) -> impl Iterator<Item = (&'a str, &'a RoleRequest)> {
-        let jobs = self.requests().named(record).filter(|(place, ..)| !record.kind_at(*place).is_lock);
+        let jobs = self.requests().named(record).filter(|(index, ..)| !record.kind_at(*index).is_lock);
         jobs.map(|(_, name, request)| (name, request))
     }
 }
@@ -214,7 +214,7 @@ pub(crate) fn only_locks_differ(view: &View, next: &View) -> bool {
     use crate::model::request::{Kind, RoleWish};
 
     fn jobs(record: &Member) -> impl Iterator<Item = (&RoleWish, Kind)> {
-        let wishes = record.roles.iter().enumerate().map(|(place, wish)| (wish, record.kind_at(place)));
+        let wishes = record.roles.iter().enumerate().map(|(index, wish)| (wish, record.kind_at(index)));
         wishes.filter(|(_, kind)| !kind.is_lock)
     }
     let has_locks = |record: &Member| jobs(record).count() < record.roles.len();

@@ -31,7 +31,7 @@ pub struct Planner {
     /// The newest progress seen. Responses to a client can arrive out of order.
     progress: Progress,
     /// Whether the caller never shows an older progress after a newer one.
-    is_told_in_order: bool,
+    has_ordered_updates: bool,
     /// What was proposed for that version.
     proposed: Option<Action>,
     /// Whether the run of that version was handed out.
@@ -72,7 +72,7 @@ impl Planner {
             turn,
             attempts,
             progress,
-            is_told_in_order: false,
+            has_ordered_updates: false,
             proposed: None,
             has_started: false,
             winds_down: false,
@@ -109,8 +109,8 @@ impl Planner {
 
     /// Trusts each progress to be the newest, whatever its revision. Revisions restart after a wire
     /// downgrade, which an owner can miss.
-    pub(crate) const fn told_in_order(mut self) -> Self {
-        self.is_told_in_order = true;
+    pub(crate) const fn with_ordered_updates(mut self) -> Self {
+        self.has_ordered_updates = true;
         self
     }
 
@@ -155,7 +155,7 @@ impl Planner {
             self.adopt(progress);
             (self.proposed, self.has_started) = (None, false);
         } else if progress.version == self.progress.version
-            && (self.is_told_in_order
+            && (self.has_ordered_updates
                 || progress.revision >= self.progress.revision
                 // A wire downgrade drops the commands, and the revision with them.
                 || progress.has_orders != self.progress.has_orders)

@@ -66,11 +66,17 @@ impl<'a> Ranking<'a> {
     ) -> Self {
         let (mut candidates, mut drained, mut wrong_clocks) = (Vec::new(), Vec::new(), Vec::new());
         let remembered = view.job_state(role).map(|mark| &mark.schedule);
-        for (record, place) in records.filter_map(|m| Some((m, m.job_place(role)?))) {
+        for (record, index) in records.filter_map(|m| Some((m, m.job_place(role)?))) {
             //= docs/protocol.md#sc-21
-            let counts = |said: &&Candidacy| remembered.is_some() || !view.is_stale(record, role, said);
+            let counts =
+                |candidacy: &&Candidacy| remembered.is_some() || !view.is_stale(record, role, candidacy);
             candidates.extend(
-                requests.of(&record.id).candidates(place).iter().filter(counts).map(|said| (record.id, said)),
+                requests
+                    .of(&record.id)
+                    .candidates(index)
+                    .iter()
+                    .filter(counts)
+                    .map(|candidacy| (record.id, candidacy)),
             );
             drained.extend(record.drains.then_some(record.id));
             wrong_clocks.extend(record.clock_error_ms().map(|_| record.id));
@@ -78,22 +84,27 @@ impl<'a> Ranking<'a> {
         let owner = view.role(role).and_then(Role::member);
         let is_counted = remembered.is_some_and(Option::is_some);
         let fits = is_counted
-            || candidates.iter().all(|(_, said)| said.schedule.is_none())
+            || candidates.iter().all(|(_, candidacy)| candidacy.schedule.is_none())
             || view.room_for_schedules() > 0;
         // Unfit candidates count for a while, or a health check that flaps would change the
         // schedule each time.
-        let patience_ms = (view.timing().member_timeout * UNFIT_HOLDS_FOR).as_millis() as u64;
-        let has_waited =
-            |since_ms: u64| now_ms.is_some_and(|now_ms| now_ms.abs_diff(since_ms) >= patience_ms);
+        let timeout_ms = (view.timing().member_timeout * UNFIT_HOLDS_FOR).as_millis() as u64;
+        let has_waited = |since_ms: u64| now_ms.is_some_and(|now_ms| now_ms.abs_diff(since_ms) >= timeout_ms);
         let is_stuck = owner.is_none() && view.job_state(role).is_none_or(|mark| has_waited(mark.since_ms));
         // A candidate without a schedule would run a nightly job in a loop, so it comes last, if a
         // schedule has room.
-        let leading = candidates.iter().min_by_key(|(id, said)| {
-            let is_new = remembered != Some(&said.schedule);
-            let gives_way = is_stuck && said.report.unfit.is_some();
-            (fits && said.schedule.is_none(), drained.contains(id), gives_way, is_new, owner != Some(*id))
+        let leading = candidates.iter().min_by_key(|(id, candidacy)| {
+            let is_new = remembered != Some(&candidacy.schedule);
+            let gives_way = is_stuck && candidacy.report.unfit.is_some();
+            (
+                fits && candidacy.schedule.is_none(),
+                drained.contains(id),
+                gives_way,
+                is_new,
+                owner != Some(*id),
+            )
         });
-        let schedule = leading.and_then(|(_, said)| said.schedule.as_deref());
+        let schedule = leading.and_then(|(_, candidacy)| candidacy.schedule.as_deref());
         let has_room = fits || schedule.is_none();
         Self { candidates, schedule, has_room, wrong_clocks }
     }
@@ -130,23 +141,25 @@ impl<'a> Ranking<'a> {
         let holder = self.candidates.iter().find(|(id, _)| *id == owner);
         let to_beat = holder.map_or(Merit { priority: i32::MAX, ..Merit::PLAIN }, |it| self.merit(it));
         let lacks_schedule =
-            self.schedule.is_some() && holder.is_some_and(|(_, said)| said.schedule.is_none());
+            self.schedule.is_some() && holder.is_some_and(|(_, candidacy)| candidacy.schedule.is_none());
         self.eligible().filter_map(move |candidate| {
-            let ((id, said), merit) = (candidate, self.merit(candidate));
-            let has_better_clock = merit.has_right_clock && !to_beat.has_right_clock && !said.report.failing;
-            (lacks_schedule || has_better_clock || said.preempts && merit > to_beat).then_some((*id, merit))
+            let ((id, candidacy), merit) = (candidate, self.merit(candidate));
+            let has_better_clock =
+                merit.has_right_clock && !to_beat.has_right_clock && !candidacy.report.failing;
+            (lacks_schedule || has_better_clock || candidacy.preempts && merit > to_beat)
+                .then_some((*id, merit))
         })
     }
 
-    fn merit(&self, (id, said): &(MemberId, &Candidacy)) -> Merit {
+    fn merit(&self, (id, candidacy): &(MemberId, &Candidacy)) -> Merit {
         Merit {
             has_right_clock: self.schedule.is_none() || !self.wrong_clocks.contains(id),
-            priority: said.priority,
+            priority: candidacy.priority,
         }
     }
 
     fn eligible(&self) -> impl DoubleEndedIterator<Item = &(MemberId, &'a Candidacy)> {
-        self.candidates.iter().filter(|(_, said)| self.has_room && said.is_eligible(self.schedule))
+        self.candidates.iter().filter(|(_, candidacy)| self.has_room && candidacy.is_eligible(self.schedule))
     }
 }
 
@@ -166,8 +179,12 @@ impl View {
     pub fn candidacies(&self, role: &str) -> Vec<(&Member, Candidacy)> {
         let asking = self.records().filter_map(|m| Some((m, m.cover(role)?.0)));
         asking
-            .flat_map(|(m, place)| {
-                self.requests().of(&m.id).candidates(place).iter().map(move |said| (m, said.clone()))
+            .flat_map(|(m, index)| {
+                self.requests()
+                    .of(&m.id)
+                    .candidates(index)
+                    .iter()
+                    .map(move |candidacy| (m, candidacy.clone()))
             })
             .collect()
     }

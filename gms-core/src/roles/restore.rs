@@ -35,7 +35,7 @@ pub(crate) struct Restorer {
     /// When this member first saw that the cluster is restoring.
     since: Option<Timestamp>,
     memos: BTreeMap<MemberId, Option<Schedules>>,
-    has_asked: bool,
+    has_requested: bool,
     /// The time from which a new schedule would have run, read right after the grace period.
     after_rest_ms: Option<u64>,
 }
@@ -65,7 +65,7 @@ impl Restorer {
                 self.after_rest_ms = facts.schedules_begin_ms();
             }
             self.memos.entry(facts.me.id).or_insert_with(|| own?.schedules.clone());
-            let is_repeated = std::mem::replace(&mut self.has_asked, true);
+            let is_repeated = std::mem::replace(&mut self.has_requested, true);
             for member in self.missing(&facts.view) {
                 if is_repeated {
                     out.repeat_to(member.id);
@@ -111,13 +111,13 @@ impl Restorer {
         }
         let vacant = view.holders().filter(Option::is_none).count();
         let to_come = vacant + self.missing(view).filter(|m| view.is_holder(&m.id)).count();
-        let patience = if quorum::is_majority(intact + to_come, view.seats()) {
+        let timeout = if quorum::is_majority(intact + to_come, view.seats()) {
             timing.member_timeout * if is_durable { DURABLE_WAIT } else { WAIT }
         } else {
             timing.removal_silence() * u32::from(self.missing(view).next().is_some())
         };
         // During the grace period, non-voting members may still return with their snapshots.
-        (facts.now >= facts.rest_ends && facts.now.since(self.since?) >= patience).then_some(false)
+        (facts.now >= facts.rest_ends && facts.now.since(self.since?) >= timeout).then_some(false)
     }
 
     /// Whether a missing voter may know how an open run has ended. Hosts don't boot equally fast.
@@ -195,7 +195,7 @@ impl Restorer {
                     .filter_map(|m| facts.view.requests().of(&m.id).updates.get(role)?.entry);
                 *progress =
                     progress.with_late_result(entries, token, facts.schedule_clock_ms()).unwrap_or(*progress);
-                gap_until.into_iter().for_each(|from_ms| progress.begin_after_gap(from_ms));
+                gap_until.into_iter().for_each(|from_ms| progress.restart_after_gap(from_ms));
                 *progress = progress.renewed(token);
             }
             JobChange { role: role.to_owned(), state: Some((Class::Schedule, mark)) }

@@ -44,7 +44,7 @@ impl Steadiness {
         for record in view.records_having(Having::Roles) {
             let all =
                 view.requests().of(&record.id).by_wish.values().flat_map(|it| it.candidates.iter().flatten());
-            let count = all.filter(|said| said.schedule.is_some() && !record.drains).count();
+            let count = all.filter(|candidacy| candidacy.schedule.is_some() && !record.drains).count();
             let same = known.get(&record.id).filter(|(old, _)| *old == count);
             self.0.insert(record.id, same.copied().unwrap_or((count, facts.now)));
         }
@@ -89,8 +89,8 @@ impl Spread<'_> {
             let Some((from, own)) = may_move.then(|| self.holder(job)).flatten() else { continue };
             let load = |host: &Host| loads.get(host).copied().unwrap_or(0);
             let takers = self.records.iter().filter_map(|record| {
-                let (host, said) = self.successor(job, record)?;
-                (load(&host) + 1 < load(&from) && is_as_good(said, own) && may_take(record, job.role))
+                let (host, candidacy) = self.successor(job, record)?;
+                (load(&host) + 1 < load(&from) && is_as_good(candidacy, own) && may_take(record, job.role))
                     .then_some(host)
             });
             let Some(to) = takers.min_by_key(load) else { continue };
@@ -137,18 +137,22 @@ impl Spread<'_> {
     }
 
     fn candidate(&self, job: &Held<'_>, record: &Member, nth: usize) -> Option<(Host, &Candidacy)> {
-        let said = self.requests.of(&record.id).candidates(record.job_place(job.role)?).get(nth)?;
-        let host =
-            said.report.crontab.as_ref().map(|it| it.host).or_else(|| said.label.as_ref().map(key_hash));
-        Some(((record.id, host.unwrap_or(0)), said))
+        let candidacy = self.requests.of(&record.id).candidates(record.job_place(job.role)?).get(nth)?;
+        let host = candidacy
+            .report
+            .crontab
+            .as_ref()
+            .map(|it| it.host)
+            .or_else(|| candidacy.label.as_ref().map(key_hash));
+        Some(((record.id, host.unwrap_or(0)), candidacy))
     }
 }
 
 /// Whether a candidate can replace `owner`. Balancing must not change what a job does, so both need
 /// the same crontab line.
-fn is_as_good(said: &Candidacy, owner: &Candidacy) -> bool {
+fn is_as_good(candidacy: &Candidacy, owner: &Candidacy) -> bool {
     let content = |it: &Candidacy| it.report.crontab.as_ref().and_then(|line| line.content());
-    said.is_eligible(owner.schedule.as_deref())
-        && !said.report.failing
-        && (said.priority, content(said)) == (owner.priority, content(owner))
+    candidacy.is_eligible(owner.schedule.as_deref())
+        && !candidacy.report.failing
+        && (candidacy.priority, content(candidacy)) == (owner.priority, content(owner))
 }

@@ -78,11 +78,11 @@ pub(crate) fn explain_waits(
             Ok(()) | Err(NoProof::Unreported) => seen_here(&crashed.member),
             Err(why) => why,
         };
-        let subject = |place: usize| Subject::from(&*base.at(place).member);
-        if let Some(place) = base.place(&crashed.member)
-            && let Some(watcher) = ring::before(base.len(), place).next()
+        let subject = |index: usize| Subject::from(&*base.at(index).member);
+        if let Some(index) = base.place(&crashed.member)
+            && let Some(watcher) = ring::before(base.len(), index).next()
         {
-            out.event(Event::TakeoverWaits { member: subject(place), watcher: subject(watcher), why });
+            out.event(Event::TakeoverWaits { member: subject(index), watcher: subject(watcher), why });
         }
     }
 }

@@ -47,7 +47,7 @@ pub(crate) struct RoleTracker {
     /// The earliest of those times and that of this member's vote.
     waiting_since: Option<Timestamp>,
     /// When to recheck, if the next heartbeat may be too late.
-    look_at: Option<Timestamp>,
+    recheck_at: Option<Timestamp>,
     is_due: bool,
 }
 
@@ -97,7 +97,7 @@ impl RoleTracker {
         // The next recheck finds out whether they still wait.
         self.waiting_since = None;
         self.is_due = view.has_roles();
-        self.look_at = (self.is_due && view.is_holder(&facts.me.id)).then_some(facts.now);
+        self.recheck_at = (self.is_due && view.is_holder(&facts.me.id)).then_some(facts.now);
     }
 
     /// Stores the clients' releases that carry the secret of a role's last turn.
@@ -147,21 +147,21 @@ impl RoleTracker {
             && facts.view.each_role().all(|role| is_calm(facts, role));
         // A recheck that was planned for a scheduled run may be a whole member timeout away.
         let latest = facts.now + facts.timing().ask_interval();
-        let planned = self.look_at.filter(|at| *at > facts.now);
+        let planned = self.recheck_at.filter(|at| *at > facts.now);
         let soon = (!is_calm).then(|| planned.map_or(latest, |at| at.min(latest)));
-        self.look_at = soon.into_iter().chain(next_slot_due(facts)).min();
+        self.recheck_at = soon.into_iter().chain(next_slot_due(facts)).min();
     }
 
     /// Schedules an immediate recheck, if this member is a voter and the view has roles.
     pub(crate) fn look_now(&mut self, facts: &Facts) {
         if facts.view.has_roles() && facts.view.is_holder(&facts.me.id) {
-            self.look_at = Some(facts.now);
+            self.recheck_at = Some(facts.now);
         }
     }
 
     /// When to call [`RoleTracker::look`] between two heartbeats.
     pub(crate) const fn poll_timeout(&self) -> Option<Timestamp> {
-        self.look_at
+        self.recheck_at
     }
 
     /// Since when a role has waited for the next view, as of the last recheck.
@@ -247,7 +247,7 @@ mod tests {
     fn a_distant_slot_does_not_delay_a_waiting_role() {
         let mut test = Fixture::new(3, &RoleWish::new("job"));
         let now = test.facts.now;
-        test.tracker.look_at = Some(now + test.facts.timing().member_timeout);
+        test.tracker.recheck_at = Some(now + test.facts.timing().member_timeout);
         test.tracker.look(&test.facts, Vec::new(), Some(now));
         assert_eq!(test.tracker.poll_timeout(), Some(now + test.facts.timing().ask_interval()));
     }

@@ -32,7 +32,7 @@ use super::limits::overlaps;
 
 /// A turn that the application has not given up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Turn {
+struct HeldTurn {
     /// The incarnation whose turn it is.
     me: MemberId,
     token: Token,
@@ -50,7 +50,7 @@ struct Wanted {
     is_wanted: bool,
     /// The newest turn that was given up or declined.
     done: Token,
-    turn: Option<Turn>,
+    turn: Option<HeldTurn>,
     /// The address of the client that took the turn.
     address: Option<String>,
     /// The newest state of the schedule that the turn may act on.
@@ -214,7 +214,7 @@ impl Turns {
         if let Some(asked_as) = self.asked.get(role).filter(|asked_as| !asked_as.kind.is_lock) {
             // If the view still names a turn that has ended, the lease ran out.
             let lapsed = turn.ended.map(|_| Cause::Unreachable);
-            self.blame(role, token, lapsed.or_else(|| asked_as.options.candidate.said.report.cause()));
+            self.blame(role, token, lapsed.or_else(|| asked_as.options.candidate.candidacy.report.cause()));
         }
     }
 
@@ -449,8 +449,8 @@ impl Turns {
             // An entry that a view has taken stays until the next. Removing it would cost a view.
             let turn = view.turn_of(&me.id, role);
             update.entry.take_if(|entry| Some(entry.turn) != turn && !is_awaited(view, role, entry));
-            let told = view.requests().of(&me.id).updates.get(role).and_then(|told| told.order);
-            update.order.take_if(|order| Some(*order) == told);
+            let sent = view.requests().of(&me.id).updates.get(role).and_then(|sent| sent.order);
+            update.order.take_if(|order| Some(*order) == sent);
             update.ended.take_if(|(ended, _)| Some(*ended) != turn);
             update.is_orphaned &= !self.asked.contains_key(role) && me.job_place(role).is_some();
             update.forget = update.forget && view.can_forget(role);
@@ -502,14 +502,14 @@ impl Wanted {
         }
         let Some((facts, (token, lease))) = facts.zip(owned) else { return };
         let is_scheduled =
-            asked_as.is_some_and(|it| it.candidacies().iter().any(|said| said.schedule.is_some()));
+            asked_as.is_some_and(|it| it.candidacies().iter().any(|candidacy| candidacy.schedule.is_some()));
         let progress = if is_scheduled { facts.view.progress(role, token) } else { None };
         //= docs/protocol.md#sc-9
         let unsafe_progress = progress.filter(|progress| progress.revision > safe);
         if unsafe_progress.is_none() && progress.as_ref() != self.progress.as_deref() {
             self.progress = progress.map(Box::new);
         }
-        if self.may_begin(token) && unsafe_progress.is_none() {
+        if self.may_start(token) && unsafe_progress.is_none() {
             // The proposer may have judged by an older report or schedule.
             let schedule = facts.view.job_state(role).and_then(|mark| mark.schedule.as_deref());
             let is_eligible = asked_as.is_none_or(|asked_as| asked_as.is_eligible(schedule));
@@ -517,7 +517,7 @@ impl Wanted {
                 self.done = self.done.max(token);
                 return;
             }
-            self.turn = Some(Turn { me: facts.me, token, lease, ended: None, is_asked: false });
+            self.turn = Some(HeldTurn { me: facts.me, token, lease, ended: None, is_asked: false });
             events.push(Event::RoleAcquired { role: role.to_owned(), token });
         }
         let is_unfit = asked_as.is_some_and(|asked_as| asked_as.candidacies()[0].report.unfit.is_some());
@@ -533,7 +533,7 @@ impl Wanted {
         }
     }
 
-    fn may_begin(&self, token: Token) -> bool {
+    fn may_start(&self, token: Token) -> bool {
         planted!(UsedTurnsBeginAgain => return self.is_wanted && self.turn.is_none());
         self.is_wanted && self.turn.is_none() && token > self.done
     }
@@ -557,7 +557,7 @@ impl RequestOptions {
     /// Returns the candidates behind this request. There is at least one.
     fn candidacies(&self) -> &[Candidacy] {
         if self.clients.is_empty() {
-            std::slice::from_ref(&self.options.candidate.said)
+            std::slice::from_ref(&self.options.candidate.candidacy)
         } else {
             &self.clients
         }
@@ -565,7 +565,7 @@ impl RequestOptions {
 
     /// Whether a candidate here can take a turn under this schedule.
     fn is_eligible(&self, schedule: Option<&str>) -> bool {
-        self.kind.is_lock || self.candidacies().iter().any(|said| said.is_eligible(schedule))
+        self.kind.is_lock || self.candidacies().iter().any(|candidacy| candidacy.is_eligible(schedule))
     }
 }
 

@@ -11,10 +11,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::calls::{Answer, Call, Obstacle, Reason};
-use super::claim::Claim;
+use super::claim::OpenClaim;
 use super::context::{Context, Sent};
 use super::io::Event;
-use super::outbox::Outbox;
+use super::outbox::UpdateOutbox;
 use super::spec::JobSpec;
 use crate::clients::{ClaimId, TurnSecret};
 use crate::roles::{Report, Unfit};
@@ -29,11 +29,11 @@ const CRONTAB_PAUSE: Duration = Duration::from_secs(1);
 const LEAVE_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
-pub(super) struct Candidate {
-    pub(super) claim: Option<Claim>,
-    pub(super) outbox: Outbox,
+pub(super) struct Claimant {
+    pub(super) claim: Option<OpenClaim>,
+    pub(super) outbox: UpdateOutbox,
     /// The final error, after which no further claim is opened.
-    pub(super) refusal: Option<Obstacle>,
+    pub(super) rejection: Option<Obstacle>,
     /// The member to ask next, and when.
     member: usize,
     open_at: Timestamp,
@@ -63,7 +63,7 @@ struct LostTurn {
     again_at: Timestamp,
 }
 
-impl Candidate {
+impl Claimant {
     /// Opens a claim if it has none, and sends what is due.
     pub(super) fn advance(&mut self, cx: &mut Context, spec: &JobSpec, report: Option<Report>) {
         if let Some(claim) = self.claim.as_ref().filter(|claim| claim.lease.is_none()) {
@@ -84,7 +84,7 @@ impl Candidate {
         }
         if let Some(claim) = &mut self.claim {
             claim.send(cx, report, &self.outbox);
-        } else if self.refusal.is_none() && !self.is_opening && cx.is_due(self.open_at) {
+        } else if self.rejection.is_none() && !self.is_opening && cx.is_due(self.open_at) {
             self.is_opening = true;
             self.searches_since.get_or_insert(cx.now);
             let call = Call::Open(ClaimId(cx.next_id()), cx.job.expect("a job is being advanced"), report);
@@ -118,9 +118,9 @@ impl Candidate {
         }
         let t = cx.members.iter().map(|member| member.member_timeout).max().unwrap_or_default();
         let since = *self.delivers_since.get_or_insert(cx.now);
-        if self.refusal.is_some() || cx.is_stopped_twice || cx.is_due(since + t * 5 / 4) {
+        if self.rejection.is_some() || cx.is_stopped_twice || cx.is_due(since + t * 5 / 4) {
             cx.log(Event::ResultLost);
-            (self.outbox, self.lost_turn) = (Outbox::default(), None);
+            (self.outbox, self.lost_turn) = (UpdateOutbox::default(), None);
             return false;
         }
         // At first, insist on a member that reaches a majority. Only that one can forward the
@@ -182,7 +182,7 @@ impl Candidate {
         if is_final || matches!(reason, Reason::Full | Reason::Denied | Reason::Unsupported) || is_out_of_time
         {
             if !spec.is_in_crontab {
-                self.refusal = Some(obstacle);
+                self.rejection = Some(obstacle);
             } else if self.warned.insert(obstacle.sentence.clone()) {
                 cx.log(Event::Refused(obstacle.sentence));
             }
@@ -211,7 +211,7 @@ impl Candidate {
     /// Why a wait has brought no turn, if any member has said so.
     pub(super) fn last_obstacle(&self, now: Timestamp) -> Option<Obstacle> {
         let obstacle = self.obstacle.clone()?;
-        let is_silent = |claim: &Claim| now > claim.heard_at + claim.member_timeout() / 2;
+        let is_silent = |claim: &OpenClaim| now > claim.heard_at + claim.member_timeout() / 2;
         // What a member said before it fell silent is no longer the reason.
         if obstacle.reason == Reason::Held && self.claim.as_ref().is_none_or(is_silent) {
             return Some(Obstacle::new(Reason::Unavailable, "the member stopped answering: see gms status"));
@@ -245,22 +245,22 @@ impl Candidate {
         cx.call(member, turn.member_timeout / 8, call);
     }
 
-    pub(super) fn answered(
+    pub(super) fn handle_response(
         &mut self,
         cx: &mut Context,
         spec: &JobSpec,
         sent: Sent,
-        answer: Result<Answer, Obstacle>,
+        response: Result<Answer, Obstacle>,
     ) {
-        let is_unanswered = answer.as_ref().is_err_and(|error| error.reason == Reason::Unavailable);
+        let is_unanswered = response.as_ref().is_err_and(|error| error.reason == Reason::Unavailable);
         match sent.call {
             Call::Open(id, job, ref report) => {
                 assert!(self.is_opening && self.claim.is_none(), "a job has one claim at a time");
                 self.is_opening = false;
-                match answer {
+                match response {
                     Ok(Answer::Status(status)) => {
                         cx.claims.insert(id, job);
-                        self.claim = Some(Claim::new(cx, id, &sent, report.clone(), status));
+                        self.claim = Some(OpenClaim::new(cx, id, &sent, report.clone(), status));
                         self.searches_since = None;
                     }
                     Ok(other) => unreachable!("{other:?} opens no claim"),
@@ -268,13 +268,13 @@ impl Candidate {
                 }
             }
             Call::Close(id) => {
-                if answer.is_err() {
+                if response.is_err() {
                     self.outbox.handle_lost_claim(id);
                 }
-                let place =
+                let index =
                     self.closing.iter().position(|(claim, _)| *claim == id).expect("a claim is closed once");
-                if let (_, Some(mut turn)) = self.closing.swap_remove(place)
-                    && answer.is_err()
+                if let (_, Some(mut turn)) = self.closing.swap_remove(index)
+                    && response.is_err()
                     && self.lost_turn.as_ref().is_none_or(|other| other.token < turn.token)
                 {
                     turn.first_member += usize::from(is_unanswered);
@@ -292,15 +292,15 @@ impl Candidate {
             | Call::Release(id, _) => {
                 let Some(claim) = self.claim.as_mut().filter(|claim| claim.id == id) else { return };
                 if let Call::Propose(_, entry) = sent.call {
-                    let has_lapsed = answer.as_ref().is_err_and(|error| error.reason == Reason::Lapsed);
-                    self.outbox.answered(
+                    let has_lapsed = response.as_ref().is_err_and(|error| error.reason == Reason::Lapsed);
+                    self.outbox.handle_response(
                         cx.now,
                         claim.member_timeout(),
                         entry,
                         (!is_unanswered && !has_lapsed).then_some(id),
                     );
                 }
-                claim.answered(cx, sent, answer);
+                claim.handle_response(cx, sent, response);
             }
             Call::RenewAll(_) | Call::Wake(_) | Call::Forget(_) => {
                 unreachable!("no candidate makes these calls")

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use super::calls::{Answer, Call, Obstacle, Reason, Status, TurnStatus};
 use super::context::{Context, Reading, Sent};
-use super::outbox::Outbox;
+use super::outbox::UpdateOutbox;
 use super::session::{renewal_interval, retry_pause};
 use crate::clients::{ClaimError, ClaimId, TurnDeadline, TurnSecret};
 use crate::roles::{Progress, Report};
@@ -27,14 +27,14 @@ use crate::token::Token;
 const WATCHES_MAX: usize = 32;
 
 #[derive(Debug)]
-pub(super) struct Claim {
+pub(super) struct OpenClaim {
     pub(super) id: ClaimId,
     pub(super) member: usize,
     /// The newest status from the member.
     status: Status,
     pub(super) heard_at: Timestamp,
     /// The turn that was taken. It is kept until its work has stopped.
-    pub(super) lease: Option<Lease>,
+    pub(super) lease: Option<TurnLease>,
     /// The newest turn that was given up. A late response may still show it.
     pub(super) released: Token,
     is_releasing: bool,
@@ -57,14 +57,14 @@ pub(super) struct Claim {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lease {
+pub(super) struct TurnLease {
     pub(super) token: Token,
     deadline: TurnDeadline,
     pub(super) handover_asked: bool,
     pub(super) is_over: bool,
 }
 
-impl Lease {
+impl TurnLease {
     /// Returns when the granted time ends. It also holds after the turn has ended, so the program
     /// can use it to stop.
     pub(super) fn deadline(&self) -> Timestamp {
@@ -72,7 +72,7 @@ impl Lease {
     }
 }
 
-impl Claim {
+impl OpenClaim {
     pub(super) fn new(
         cx: &mut Context,
         id: ClaimId,
@@ -98,7 +98,7 @@ impl Claim {
             is_watching: false,
             may_watch: true,
         };
-        claim.hear(cx, sent.at, Ok(status));
+        claim.handle_status(cx, sent.at, Ok(status));
         claim
     }
 
@@ -144,8 +144,13 @@ impl Claim {
     }
 
     /// Handles a status that was requested at `sent`, or the end of the claim.
-    pub(super) fn hear(&mut self, cx: &mut Context, sent: Timestamp, news: Result<Status, Obstacle>) {
-        let status = match news {
+    pub(super) fn handle_status(
+        &mut self,
+        cx: &mut Context,
+        sent: Timestamp,
+        update: Result<Status, Obstacle>,
+    ) {
+        let status = match update {
             Ok(status) => status,
             Err(end) => return self.lose(end),
         };
@@ -177,7 +182,7 @@ impl Claim {
     pub(super) fn extend(&mut self, now: Timestamp, sent: Timestamp, token: Token, time: Duration) {
         if self.lost.is_none() && self.wanted() == Some(token) {
             let new =
-                Lease { token, deadline: TurnDeadline::default(), handover_asked: false, is_over: false };
+                TurnLease { token, deadline: TurnDeadline::default(), handover_asked: false, is_over: false };
             self.lease.get_or_insert(new).deadline.extend(sent, now, time);
         }
     }
@@ -220,11 +225,16 @@ impl Claim {
         }
     }
 
-    pub(super) fn answered(&mut self, cx: &mut Context, sent: Sent, answer: Result<Answer, Obstacle>) {
+    pub(super) fn handle_response(
+        &mut self,
+        cx: &mut Context,
+        sent: Sent,
+        response: Result<Answer, Obstacle>,
+    ) {
         let t = self.member_timeout();
-        match (sent.call, answer) {
+        match (sent.call, response) {
             (Call::Renew(_, named), Ok(Answer::Status(status))) => {
-                self.hear(cx, sent.at, Ok(status));
+                self.handle_status(cx, sent.at, Ok(status));
                 if named == self.renewal.0 {
                     self.renewal.1 = cx.now + renewal_interval(self.expires_at().since(cx.now), t);
                 }
@@ -234,7 +244,7 @@ impl Claim {
                 self.is_watching = false;
                 // If nothing has changed, the member repeats an old status.
                 if status.version > self.status.version {
-                    self.hear(cx, sent.at, Ok(status));
+                    self.handle_status(cx, sent.at, Ok(status));
                 }
             }
             (call @ (Call::Renew(..) | Call::Watch(..)), Err(error)) => {
@@ -255,12 +265,12 @@ impl Claim {
                 self.is_releasing &= token != self.released;
             }
             (Call::Release(..), Err(error)) => self.lose(error),
-            (call, answer) => unreachable!("{answer:?} is no answer to {call:?}"),
+            (call, response) => unreachable!("{response:?} is no answer to {call:?}"),
         }
     }
 
     /// Sends what the member does not know yet.
-    pub(super) fn send(&mut self, cx: &mut Context, report: Option<Report>, outbox: &Outbox) {
+    pub(super) fn send(&mut self, cx: &mut Context, report: Option<Report>, outbox: &UpdateOutbox) {
         if self.lost.is_some() {
             return cx.members[self.member].session.remove(self.id);
         }
@@ -277,7 +287,7 @@ impl Claim {
         }
     }
 
-    fn next_call(&self, cx: &mut Context, report: Option<Report>, outbox: &Outbox) -> Option<Call> {
+    fn next_call(&self, cx: &mut Context, report: Option<Report>, outbox: &UpdateOutbox) -> Option<Call> {
         // A member without a majority can't forward a job update yet, and one of release 0.1.3
         // would drop it.
         let is_cut_off = |it: &Obstacle| matches!(it.reason, Reason::Starting | Reason::Unavailable);
@@ -299,7 +309,7 @@ impl Claim {
     }
 
     /// Renews and long-polls this claim without a session.
-    fn renew_alone(&mut self, cx: &mut Context, expects_news: bool) {
+    fn renew_alone(&mut self, cx: &mut Context, expects_update: bool) {
         let (t, wanted) = (self.member_timeout(), self.wanted());
         if wanted.is_some() && wanted != self.renewal.0 || cx.is_due(self.renewal.1) {
             // Neither a lost packet nor a slow path may cost the turn. So send the next request
@@ -310,7 +320,7 @@ impl Claim {
             cx.call(self.member, timeout, Call::Renew(self.id, wanted));
         }
         let is_taking = wanted.is_some() && self.lease.is_none();
-        let has_room = expects_news || cx.members[self.member].watches < WATCHES_MAX;
+        let has_room = expects_update || cx.members[self.member].watches < WATCHES_MAX;
         if self.may_watch && !self.is_watching && !is_taking && has_room {
             self.is_watching = true;
             cx.members[self.member].watches += 1;

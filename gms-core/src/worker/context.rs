@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::calls::{Call, JobId, Request};
 use super::io::{Event, JobOutput, Output};
-use super::session::Session;
+use super::session::ClientSession;
 use crate::clients::ClaimId;
 use crate::seat_clocks::owners_time;
 use crate::time::Timestamp;
@@ -23,7 +23,7 @@ pub(super) struct Context {
     pub(super) is_own_member: bool,
     pub(super) uses_sessions: bool,
     pub(super) open_timeout: Duration,
-    pub(super) members: Vec<Member>,
+    pub(super) members: Vec<MemberState>,
     /// When the worker was first told to stop.
     pub(super) stopped_at: Option<Timestamp>,
     pub(super) is_stopped_twice: bool,
@@ -42,7 +42,7 @@ pub(super) struct Context {
 
 /// What the worker knows of one member.
 #[derive(Debug, Default)]
-pub(super) struct Member {
+pub(super) struct MemberState {
     pub(super) is_local: bool,
     /// Until when each claim renews by itself, because the member has rejected a session (a batched
     /// renewal).
@@ -50,7 +50,7 @@ pub(super) struct Member {
     pub(super) member_timeout: Duration,
     /// The last reported cluster time: the wall-clock time that a majority of voters has reached.
     pub(super) cluster_time: Option<Reading>,
-    pub(super) session: Session,
+    pub(super) session: ClientSession,
     /// How many long polls for single claims are open at this member.
     pub(super) watches: usize,
     /// When jobs are due by that member's cluster time, which may step.
@@ -108,13 +108,13 @@ impl Context {
 
     /// Returns the clock that decides when runs are due: the cluster time, or the local clock if
     /// that is slightly behind.
-    fn schedule_clock(&self, member: &Member) -> Reading {
+    fn schedule_clock(&self, member: &MemberState) -> Reading {
         // A member of release 0.1.2 reports no time.
-        let Some(told) = member.cluster_time else { return self.clock };
+        let Some(reported) = member.cluster_time else { return self.clock };
         let [cluster, own] =
-            [told, self.clock].map(|Reading(ms, at)| Duration::from_millis(ms) + self.now.since(at));
+            [reported, self.clock].map(|Reading(ms, at)| Duration::from_millis(ms) + self.now.since(at));
         // The member may be on another host, and a run must not start early by this host's clock.
-        if owners_time(cluster, own, member.member_timeout) == own { self.clock } else { told }
+        if owners_time(cluster, own, member.member_timeout) == own { self.clock } else { reported }
     }
 
     pub(super) fn now_ms(&self, member: usize) -> u64 {
@@ -123,7 +123,7 @@ impl Context {
     }
 
     /// The first alarm at this member: when it rings, and for which job.
-    pub(super) fn next_alarm(&self, member: &Member) -> Option<(Timestamp, JobId)> {
+    pub(super) fn next_alarm(&self, member: &MemberState) -> Option<(Timestamp, JobId)> {
         let Reading(ms, at) = self.schedule_clock(member);
         let (due_ms, job) = member.alarms.first()?;
         Some((at + Duration::from_millis(due_ms.saturating_sub(ms)), *job))

@@ -80,7 +80,7 @@ impl Fitness {
         }
     }
 
-    pub(super) fn begin_turn(&mut self, now: Timestamp) {
+    pub(super) fn start_turn(&mut self, now: Timestamp) {
         // Restore the flag. With many hosts, the wait between two turns is long enough to clear it.
         (self.is_failing, self.calm_at) = (self.failures >= FAILURES_MAX, Some(now + CALM));
     }

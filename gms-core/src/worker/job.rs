@@ -10,12 +10,12 @@
 use std::time::Duration;
 
 use super::calls::{Answer, Call, Obstacle, Reason};
-use super::candidate::Candidate;
-use super::claim::{Claim, Lease};
+use super::candidate::Claimant;
+use super::claim::{OpenClaim, TurnLease};
 use super::context::{Context, Sent};
 use super::fitness::Fitness;
 use super::io::{Ended, Event, Finish, JobInput};
-use super::program::{Next, Program, TIMED_OUT};
+use super::program::{AfterTurn, Program, TIMED_OUT};
 use super::scheduler::{Parts, Scheduler};
 use super::spec::{JobKind, JobSpec};
 use crate::time::Timestamp;
@@ -26,9 +26,9 @@ const FORGET_ROUNDS: usize = 10;
 const FORGET_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(super) struct Job {
+pub(super) struct WorkerJob {
     pub(super) spec: JobSpec,
-    pub(super) candidate: Candidate,
+    pub(super) candidate: Claimant,
     /// Whether it waits for an earlier job with its name.
     pub(super) is_queued: bool,
     /// When it wants to be advanced, apart from the end of its lease.
@@ -50,12 +50,12 @@ pub(super) struct Job {
     removal: Option<(usize, Timestamp)>,
 }
 
-impl Job {
+impl WorkerJob {
     pub(super) fn new(now: Timestamp, spec: JobSpec, is_queued: bool) -> Self {
         let fitness = Fitness::new(&spec);
         Self {
             spec,
-            candidate: Candidate::default(),
+            candidate: Claimant::default(),
             is_queued,
             wakes_at: Timestamp::FAR_FUTURE,
             timer: Timestamp::FAR_FUTURE,
@@ -114,12 +114,17 @@ impl Job {
         }
     }
 
-    pub(super) fn answered(&mut self, cx: &mut Context, sent: Sent, answer: Result<Answer, Obstacle>) {
+    pub(super) fn handle_response(
+        &mut self,
+        cx: &mut Context,
+        sent: Sent,
+        response: Result<Answer, Obstacle>,
+    ) {
         if !matches!(sent.call, Call::Forget(_)) {
-            return self.candidate.answered(cx, &self.spec, sent, answer);
+            return self.candidate.handle_response(cx, &self.spec, sent, response);
         }
         let count = cx.members.len();
-        self.removal.take_if(|(tries, _)| answer.is_ok() || *tries >= FORGET_ROUNDS * count);
+        self.removal.take_if(|(tries, _)| response.is_ok() || *tries >= FORGET_ROUNDS * count);
         if let Some((tries, again_at)) = &mut self.removal {
             *again_at = if tries.is_multiple_of(count) { cx.now + FORGET_PAUSE } else { cx.now };
         }
@@ -155,8 +160,8 @@ impl Job {
     }
 
     fn reason_to_give_up(&self, cx: &mut Context) -> Option<Finish> {
-        if let Some(refusal) = &self.candidate.refusal {
-            return Some(Finish::GaveUp(refusal.clone()));
+        if let Some(rejection) = &self.candidate.rejection {
+            return Some(Finish::GaveUp(rejection.clone()));
         }
         let has_waited = cx.is_due(self.added_at + self.spec.lock()?.wait);
         has_waited.then(|| self.candidate.last_obstacle(cx.now).map_or(Finish::Unanswered, Finish::GaveUp))
@@ -179,13 +184,13 @@ impl Job {
 
     /// Drives the program in the current turn, if there is one. Returns the next step once the turn
     /// should be released.
-    fn work(&mut self, cx: &mut Context) -> Option<Next> {
+    fn work(&mut self, cx: &mut Context) -> Option<AfterTurn> {
         let claim = self.candidate.claim.as_mut()?;
         claim.refresh(cx);
         let (lease, claim) = (claim.lease?, &*claim);
         if !std::mem::replace(&mut self.has_turn, true) {
             cx.log(Event::TurnBegan(lease.token));
-            self.fitness.begin_turn(cx.now);
+            self.fitness.start_turn(cx.now);
         }
         self.program.extend(cx, lease.deadline());
         let (is_unfit, is_leaving, exits) = (self.fitness.is_unfit(), self.finish.is_some(), self.spec.exits);
@@ -197,7 +202,7 @@ impl Job {
         }
         let program = &mut self.program;
         match &self.spec.kind {
-            JobKind::Crontab => (must_stop || lease.handover_asked).then_some(Next::Wait),
+            JobKind::Crontab => (must_stop || lease.handover_asked).then_some(AfterTurn::Wait),
             JobKind::Service => {
                 let ended = run_once(cx, program, claim, must_stop || lease.handover_asked)?;
                 Some(after_service(cx, ended, exits))
@@ -221,15 +226,15 @@ impl Job {
         }
     }
 
-    fn end_turn(&mut self, cx: &mut Context, next: Next) {
+    fn end_turn(&mut self, cx: &mut Context, next: AfterTurn) {
         assert_eq!(self.program, Program::Idle, "a turn is given up only after its work has stopped");
         (self.has_turn, self.scheduler) = (false, None);
         match next {
-            Next::Finish(finish) => self.finish = Some(finish),
+            AfterTurn::Finish(finish) => self.finish = Some(finish),
             _ if self.finish.is_some() => {}
-            Next::Wait => {}
-            Next::StepAside => self.fitness.step_aside(cx.now),
-            Next::BackOff(code) => self.fitness.back_off(cx, code),
+            AfterTurn::Wait => {}
+            AfterTurn::StepAside => self.fitness.step_aside(cx.now),
+            AfterTurn::BackOff(code) => self.fitness.back_off(cx, code),
         }
         self.fitness.end_turn(cx.now);
         self.candidate.claim.as_mut().expect("a turn has a claim").release();
@@ -242,7 +247,7 @@ impl Job {
 }
 
 /// Returns the log event for a stop that the user has not requested.
-fn reason_to_stop(kind: &JobKind, claim: &Claim, lease: Lease, is_unfit: bool) -> Option<Event> {
+fn reason_to_stop(kind: &JobKind, claim: &OpenClaim, lease: TurnLease, is_unfit: bool) -> Option<Event> {
     Some(Event::Stopping(match (kind, &claim.lost) {
         // `Finish::LockLost` reports this instead.
         (JobKind::Lock(_), _) => return None,
@@ -260,7 +265,7 @@ fn reason_to_stop(kind: &JobKind, claim: &Claim, lease: Lease, is_unfit: bool) -
 }
 
 /// Runs the program of a service or a lock. Returns how it has ended.
-fn run_once(cx: &mut Context, program: &mut Program, claim: &Claim, must_stop: bool) -> Option<Ended> {
+fn run_once(cx: &mut Context, program: &mut Program, claim: &OpenClaim, must_stop: bool) -> Option<Ended> {
     match *program {
         Program::Idle if must_stop => return Some(Ended::NotStarted),
         Program::Idle => program.start(cx, claim, None),
@@ -274,24 +279,24 @@ fn run_once(cx: &mut Context, program: &mut Program, claim: &Claim, must_stop: b
     None
 }
 
-const fn after_service(cx: &Context, ended: Ended, exits: bool) -> Next {
+const fn after_service(cx: &Context, ended: Ended, exits: bool) -> AfterTurn {
     let code = match ended {
         // The caller must not take a run that it has cut short for a finished one.
         Ended::Told(code) if cx.is_stopped() => code,
-        Ended::Told(_) | Ended::NotStarted => return Next::Wait,
-        Ended::Unstartable(code) => return Next::BackOff(code),
+        Ended::Told(_) | Ended::NotStarted => return AfterTurn::Wait,
+        Ended::Unstartable(code) => return AfterTurn::BackOff(code),
         Ended::ByItself(code) | Ended::WithGuardian(code) => code,
         Ended::TimedOut => TIMED_OUT,
     };
-    if exits { Next::Finish(Finish::Exited(code)) } else { Next::BackOff(code) }
+    if exits { AfterTurn::Finish(Finish::Exited(code)) } else { AfterTurn::BackOff(code) }
 }
 
-fn after_lock(cx: &Context, ended: Ended, lease: Lease) -> Next {
+fn after_lock(cx: &Context, ended: Ended, lease: TurnLease) -> AfterTurn {
     // If this process was frozen past the deadline, it can't know whether the program ended in
     // time.
     let in_time = cx.now < lease.deadline();
-    Next::Finish(match ended {
-        Ended::NotStarted => return Next::Wait,
+    AfterTurn::Finish(match ended {
+        Ended::NotStarted => return AfterTurn::Wait,
         Ended::Unstartable(code) => Finish::Exited(code),
         Ended::ByItself(code) | Ended::WithGuardian(code) if in_time => Finish::Exited(code),
         Ended::Told(code) if in_time && cx.is_stopped() => Finish::Exited(code),

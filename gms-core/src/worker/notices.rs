@@ -16,7 +16,7 @@ const TRIES_MAX: u32 = 10;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
-pub(super) struct Notices {
+pub(super) struct Notifier {
     current: Option<Notice>,
     /// Whether the hook runs.
     pub(super) is_busy: bool,
@@ -24,7 +24,7 @@ pub(super) struct Notices {
     again_at: Timestamp,
 }
 
-impl Notices {
+impl Notifier {
     /// Queues a local notification, unless another is being delivered. Returns whether it did.
     pub(super) fn queue(&mut self, notice: Notice) -> bool {
         *self.current.get_or_insert(notice) == notice

@@ -20,7 +20,7 @@ const DOUBLINGS_MAX: u32 = 4;
 
 /// A job's newest update, and the state of its delivery.
 #[derive(Debug, Default)]
-pub(super) struct Outbox {
+pub(super) struct UpdateOutbox {
     entry: Option<Entry>,
     is_result: bool,
     /// How often the current claim's member has accepted the update, or rejected it permanently.
@@ -35,7 +35,7 @@ pub(super) struct Outbox {
     again_at: Timestamp,
 }
 
-impl Outbox {
+impl UpdateOutbox {
     pub(super) fn put(&mut self, entry: Entry) {
         if self.entry != Some(entry) {
             *self = Self { entry: Some(entry), is_result: self.is_result, ..Self::default() };
@@ -107,7 +107,13 @@ impl Outbox {
 
     /// Schedules the next repeat. `t` is the member timeout, and `taken_by` is `None` if the
     /// delivery failed.
-    pub(super) fn answered(&mut self, now: Timestamp, t: Duration, entry: Entry, taken_by: Option<ClaimId>) {
+    pub(super) fn handle_response(
+        &mut self,
+        now: Timestamp,
+        t: Duration,
+        entry: Entry,
+        taken_by: Option<ClaimId>,
+    ) {
         if self.entry != Some(entry) {
             return;
         }

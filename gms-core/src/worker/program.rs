@@ -4,7 +4,7 @@
 //! its deadline and stop it. Assertions check that no program starts or is extended after its
 //! deadline.
 
-use super::claim::Claim;
+use super::claim::OpenClaim;
 use super::context::Context;
 use super::io::{Ended, Finish, JobOutput, Start};
 use crate::roles::Run;
@@ -28,7 +28,7 @@ pub(super) enum Program {
 
 /// What a job does after a turn.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Next {
+pub(super) enum AfterTurn {
     /// Wait for the next turn.
     Wait,
     /// A scheduled run has failed, so another host should try the next.
@@ -43,7 +43,7 @@ impl Program {
         matches!(self, Self::Running { .. })
     }
 
-    pub(super) fn start(&mut self, cx: &mut Context, claim: &Claim, run: Option<Run>) {
+    pub(super) fn start(&mut self, cx: &mut Context, claim: &OpenClaim, run: Option<Run>) {
         let lease = claim.lease.expect("a program starts in a turn");
         let (token, deadline) = (lease.token, lease.deadline());
         assert_eq!(*self, Self::Idle, "a job runs one program at a time");

@@ -10,12 +10,12 @@
 
 use std::time::Duration;
 
-use super::claim::{Claim, Lease};
+use super::claim::{OpenClaim, TurnLease};
 use super::context::Context;
 use super::io::{Ended, Event, Finish, JobOutput, RunEnd};
-use super::notices::Notices;
-use super::outbox::Outbox;
-use super::program::{Next, Program, TIMED_OUT};
+use super::notices::Notifier;
+use super::outbox::UpdateOutbox;
+use super::program::{AfterTurn, Program, TIMED_OUT};
 use super::spec::ScheduleSpec;
 use crate::roles::{Action, Notice, Outcome, Planner, Progress, Run, Step};
 use crate::time::Timestamp;
@@ -38,7 +38,7 @@ const PLAN_AGAIN: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct Scheduler {
     planner: Planner,
-    notices: Notices,
+    notices: Notifier,
     began: Timestamp,
     /// The newest run that this turn has started.
     run: Run,
@@ -47,7 +47,7 @@ pub(super) struct Scheduler {
     pub(super) has_killed_work: bool,
     /// The newest run that was reported to the hook for delaying the next one.
     warned_of: Option<Run>,
-    next: Next,
+    next: AfterTurn,
     /// Whether a run was cut short, and needs another turn.
     is_cut_short: bool,
     is_finishing: bool,
@@ -59,9 +59,9 @@ pub(super) struct Scheduler {
 /// The parts of a job that its scheduler works with.
 pub(super) struct Parts<'a> {
     pub(super) spec: &'a ScheduleSpec,
-    pub(super) claim: &'a Claim,
-    pub(super) lease: Lease,
-    pub(super) outbox: &'a mut Outbox,
+    pub(super) claim: &'a OpenClaim,
+    pub(super) lease: TurnLease,
+    pub(super) outbox: &'a mut UpdateOutbox,
     pub(super) program: &'a mut Program,
     pub(super) exits: bool,
     pub(super) is_unfit: bool,
@@ -72,13 +72,13 @@ impl Scheduler {
     pub(super) fn new(now: Timestamp, spec: &ScheduleSpec, turn: Token) -> Self {
         Self {
             planner: spec.planner(turn),
-            notices: Notices::default(),
+            notices: Notifier::default(),
             began: now,
             run: Run::default(),
             started_at: now,
             has_killed_work: false,
             warned_of: None,
-            next: Next::Wait,
+            next: AfterTurn::Wait,
             is_cut_short: false,
             is_finishing: false,
             is_on_standby: false,
@@ -97,7 +97,7 @@ impl Scheduler {
     }
 
     /// Advances the turn. Returns the job's next step once the turn should be released.
-    pub(super) fn advance(&mut self, cx: &mut Context, mut job: Parts<'_>) -> Option<Next> {
+    pub(super) fn advance(&mut self, cx: &mut Context, mut job: Parts<'_>) -> Option<AfterTurn> {
         if let Program::Ended(ended, at) = *job.program {
             self.conclude(cx, &mut job, ended, at);
         }
@@ -146,8 +146,8 @@ impl Scheduler {
         else {
             return;
         };
-        let (member, patience) = (job.claim.member, job.claim.member_timeout() * OVERDUE_TIMEOUTS);
-        let overdue_ms = slot_ms.saturating_add(patience.as_millis() as u64);
+        let (member, timeout) = (job.claim.member, job.claim.member_timeout() * OVERDUE_TIMEOUTS);
+        let overdue_ms = slot_ms.saturating_add(timeout.as_millis() as u64);
         if cx.now_ms(member) < overdue_ms {
             cx.alarm = Some((member, cx.alarm.map_or(overdue_ms, |(_, ms)| ms.min(overdue_ms))));
         } else if self.notices.queue(Notice::new(0, slot_ms, 0, Outcome::Missed, 0)) {
@@ -171,7 +171,7 @@ impl Scheduler {
     }
 
     //= docs/protocol.md#sc-23
-    fn is_cancelled(&self, claim: &Claim) -> bool {
+    fn is_cancelled(&self, claim: &OpenClaim) -> bool {
         claim.progress().is_some_and(|progress| progress.stop_ms == Some(self.run.slot_ms))
     }
 
@@ -190,7 +190,7 @@ impl Scheduler {
             return true;
         }
         let (member, must_stop) = (job.claim.member, cx.is_stopped() || job.is_unfit);
-        if must_stop || job.is_leaving || job.lease.handover_asked || self.next != Next::Wait {
+        if must_stop || job.is_leaving || job.lease.handover_asked || self.next != AfterTurn::Wait {
             self.planner.wind_down();
         }
         let Some(progress) = job.claim.progress() else { return must_stop };
@@ -201,7 +201,7 @@ impl Scheduler {
             if !cx.is_due(self.began + job.claim.member_timeout() / 2) {
                 return false;
             }
-            *job.outbox = Outbox::default();
+            *job.outbox = UpdateOutbox::default();
         }
         let step =
             self.planner.step(&progress, cx.now_ms(member), |ms| job.spec.calendar.slot_after(&progress, ms));
@@ -247,7 +247,9 @@ impl Scheduler {
 
     /// Reports how the run ended, even if the turn has ended too.
     fn conclude(&mut self, cx: &mut Context, job: &mut Parts<'_>, ended: Ended, at: Timestamp) {
-        let Some((mut end, mut code)) = judge(cx, job.spec, ended, self.has_killed_work, at) else { return };
+        let Some((mut end, mut code)) = classify_end(cx, job.spec, ended, self.has_killed_work, at) else {
+            return;
+        };
         if !matches!(end, RunEnd::Finished(_)) && self.is_cancelled(job.claim) {
             (end, code) = (RunEnd::Finished(Outcome::Cancelled), Some(CANCELLED));
         }
@@ -278,10 +280,10 @@ impl Scheduler {
         // A job that exits waits for the last retry, which may be this host's.
         let is_open = entry.is_some_and(|entry| matches!(entry.action, Action::Retry(_)));
         self.next = match (ended, code) {
-            (Ended::Unstartable(code), _) => Next::BackOff(code),
-            (_, Some(code)) if job.exits && !is_open => Next::Finish(Finish::Exited(code)),
-            _ if failure.is_some_and(Outcome::is_worth_retrying) => Next::StepAside,
-            _ => Next::Wait,
+            (Ended::Unstartable(code), _) => AfterTurn::BackOff(code),
+            (_, Some(code)) if job.exits && !is_open => AfterTurn::Finish(Finish::Exited(code)),
+            _ if failure.is_some_and(Outcome::is_worth_retrying) => AfterTurn::StepAside,
+            _ => AfterTurn::Wait,
         };
         self.is_cut_short = outcome.is_none();
     }
@@ -290,7 +292,7 @@ impl Scheduler {
 /// Returns what the program's end means for the run, and the exit code for a job that exits with
 /// it. Returns `None` while a stop signal may still arrive.
 //= docs/protocol.md#sc-24
-fn judge(
+fn classify_end(
     cx: &mut Context,
     spec: &ScheduleSpec,
     ended: Ended,

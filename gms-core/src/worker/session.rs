@@ -35,7 +35,7 @@ pub(super) fn renewal_interval(remaining: Duration, t: Duration) -> Duration {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Session {
+pub(super) struct ClientSession {
     /// Counts the sessions at this member.
     pub(super) number: u64,
     /// Whether the member has responded in this session.
@@ -64,7 +64,7 @@ struct InFlight {
     can_wake: bool,
 }
 
-impl Session {
+impl ClientSession {
     /// Adds a claim to the session, or sets the turn that it renews.
     pub(super) fn name(&mut self, claim: ClaimId, turn: Option<Token>) {
         let before = self.claims.insert(claim, turn);
@@ -93,7 +93,7 @@ impl Session {
         (self.changed, self.forget) = (self.claims.clone(), Vec::new());
     }
 
-    pub(super) const fn answered(&mut self) {
+    pub(super) const fn handle_response(&mut self) {
         (self.is_established, self.in_flight) = (true, None);
     }
 

@@ -137,7 +137,7 @@ impl ScheduleSpec {
 
     pub(super) fn planner(&self, turn: Token) -> Planner {
         let planner = Planner::new(turn, self.attempts)
-            .told_in_order()
+            .with_ordered_updates()
             .retries(self.retries, self.retry_delay)
             .start_within(self.start_within.unwrap_or(Duration::MAX));
         if self.has_notices { planner.with_notices() } else { planner }

@@ -93,7 +93,7 @@ impl Versions {
         if own.iter().any(|host| host.seen == copy && (before.is_none() || self.is_current(host.base))) {
             return;
         }
-        let is_old = self.place(copy.version).is_some() && !self.is_current(copy.version);
+        let is_old = self.age(copy.version).is_some() && !self.is_current(copy.version);
         let has_current = self.bases(live).iter().any(|id| self.is_current(*id));
         let mut host = Host { seen: copy, base: copy.version, base_damage: copy.damage };
         match before {
@@ -103,7 +103,7 @@ impl Versions {
                     && (copy.flaws, copy.damage) != (old.seen.flaws, old.seen.damage);
                 if is_damaged || copy.version == old.base {
                     host = Host { seen: copy, ..old };
-                } else if self.is_stale(old.base) && has_current && self.place(copy.version).is_none() {
+                } else if self.is_stale(old.base) && has_current && self.age(copy.version).is_none() {
                     // An edit of one file leaves the others as old as they were.
                     self.list.push(Version {
                         id: copy.version,
@@ -137,7 +137,7 @@ impl Versions {
     /// Returns the edit that this `version` of `host` stands for, if it is known.
     pub(crate) fn base(&self, host: u16, version: u32) -> Option<u32> {
         let known = self.hosts.iter().find(|it| (it.seen.host, it.seen.version) == (host, version));
-        known.map(|it| it.base).or_else(|| self.place(version).map(|_| version))
+        known.map(|it| it.base).or_else(|| self.age(version).map(|_| version))
     }
 
     /// Whether a job's line comes from a stale copy. The line may be reported before its copy, and
@@ -178,7 +178,7 @@ impl Versions {
             // The job was only in a copy with a typo, so it is gone once no host has that copy.
             return self.hosts.iter().all(|host| host.base != old || host.seen.version == old);
         }
-        self.find(old).is_none_or(|it| it.standing != Standing::Current && self.place(new) < self.place(old))
+        self.find(old).is_none_or(|it| it.standing != Standing::Current && self.age(new) < self.age(old))
     }
 
     pub(crate) fn is_superseded(&self, id: u32) -> bool {
@@ -190,7 +190,7 @@ impl Versions {
     }
 
     /// How many versions are newer.
-    pub(crate) fn place(&self, id: u32) -> Option<usize> {
+    pub(crate) fn age(&self, id: u32) -> Option<usize> {
         self.list.iter().position(|version| version.id == id)
     }
 
@@ -199,7 +199,7 @@ impl Versions {
     }
 
     fn find(&self, id: u32) -> Option<Version> {
-        self.place(id).map(|place| self.list[place])
+        self.age(id).map(|age| self.list[age])
     }
 
     /// Whether its lists fit their fields, whatever numbers they come to hold.

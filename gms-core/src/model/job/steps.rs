@@ -79,7 +79,7 @@ impl Progress {
             self.end_attempt(action, now_ms, took_ms)?;
             self.close_stopped_run();
         } else {
-            self.go_on(action, Run { turn, started_ms: now_ms, ..Run::default() })?;
+            self.apply_between_runs(action, Run { turn, started_ms: now_ms, ..Run::default() })?;
         }
         Some(self.renewed(version))
     }
@@ -143,7 +143,7 @@ impl Progress {
 
     /// Applies the action of an owner that has no run in progress. `new` holds its turn and the
     /// current time.
-    fn go_on(&mut self, action: Action, new: Run) -> Option<()> {
+    fn apply_between_runs(&mut self, action: Action, new: Run) -> Option<()> {
         let is_newer = action.due_ms().is_some_and(|slot_ms| slot_ms > self.through_ms());
         let is_paused = self.paused_ms.is_some();
         match action {
@@ -161,7 +161,7 @@ impl Progress {
                 // An owner of 0.1.2 counts from the last run, even if that belongs to an earlier
                 // schedule.
                 let missed = if slot_ms <= self.from_ms { 0 } else { missed };
-                self.begin(Run { slot_ms, missed, ..new });
+                self.start_run(Run { slot_ms, missed, ..new });
                 self.miss(slot_ms, missed);
                 self.next_ms = next_ms;
             }
@@ -181,7 +181,7 @@ impl Progress {
             }
             //= docs/protocol.md#sc-10
             Action::Manual { slot_ms } if is_newer && self.requested_ms.is_some() => {
-                self.begin(Run { slot_ms, is_manual: true, ..new });
+                self.start_run(Run { slot_ms, is_manual: true, ..new });
             }
             Action::Skip { slot_ms, missed, next_ms } if is_newer && !is_paused && self.has_orders => {
                 self.give_up_run();
@@ -194,7 +194,7 @@ impl Progress {
         Some(())
     }
 
-    fn begin(&mut self, run: Run) {
+    fn start_run(&mut self, run: Run) {
         self.give_up_run();
         (self.running, self.requested_ms, self.passed_ms) = (Some(Run { attempt: 1, ..run }), None, None);
     }
@@ -237,13 +237,13 @@ impl Progress {
     //= docs/protocol.md#sc-11
     fn notify(&mut self, notice: Notice) {
         self.notices_made = self.notices_made.saturating_add(1);
-        let place = self.notices.iter().position(Option::is_none).unwrap_or(self.notices.len() - 1);
-        let count = notice.count.saturating_add(self.notices[place].map_or(0, |folded| folded.count));
-        self.notices[place] = Some(Notice { number: self.notices_made, count, ..notice });
+        let index = self.notices.iter().position(Option::is_none).unwrap_or(self.notices.len() - 1);
+        let count = notice.count.saturating_add(self.notices[index].map_or(0, |folded| folded.count));
+        self.notices[index] = Some(Notice { number: self.notices_made, count, ..notice });
     }
 
     /// Skips all slots up to `from_ms`.
-    fn begin_at(&mut self, from_ms: u64) {
+    fn skip_until(&mut self, from_ms: u64) {
         (self.from_ms, self.next_ms) = (from_ms, self.next_ms.filter(|next_ms| *next_ms > from_ms));
         self.earlier = self.last.take().or(self.earlier);
     }
@@ -290,13 +290,13 @@ impl Progress {
     /// Restarts the schedule at `from_ms`, because an earlier cluster may have run more than this
     /// progress shows.
     //= docs/protocol.md#sc-8
-    pub(crate) fn begin_after_gap(&mut self, from_ms: u64) {
+    pub(crate) fn restart_after_gap(&mut self, from_ms: u64) {
         let until_ms = from_ms.max(self.through_ms()).max(self.from_ms);
         // If no owner has announced the next slot, a run may have been due at any time.
         let first = self.next_ms.unwrap_or_else(|| self.through_ms().max(self.from_ms).saturating_add(1));
         let was_due = self.paused_ms.is_none() || self.overdue_ms(until_ms).is_some();
         self.give_up_run();
-        self.begin_at(until_ms);
+        self.skip_until(until_ms);
         if first <= until_ms && was_due {
             self.gap = Some(Gap { from_ms: self.gap.map_or(first, |older| older.from_ms), until_ms });
             planted!(GapsAreSilent => return);
@@ -312,7 +312,7 @@ impl Progress {
     /// Applies an operator's command in the view with the token `revision`. `turn` is the owner's
     /// turn, and `t` the member timeout.
     //= docs/protocol.md#sc-10
-    pub(crate) fn obey(
+    pub(crate) fn apply_command(
         &mut self,
         order: AnyOrder,
         (revision, now_ms): (Token, u64),
@@ -356,7 +356,7 @@ impl Progress {
         if goes_back {
             self.next_ms = None;
         }
-        self.begin_at(if goes_back { now_ms } else { now_ms.max(self.from_ms).max(self.through_ms()) });
+        self.skip_until(if goes_back { now_ms } else { now_ms.max(self.from_ms).max(self.through_ms()) });
         if !is_working {
             self.version = version;
         }

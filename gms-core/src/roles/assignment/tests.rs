@@ -226,8 +226,8 @@ fn own_turns_pass_on_beside_a_clients() {
 }
 
 /// Gives a member one candidate for the job.
-fn describe(test: &mut Fixture, n: u8, said: Candidacy) {
-    let request = RoleRequest { candidates: Some(vec![said]), ..RoleRequest::default() };
+fn describe(test: &mut Fixture, n: u8, candidacy: Candidacy) {
+    let request = RoleRequest { candidates: Some(vec![candidacy]), ..RoleRequest::default() };
     let requests = Requests { by_wish: [(0, request)].into(), ..Requests::default() };
     test.install(test.amended(&id(n), |m| m.set_requests(m.roles.clone(), &[Kind::default()], &requests)));
 }

@@ -281,9 +281,9 @@ fn jobs(is: impl Fn(&str) -> bool) -> u8 {
 fn ask(record: &mut Member, claims: &BTreeMap<String, CrontabReport>) {
     let request = |(role, crontab): (&String, &CrontabReport)| {
         let report = Report { crontab: Some(crontab.clone().into()), ..Report::default() };
-        let said =
+        let candidacy =
             Candidacy { schedule: (role != ROLE).then(|| "daily".into()), report, ..Candidacy::default() };
-        RoleRequest { candidates: Some(vec![said]), ..RoleRequest::default() }
+        RoleRequest { candidates: Some(vec![candidacy]), ..RoleRequest::default() }
     };
     let requests =
         Requests { by_wish: claims.iter().map(request).enumerate().collect(), ..Requests::default() };

@@ -105,7 +105,12 @@ fn a_further_attempt_waits_for_its_owners_clock() {
 }
 
 fn order(progress: &mut Progress, order: AnyOrder, now: u64) {
-    progress.obey(order, (Token(progress.revision.0 + 1), now), Some(Token(1)), Duration::from_secs(1));
+    progress.apply_command(
+        order,
+        (Token(progress.revision.0 + 1), now),
+        Some(Token(1)),
+        Duration::from_secs(1),
+    );
 }
 
 /// The slot and attempt that run next, which then end with `outcome`.
@@ -140,7 +145,7 @@ fn a_notice_counts_all_times_of_its_span() {
     let (mut resumed, mut restored) = (fresh(), fresh());
     order(&mut resumed, AnyOrder::Pause, 45);
     order(&mut resumed, AnyOrder::Resume, 75);
-    restored.begin_after_gap(75);
+    restored.restart_after_gap(75);
     for (mut progress, expected) in [(resumed, (20, Some(44), 3, false)), (restored, (20, Some(75), 6, true))]
     {
         let mut planner = Planner::new(Token(1), 3).with_notices();
@@ -227,7 +232,7 @@ fn a_lower_wire_version_ends_pauses_and_retries() {
 
 #[test]
 fn an_owner_that_missed_a_lower_wire_version_resumes() {
-    let (mut planner, mut progress) = (Planner::new(Token(1), 3).told_in_order(), fresh());
+    let (mut planner, mut progress) = (Planner::new(Token(1), 3).with_ordered_updates(), fresh());
     order(&mut progress, AnyOrder::Pause, 11);
     assert_eq!(agreed(&mut planner, &mut progress, 12), Step::Wait(None));
     let mut raised_again = Progress { paused_ms: None, ..progress.renewed(progress.version) };

@@ -24,14 +24,14 @@ use super::{RequestOptions, TurnFacts, Turns, Wanted};
 
 /// The part of a record that is about roles.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Wishes {
+pub(crate) struct RecordRequests {
     pub(super) list: Vec<RoleWish>,
     kinds: Vec<Kind>,
     requests: Requests,
     key: Option<TurnKey>,
 }
 
-impl Wishes {
+impl RecordRequests {
     /// Writes the requests into `record`.
     pub(crate) fn write(self, record: &mut Member) {
         record.set_extension(self.key.as_ref());
@@ -43,20 +43,25 @@ impl Turns {
     /// Returns the requests for this member's next record, or `None` if `sent` already has them.
     //= docs/protocol.md#ro-2
     //= docs/protocol.md#ro-5
-    pub(crate) fn news(&self, now: Timestamp, facts: &TurnFacts<'_>, told: &Member) -> Option<Wishes> {
-        let (me, patience) = (facts.me, facts.view.timing().removal_silence());
+    pub(crate) fn news(
+        &self,
+        now: Timestamp,
+        facts: &TurnFacts<'_>,
+        sent: &Member,
+    ) -> Option<RecordRequests> {
+        let (me, timeout) = (facts.me, facts.view.timing().removal_silence());
         let is_able = |wanted: &Wanted| match wanted.turn {
             None => wanted.is_wanted,
             // An application that still works for an earlier incarnation is no candidate. Neither
             // is one that has not stopped within `timeout` after its turn ended.
-            Some(turn) => turn.me == me && turn.ended.is_none_or(|ended| now.since(ended) < patience),
+            Some(turn) => turn.me == me && turn.ended.is_none_or(|ended| now.since(ended) < timeout),
         };
         let mut list =
             self.wishes(is_able, |role, done| facts.view.turn_of(&me, role).is_some_and(|turn| turn <= done));
         if let Some(pending) = facts.pending {
             list.retain_mut(|wish| self.narrow(wish, pending));
         }
-        let may_describe = facts.view.has(Feature::Requests) && told.supports(Feature::Requests);
+        let may_describe = facts.view.has(Feature::Requests) && sent.supports(Feature::Requests);
         if !may_describe {
             // This wire version can't mark a candidate as unfit, so omit its request.
             let is_eligible =
@@ -68,17 +73,17 @@ impl Turns {
         let kinds: Vec<Kind> = list.iter().map(|wish| self.kind(&wish.role)).collect();
         let mut requests = Requests::default();
         if may_describe {
-            list.iter().enumerate().for_each(|(place, wish)| self.add_request(&mut requests, place, wish));
+            list.iter().enumerate().for_each(|(index, wish)| self.add_request(&mut requests, index, wish));
             self.add_candidates(&mut requests, &list);
             requests.updates.clone_from(&self.updates);
         }
         // The key for clients' release secrets travels with the request, so it costs no extra view.
         let key = if kinds.iter().any(|kind| kind.is_client) { self.key_in(facts.view) } else { None };
-        let is_told = list.len() == told.roles.len()
-            && list.iter().zip(&told.roles).all(|(wish, told)| wish.is_said_by(told))
-            && told.extension::<TurnKey>() == key
-            && told.has_requests(&kinds, &requests);
-        (!is_told).then_some(Wishes { list, kinds, requests, key })
+        let is_sent = list.len() == sent.roles.len()
+            && list.iter().zip(&sent.roles).all(|(wish, sent)| wish.is_covered_by(sent))
+            && sent.extension::<TurnKey>() == key
+            && sent.has_requests(&kinds, &requests);
+        (!is_sent).then_some(RecordRequests { list, kinds, requests, key })
     }
 
     /// Returns the requests to send with a join, so that the admitting view seldom needs a
@@ -99,15 +104,15 @@ impl Turns {
     /// Reduces `wish` so that it requests no more than `pending`. Returns whether anything is left.
     //= docs/protocol.md#ro-4
     fn narrow(&self, wish: &mut RoleWish, pending: &Member) -> bool {
-        let Some(place) = pending.wish_place(wish.key()) else { return false };
-        if let (Some(shards), Some(told)) = (&mut wish.shards, &pending.roles[place].shards) {
-            if shards.count != told.count {
+        let Some(index) = pending.wish_place(wish.key()) else { return false };
+        if let (Some(shards), Some(sent)) = (&mut wish.shards, &pending.roles[index].shards) {
+            if shards.count != sent.count {
                 return false;
             }
-            let busy: BTreeSet<u16> = shards.busy.iter().chain(&told.busy).copied().collect();
+            let busy: BTreeSet<u16> = shards.busy.iter().chain(&sent.busy).copied().collect();
             shards.busy = busy.into_iter().collect();
         }
-        pending.kind_at(place).is_client == self.kind(&wish.role).is_client
+        pending.kind_at(index).is_client == self.kind(&wish.role).is_client
     }
 
     /// Adds the options and health reports of the candidates behind each request.
@@ -116,32 +121,34 @@ impl Turns {
         let all = wishes
             .iter()
             .enumerate()
-            .filter_map(|(place, wish)| Some((place, self.asked.get(&wish.role)?.candidacies())));
+            .filter_map(|(index, wish)| Some((index, self.asked.get(&wish.role)?.candidacies())));
         let described: Vec<_> =
-            all.filter(|(_, all)| all.iter().any(|said| *said != Candidacy::default())).collect();
+            all.filter(|(_, all)| all.iter().any(|candidacy| *candidacy != Candidacy::default())).collect();
         // Crontabs keep their details, because status has no other source for an error in a file.
         let mut crontabs = 0..WISHES_MAX;
-        for (place, all) in &described {
+        for (index, all) in &described {
             // A view has to fit a frame, so a crowded record says only what decides the owner.
             let is_crowded = described.len() > WISHES_MAX
-                && !(wishes[*place].role.starts_with(CRONTAB_PREFIX) && crontabs.next().is_some());
+                && !(wishes[*index].role.starts_with(CRONTAB_PREFIX) && crontabs.next().is_some());
             let mut candidates = all[..if is_crowded { all.len().min(2) } else { all.len() }].to_vec();
             if is_crowded {
-                candidates.iter_mut().for_each(|said| (said.label, said.report.detail) = (None, None));
+                candidates
+                    .iter_mut()
+                    .for_each(|candidacy| (candidacy.label, candidacy.report.detail) = (None, None));
             }
-            requests.by_wish.entry(*place).or_default().candidates = Some(candidates);
+            requests.by_wish.entry(*index).or_default().candidates = Some(candidates);
         }
     }
 
     /// Adds a request's published addresses, and the number of clients that share a group.
     //= docs/protocol.md#ro-12
-    fn add_request(&self, requests: &mut Requests, place: usize, wish: &RoleWish) {
+    fn add_request(&self, requests: &mut Requests, index: usize, wish: &RoleWish) {
         let Some(asked) = self.asked.get(&wish.role) else { return };
         let roles: Vec<(u16, &Wanted)> = match &wish.shards {
             None => self.roles.get(&wish.role).map(|wanted| (0, wanted)).into_iter().collect(),
             Some(_) => {
                 if asked.weight > 1 {
-                    requests.by_wish.entry(place).or_default().weight = Some(asked.weight);
+                    requests.by_wish.entry(index).or_default().weight = Some(asked.weight);
                 }
                 let shards = self.roles.range(shard_names(&wish.role));
                 let own = shards.filter(|(role, _)| super::wish_name(&self.groups, role) == wish.role);
@@ -157,7 +164,7 @@ impl Turns {
             }
         }
         for (address, turns) in by_address {
-            requests.by_wish.entry(place).or_default().addresses.push((address.to_owned(), turns));
+            requests.by_wish.entry(index).or_default().addresses.push((address.to_owned(), turns));
         }
     }
 
@@ -212,6 +219,6 @@ fn defer_new_wishes(wishes: &mut Vec<RoleWish>, in_view: &Member, limit: usize) 
         return;
     }
     let is_known = |wish: &RoleWish| in_view.wish_place(wish.key()).is_some();
-    let mut places = wishes.iter().filter(|wish| is_known(wish)).count()..limit;
-    wishes.retain(|wish| is_known(wish) || places.next().is_some());
+    let mut room = wishes.iter().filter(|wish| is_known(wish)).count()..limit;
+    wishes.retain(|wish| is_known(wish) || room.next().is_some());
 }

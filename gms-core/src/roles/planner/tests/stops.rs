@@ -29,7 +29,7 @@ impl World {
         match event {
             0 if self.stopped.is_none() => {
                 let (before, turn) = (self.progress, Some(self.planner.turn));
-                self.progress.obey(
+                self.progress.apply_command(
                     AnyOrder::Stop { slot_ms: SLOT },
                     (next, self.now),
                     turn,
