@@ -1,7 +1,12 @@
-//! The acceptor of single-decree Paxos for the successor of one view (Lamport, "Paxos Made Simple", 2001).
+//! The Paxos acceptor for the view that follows the installed one.
 //!
-//! State lives in memory: a restarted process is no member, so it never votes twice. Accepting is never a matter of
-//! opinion; opinions are asked before, by fences and promises.
+//! Each view (a numbered member list) is one instance of single-decree Paxos (Lamport, "Paxos Made
+//! Simple", 2001). Its value is a change to the previous view, the base. A ballot is a round plus
+//! the proposer's rank in the coordinator succession. Round 0 belongs to the coordinator (rank 0).
+//!
+//! The state is not persisted. A restarted process has a new id and is not a member, so it never
+//! votes twice. The acceptor does not judge whether a removal is deserved: the proposer collects
+//! separate votes on that beforehand.
 
 use std::sync::Arc;
 
@@ -27,8 +32,8 @@ pub(crate) struct Acceptor {
 }
 
 impl Acceptor {
-    /// Phase 1, [`FrameBody::Promise`] on the wire: promises to accept no lower ballot, and says what was accepted before.
-    /// Gives no answer if `asker` may not use that ballot.
+    /// Handles phase 1 ([`FrameBody::Promise`] on the wire): promises to accept no lower ballot,
+    /// and reports the last accepted change. Returns `None` if `asker` may not use `ballot`.
     pub(crate) fn handle_prepare(
         &mut self,
         view: &View,
@@ -49,7 +54,8 @@ impl Acceptor {
         })
     }
 
-    /// Phase 2, [`FrameBody::Prepare`] on the wire: votes for `asker`'s change of the view. Returns the answer, if there is one.
+    /// Handles phase 2 ([`FrameBody::Prepare`] on the wire): votes for `asker`'s change.
+    /// Returns the response, or `None` if the request is invalid.
     //= docs/protocol.md#vw-2
     pub(crate) fn handle_accept(
         &mut self,
@@ -59,7 +65,8 @@ impl Acceptor {
         ballot: Ballot,
         change: Change,
     ) -> Option<FrameBody> {
-        // Only one proposer may skip phase 1, or two could have different changes accepted in round 0.
+        // Only one proposer may skip phase 1, or two could have different changes accepted in round
+        // 0.
         if !is_ballot_of(view, asker, ballot) || (ballot.round == 0 && ballot.place != 0) {
             return None;
         }
@@ -88,7 +95,8 @@ impl Acceptor {
         }
     }
 
-    /// Accepts `change`, which makes the view with `digest`, in `ballot`, unless a higher one is promised.
+    /// Accepts `change`, which makes the view with `digest`, in `ballot`, unless a higher one is
+    /// promised.
     ///
     /// # Errors
     ///
@@ -123,7 +131,7 @@ impl Acceptor {
     }
 }
 
-/// Whether `asker` may use this ballot: it holds a seat, and the ballot names its place in office.
+/// Whether `asker` is a voter and `ballot` carries its rank in the coordinator succession.
 fn is_ballot_of(view: &View, asker: &MemberId, ballot: Ballot) -> bool {
     view.office_place(asker).and_then(|place| u32::try_from(place).ok()) == Some(ballot.place)
 }

@@ -1,8 +1,13 @@
-//! The coordinator's side of joining: who is refused and why, who waits, and who has shown that it lives.
+//! The coordinator's side of joining: validates, tests and batches join requests.
 //!
-//! A joiner goes through three stages: its join is refused or queued; it answers a datagram and a fresh connection;
-//! it is admissible and stays queued until a view contains it. Every member has this machine; only the acting
-//! coordinator queues, the others tell a joiner whom to ask.
+//! An unreachable joiner would have to be removed again, and each new view (the agreed member
+//! list) costs every member work. So a valid request is first queued. The joiner must respond to
+//! a datagram and to a fresh connection. It is then admissible, and stays queued until a view
+//! contains it. Members other than the acting coordinator only redirect joiners.
+//!
+//! When many processes start at once, they are batched into a few views. A joiner with a seat
+//! (one of the cluster's votes) skips that delay, because the quorum may depend on it. T is the
+//! member timeout.
 
 mod candidate;
 mod refusal;
@@ -32,22 +37,22 @@ use candidate::{Candidate, Progress};
 pub(crate) use refusal::{clash, clashes};
 pub(crate) use roster::Roster;
 
-/// Joiners without a seat that are queued at once; others ask again. This bounds the coordinator's work for each input, which
-/// delays its heartbeats. Joiners with a seat have as many places again.
+/// The queue limit for non-voting joiners; the rest must retry. It bounds the coordinator's work
+/// per input, which delays its heartbeats. The limit for voters is twice as high.
 const QUEUE_MAX: usize = 256;
-/// Of them, those that name another host than they speak from, and have not answered there. Over QUIC, asking one sends that host 2.4 KB
-/// in a second.
+/// The limit on queued joiners whose advertised host is unverified: they neither connected from it
+/// nor responded there. Over QUIC, testing one sends that host 2.4 KB in a second.
 const CLAIMS_MAX: usize = 32;
 /// With this many joiners queued, more are likely to follow.
 const CROWD: usize = 16;
-/// Joiners gather for another T/20 for each time that the view has this many members.
+/// The batching delay grows by T/20 per this many members.
 const MEMBERS_PER_GATHERING: usize = 64;
 /// Joiners remembered by a member that is not the coordinator.
 const WAITING_MAX: usize = 64;
-/// Joiners of which the application was told why they are refused, so that a repetition is no news.
+/// How many reported rejections are remembered, to suppress duplicate events.
 const TOLD_MAX: usize = 64;
 
-/// A join that arrived.
+/// A received join request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Join<'a> {
     /// The other end of its connection.
@@ -60,7 +65,8 @@ pub(crate) struct Join<'a> {
 }
 
 impl Join<'_> {
-    /// Whether it was sent from the host at which the joiner says it is reached. Then that host has asked for an answer.
+    /// Whether the request came from the host that the joiner advertises. If not, our tests of
+    /// the joiner could hit an unrelated host.
     //= docs/protocol.md#vw-12
     pub(crate) fn is_from_its_host(&self) -> bool {
         let endpoint = &self.member.endpoint;
@@ -68,23 +74,23 @@ impl Join<'_> {
     }
 }
 
-/// What the node does about a join beyond what was put into the outbox.
+/// What the caller still has to do after [`Admission::handle_join`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum AfterJoin {
-    /// It is queued, refused or sent elsewhere.
+    /// The joiner was queued, rejected or redirected.
     Nothing,
-    /// It is in the view already, and may have missed that.
+    /// The joiner is already in the view, but may not have received it.
     SendView,
-    /// This member has its name or its seat, and may be gone.
+    /// Check the given member: it has the joiner's name or seat, and may have died.
     LookAt(MemberId),
 }
 
-/// Whom the next change may take in.
+/// The joiners that the next view change may admit.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Admissible {
     /// In the order of arrival.
     pub(crate) joiners: Vec<Arc<Member>>,
-    /// Members whose restart is among the joiners: they leave in the same change.
+    /// Members that have restarted as one of the joiners. The same change removes them.
     pub(crate) replaced: Vec<Crashed>,
 }
 
@@ -96,14 +102,14 @@ struct Waiting {
     last: Timestamp,
 }
 
-/// The admission machine.
+/// The join queue. Every member has one, but only the acting coordinator fills it.
 #[derive(Debug)]
 pub(crate) struct Admission {
     rng: Rng,
     queue: Vec<Candidate>,
     waiting: Vec<Waiting>,
     told: VecDeque<(MemberId, JoinRefusal)>,
-    /// Until when joiners without a seat gather, because others have just come in or keep coming.
+    /// The end of the current batching delay for non-voting joiners.
     gather_until: Option<Timestamp>,
     /// The size at which the cluster takes only seeds.
     pub(crate) members_max: usize,
@@ -122,7 +128,7 @@ impl Admission {
         }
     }
 
-    /// Takes a join. `redirect` is what this member says about its cluster if it is not the acting coordinator.
+    /// Handles a join request. `redirect` is set if this member is not the acting coordinator.
     //= docs/protocol.md#vw-9
     //= docs/protocol.md#vw-11
     pub(crate) fn handle_join(
@@ -149,8 +155,8 @@ impl Admission {
         let known = self.queue.iter().position(|c| c.member.id == join.member.id);
         let since = known.map_or(facts.now, |place| self.queue[place].arrived);
         let refusal = refusal::of_joiner(facts, join.member, since);
-        let looks = refusal.as_ref().is_none_or(|r| matches!(r, JoinRefusal::NameHeldBySilent(_)));
-        let namesake = refusal::namesake(facts, join.member).filter(|_| looks).map(|m| m.id);
+        let needs_check = refusal.as_ref().is_none_or(|r| matches!(r, JoinRefusal::NameHeldBySilent(_)));
+        let namesake = if needs_check { refusal::namesake(facts, join.member).map(|m| m.id) } else { None };
         match refusal {
             Some(refusal) => {
                 if let Some(place) = known {
@@ -174,7 +180,7 @@ impl Admission {
         namesake.map_or(AfterJoin::Nothing, AfterJoin::LookAt)
     }
 
-    /// Takes a heartbeat that answers a request, from a process that is not in the view.
+    /// Handles a non-member's response to a heartbeat request.
     //= docs/protocol.md#vw-12
     pub(crate) fn handle_heartbeat_answer(&mut self, facts: &Facts, sender: ShortId, request: RequestId) {
         for candidate in self.queue.iter_mut().filter(|c| c.member.id.short() == sender) {
@@ -182,7 +188,7 @@ impl Admission {
         }
     }
 
-    /// Takes a probe's result; tells whether the probe was one of this machine's.
+    /// Handles the result of a test connection. Returns whether it was made to a queued joiner.
     //= docs/protocol.md#vw-12
     pub(crate) fn handle_probe_done(
         &mut self,
@@ -197,7 +203,7 @@ impl Admission {
         true
     }
 
-    /// Repeats questions to joiners, and refuses those that do not answer.
+    /// Retries the tests of joiners, and rejects those that have not responded in time.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
         self.gather_until = self.gather_until.filter(|until| *until > facts.now);
         for place in (0..self.queue.len()).rev() {
@@ -209,13 +215,15 @@ impl Admission {
         }
     }
 
-    /// When to call [`Admission::handle_timeout`]; after it the node asks for whom it may admit.
+    /// When to call [`Admission::handle_timeout`]. More joiners may be admissible after that.
     pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
         self.queue.iter().map(Candidate::due).chain(self.gather_until).min()
     }
 
-    /// Whom the next change may take in, oldest join first. All may come at once: a joiner without a seat has no vote, and one
-    /// with a seat takes nothing away, because its seat counts already.
+    /// Returns the joiners that the next change may admit, oldest request first.
+    ///
+    /// Admitting all at once is safe. The quorum size depends on the number of seats, which
+    /// includes vacant ones, so no joiner changes it.
     //= docs/protocol.md#st-11
     pub(crate) fn admissible(&self, facts: &Facts) -> Admissible {
         let mut found = Admissible::default();
@@ -232,8 +240,8 @@ impl Admission {
         found
     }
 
-    /// A view is in place: those in it are done, the others are looked at once more. Without the office the queue is
-    /// given up; its joiners ask the new coordinator.
+    /// Drops the joiners that the new view contains, and validates the others again. If this
+    /// member is no longer the coordinator, it redirects them instead.
     pub(crate) fn handle_view_installed(
         &mut self,
         facts: &Facts,
@@ -244,7 +252,7 @@ impl Admission {
         for mut candidate in std::mem::take(&mut self.queue) {
             let (reply, recipient) = (candidate.reply, candidate.member.id.short());
             if facts.view.contains(&candidate.member.id) {
-                // A crowd that starts at once makes a few views instead of one for every handful.
+                // More joiners may follow, so batch them.
                 self.gather_until = Some(facts.now + gathering(facts));
                 candidate.stop(out);
             } else if let Some(info) = redirect {
@@ -271,8 +279,8 @@ impl Admission {
         self.queue.iter().filter(move |c| !c.is_blocked && c.is_proved(facts) && !waits(c))
     }
 
-    /// When the oldest join arrived that waits for a view: here for the acting coordinator, elsewhere for somebody who
-    /// came back after it had been told whom to ask.
+    /// Returns when the oldest pending join arrived, so that an idle coordinator can be replaced.
+    /// At other members, a join is pending if the joiner came back after being redirected.
     //= docs/protocol.md#st-8
     pub(crate) fn oldest_unanswered(&self, facts: &Facts) -> Option<Timestamp> {
         let proved = self.queue.iter().filter(|c| c.is_proved(facts)).map(|c| c.arrived);
@@ -281,7 +289,7 @@ impl Admission {
         proved.chain(self.waiting.iter().filter(returned).map(|w| w.since)).min()
     }
 
-    /// Tells the application of a joiner that is refused, once for each reason.
+    /// Notifies the application of a rejection, once per joiner and reason.
     fn tell(&mut self, joiner: &Member, reason: &JoinRefusal, out: &mut Outbox) {
         if self.told.iter().any(|(id, told)| *id == joiner.id && told == reason) {
             return;
@@ -301,15 +309,15 @@ impl Admission {
     fn is_full_for(&self, facts: &Facts, join: &Join<'_>) -> bool {
         let claims = || self.queue.iter().filter(|candidate| !candidate.is_reached).count();
         let room = self.members_max.saturating_sub(facts.view.len()).min(QUEUE_MAX);
-        // Each joiner learns of each member, and each member of each joiner. That bounds what one view costs the cluster.
+        // A view costs the cluster joiners × members introductions, so bound that product.
         let room = room.min((QUEUE_MAX * QUEUE_MAX / facts.view.len()).max(QUEUE_MAX / 4));
-        // The majority may need a seed, so neither a crowd nor a full cluster keeps one out.
+        // The quorum may need a voter, so neither a burst nor a full cluster keeps one out.
         let room = if join.member.seat.is_some() { 2 * QUEUE_MAX } else { room };
         self.queue.len() >= room || !join.is_from_its_host() && claims() >= CLAIMS_MAX
     }
 
     fn enqueue(&mut self, facts: &Facts, join: Join<'_>, out: &mut Outbox) {
-        // Who sat at that address before has to show again that it is still there.
+        // An earlier joiner at the same address may have died, so test it again.
         let is_there = |c: &&mut Candidate| c.is_reached && refusal::share_address(&c.member, join.member);
         for older in self.queue.iter_mut().filter(is_there) {
             older.start_over(facts, &mut self.rng, out);
@@ -319,7 +327,8 @@ impl Admission {
         self.queue.push(candidate);
         //= docs/protocol.md#st-11
         if self.queue.len() >= CROWD {
-            // A cluster that grows in small steps passes the sizes at which all greet all after each view.
+            // Wait for the rest of the burst. Growing in small steps would pass through the sizes
+            // at which every member contacts every other after each view.
             let timeout = facts.timing().member_timeout;
             let until = (facts.now + timeout / 10).min(self.queue[0].arrived + timeout / 2);
             self.gather_until = self.gather_until.max(Some(until));
@@ -349,7 +358,7 @@ impl Admission {
     }
 }
 
-/// How long joiners gather between two views. Every member pays for each view, so a large cluster makes fewer.
+/// Returns the batching delay between two views. It grows with the cluster, as a view's cost does.
 //= docs/protocol.md#st-11
 fn gathering(facts: &Facts) -> Duration {
     let steps = facts.view.len().div_ceil(MEMBERS_PER_GATHERING).min(4);

@@ -1,4 +1,12 @@
-//! Agreement on the view after the installed one: what this member votes for, and what it proposes. All of it ends with the view.
+//! This member's part in deciding the next view (the agreed member list).
+//!
+//! Each view is one instance of Paxos, so this module holds an acceptor and a proposer. Removing
+//! a silent member takes an extra step, because it may be alive behind a partition. The proposer
+//! first collects removal votes ("fences" on the wire) from a majority. Each says that the voter
+//! has not heard the suspect for the removal timeout (R), and has stopped renewing its lease.
+//!
+//! Ballots and votes apply to one view, and only the next view clears them. If a proposer dies
+//! halfway, `unfinished` notices the leftovers, so that this member can request another view.
 
 use std::sync::Arc;
 
@@ -30,7 +38,7 @@ pub(crate) struct Agreement {
     /// Votes that a member may be removed for silence.
     pub(crate) fence_votes: FenceVotes,
     pub(crate) proposer: Proposer,
-    /// What the proposer needs before it removes somebody for silence.
+    /// The removal votes that this member collects as proposer.
     pub(crate) fence_requests: FenceRequests,
     unfinished: Unfinished,
     rng: Rng,
@@ -49,7 +57,8 @@ impl Agreement {
         }
     }
 
-    /// Another view takes the place of that in `facts`, and everything begins anew; `changes_nobody` tells that the change was empty.
+    /// Resets all votes before the view in `facts` is replaced. `changes_nobody` is set if the
+    /// change is empty.
     pub(crate) fn end_view(&mut self, facts: &Facts, changes_nobody: bool) {
         self.unfinished.handle_view_installed(self.signs_of_unfinished(facts), changes_nobody);
         self.acceptor = Acceptor::default();
@@ -63,7 +72,7 @@ impl Agreement {
         self.proposer.is_idle() && self.acceptor.accepted().is_none() && self.fence_requests.is_idle()
     }
 
-    /// Drives fences and the proposer as far as they go at this moment. Returns the change if one is decided.
+    /// Requests removal votes and advances the proposer. Returns the change once it is decided.
     pub(crate) fn advance(
         &mut self,
         facts: &Facts,
@@ -79,7 +88,7 @@ impl Agreement {
         self.proposer.advance(facts, may_propose, &self.acceptor, &|| plan::build(facts, agenda, fences), out)
     }
 
-    /// Who is to be removed for silence, where enough members can vote for that.
+    /// Returns the suspects that need removal votes and could get a majority of them.
     fn to_fence(&self, facts: &Facts, agenda: Agenda<'_>) -> Vec<FenceTarget> {
         let leaves = |id: &MemberId| agenda.requests.leavers().any(|leaver| leaver == *id);
         let is_wanted = |(id, verdict): &&(&MemberId, &VerdictInForce)| {
@@ -95,12 +104,12 @@ impl Agreement {
         agenda.verdicts.iter().filter(is_wanted).map(target).collect()
     }
 
-    /// A member refused to vote.
+    /// Handles a voter's rejection of a ballot.
     pub(crate) fn handle_refused(&mut self, facts: &Facts, ballot: Ballot, why: &Refusal) {
         self.proposer.handle_refused(facts, ballot, why, &mut self.rng);
     }
 
-    /// Who has not voted, where this member has tried to decide for R.
+    /// Returns the voters that have not responded, once the proposer has been stuck for R.
     //= docs/protocol.md#vw-16
     pub(crate) fn missing_voters(&self, facts: &Facts) -> Option<Vec<MemberId>> {
         let patience = facts.timing().removal_silence();
@@ -108,7 +117,7 @@ impl Agreement {
         is_stuck.then(|| self.proposer.silent_voters(&facts.view))
     }
 
-    /// Why another view is due although nobody comes or goes, if it is. Called once a heartbeat interval.
+    /// Returns why a view is needed to clear leftover votes. Called once per heartbeat interval.
     //= docs/protocol.md#vw-23
     pub(crate) fn look_for_unfinished(&mut self, facts: &Facts) -> Option<UnfinishedReason> {
         self.unfinished.update(facts.now, facts.timing(), self.signs_of_unfinished(facts))
@@ -122,13 +131,14 @@ impl Agreement {
         }
     }
 
-    /// This member came to hold its seat, or the seed list changed.
+    /// Grants no removal vote for R, after this member became a voter or the seed list changed.
+    /// A suspect may still hold a lease from a previous voter.
     //= docs/protocol.md#st-4
     pub(crate) fn delay_fence_votes(&mut self, facts: &Facts) {
         self.fence_votes.grant_from(facts.now + facts.timing().removal_silence());
     }
 
-    /// When to go on, and with what.
+    /// Returns the next deadline and its reason.
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<(Timestamp, WakeReason)> {
         let mut next = Earliest::new();
         next.note(self.fence_votes.poll_timeout(facts), WakeReason::Fence);

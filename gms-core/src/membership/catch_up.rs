@@ -1,7 +1,12 @@
-//! Asking for views that one has missed: numbers in heads are reasons to ask, never truth.
+//! Fetches views (the agreed, numbered member lists) that this member has missed.
 //!
-//! Members of the own view are asked first. Where none of them is left to answer, because all have gone on to views that
-//! this member missed, whoever showed the higher number is asked too. Rule vw-18 says why its answer can be believed.
+//! Every message header carries the sender's view number. A higher number is only a hint: this
+//! member waits briefly, requests the view from that sender, and then tries the others one by one.
+//!
+//! All members that it knows may have been replaced in the missed views. So it also sends the
+//! request to a non-member that showed a higher number. The caller validates that response.
+//!
+//! A proposal can overtake the view that it builds on. It is buffered here until that view arrives.
 
 use crate::facts::Facts;
 use crate::member::{MemberId, ShortId};
@@ -16,10 +21,10 @@ use super::history::CHANGES_PER_ANSWER;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// How long a higher number is watched before anyone is asked: the installation itself is usually on its way.
+/// The delay before the first request, since the view is usually already on its way.
 const PATIENCE: Duration = Duration::from_millis(20);
 
-/// Most questions that wait for their view: a fence and a ballot of two proposers.
+/// The limit on buffered frames: a removal vote request and a ballot from each of two proposers.
 const EARLY_MAX: usize = 4;
 
 /// What this member knows to be missing.
@@ -27,15 +32,15 @@ const EARLY_MAX: usize = 4;
 pub(crate) struct CatchUp {
     wanted: Option<MissingView>,
     turn: usize,
-    /// Who is not in the own view and showed a higher number: where it is reached, and who it is.
+    /// The address and id of a non-member that showed a higher number.
     stranger: Option<(SocketAddr, ShortId)>,
-    /// Questions that overtook the view which they are about, and who asked them.
+    /// Frames that arrived early, each with the view that it needs and its sender.
     early: Vec<(ViewId, MemberId, FrameBody)>,
 }
 
 #[derive(Debug)]
 struct MissingView {
-    /// A number above the one installed, or the same where somebody says that this member is out.
+    /// The highest number seen. It may equal our own if a peer says that we were removed.
     shown: ViewId,
     /// The member that showed it.
     by: Option<MemberId>,
@@ -44,7 +49,7 @@ struct MissingView {
 }
 
 impl CatchUp {
-    /// Somebody showed a higher number, or said that this member is out.
+    /// Schedules a request, because a peer showed a higher number or said that we were removed.
     //= docs/protocol.md#vw-4
     pub(crate) fn note(&mut self, facts: &Facts, shown: ViewId, by: Option<MemberId>) {
         planted!(BehindForEver => return);
@@ -60,13 +65,13 @@ impl CatchUp {
         }
     }
 
-    /// Somebody outside of the own view showed a higher number.
+    /// Schedules a request, because a non-member showed a higher number.
     pub(crate) fn note_stranger(&mut self, facts: &Facts, shown: ViewId, address: SocketAddr, id: ShortId) {
         self.stranger = Some((address, id));
         self.note(facts, shown, None);
     }
 
-    /// Asks without waiting: a gap was found in what arrived.
+    /// Sends the first request without delay, because received changes have left a gap.
     pub(crate) fn ask_now(&mut self, facts: &Facts, shown: ViewId, by: MemberId, out: &mut Outbox) {
         self.note(facts, shown, Some(by));
         if let Some(wanted) = &mut self.wanted
@@ -86,7 +91,8 @@ impl CatchUp {
         }
         wanted.ask_at = facts.now + facts.timing().retry_interval();
         let held = facts.view.id();
-        // Whoever is so far behind is given a whole view: where that is large, by those around it and not by a seed.
+        // A member this far behind gets a full view. In a large cluster it starts with its ring
+        // neighbours, to keep that load off the voters.
         let is_far = wanted.shown.0.saturating_sub(held.0) > CHANGES_PER_ANSWER as u64;
         let begins_near = reach::spreads_views(&facts.view) && is_far && !wanted.asked;
         let shown_by = wanted.by.filter(|by| !begins_near && facts.view.contains(by) && !facts.is_me(by));
@@ -101,7 +107,8 @@ impl CatchUp {
             }
         };
         if wanted.asked && !is_far {
-            // Streams to the one that was asked may be cut, and the lease does not last for a try at each member in turn.
+            // Our connection to the last peer may be cut, and our lease would expire before we had
+            // tried each member. So ask every voter that is ahead.
             let is_ahead = |id: &MemberId| facts.contacts.get(id).is_some_and(|r| r.newest_view() > held);
             for holder in facts.view.office().filter(|m| Some(m.id) != to && is_ahead(&m.id)) {
                 out.repeat_to(holder.id);
@@ -120,7 +127,8 @@ impl CatchUp {
         }
     }
 
-    /// Keeps a proposer's question about the next view. The proposer would repeat it only after a heartbeat interval.
+    /// Buffers a proposer's request if it builds on the next view. Dropping it would cost a
+    /// heartbeat interval, until the proposer retries.
     //= docs/protocol.md#vw-2
     pub(crate) fn keep_if_early(&mut self, installed: ViewId, from: MemberId, question: &FrameBody) {
         let base = match question {
@@ -141,7 +149,7 @@ impl CatchUp {
         }
     }
 
-    /// The questions that were kept for the installed view.
+    /// Removes and returns the buffered frames that belong to the installed view.
     pub(crate) fn take_early(&mut self, facts: &Facts) -> Vec<(MemberId, FrameBody)> {
         let due = self.early.extract_if(.., |(base, ..)| *base <= facts.view.id());
         let open = due.filter(|(base, from, _)| *base == facts.view.id() && facts.view.contains(from));
@@ -153,17 +161,17 @@ impl CatchUp {
         self.wanted.as_ref().map(|w| w.ask_at)
     }
 
-    /// Whether an answer is awaited, so that a whole view may be taken.
+    /// Whether a request is outstanding, so that a full view may be accepted.
     pub(crate) fn is_asked(&self) -> bool {
         self.wanted.as_ref().is_some_and(|w| w.asked)
     }
 
-    /// Whether this stranger was asked, so that its answer may be looked at.
+    /// Whether a request to this non-member is outstanding.
     pub(crate) fn is_asked_of(&self, stranger: ShortId) -> bool {
         self.is_asked() && self.stranger.is_some_and(|(_, id)| id == stranger)
     }
 
-    /// A view is installed: what is not above it is no longer missing.
+    /// Stops requesting once the missing view is installed.
     pub(crate) fn handle_view_installed(&mut self, installed: ViewId) {
         if self.wanted.as_ref().is_some_and(|w| w.shown <= installed) {
             self.wanted = None;
@@ -172,7 +180,7 @@ impl CatchUp {
     }
 }
 
-/// The other members in turn, from the first in view order on; in large views from the next in the ring on.
+/// Picks another member round-robin, starting at the oldest, or in large views at our successor.
 fn in_turn(facts: &Facts, turn: usize) -> Option<MemberId> {
     let members = &facts.view;
     let me = facts.view.place(&facts.me.id)?;

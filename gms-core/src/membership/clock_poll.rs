@@ -1,4 +1,11 @@
-//! Asks the holders for their wall clocks while schedules need them. It uses the question of a joiner, which every release answers.
+//! Polls the wall clocks of the voting members (the seat holders) while scheduled jobs exist.
+//!
+//! Schedules follow the time of a majority of the voters, so that one wrong clock can't start a
+//! job early. This module collects the readings, and `seat_clocks` evaluates them. It reuses the
+//! joiners' discovery request: the response carries a clock, and every release supports it.
+//!
+//! Periodic rounds are too rare to catch a clock step. So a member whose clock has stepped polls
+//! at once and tags its requests. If it is a voter, the recipients then poll it back.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,24 +20,24 @@ use crate::view::Having;
 
 use super::seed_table::{SeedTable, asked, seat_of, time_of};
 
-/// How many T lie between two rounds. Holders tell each other of steps, so rounds only follow drift and older releases.
+/// The polling period, in member timeouts. It only has to catch drift, and steps in older releases.
 const ROUND_EVERY: u32 = 12;
-/// The same while a clock seems wrong. If it is this member's, the others may have been set a moment after it.
+/// The period while a clock seems wrong. The others may have been set just after ours.
 const ROUND_EVERY_IF_WRONG: u32 = 2;
-/// The questions to one holder whose answers count: those of more than T, with the default timing.
+/// Outstanding requests remembered per voter. By default they span more than a member timeout.
 const OPEN_MAX: usize = 8;
 
-/// A question carries one of these in place of a seat's number, so that no answer passes for one to the seed table.
+/// Request tags. They replace the seed index, so that discovery ignores the responses.
 const PLAIN: usize = 14;
 const AFTER_STEP: usize = 15;
 const _: () = assert!(SEEDS_MAX <= PLAIN);
 
-/// A holder whose answer is missing.
+/// A voter whose response is outstanding.
 #[derive(Debug, Default)]
 struct Awaited {
-    /// Only the answer to a question from then on ends the wait.
+    /// Only a response to a request sent at or after this time ends the wait.
     since: Timestamp,
-    /// When this member's clock stepped, until the holder has heard of it.
+    /// When our clock stepped. Cleared once the voter has received a tagged request.
     stepped_at: Option<Timestamp>,
     next_at: Timestamp,
     tries: u32,
@@ -38,7 +45,7 @@ struct Awaited {
 }
 
 impl Awaited {
-    /// Asks by datagram, and returns the same question for a stream.
+    /// Sends the request as a datagram, and returns it as a frame for use on a stream.
     fn ask(&mut self, holder: &Member, asked: Asked, seeds: &SeedTable, out: &mut Outbox) -> FrameBody {
         self.open.truncate(OPEN_MAX - 1);
         self.open.push_front(asked);
@@ -48,10 +55,10 @@ impl Awaited {
     }
 }
 
-/// This member's questions about clocks.
+/// The polling schedule and the outstanding requests.
 #[derive(Debug, Default)]
 pub(crate) struct ClockPoll {
-    /// When all holders are asked next. `None` while no schedule needs their clocks.
+    /// When the next round is due. `None` while polling is off.
     round_at: Option<Timestamp>,
     /// The wall clock after its last step.
     told: WallClock,
@@ -59,7 +66,8 @@ pub(crate) struct ClockPoll {
 }
 
 impl ClockPoll {
-    /// Begins or ends asking as the view and this member's newest `record` say.
+    /// Turns polling on or off. A member polls if its newest `record` has a schedule, or if it is
+    /// a voter and the cluster has one.
     //= docs/protocol.md#sc-12
     pub(crate) fn follow(&mut self, facts: &Facts, record: &Member) {
         let view = &facts.view;
@@ -90,7 +98,7 @@ impl ClockPoll {
         self.round_at.is_some()
     }
 
-    /// Asks a holder back if its question says that its clock has stepped.
+    /// Polls a voter back if its request says that its clock has stepped.
     pub(crate) fn handle_question(
         &mut self,
         facts: &Facts,
@@ -102,13 +110,13 @@ impl ClockPoll {
         let Some(holder) = other_holders(facts).find(|holder| is_news && holder.id == asker) else { return };
         let next_at = facts.now + facts.timing().retry_interval();
         let awaited = self.awaited.entry(asker).or_insert_with(|| Awaited { next_at, ..Awaited::default() });
-        // Never marked, or two holders whose clocks have stepped would ask each other without end.
+        // Never `AFTER_STEP`, or two voters with stepped clocks would poll each other forever.
         let asked = asked(facts.now, PLAIN);
         awaited.since = time_of(asked);
         awaited.ask(holder, asked, seeds, out);
     }
 
-    /// Takes the clock in an answer. Returns whether one of these questions asked for it.
+    /// Records the clock in a response. Returns whether the response belongs to this poll.
     pub(crate) fn handle_answer(&mut self, facts: &mut Facts, info: &ClusterInfo) -> bool {
         let awaited = self.awaited.get_mut(&info.sender).filter(|it| it.open.contains(&info.asked));
         let seat = facts.view.member(&info.sender).and_then(|holder| holder.seat.as_ref());
@@ -122,13 +130,13 @@ impl ClockPoll {
         true
     }
 
-    /// Asks whom it is time to ask.
+    /// Detects a step of our own clock, and sends the requests that are due.
     //= docs/protocol.md#sc-12
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, seeds: &SeedTable, out: &mut Outbox) {
         let (now, timing) = (facts.now, facts.timing());
         let Some(round_at) = &mut self.round_at else { return };
         if facts.isolated {
-            // It may miss the news of a step.
+            // Cut off from the majority, we may miss a step. Poll as soon as contact returns.
             *round_at = now;
             return;
         }
@@ -151,21 +159,25 @@ impl ClockPoll {
             let mark = if awaited.stepped_at.is_some() { AFTER_STEP } else { PLAIN };
             let frame = awaited.ask(holder, asked(now, mark), seeds, out);
             awaited.tries = awaited.tries.wrapping_add(1);
-            // The holder may have no working channel but its streams.
+            // Datagrams to this voter may be blocked, so sometimes try a stream too.
             if awaited.tries % 4 == 2 {
                 out.frame_to(holder.endpoint.check_addr, ShortId::default(), frame);
             }
         }
     }
 
-    /// When to call [`ClockPoll::handle_timeout`]. Heartbeats wake the member often enough to notice a step.
+    /// When to call [`ClockPoll::handle_timeout`]. Heartbeats wake the member often enough to
+    /// notice a step.
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<Timestamp> {
-        let round_at = self.round_at.filter(|_| !facts.isolated)?;
+        if facts.isolated {
+            return None;
+        }
+        let round_at = self.round_at?;
         Some(self.awaited.values().map(|awaited| awaited.next_at).fold(round_at, Timestamp::min))
     }
 }
 
-/// Whether the seats' clocks disagree, and no holder will tell this member when one is set.
+/// Whether the voters' clocks disagree and this member, as a non-voter, would miss a correction.
 fn awaits_correction(facts: &Facts) -> bool {
     if facts.view.is_holder(&facts.me.id) {
         return false;

@@ -1,5 +1,12 @@
-//! The proposer's side of fencing: before it proposes a removal for silence it holds the votes of a majority of the seats. The
-//! suspect's own seat is never one of them.
+//! Collects the removal votes that a proposer needs before it removes a silent member.
+//!
+//! A member that is silent here may still reach others, and hold a lease through them. So the
+//! proposer asks the voters for a removal vote (a "fence" on the wire). A voter grants it once it
+//! has not heard the suspect for the removal timeout (R), and then stops renewing its lease. The
+//! removal needs a majority of all votes. The suspect's own counts in the total, never in favour.
+//!
+//! Only a new view (the next agreed member list) cancels a granted vote. So the proposer asks only
+//! if a majority looks possible, and proposes a view even if the suspect turns out to be alive.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,45 +17,46 @@ use crate::message::{CheckId, FenceTarget, FrameBody};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
+/// The votes collected against one suspect. `check` is the final check that found it silent.
 #[derive(Clone, Debug)]
 struct Requested {
     check: CheckId,
     began: Timestamp,
     asked_at: Timestamp,
     granted: Vec<MemberId>,
-    /// Who said that it can't grant while answers are waited for.
+    /// Voters that said they can't grant within the response window.
     later: Vec<MemberId>,
 }
 
 /// Whether a removal for silence may be proposed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum FenceState {
-    /// It may.
+    /// A majority has granted the vote.
     Ready,
-    /// Too few members granted so far; enough have not answered yet, and are given until then.
+    /// Outstanding responses could still make a majority. Wait for them until this time.
     Pending(Timestamp),
-    /// Too few members granted, and not enough can soon.
+    /// There is no majority, and none is expected soon.
     Open,
 }
 
 impl Requested {
-    /// Until when answers to one round of questions are waited for.
+    /// Returns the end of the response window.
     fn answers_until(&self, facts: &Facts) -> Timestamp {
         self.asked_at + facts.timing().heartbeat_interval / 4
     }
 }
 
-/// The fences that this member asks for, in its installed view.
+/// The removal votes that this member has requested in its installed view, by suspect.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FenceRequests {
     asked: BTreeMap<MemberId, Requested>,
     retry_at: Option<Timestamp>,
-    /// Somebody may have granted a fence for a member that is not to be removed any more.
+    /// Whether a voter may have granted a vote against a member that is no longer a suspect.
     lift_due: bool,
 }
 
 impl FenceRequests {
-    /// Asks for the fences that are new among those `wanted`, and forgets what is no longer wanted.
+    /// Requests votes for the new suspects in `wanted`, and forgets suspects that it lacks.
     pub(crate) fn sync(&mut self, facts: &Facts, wanted: &[FenceTarget], out: &mut Outbox) {
         let before = self.asked.len();
         self.asked.retain(|id, _| wanted.iter().any(|target| target.member == *id));
@@ -71,7 +79,7 @@ impl FenceRequests {
         }
     }
 
-    /// Takes a vote.
+    /// Records a granted vote.
     pub(crate) fn handle_fenced(&mut self, from: MemberId, member: &MemberId, check: CheckId) {
         if let Some(asked) = self.asked.get_mut(member).filter(|a| a.check == check)
             && !asked.granted.contains(&from)
@@ -80,7 +88,7 @@ impl FenceRequests {
         }
     }
 
-    /// A member can't grant yet, and will by itself when `left` is over: that may be soon enough to wait for.
+    /// Handles a voter's response that it will grant after `left`, without another request.
     //= docs/protocol.md#vw-1
     pub(crate) fn handle_not_yet(
         &mut self,
@@ -97,7 +105,7 @@ impl FenceRequests {
         }
     }
 
-    /// Asks those again who have not granted.
+    /// Repeats the requests to voters that have not granted.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.retry_at.is_some_and(|at| at <= facts.now) {
             self.ask(facts, out);
@@ -121,7 +129,7 @@ impl FenceRequests {
         if facts.view.is_majority(granted) {
             return FenceState::Ready;
         }
-        // Answers to one round of questions come one by one: a removal that could go first waits for the others.
+        // Responses arrive one by one. `Pending` lets the proposer batch several removals.
         let until = asked.answers_until(facts);
         let may = |m: &MemberId| {
             granted(m) || m != member && !asked.later.contains(m) && self.is_to_be_asked(facts, m)
@@ -130,9 +138,9 @@ impl FenceRequests {
         if soon { FenceState::Pending(until) } else { FenceState::Open }
     }
 
-    /// Whether it makes sense to ask for the fence of `suspect`: it was asked for, or those who may answer could grant
-    /// enough. These are this member, whoever was heard within R, and who is not known to be silent. A fence that comes to
-    /// nothing takes a view to lift.
+    /// Whether votes against `suspect` are already requested, or could reach a majority.
+    ///
+    /// The possible voters are this member and those not known to have been silent for R.
     //= docs/protocol.md#st-4
     pub(crate) fn can_suffice(&self, facts: &Facts, suspect: &MemberId) -> bool {
         planted!(NoFences => return true);
@@ -145,19 +153,19 @@ impl FenceRequests {
         self.asked.contains_key(suspect) || facts.view.is_majority(may_answer)
     }
 
-    /// Whether `id` is asked for fences of others. Of those that are to be removed themselves the dead are spared; one that
-    /// is sick or cut off in one direction speaks, and votes to the end.
+    /// Whether to request votes from `id`. A voter that is itself a suspect is skipped, unless we
+    /// still hear it: one whose application hangs, or that is half cut off, can still vote.
     //= docs/protocol.md#st-4
     fn is_to_be_asked(&self, facts: &Facts, id: &MemberId) -> bool {
         !self.asked.contains_key(id) || is_heard(facts, id)
     }
 
-    /// Who granted the fence of `member`.
+    /// Returns the voters that granted the removal of `member`.
     pub(crate) fn granted_by(&self, member: &MemberId) -> &[MemberId] {
         self.asked.get(member).map_or(&[], |a| &a.granted)
     }
 
-    /// Whether a view is due only to lift fences.
+    /// Whether a new view is needed to cancel obsolete votes.
     //= docs/protocol.md#vw-21
     pub(crate) const fn is_lift_due(&self) -> bool {
         self.lift_due
@@ -168,7 +176,7 @@ impl FenceRequests {
         self.asked.is_empty() && !self.lift_due
     }
 
-    /// Begins anew in another view: grants belong to their base.
+    /// Forgets all votes when a view is installed, since each is valid in one view only.
     pub(crate) fn reset(&mut self) {
         planted!(FencesOutliveBase => return);
         *self = Self::default();
@@ -205,7 +213,7 @@ impl FenceRequests {
     }
 }
 
-/// Whether anything was read from `id` within R, whatever its flags.
+/// Whether any message came from `id` within R, even one that says it is isolated or hung.
 fn is_heard(facts: &Facts, id: &MemberId) -> bool {
     let span = facts.timing().removal_silence();
     facts.contacts.get(id).is_some_and(|record| record.is_heard(facts.now, span))

@@ -1,7 +1,14 @@
-//! The member's side of fencing: a vote that one has not heard a suspect for R and will not echo it any more.
+//! The voter's side of a removal vote (a "fence" on the wire).
 //!
-//! A member counts itself connected for T after it sent what somebody echoed. A granter that last echoed the suspect
-//! R ago therefore can't be among those by whom the suspect still counts itself connected.
+//! A silent member may be alive, so its lease must expire before it is removed. The lease rests on
+//! acks ("echoes") from a majority of the voters. Each ack counts for the member timeout (T) from
+//! when the acked message was sent. A voter grants the removal once it has neither heard nor acked
+//! the suspect for the longer removal timeout (R). It then sends no more acks until the next view.
+//! Majorities overlap, so a majority of these votes proves that the lease has expired.
+//!
+//! The hard case is a suspect that keeps sending, but says that it is hung or isolated. That counts
+//! as silence, yet its messages are still acked. The voter first stops the acks, and grants once
+//! the last one is R old.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,36 +20,37 @@ use crate::message::{CheckId, FenceTarget, FrameBody};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
+/// The state of this member's vote on one suspect.
 #[derive(Clone, Debug)]
 struct Hold {
     asker: MemberId,
     check: CheckId,
-    /// When the asker's final check began, on this clock.
+    /// When the proposer started its final check (its last test of the suspect), on our clock.
     began: Timestamp,
     granted_at: Option<Timestamp>,
     told_heard: bool,
-    /// Whether the suspect gets no echoes any more, so that its contact lapses before the vote.
+    /// Whether the suspect gets no more acks, so that its lease expires.
     withholds_echo: bool,
 }
 
-/// The fences asked of this member in its installed view.
+/// The removal votes requested from this member in its installed view.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FenceVotes {
     holds: BTreeMap<MemberId, Hold>,
-    /// Suspects of earlier views that still get no echoes, and until when.
+    /// Suspects of earlier views that still get no acks, and until when.
     lingering: BTreeMap<MemberId, Timestamp>,
-    /// From when on this member may grant any.
+    /// The earliest time at which this member may grant a vote.
     may_grant_from: Timestamp,
 }
 
 impl Hold {
-    /// Whether the asker is to be told that the suspect was `heard` since its check began.
+    /// Whether we still have to report that the suspect was `heard` since the check started.
     fn is_worth_telling(&self, heard: bool) -> bool {
         planted!(HeardUntold => return false);
         heard && !self.told_heard
     }
 
-    /// Whether the fence is granted: nothing takes that back but a view.
+    /// Whether the vote is granted. Only a new view cancels it.
     fn stands(&self) -> bool {
         planted!(FenceTakenBack => return false);
         self.granted_at.is_some()
@@ -50,15 +58,15 @@ impl Hold {
 }
 
 impl FenceVotes {
-    /// This member came to hold its seat, or the seed list changed: it grants nothing until `from`, since a suspect may live on
-    /// the last echo of the seat's former holder.
+    /// Grants nothing until `from`, after this member became a voter or the seed list changed.
+    /// A suspect's lease may still rest on the last ack from a previous voter.
     //= docs/protocol.md#st-4
     pub(crate) fn grant_from(&mut self, from: Timestamp) {
         planted!(NewcomersFence => return);
         self.may_grant_from = from;
     }
 
-    /// Answers a request in the installed view: granted, not yet, or heard, per member.
+    /// Responds to a vote request with `Fenced` (granted), `NotYet` or `Heard` for each suspect.
     //= docs/protocol.md#vw-20
     pub(crate) fn handle_fence(
         &mut self,
@@ -87,7 +95,8 @@ impl FenceVotes {
         }
     }
 
-    /// Ends a hold that is not granted when its member is heard; says so if the contact is newer than the check.
+    /// Handles a sign of life from a suspect. If it was sent after the check started, notifies
+    /// the proposer and drops the vote, unless that is already granted.
     pub(crate) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, out: &mut Outbox) {
         if !contact.counts {
             return;
@@ -109,7 +118,7 @@ impl FenceVotes {
         }
     }
 
-    /// Grants what can be granted by time alone.
+    /// Grants the votes whose waiting time has passed.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
         self.lingering.retain(|_, until| facts.now < *until);
         let is_due = |id: &MemberId| self.grantable_at(facts, id) <= facts.now;
@@ -119,33 +128,33 @@ impl FenceVotes {
         }
     }
 
-    /// When the next fence can be granted by time alone.
+    /// Returns when the next vote can be granted, or acks to an earlier suspect resume.
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<Timestamp> {
         self.open().map(|id| self.grantable_at(facts, id)).chain(self.lingering.values().copied()).min()
     }
 
-    /// Whether `id` gets no echoes from this member.
+    /// Whether this member must not ack messages from `id`.
     //= docs/protocol.md#vw-21
     pub(crate) fn withholds_echo(&self, id: &MemberId) -> bool {
         planted!(EchoAfterGrant => return false);
         self.holds.get(id).is_some_and(|hold| hold.withholds_echo) || self.lingering.contains_key(id)
     }
 
-    /// Withholds the same echoes into the next view, until the proposer has had time to ask again. One echo in each view would put the
-    /// vote off for ever.
+    /// Keeps withholding acks into the next view, until the proposer has had time to ask again.
+    /// Otherwise frequent views, with one ack in each, would postpone the vote forever.
     //= docs/protocol.md#vw-21
     pub(crate) fn linger(&mut self, facts: &Facts) {
         let suspects = self.holds.iter().filter(|(_, hold)| hold.withholds_echo);
         self.lingering.extend(suspects.map(|(id, _)| (*id, facts.now + facts.timing().ask_interval())));
     }
 
-    /// Lifts all fences: a newer view is installed.
+    /// Cancels all votes, because a newer view is installed.
     //= docs/protocol.md#vw-21
     pub(crate) fn lift_all(&mut self) {
         self.holds.clear();
     }
 
-    /// When the oldest fence still in force was granted.
+    /// Returns when the oldest vote still in force was granted.
     pub(crate) fn oldest_grant(&self) -> Option<Timestamp> {
         self.holds.values().filter_map(|hold| hold.granted_at).min()
     }
@@ -156,7 +165,7 @@ impl FenceVotes {
         self.holds.is_empty()
     }
 
-    /// The suspects for whom a fence is asked and not granted.
+    /// Returns the suspects whose vote is requested but not yet granted.
     fn open(&self) -> impl Iterator<Item = &MemberId> {
         self.holds.iter().filter(|(_, hold)| hold.granted_at.is_none()).map(|(id, _)| id)
     }
@@ -181,7 +190,7 @@ impl FenceVotes {
         }
     }
 
-    /// When `id` has been silent for R, what was ever echoed to it is R old, and this member may vote.
+    /// Returns the earliest time to grant: R after both the last contact and the last acked one.
     fn grantable_at(&self, facts: &Facts, id: &MemberId) -> Timestamp {
         let needed = silence_needed(facts);
         facts.contacts.get(id).map_or(Timestamp::FAR_FUTURE, |record| {
@@ -199,7 +208,7 @@ fn silence_needed(facts: &Facts) -> Duration {
     facts.timing().removal_silence()
 }
 
-/// Whether a suspect gets no echoes any more although the vote has to wait: those given before are still too young.
+/// Whether to stop acking a suspect before the vote, so that the earlier acks can expire.
 fn holds_back(facts: &Facts, record: &Record) -> bool {
     planted!(NoHold => return false);
     record.silence(facts.now) >= facts.timing().removal_silence()

@@ -1,8 +1,13 @@
-//! Founding a cluster. There is no vote: processes without a cluster that answer from a majority of the seats ask the first of
-//! them, and that one makes a view of those who asked.
+//! Bootstraps a new cluster when none of the seeds belongs to a working one.
 //!
-//! If two found at once, at most one of the clusters gets a majority, because an incarnation serves one cluster only. The others
-//! let go, and nobody acts before the new cluster has rested.
+//! Each seed has a seat, worth one vote. A seed that is in no cluster is called free. Once a
+//! majority of the seeds is free and responding, they send each other join requests. The first in
+//! the seed list, the founder, builds view 1 from those requests. There is no election. The others
+//! step in after a random delay of 0.5 to 2 member timeouts.
+//!
+//! Two seeds may bootstrap at once. A process joins only one cluster per id, so at most one of the
+//! clusters gets a majority, and the other is abandoned. A new cluster also starts with a grace
+//! period (`rest`), in which no member may act while the leases of older clusters expire.
 
 use std::time::Duration;
 
@@ -21,39 +26,38 @@ use crate::view::{Founding as Terms, View};
 use super::joiner::Joiner;
 use super::seed_table::{Channel, Occupant};
 
-/// A first view, and how long nobody in it may act.
+/// A new cluster's first view and its startup grace period.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct FirstView {
     pub(crate) view: View,
     pub(crate) rest: Duration,
 }
 
-/// A process that asked to be in a cluster with this one.
+/// A free seed that has sent this one a join request.
 #[derive(Clone, Debug)]
 struct Companion {
     member: Member,
     timing: TimingOverrides,
 }
 
-/// What this process knows of others that want a cluster.
+/// The state of this process's attempt to bootstrap.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Founding {
     companions: Vec<Companion>,
-    /// Since when processes without a cluster answer from a majority of the seats, and how long this one leaves it to the first
-    /// of them to found.
+    /// Since when a majority of the seeds has been free, and our random delay before stepping in.
     possible: Option<(Timestamp, Duration)>,
-    /// Since when this process has been the first of them.
+    /// Since when this process has been the first free seed in the list.
     first_since: Option<Timestamp>,
-    /// When to look again.
+    /// When to recheck.
     due: Option<Timestamp>,
-    /// When to ask the others again to be in a cluster with them.
+    /// When to repeat the join requests.
     ask_at: Timestamp,
     /// Why the last attempt left a seed out as too old.
     pub(super) outdated: Option<JoinRefusal>,
 }
 
 impl Founding {
-    /// A process without a cluster asks this one to be in a cluster with it.
+    /// Records a join request from another free seed.
     pub(super) fn handle_join(&mut self, member: &Member, timing: &TimingOverrides) {
         self.companions.retain(|known| known.member.id != member.id && known.member.seat != member.seat);
         if member.seat.is_some() && self.companions.len() < crate::seeds::SEEDS_MAX {
@@ -61,7 +65,7 @@ impl Founding {
         }
     }
 
-    /// There is a cluster to join: founding would begin anew.
+    /// Cancels the attempt, so that the next one starts its delays from zero.
     pub(super) fn stand_back(&mut self) {
         (self.possible, self.first_since, self.due, self.outdated) = (None, None, None, None);
     }
@@ -71,7 +75,7 @@ impl Founding {
         self.due
     }
 
-    /// Asks the others, or founds if it is this process's turn.
+    /// Sends join requests, and returns the first view once this process should bootstrap.
     //= docs/protocol.md#st-5
     pub(super) fn advance(
         &mut self,
@@ -84,6 +88,7 @@ impl Founding {
         self.due = None;
         let own = seeds.own_seat()?;
         let free: Vec<Occupant<'_>> = free_seeds(now, joiner).collect();
+        // A rival is a working cluster with our name but other seeds. Don't start a second one.
         if seeds.has_rival() || !quorum::is_majority(free.len() + 1, seeds.list().len()) {
             self.stand_back();
             return None;
@@ -100,12 +105,13 @@ impl Founding {
             self.companion(o.info.sender).is_some() && seeds.answers_on_both(now, timing, o)
         };
         let due = match self.first_since {
-            // This founding would likely fail, and so would the next. All who can do better come first.
+            // Without working datagrams and streams to a majority, our attempts would likely fail.
+            // Let better connected seeds go first.
             _ if !quorum::is_majority(free.iter().filter(is_sure).count() + 1, seeds.list().len()) => {
                 since + t * 2 + patience
             }
             Some(_) if is_complete => now,
-            // Some may not have answered or asked yet. Or the one before it has just founded, and the view is on its way.
+            // Wait for stragglers, or for the view of an earlier seed that has just bootstrapped.
             Some(first_since) => first_since + timing.ask_interval(),
             None => since + patience,
         };
@@ -113,6 +119,7 @@ impl Founding {
             self.due = Some(due.min(self.ask_at));
             return None;
         }
+        // Leave out seeds whose wire version is too old for the previous cluster's schedules.
         let floor = Summary::founding_floor(companions.iter().map(|it| &it.member).chain([&joiner.me]));
         let (companions, old): (Vec<_>, Vec<_>) =
             companions.into_iter().partition(|it| it.member.wire.newest >= floor);
@@ -132,7 +139,7 @@ impl Founding {
         self.companions.iter().find(|companion| companion.member.id == id)
     }
 
-    /// Tells the other free seeds who this process is, so that any of them can found a cluster with it.
+    /// Sends join requests to the other free seeds, so that any of them can include this process.
     fn ask(&mut self, now: Timestamp, joiner: &Joiner, free: &[Occupant<'_>], out: &mut Outbox) {
         if now < self.ask_at {
             return;
@@ -149,13 +156,14 @@ impl Founding {
     }
 }
 
-/// Whether a first view has a seed that missed an upgrade. An older founder knows no better.
+/// Whether a first view includes a seed that missed an upgrade. Older founders don't check that.
 pub(super) fn is_outdated(first: &View) -> bool {
     let seeds: Vec<&Member> = first.records().collect();
     first.wire_version() < Summary::founding_floor(seeds.into_iter())
 }
 
-/// Whether this process reaches too few members of a first view to keep contact in it, but enough free processes to found another.
+/// Whether to ignore a first view: this process reaches too few of its members for a quorum, but
+/// enough free seeds to bootstrap another.
 //= docs/protocol.md#st-5
 pub(super) fn can_do_better(now: Timestamp, joiner: &Joiner, first: &View) -> bool {
     let Joiner { seeds, timing, .. } = joiner;
@@ -168,21 +176,21 @@ pub(super) fn can_do_better(now: Timestamp, joiner: &Joiner, first: &View) -> bo
         && is_majority(free.filter(|o| seeds.answers_on_both(now, timing, o)).count())
 }
 
-/// The processes with which this one could found a cluster.
+/// Returns the responding seeds that are in no cluster and have our seed list.
 fn free_seeds(now: Timestamp, Joiner { seeds, timing, .. }: &Joiner) -> impl Iterator<Item = Occupant<'_>> {
     seeds
         .occupants(now, timing)
         .filter(|o| o.info.membership.is_none() && o.info.seeds.has_names_of(seeds.list()))
 }
 
-/// This process's timing, with the settings that only its companions have, and then those of the last cluster.
+/// Merges the timing settings. Ours win, then the other seeds', then the previous cluster's.
 //= docs/protocol.md#st-5
 //= docs/protocol.md#st-17
 fn common_timing(joiner: &Joiner, companions: &[&Companion]) -> Timing {
     let (mut set, mut common) = (joiner.overrides.clone(), joiner.timing.clone());
     for Companion { timing: theirs, .. } in companions {
         let both = set.or(theirs);
-        // A companion that will be refused sets nothing.
+        // Ignore the settings of a seed that will be rejected for a conflict.
         if both != set
             && let Some(timing) = both.resolve().ok().filter(|it| theirs.conflict(it).is_none())
         {
@@ -196,7 +204,7 @@ fn common_timing(joiner: &Joiner, companions: &[&Companion]) -> Timing {
     [last, fitting].iter().find_map(|inherited| set.or(inherited).resolve().ok()).unwrap_or(common)
 }
 
-/// This process and those companions that fit into one view with it. One with other timing gets a refusal.
+/// Returns this process and the seeds that are compatible with it. Rejects the others.
 fn fitting(joiner: &Joiner, agreed: &Timing, companions: &[&Companion], out: &mut Outbox) -> Vec<Member> {
     let mut members = vec![joiner.me.clone()];
     for Companion { member, timing } in companions {
@@ -206,7 +214,7 @@ fn fitting(joiner: &Joiner, agreed: &Timing, companions: &[&Companion], out: &mu
             .or_else(|| super::admission::clash(&members, member))
         {
             None => members.push(member.clone()),
-            // Older builds would end at a refusal, although no cluster has spoken.
+            // An older build would exit on this rejection, although no cluster exists yet.
             Some(reason) if !member.supports(crate::wire::Feature::Memos) && !reason.is_retriable() => {}
             Some(reason) => {
                 out.frame_to(
@@ -244,14 +252,14 @@ fn first_view(
     Some(FirstView { rest: rest(view.timing(), leases_left), view })
 }
 
-/// How long nobody acts in a new cluster: members of an older one may do so until then.
+/// Returns the startup grace period, which must outlast all leases of older clusters.
 //= docs/protocol.md#st-7
 fn rest(timing: &Timing, leases_left: Duration) -> Duration {
     planted!(NoRest => return Duration::ZERO);
     timing.removal_silence().max(leases_left)
 }
 
-/// A cluster id: chance, mixed with the founder's own id so that two founders never draw the same.
+/// Returns a random cluster id. Mixing in our own id keeps equally seeded founders apart.
 fn draw_cluster_id(me: MemberId, rng: &mut Rng) -> ClusterId {
     let mut bytes = *me.as_bytes();
     bytes.iter_mut().for_each(|byte| *byte ^= rng.u8(..));

@@ -1,4 +1,7 @@
-//! The changes of the recent past, for members that missed some.
+//! A bounded log of recent view changes.
+//!
+//! A member that has missed a few views gets these changes instead of the full member list, much
+//! as a Raft follower gets log entries instead of a snapshot.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,24 +11,25 @@ use crate::view::{Change, Digest, View, ViewId};
 
 pub(crate) use crate::message::Decided;
 
-/// Changes kept for members that missed some. Whoever missed more takes a whole view.
+/// The most changes to keep.
 const CHANGES_MAX: usize = 64;
 /// Most changes in one answer: the joins of a bootstrap are large, so fewer than [`CHANGES_MAX`].
 pub(super) const CHANGES_PER_ANSWER: usize = 16;
 
-/// Most bytes about roles in the changes that are kept. A record with a thousand wishes is large, and an answer has to
-/// fit one frame.
+/// The limit on role data (requests for jobs and locks, and their owners) in the log. A member may
+/// request a thousand roles, and a response must fit one frame.
 const ROLE_BYTES_MAX: usize = 2 << 20;
 
-/// The newest changes that this member has installed one by one, oldest first. Their records may be deltas.
+/// The newest changes that this member has installed one by one, oldest first. Their records may be
+/// deltas.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     changes: VecDeque<Decided>,
 }
 
 impl History {
-    /// Notes the change that made the installed view; `None` where this member skipped some, so that what came before is of no
-    /// use to anybody.
+    /// Appends the change that made the installed view. `None` means that this member skipped
+    /// views, and clears the log, which must have no gaps.
     pub(crate) fn push(&mut self, decided: Option<Decided>) {
         match decided {
             Some(decided) => self.changes.push_back(decided),
@@ -40,7 +44,7 @@ impl History {
         self.changes.drain(..surplus);
     }
 
-    /// Takes the records of `view` in place of equal ones in changes that were noted since it was last called.
+    /// Saves memory by making recent changes share their member records with `view`.
     pub(crate) fn share_records(&mut self, view: &View) {
         for decided in self.changes.iter_mut().rev().filter(|d| !d.change.joined.is_empty()) {
             let mut is_news = false;
@@ -57,7 +61,7 @@ impl History {
         }
     }
 
-    /// The single changes from view `held` to the installed one; `None` where not all are known, or they are too many.
+    /// Returns the changes since view `held`, or `None` if some are missing or there are too many.
     //= docs/protocol.md#vw-5
     pub(crate) fn since(&self, held: ViewId, installed: &View) -> Option<Vec<Decided>> {
         let missing = usize::try_from(installed.id().0.saturating_sub(held.0)).ok()?;
@@ -67,18 +71,18 @@ impl History {
         Some(self.changes.iter().skip(self.changes.len() - missing).cloned().collect())
     }
 
-    /// Whether `digest` is not that of view `id`, as far as the past is known.
+    /// Whether the log has a different digest for view `id`.
     pub(crate) fn contradicts(&self, id: ViewId, digest: Digest) -> bool {
         self.changes.iter().any(|d| d.change.makes() == id && d.digest != digest)
     }
 
-    /// Whether the change that made the installed view lets `id` go, as far as that change is known.
+    /// Whether `id` left gracefully in the newest logged change.
     pub(crate) fn has_let_go(&self, id: ShortId) -> bool {
         self.changes.back().is_some_and(|d| d.change.left.iter().any(|leaver| leaver.short() == id))
     }
 }
 
-/// About the most that the wishes, marks and roles of a change take on the wire.
+/// Estimates an upper bound for the encoded size of a change's role data.
 fn role_bytes(change: &Change) -> usize {
     const ROW_BYTES: usize = 100;
     let rows = change.roles.len() + change.updated.iter().map(|m| m.roles.len()).sum::<usize>();

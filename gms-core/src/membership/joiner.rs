@@ -1,4 +1,6 @@
-//! A process that is in no view: who it is, what it was configured with, and what it knows.
+//! The identity, configuration and knowledge of a process that is not yet in a cluster.
+//!
+//! Joining an existing cluster and bootstrapping a new one both use this state.
 
 use std::net::SocketAddr;
 
@@ -13,7 +15,7 @@ use crate::time::{Timestamp, WallClock};
 use super::past::Past;
 use super::seed_table::SeedTable;
 
-/// What others are told about the process, and what its decisions rest on.
+/// A process that is looking for a cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Joiner {
     pub(crate) me: Member,
@@ -26,13 +28,13 @@ pub(crate) struct Joiner {
 }
 
 impl Joiner {
-    /// What this process keeps.
+    /// Returns the state to carry over if this process starts again under a new id.
     pub(crate) fn past(&self) -> Past {
         let token = self.past.token.max(self.seeds.largest_token());
         Past { token, seeds: Some(self.seeds.list().clone()), ..self.past.clone() }
     }
 
-    /// What this process says to whoever asks: it is in no cluster.
+    /// Builds the response to a discovery request. It names no cluster.
     pub(crate) fn describe(&self, now: Timestamp, asked: Asked) -> ClusterInfo {
         ClusterInfo {
             token: self.past.token.max(self.seeds.largest_token()),
@@ -42,7 +44,7 @@ impl Joiner {
         }
     }
 
-    /// Asks `recipient` to be in a cluster with it, as a process that has these `seeds`.
+    /// Sends `recipient` a join request that gives `seeds` as our seed list.
     pub(super) fn ask_to_join(
         &self,
         to: SocketAddr,

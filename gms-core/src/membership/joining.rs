@@ -1,6 +1,12 @@
-//! A process that is in no view: it asks its seeds, joins the cluster that they name, or founds one with them.
+//! The joiner's side of joining: finds a cluster through the seeds, or bootstraps one.
 //!
-//! It is in when a view contains it; the view's arrival is the node's business.
+//! The process polls its seeds, the configured addresses that each have one vote (a seat). If a
+//! seed reports a working cluster, the process sends join requests to its coordinator. If none
+//! does and the process is itself a seed, it tries to bootstrap. It has joined once it receives a
+//! view (a member list) that contains it; the caller handles that message.
+//!
+//! The coordinator may be dead or stuck. If it does not respond, the request also goes to the other
+//! seeds, which replace a coordinator that leaves work undone. T is the member timeout.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -25,16 +31,16 @@ use super::past::Past;
 use super::seed_table::{Channel, SeedTable, time_of};
 use super::{recovery, shedding, stored_seeds};
 
-/// First and longest wait between two rounds of questions to the seeds; seeds themselves ask every T/20.
+/// The bounds of the back-off between polls. A process that is a seed backs off to T/20 instead.
 const ASK_AFTER_MIN: Duration = Duration::from_millis(50);
 const ASK_AFTER_MAX: Duration = Duration::from_secs(1);
-/// After this time a process says what it is waiting for.
+/// The delay before the application is notified of what the process is waiting for.
 const SAYS_AFTER: Duration = Duration::from_secs(2);
 
-/// How joining ended, where it did not end with a view of others.
+/// How joining ended, other than by receiving a view.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum JoinOutcome {
-    /// This process founds a cluster.
+    /// This process bootstraps a cluster.
     Found(Box<FirstView>),
     /// It could not join.
     Failed(JoinFailure),
@@ -42,8 +48,8 @@ pub(crate) enum JoinOutcome {
 
 /// The joining machine.
 ///
-/// `handle_*` take what arrives, [`Joining::poll_timeout`] says when to call [`Joining::handle_timeout`], and
-/// [`Joining::outcome`] is to be asked after each of them. Once it gave an outcome the machine does nothing.
+/// Pass inputs to the `handle_*` methods, and check [`Joining::outcome`] after each. The machine
+/// stops once it has an outcome.
 #[derive(Debug)]
 pub(crate) struct Joining {
     pub(crate) joiner: Joiner,
@@ -54,13 +60,13 @@ pub(crate) struct Joining {
     join_at: Option<Timestamp>,
     first_cluster_at: Option<Timestamp>,
     request: Option<Request>,
-    /// When a coordinator last said anything to this process's joins, or when the first join went out.
+    /// When a coordinator last responded, or else when the first join request was sent.
     last_word: Option<Timestamp>,
     /// The least time between two requests; zero unless the seeds answer slowly.
     back_off: Duration,
     sent: Sent,
     refusal: Option<JoinRefusal>,
-    /// What the application was last told that this process waits for, and when to tell it more.
+    /// The last `Waiting` event, kept to suppress duplicates.
     told: Option<Event>,
     tell_at: Timestamp,
     told_clock: bool,
@@ -69,7 +75,7 @@ pub(crate) struct Joining {
 }
 
 impl Joining {
-    /// A process that begins to join. One that is its own only seed founds a cluster at once.
+    /// Starts joining. A process that is its own only seed bootstraps at once.
     ///
     /// # Panics
     ///
@@ -115,7 +121,7 @@ impl Joining {
         }
     }
 
-    /// How it ended, told once.
+    /// Takes the outcome, if there is one.
     pub(crate) const fn outcome(&mut self) -> Option<JoinOutcome> {
         self.outcome.take()
     }
@@ -130,7 +136,7 @@ impl Joining {
         Some((due.into_iter().flatten().min()?, WakeReason::Joining))
     }
 
-    /// Host names among the seeds lead to these addresses at the moment.
+    /// Handles newly resolved addresses of the seeds' host names.
     pub(crate) fn handle_seed_addresses(
         &mut self,
         now: Timestamp,
@@ -143,7 +149,7 @@ impl Joining {
         self.handle_timeout(now, out);
     }
 
-    /// An operator gives up seeds that are off for good: this process goes on with the others.
+    /// Continues without the seeds that an operator has declared permanently lost.
     //= docs/protocol.md#st-13
     pub(crate) fn recover(&mut self, now: Timestamp, lost: &[SeedName], out: &mut Outbox) {
         if let Ok(list) = self.list_without(now, lost) {
@@ -152,7 +158,7 @@ impl Joining {
         }
     }
 
-    /// The list to go on with, without seeds that are off for good.
+    /// Returns the seed list without the `lost` seeds, or why that recovery is not allowed.
     pub(crate) fn list_without(
         &self,
         now: Timestamp,
@@ -161,13 +167,13 @@ impl Joining {
         recovery::list_without(lost, &self.joiner.seeds, (now, &self.joiner.timing), self.joiner.past().token)
     }
 
-    /// A question of this process came back to it.
+    /// Handles our own discovery request arriving here, which shows that we are that seed.
     pub(crate) fn handle_own_question(&mut self, now: Timestamp, asked: Asked, out: &mut Outbox) {
         self.joiner.seeds.handle_own_question(asked);
         self.handle_timeout(now, out);
     }
 
-    /// Takes an answer to a question, or a redirect.
+    /// Handles a discovery response or a redirect.
     //= docs/protocol.md#vw-9
     pub(crate) fn handle_cluster_info(
         &mut self,
@@ -202,7 +208,7 @@ impl Joining {
         }
     }
 
-    /// Reports the first seed whose wall clock is so far off that tokens may come to depend on it.
+    /// Warns once of clock skew against a seed. A new cluster's fencing tokens start at its clock.
     //= docs/protocol.md#st-10
     fn compare_clocks(&mut self, now: Timestamp, info: &ClusterInfo, out: &mut Outbox) {
         let (own, other) = (self.joiner.clock.unix_us(now), info.unix_us);
@@ -210,13 +216,16 @@ impl Joining {
         let seed = info.seat.and_then(|seat| info.seeds.names().get(usize::from(seat)));
         let is_off =
             self.joiner.clock.is_set() && other != 0 && by > self.joiner.timing.removal_silence() / 4;
-        if let Some(seed) = seed.filter(|_| is_off && !self.told_clock) {
+        if is_off
+            && !self.told_clock
+            && let Some(seed) = seed
+        {
             self.told_clock = true;
             out.event(Event::ClockDiffers { seed: seed.clone(), by });
         }
     }
 
-    /// Another process without a cluster wants to be in one with this process.
+    /// Handles a join request from another process that has no cluster yet.
     pub(crate) fn handle_join(
         &mut self,
         now: Timestamp,
@@ -230,35 +239,38 @@ impl Joining {
         }
     }
 
-    /// Takes a coordinator's refusal: the end, unless asking again may succeed.
+    /// Handles a rejection. Joining fails unless a retry may succeed.
     pub(crate) fn handle_join_refused(&mut self, now: Timestamp, reason: &JoinRefusal, out: &mut Outbox) {
         if self.is_over {
             return;
         }
         self.refusal = Some(reason.clone());
+        // `Unreachable` counts as no response. Another coordinator may be able to reach us, so the
+        // other seeds must learn that we are waiting.
         if !matches!(reason, JoinRefusal::Unreachable(_)) {
-            // This coordinator can't let the process in. Another one may, and the others must know of it.
             self.last_word = Some(now);
         }
-        // A free process speaks for no cluster: the others may yet found one in which this process fits.
+        // Only a cluster's rejection is final for a seed, which may yet bootstrap with others.
         //= docs/protocol.md#st-5
         let is_from_cluster = self.joiner.seeds.best_cluster(now, &self.joiner.timing).is_some();
         if !is_from_cluster && self.joiner.me.seat.is_some() && !reason.is_retriable() {
-            // Going on at once would refuse the sender in turn, and so on without end.
+            // Continuing at once would make both processes reject each other in an endless loop.
             return;
         }
-        // The same id asking again can't help: whoever made this process draws another.
+        // A retry with the same id can't fix `IdInUse`. The caller must pick a new id.
         if !reason.is_retriable() || *reason == JoinRefusal::IdInUse {
             self.fail(now);
             return;
         }
-        if let Some(request) = self.request.filter(|_| *reason == JoinRefusal::Isolated) {
+        if *reason == JoinRefusal::Isolated
+            && let Some(request) = self.request
+        {
             self.joiner.seeds.mark_isolated(request.cluster);
         }
         self.handle_timeout(now, out);
     }
 
-    /// Takes the news that a frame of this process did not arrive.
+    /// Handles the transport's report that a frame was not delivered.
     pub(crate) fn handle_frame_failed(
         &mut self,
         now: Timestamp,
@@ -282,7 +294,8 @@ impl Joining {
         self.handle_timeout(now, out);
     }
 
-    /// Whether this process may install `view`: a first view of its own seeds, or one of the cluster that it asked to be let in.
+    /// Whether this process may install `view`. It must come from the cluster that we asked to
+    /// join, or be the first view of a cluster with our seeds.
     //= docs/protocol.md#st-5
     pub(crate) fn accepts(&self, now: Timestamp, view: &View) -> bool {
         let is_asked = self.request.is_some_and(|request| request.cluster == view.cluster());
@@ -297,7 +310,7 @@ impl Joining {
             && (is_asked || !founding::is_outdated(view) && !founding::can_do_better(now, &self.joiner, view))
     }
 
-    /// Does what is due, or has become possible by what was learned.
+    /// Polls, joins or bootstraps as due. Also runs after most other inputs.
     pub(crate) fn handle_timeout(&mut self, now: Timestamp, out: &mut Outbox) {
         if self.is_over {
             return;
@@ -326,7 +339,7 @@ impl Joining {
 
     fn adopt(&mut self, now: Timestamp, list: &SeedList) {
         self.joiner.seeds.adopt(now, list);
-        // What was sent before names other seats.
+        // The seed indexes of earlier frames refer to the old list.
         self.sent = Sent::default();
     }
 
@@ -337,7 +350,8 @@ impl Joining {
     }
 
     fn found(&mut self, now: Timestamp, out: &mut Outbox) {
-        // A sole seed would found before the seeds of its `--join` can answer.
+        // If our stored list differs from `--join`, give those seeds time to respond. A sole seed
+        // would otherwise bootstrap at once.
         //= docs/protocol.md#st-16
         let is_early = now.since(self.started) < self.joiner.timing.ask_interval() * 2;
         if is_early && self.joiner.seeds.outsiders().next().is_some() {
@@ -349,7 +363,7 @@ impl Joining {
         }
     }
 
-    /// Asks every seed. A seed itself asks often, since a cluster is founded by those who answer.
+    /// Polls every seed. A seed polls more often, because bootstrapping needs fresh responses.
     fn ask(&mut self, now: Timestamp, out: &mut Outbox) {
         let longest =
             if self.joiner.me.seat.is_some() { self.joiner.timing.ask_interval() } else { ASK_AFTER_MAX };
@@ -360,7 +374,7 @@ impl Joining {
         self.sent.remember(sent.into_iter().map(|(token, seat)| (token, Purpose::Seed(seat))));
     }
 
-    /// Says what this process is waiting for, when it has waited for long and whenever that changes.
+    /// Notifies the application of what this process is waiting for, whenever that changes.
     fn tell(&mut self, now: Timestamp, out: &mut Outbox) {
         if now < self.tell_at || self.is_over {
             return;
@@ -377,8 +391,8 @@ impl Joining {
         }
     }
 
-    /// The last refusal, if it says what is wrong. The cluster takes a process that does not understand its questions for one that
-    /// nobody reaches.
+    /// Returns the last rejection, unless it would mislead. With mismatched transport settings,
+    /// the cluster reports us as unreachable, but the mismatch is the real cause.
     fn told_refusal(&self, seeds: &[(SeedName, SeedAnswer)]) -> Option<JoinRefusal> {
         let is_misfit = seeds.iter().any(|(_, answer)| matches!(answer, SeedAnswer::Misfit(_)));
         let is_known_better =
@@ -401,8 +415,8 @@ impl Joining {
         self.joiner.me.roles = roles;
     }
 
-    /// Takes the news that a view contains this process, and asks `giver` for it. Where that can't give it, the coordinator
-    /// is asked again and names another one.
+    /// Fetches the view from `giver`, to which a large cluster's coordinator has delegated the
+    /// transfer. If that fails, we ask the coordinator again, and it names another member.
     //= docs/protocol.md#lv-5
     pub(crate) fn handle_admitted(
         &mut self,
@@ -411,7 +425,10 @@ impl Joining {
         endpoint: Endpoint,
         out: &mut Outbox,
     ) {
-        let Some(request) = self.request.as_mut().filter(|_| !self.is_over) else { return };
+        if self.is_over {
+            return;
+        }
+        let Some(request) = &mut self.request else { return };
         request.giver = Some(giver);
         self.last_word = Some(now);
         let seeds = self.joiner.seeds.list().clone();
@@ -419,19 +436,19 @@ impl Joining {
         self.sent.remember([(token, Purpose::Giver)]);
     }
 
-    /// Asks the coordinator of the best cluster to be let in, if it is time.
+    /// Sends a join request to the coordinator of the newest working cluster, if one is due.
     fn join(&mut self, now: Timestamp, out: &mut Outbox) {
         self.join_at = None;
         let Some((info, best)) = self.joiner.seeds.best_cluster(now, &self.joiner.timing) else {
             return;
         };
-        // Where each has one entry for the same process, the cluster's way to write it counts.
+        // Two one-entry lists may spell the same seed differently. Use the cluster's spelling.
         let own = self.joiner.seeds.list();
         let seeds = if info.seeds.is_near(own) { own.clone() } else { info.seeds.clone() };
         let best = best.clone();
         let first = *self.first_cluster_at.get_or_insert(now);
         let again = match self.refusal {
-            // Until somebody is started with other settings the answer stays the same.
+            // Retry slowly: nothing changes until a process is restarted with other settings.
             Some(JoinRefusal::Seeds { .. } | JoinRefusal::SeatTaken(_)) => self.joiner.timing.member_timeout,
             _ => self.joiner.timing.retry_interval().max(AGAIN_MIN).max(self.back_off),
         };
@@ -455,7 +472,7 @@ impl Joining {
         let mut sent = vec![(token, Purpose::Join)];
         let last_word = *self.last_word.get_or_insert(now);
         if now.since(last_word) >= self.joiner.timing.retry_interval() {
-            // The coordinator does not say a word. The other seeds must know, so that it can be succeeded.
+            // The coordinator is silent. Notify the other seeds, so that one can take over.
             //= docs/protocol.md#st-8
             for (addr, member) in self.joiner.seeds.members_besides(coordinator) {
                 sent.push((self.joiner.ask_to_join(addr, member, seeds.clone(), out), Purpose::Join));
@@ -466,7 +483,7 @@ impl Joining {
     }
 }
 
-/// How long the first answer waits for those of other seeds, so that the better of two clusters is chosen.
+/// How long to wait for other seeds after the first response, in case one has a newer cluster.
 const SETTLE: Duration = Duration::from_millis(50);
 /// Shortest time between two joins: to the same coordinator, and to one that another named.
 const AGAIN_MIN: Duration = Duration::from_millis(200);
@@ -482,28 +499,29 @@ struct Request {
     giver: Option<MemberId>,
     /// Whether the giver could not help: the coordinator is asked for another one soon.
     is_urgent: bool,
-    /// The view in which the one asked named itself as coordinator instead of letting this process in: it may be about to
-    /// come into office.
+    /// The view in which the recipient redirected us to itself. It may be about to become
+    /// coordinator, so a newer view triggers an early retry.
     put_off_in: Option<ViewId>,
 }
 
 impl Request {
-    /// Takes what somebody says of the cluster.
+    /// Notes whether a response from the giver or the coordinator calls for an early retry.
     fn handle_cluster_info(&mut self, info: &ClusterInfo) {
         self.is_urgent |= self.giver == Some(info.sender);
         let is_its_own = |m: &&Membership| m.cluster == self.cluster && m.coordinator == self.coordinator;
-        let said = info.membership.as_ref().filter(|_| info.sender == self.coordinator).filter(is_its_own);
-        self.put_off_in = self.put_off_in.or_else(|| said.map(|membership| membership.view));
+        if info.sender == self.coordinator && self.put_off_in.is_none() {
+            self.put_off_in = info.membership.as_ref().filter(is_its_own).map(|membership| membership.view);
+        }
     }
 }
 
-/// Frames remembered; their fate is reported within T, so older ones have none.
+/// How many sent frames to remember. Failures are reported within T, so old ones can go.
 const SENT_MAX: usize = 256;
 
 /// What a frame was sent for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Purpose {
-    /// To ask who is at this seat.
+    /// A discovery request to the seed with this index.
     Seed(usize),
     Join,
     /// To the member that holds the view which contains this process.
@@ -523,7 +541,7 @@ impl Sent {
         self.frames.drain(..surplus);
     }
 
-    /// What the frame was for, told once.
+    /// Forgets the frame and returns its purpose.
     fn take(&mut self, token: FrameToken) -> Option<Purpose> {
         let found = self.frames.iter().position(|(t, _)| *t == token)?;
         self.frames.remove(found).map(|(_, purpose)| purpose)

@@ -1,5 +1,12 @@
-//! This member's own way out of its view, and the leavers that it lets go. They get the installation that lets them go when holders of a
-//! majority of the new view's seats have it, so that no decision is lost with them.
+//! Graceful leaving: when this member may stop, and when it may release other leavers.
+//!
+//! A leaver waits, up to a timeout, for a view (an agreed member list) without it. Its own vote
+//! may have decided that view, and votes live only in memory, so stopping early could lose the
+//! decision. The proposer therefore sends the view to the leavers only after a majority of the new
+//! view's voters has installed it. A proposer that is itself leaving waits just as long.
+//!
+//! If the other voters are not a majority, no view can remove the leaver, so it stops at once. It
+//! waits briefly only if a newly added seed is about to take its seat (its vote).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,25 +20,25 @@ use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 
-/// Whether this member leaves, until when, and who leaves with it or before it.
+/// The state of this member's own departure, and of those that it has decided for others.
 #[derive(Debug)]
 pub(crate) struct Leaving {
-    /// How long it waits for a view without it; T unless the application says otherwise.
+    /// How long to wait for a view without this member. Defaults to the member timeout.
     timeout: Option<Duration>,
-    /// When it stops, whatever became of its wish.
+    /// When this member stops even without that view.
     deadline: Option<Timestamp>,
-    /// Whether it has decided the view without itself: it only lets others and itself go.
+    /// Whether this member, as proposer, has decided the view without itself.
     is_decided: bool,
     /// The leavers of the view that it decided last, until a majority holds that view.
     departures: Option<Departures>,
     /// Until when a seed that was just added may still ask for its seat.
     seat_due: Timestamp,
-    /// Whether it leaves, but the others are no majority without that seat.
+    /// Whether this member delays its stop until that seed has become a voter.
     awaits_seat: bool,
 }
 
 impl Leaving {
-    /// That of a member which stays.
+    /// Creates the state of a member that is not leaving.
     pub(crate) const fn new(timeout: Option<Duration>) -> Self {
         Self {
             timeout,
@@ -43,7 +50,7 @@ impl Leaving {
         }
     }
 
-    /// The application wants to leave. Returns whether that is news.
+    /// Starts leaving. Returns `false` if this member was already leaving.
     //= docs/protocol.md#vw-14
     pub(crate) fn begin(&mut self, facts: &mut Facts) -> bool {
         let is_news = self.deadline.is_none();
@@ -55,7 +62,7 @@ impl Leaving {
         is_news
     }
 
-    /// This member decided a view that lets others go, and waits until a majority holds it.
+    /// Holds back other leavers until a majority has installed the view that removes them.
     pub(crate) fn await_departures(&mut self, departures: Departures) {
         self.departures = Some(departures);
     }
@@ -64,7 +71,7 @@ impl Leaving {
     //= docs/protocol.md#vw-14
     pub(crate) fn await_own_departure(&mut self, facts: &Facts, departures: Departures) {
         self.is_decided = true;
-        // Where somebody else said that this member leaves, it has no deadline yet.
+        // There is no deadline yet if the departure did not start at this member.
         let latest = facts.now + facts.timing().member_timeout;
         self.deadline.get_or_insert(latest);
         self.departures = Some(departures);
@@ -75,7 +82,7 @@ impl Leaving {
         self.is_decided
     }
 
-    /// A member holds a view that leavers wait for. Returns whether this member may go now.
+    /// Records that `from` has installed `view`. Returns whether this member may stop now.
     pub(crate) fn handle_installed(&mut self, from: MemberId, view: ViewId, out: &mut Outbox) -> bool {
         let awaited = self.departures.as_mut().filter(|departures| departures.view().id() == view);
         let is_held = awaited.is_some_and(|departures| departures.handle_installed(from, out));
@@ -85,12 +92,13 @@ impl Leaving {
         is_held && self.is_decided
     }
 
-    /// The seed list has grown. The new seed gets its seat in a later view, which may need this member's vote.
+    /// The seed list has grown. The new seed gets its seat in a later view, which may need this
+    /// member's vote.
     pub(crate) fn handle_seed_added(&mut self, facts: &Facts) {
         self.seat_due = facts.now + facts.timing().check_timeout;
     }
 
-    /// Ends the wait where this member leaves and the others would be no majority: no view can let it go. Returns whether it stops.
+    /// Returns whether this leaver must stop without a view, as the others are not a majority.
     //= docs/protocol.md#st-2
     pub(crate) fn stop_if_needed(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
         let is_needed = facts.leaving && !facts.view.is_majority(|id| !facts.is_me(id));
@@ -114,7 +122,7 @@ impl Leaving {
         self.deadline.map(|deadline| if self.awaits_seat { deadline.min(self.seat_due) } else { deadline })
     }
 
-    /// Tells the leavers that still wait.
+    /// Releases the leavers that are still waiting.
     pub(crate) fn release_others(&mut self, out: &mut Outbox) {
         if let Some(departures) = &mut self.departures {
             departures.release(out);
@@ -132,12 +140,12 @@ pub(crate) struct Departures {
 }
 
 impl Departures {
-    /// Waits until a majority holds `view`, which `decided` makes; `leavers` are told then.
+    /// Starts waiting for a majority to install `view`, the result of `decided`.
     pub(crate) const fn new(view: Arc<View>, decided: Decided, leavers: Vec<Member>) -> Self {
         Self { view, decided, leavers, holders: BTreeSet::new() }
     }
 
-    /// A member holds the view. Returns whether everyone was released.
+    /// Records that `from` has installed the view. Returns whether the leavers were released.
     //= docs/protocol.md#vw-3
     pub(crate) fn handle_installed(&mut self, from: MemberId, out: &mut Outbox) -> bool {
         self.holders.insert(from);
@@ -153,7 +161,7 @@ impl Departures {
         self.view.is_majority(|m| self.holders.contains(m))
     }
 
-    /// Tells the leavers.
+    /// Sends the leavers the change that removes them, which lets them stop.
     pub(crate) fn release(&mut self, out: &mut Outbox) {
         for leaver in std::mem::take(&mut self.leavers) {
             let body = FrameBody::Install(Installation::Changes(vec![self.decided.clone()]));
@@ -161,7 +169,7 @@ impl Departures {
         }
     }
 
-    /// The view that lets them go.
+    /// The view without the leavers.
     pub(crate) const fn view(&self) -> &Arc<View> {
         &self.view
     }

@@ -1,8 +1,13 @@
-//! When a member gives its view up, ends its incarnation and begins anew: because the view can never decide anything again, or
-//! because the cluster goes on without it.
+//! Decides when a member abandons its view (its member list) and starts over under a new id.
 //!
-//! Letting go is always safe, since an incarnation serves one cluster only and a new cluster rests before anybody may act. These
-//! rules only decide when it happens.
+//! Each seed address is a seat, worth one vote, and the member there is its holder, or voter. Votes
+//! live in memory. So after a majority of the voters has restarted, the old view can never decide
+//! again. Its survivors must abandon it to bootstrap a new cluster with the restarted processes.
+//! A member also abandons its view if the cluster has moved on without it.
+//!
+//! Silence may be only a partition, so the rules mostly rely on who responds at the seed addresses.
+//! A mistake costs only availability. One id never serves two clusters, and a new cluster waits
+//! out old leases in a startup grace period (until `rest_ends`).
 
 use std::time::Duration;
 
@@ -15,8 +20,9 @@ use crate::quorum;
 
 use super::seed_table::SeedTable;
 
-/// Why this member should give its view up now, if it should. `has_joined` tells whether it ever had contact to a majority, and
-/// `alone_for` for how long it has had none.
+/// Returns why this member should abandon its view now, if it should.
+///
+/// `has_joined` is whether it ever reached a majority. `alone_for` is how long it has not.
 //= docs/protocol.md#st-6
 pub(crate) fn reason(
     facts: &Facts,
@@ -33,7 +39,8 @@ pub(crate) fn reason(
     if !quorum::is_majority(view.seats() - lost, view.seats()) {
         return Some(ExclusionCause::MajorityRestarted);
     }
-    // The rival's answer came too late to prevent the founding, but nobody has acted yet.
+    // We bootstrapped before hearing of a working cluster with the same name. No member of ours
+    // has acted yet, so give way.
     if facts.now < facts.rest_ends && seeds.has_rival() {
         return Some(ExclusionCause::OtherCluster);
     }
@@ -49,15 +56,17 @@ pub(crate) fn reason(
         return Some(ExclusionCause::OtherCluster);
     }
     let is_stuck = alone_for >= timing.member_timeout && view.is_holder(&facts.me.id);
-    // The first view never came about, as where one of its members advertises an address that nobody reaches. The next founding may
-    // go better, with others.
+    // The bootstrap never reached a majority, perhaps because a member advertises an unreachable
+    // address. Another attempt may succeed with other members.
     let has_failed = !has_joined && view.number() == 1 && alone_for >= timing.member_timeout * 2;
     let is_hopeless = has_failed || is_stuck && is_majority_up_without_view(facts, seeds);
     is_hopeless.then_some(ExclusionCause::MajorityElsewhere)
 }
 
-/// Whether a new cluster could decide what this view can't: the holders that vote are a majority only together with the free
-/// processes at other seats, which no view can admit. Holders without streams cause this, because their datagrams keep all in contact.
+/// Whether this view can't decide, but its responding voters could bootstrap a new cluster with
+/// the seeds that are waiting to join.
+///
+/// This happens when a voter's streams fail. It can't vote, yet its datagrams keep leases alive.
 //= docs/protocol.md#st-6
 pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[MemberId]) -> bool {
     planted!(NeverLetsGo => return false);
@@ -65,7 +74,7 @@ pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[Membe
     let occupants = seeds.occupants(facts.now, facts.timing());
     let free: Vec<_> =
         occupants.filter(|o| o.info.membership.is_none() && !view.is_holder(&o.info.sender)).collect();
-    // A holder may have voted before its process restarted.
+    // Don't count a vote that was cast before its process restarted.
     let holders = view.holders().enumerate().filter(|(seat, _)| free.iter().all(|o| o.seat != *seat));
     let votes = |holder: &Member| facts.is_me(&holder.id) || !silent_voters.contains(&holder.id);
     let voters = holders.filter(|(_, holder)| holder.is_some_and(votes)).count();
@@ -73,14 +82,15 @@ pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[Membe
     !quorum::is_majority(voters, view.seats()) && quorum::is_majority(voters + founders, view.seats())
 }
 
-/// The members whose verdicts show that they can't work on a role. One that is only silent here may keep its lease through the
-/// other holders.
+/// Returns the failed members that certainly can't work on a role (a job or lock) any more.
 //= docs/protocol.md#st-6
 pub(crate) fn unable_to_work<'a>(
     facts: &Facts,
     seeds: &SeedTable,
     verdicts: impl Iterator<Item = (&'a MemberId, &'a VerdictInForce)>,
 ) -> Vec<MemberId> {
+    // A member that is merely silent here may keep its lease through the other voters, unless
+    // they are not a majority without us.
     let other_holders = facts.view.seats().saturating_sub(seeds.lost_seats(facts.now, &facts.view) + 1);
     let is_needed = !quorum::is_majority(other_holders, facts.view.seats());
     verdicts
@@ -89,7 +99,7 @@ pub(crate) fn unable_to_work<'a>(
         .collect()
 }
 
-/// Whether processes without contact answer from a majority of the seats, but too few of them hold seats in this view.
+/// Whether a majority of the seeds responds and lacks a quorum, but too few are our view's voters.
 fn is_majority_up_without_view(facts: &Facts, seeds: &SeedTable) -> bool {
     let view = &facts.view;
     let is_alone = |info: &crate::message::ClusterInfo| info.membership.as_ref().is_none_or(|m| m.isolated);
@@ -102,13 +112,13 @@ fn is_majority_up_without_view(facts: &Facts, seeds: &SeedTable) -> bool {
     let up = || seeds.occupants(facts.now, view.timing()).map(|o| o.info).filter(|info| is_alone(info));
     let ours = up().filter(|info| is_ours(info)).count() + 1;
     let others = up().filter(|info| !is_ours(info)).count();
-    // Holders that answer on streams alone never give contact, so the rest may have to go on without them.
+    // A voter that responds only on streams renews no leases, so also count without those.
     let audible = ours - up().filter(|info| is_ours(info) && is_mute(&info.sender)).count();
     let is_majority = |seats| quorum::is_majority(seats, view.seats());
     [ours, audible].into_iter().any(|ours| is_majority(ours + others) && !is_majority(ours))
 }
 
-/// Whether another process answers at the name of this member's own seat.
+/// Whether this member's own seed name now leads to another process.
 fn has_lost_its_name(facts: &Facts, seeds: &SeedTable) -> bool {
     let Some(name) = &facts.me.seat else { return false };
     let Some(seat) = facts.view.seeds().seat(name) else { return false };

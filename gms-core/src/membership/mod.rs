@@ -1,4 +1,15 @@
-//! Membership: how views come about. Joining, founding, agreement, fencing, leaving; each a small pure machine.
+//! Membership: how the cluster agrees on a sequence of views (numbered member lists).
+//!
+//! Each entry of the seed list is a seat, worth one vote. The members at those addresses are the
+//! voters, and they decide each view by single-decree Paxos. One voter, the coordinator, normally
+//! proposes. The modules here are state machines and pure functions without I/O.
+//!
+//! - Starting: [`seed_table`] polls the seeds. [`joining`] then asks the coordinator's
+//!   [`admission`] to let the process in, or [`founding`] starts a new cluster.
+//! - Deciding: [`plan`] collects joins, failures and [`requests`] into one change, and
+//!   [`agreement`] votes on it. Removing a silent member first needs [`fence_votes`].
+//! - Distributing: [`view_transfer`] sends views, and [`catch_up`] fetches missed ones.
+//! - Ending: [`leaving`] is the graceful exit. [`letting_go`] drops a view that has lost quorum.
 
 pub(crate) mod acceptor;
 pub(crate) mod admission;

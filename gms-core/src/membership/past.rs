@@ -1,4 +1,7 @@
-//! What a process keeps when one of its incarnations ends and the next begins.
+//! The state that a process carries over when it drops out of a cluster and takes a new id.
+//!
+//! Each id is one incarnation. This state keeps fencing tokens growing across incarnations, and
+//! makes a new cluster wait until the old one's leases have expired.
 
 use crate::roles::Turns;
 use crate::seeds::SeedList;
@@ -6,21 +9,23 @@ use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::View;
 
-/// What a process knows from its earlier incarnations. A process that was just started knows nothing.
+/// What a process knows from its earlier incarnations. A process that was just started knows
+/// nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Past {
-    /// The largest token that the process has seen.
+    /// The largest fencing token that the process has seen.
     pub token: Token,
     /// The seed list of the process's last cluster.
     pub seeds: Option<SeedList>,
     /// The time until which other members may still act on a lease of the last cluster.
     pub leases_end: Timestamp,
-    /// The roles that the application wants, and its work on them.
+    /// The roles (jobs and locks) that the application wants, and its terms of ownership.
     pub turns: Turns,
 }
 
 impl Past {
-    /// What to keep when an incarnation ends at `now` whose last view is `view`, in a cluster that rests until `rest_ends`.
+    /// Returns the state to keep when an incarnation ends at `now`. `view` is its last view, and
+    /// `rest_ends` is the end of that cluster's startup grace period.
     //= docs/protocol.md#st-6
     pub(crate) fn after(&self, now: Timestamp, view: &View, rest_ends: Timestamp) -> Self {
         // A list that an operator made for the recovery is newer than the view's.

@@ -1,4 +1,12 @@
-//! What the next change is made of: joins, leaves, removals and verdicts, collected into one.
+//! Builds the next view change from all pending joins, leaves, failures and record updates.
+//!
+//! The failure detector's final check of a suspect ends in a verdict. A member that is proved
+//! `Gone` can be removed at once. One that is only silent first needs removal votes ("fences")
+//! from a majority. The change also reassigns roles, the jobs and locks that have one owner.
+//!
+//! Every view costs all members work, so the plan may wait briefly to remove members that failed
+//! together. It must also keep a quorum. Each seed has a seat, worth one vote, and running voters
+//! ("holders") must fill a majority of the seats afterwards. Otherwise some removals are postponed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,15 +26,15 @@ use super::proposer::Plan;
 use super::requests::OpenRequests;
 use super::seed_change;
 
-/// What the rest of this member wants to be in the next change.
+/// The pending work from which the next change is built.
 #[derive(Clone, Copy)]
 pub(crate) struct Agenda<'a> {
     pub(crate) requests: &'a OpenRequests,
     pub(crate) verdicts: &'a [(&'a MemberId, &'a VerdictInForce)],
-    /// Asked only when a change is built, and not for each input during a ballot.
+    /// Returns the joiners to admit. Lazy, so that it does not run for each input during a ballot.
     pub(crate) admissible: &'a dyn Fn() -> Admissible,
     pub(crate) roles: &'a RoleTracker,
-    /// When this member last saw a seat get a new holder.
+    /// When this member last saw a new voter.
     pub(crate) last_seated: Timestamp,
     /// Until when other running final checks are likely to prove that their members are gone.
     pub(crate) proof_expected_until: Option<Timestamp>,
@@ -58,7 +66,8 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     let only_gone = !change.crashed.is_empty() && change.left.is_empty() && change.expelled.is_empty();
     let another = agenda.proof_expected_until.filter(|until| only_gone && *until > facts.now);
     if let Some(until) = another {
-        // Processes killed together are proved gone within moments of each other, and leave in one view.
+        // Processes killed together are proved gone within moments of each other, and leave in one
+        // view.
         return Plan::Wait(Some(until));
     }
     add_records(facts, agenda, &joiners, &mut change);
@@ -66,9 +75,10 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
         return Plan::Wait(Some(until));
     }
     let is_view_due = agenda.requests.is_finish_due() || fences.is_lift_due();
+    // Such a change does not wait to batch the removals of silent members.
     let prompt = !change.is_empty() || is_view_due;
     let silences = add_silent(facts, (agenda, fences), &silent, &mut change, prompt);
-    // Whoever is removed gets no new record: the change would apply to no view.
+    // A change that both updates and removes a member would be invalid.
     let mut updated = std::mem::take(&mut change.updated);
     updated.retain(|record| !change.removes(&record.id));
     change.updated = updated;
@@ -79,9 +89,9 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     let moves: Vec<Move> = agenda.requests.moves().cloned().collect();
     change.roles = roles::assign(facts, &change, agenda.roles, &moves);
     change.roles.extend(roles::job_rows(facts, &change, &agenda.roles.restorer, &moves));
-    // A member that has to stay asks again after each view. Empty views would follow each other for ever.
+    // A postponed leaver repeats its request after each view. That must not cause empty views.
     let is_idle = change.is_empty() && !is_view_due;
-    // A role waits for no other removal, unless its owner goes too: hosts that are lost together leave together.
+    // A role that needs an owner does not wait for batching, unless this change removes an owner.
     let mut owners = facts.view.role_owners();
     let is_role_due = agenda.roles.waiting_since().is_some() && !owners.any(|id| change.removes_crashed(&id));
     match silences {
@@ -93,7 +103,8 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     }
 }
 
-/// Until when holders that want to leave have to stay. An owner that a new holder has not echoed yet lives on their echoes.
+/// Returns until when leaving voters must stay after a new voter has arrived. A role owner's lease
+/// depends on their acks until the new voter has acked it too.
 //= docs/protocol.md#vw-14
 fn holders_stay_until(facts: &Facts, agenda: Agenda<'_>) -> Option<Timestamp> {
     let until = agenda.last_seated + facts.timing().short_silence();
@@ -104,8 +115,8 @@ fn holders_stay_until(facts: &Facts, agenda: Agenda<'_>) -> Option<Timestamp> {
     is_needed.then_some(until)
 }
 
-/// Until when a change of nothing but records waits for answers about fences. Each view voids those, and locks can make one view after
-/// another.
+/// Returns until when a change with only record updates waits for removal votes. Each view cancels
+/// those votes, so a busy lock could otherwise starve a removal.
 fn records_wait_until(
     facts: &Facts,
     change: &Change,
@@ -119,8 +130,7 @@ fn records_wait_until(
     (!change.is_empty() && Change { updated: Vec::new(), ..change.clone() }.is_empty()).then_some(until)
 }
 
-/// Who is to be removed as crashed. Proof that a joiner brings takes the place of a silent verdict, which would wait for fences
-/// while the joiner is let in.
+/// Returns the members to remove as crashed: those with a verdict, and those that have restarted.
 fn condemned(agenda: Agenda<'_>, replaced: &[Crashed]) -> Vec<Crashed> {
     let by_verdict = |(member, verdict): &(&MemberId, &VerdictInForce)| Crashed {
         member: **member,
@@ -128,6 +138,8 @@ fn condemned(agenda: Agenda<'_>, replaced: &[Crashed]) -> Vec<Crashed> {
     };
     let mut condemned: Vec<Crashed> = agenda.verdicts.iter().map(by_verdict).collect();
     for proof in replaced {
+        // Proof of a restart overrides a "silent" verdict. That would wait for removal votes while
+        // the new process is already being admitted.
         condemned.retain(|c| c.evidence.verdict == Verdict::Gone || c.member != proof.member);
         if !condemned.iter().any(|c| c.member == proof.member) {
             condemned.push(proof.clone());
@@ -136,8 +148,8 @@ fn condemned(agenda: Agenda<'_>, replaced: &[Crashed]) -> Vec<Crashed> {
     condemned
 }
 
-/// Adds joiners and new records that fit beside those who stay. A change that applies to no view would block everything, because a
-/// ballot's value is never replaced.
+/// Adds the joiners, record updates and seed change that are valid with the remaining members.
+/// An invalid change would block all progress, because a ballot's value is never replaced.
 fn add_records(facts: &Facts, agenda: Agenda<'_>, joiners: &[Arc<Member>], change: &mut Change) {
     if !joiners.is_empty() {
         let mut roster = Roster::of(staying(facts, change));
@@ -156,7 +168,7 @@ fn add_records(facts: &Facts, agenda: Agenda<'_>, joiners: &[Arc<Member>], chang
     }
     change.updated.sort_by_key(|record| facts.view.place(&record.id));
     if let Some((seeds, confirmed)) = agenda.requests.seeds() {
-        // What was allowed when the operator asked may not be any more; it is looked at again with each plan.
+        // Validate again: the cluster may have changed since the operator's request.
         change.seeds = seed_change::next_list(facts, seeds, confirmed).ok();
     }
 }
@@ -165,15 +177,16 @@ fn staying<'a>(facts: &'a Facts, change: &'a Change) -> impl Iterator<Item = &'a
     facts.view.records().filter(|m| !change.removes(&m.id))
 }
 
-/// Keeps the new view able to decide. Where it would not be, some who could go stay for one view more: leavers, then members that an
-/// operator removes, then members that are silent or sick. A new seed list waits, too. Returns whether that is enough.
+/// Postpones parts of `change` until the new view has a quorum. Returns whether it does.
+///
+/// It drops leaves first, then an operator's removals, removals for silence, and the seed change.
 //= docs/protocol.md#st-2
 fn keep_majority(facts: &Facts, change: &mut Change) -> bool {
-    // A member can't stay beside its restart, or beside whoever takes its seat.
+    // Only keeping a voter helps. It can't stay if its restart or replacement is being added.
     let new: Vec<Arc<Member>> = change.joined.iter().chain(&change.updated).cloned().collect();
     let can_stay = |id: &MemberId| {
-        let record = facts.view.member(id).filter(|_| facts.view.is_holder(id));
-        record.is_some_and(|old| !admission::clashes(new.iter().map(|m| &**m), old))
+        facts.view.is_holder(id)
+            && facts.view.member(id).is_some_and(|old| !admission::clashes(new.iter().map(|m| &**m), old))
     };
     while !can_decide_after(facts, change) {
         if let Some(place) = change.left.iter().rposition(can_stay) {
@@ -191,7 +204,7 @@ fn keep_majority(facts: &Facts, change: &mut Change) -> bool {
     true
 }
 
-/// Whether members that have installed a view hold a majority of the seats after `change`. Joiners have not.
+/// Whether a majority of voters remains after `change`, counting only those that have a view.
 fn can_decide_after(facts: &Facts, change: &Change) -> bool {
     let seeds = change.seeds.as_ref().unwrap_or_else(|| facts.view.seeds());
     let has_installed = |id: &MemberId| {
@@ -204,7 +217,7 @@ fn can_decide_after(facts: &Facts, change: &Change) -> bool {
     quorum::is_majority(held.filter(|m| !change.removes(&m.id) && has_installed(&m.id)).count(), seeds.len())
 }
 
-/// The proposer of a change coordinates the view that it makes. If it leaves, the oldest other holder in contact does.
+/// If the proposer is leaving, hands over to the oldest other voter, preferably one heard lately.
 //= docs/protocol.md#st-8
 fn name_coordinator(facts: &Facts, change: &mut Change) {
     if !change.removes(&facts.me.id) {
@@ -217,14 +230,17 @@ fn name_coordinator(facts: &Facts, change: &mut Change) {
     }
 }
 
+/// Whether the removals of silent members are ready to be proposed.
 enum Silences {
     None,
     Ready,
     Wait(Option<Timestamp>),
 }
 
-/// Adds what is fenced. Without anything prompt in the change it waits for answers to fences that are on their way, and
-/// for checks that can end before the first silence reaches 1.5 T, so that members lost together leave together.
+/// Adds the silent members whose removal a majority has granted.
+///
+/// Unless the change is `prompt`, it should wait to batch further removals: for outstanding votes,
+/// and for checks that can end before the longest silence reaches 1.5 member timeouts.
 fn add_silent(
     facts: &Facts,
     (agenda, fences): (Agenda<'_>, &FenceRequests),

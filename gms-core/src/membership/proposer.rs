@@ -1,7 +1,12 @@
-//! The proposer of single-decree Paxos for the successor of one view: rounds, votes, and back-off.
+//! The Paxos proposer for the view that follows the installed one.
 //!
-//! The coordinator that the base names proposes in round 0 without asking; anybody else, and a coordinator that was overtaken,
-//! first asks for promises. Only holders of seats are asked. One value per ballot, never replaced.
+//! Each view (a numbered member list) is one instance of single-decree Paxos among the voters. Its
+//! value is a change to the previous view, the base. The base's coordinator owns round 0 and skips
+//! phase 1, so the usual case takes one round trip. Any other proposer, or a coordinator that was
+//! outbid, first collects promises. A ballot's value is never replaced.
+//!
+//! Two proposers could outbid each other forever. So each backs off by its rank (`place`) in the
+//! coordinator succession, the order in which `View::office` lists the voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,11 +24,11 @@ use super::succession::MayPropose;
 /// What there is to propose at this moment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Plan {
-    /// Nothing.
+    /// No change is pending.
     Nothing,
-    /// Something that has to wait, until then if it is known.
+    /// A change is pending but must wait, until the given time if that is known.
     Wait(Option<Timestamp>),
-    /// This.
+    /// This change can be proposed now.
     Ready(Change),
 }
 
@@ -52,10 +57,10 @@ enum Stage {
 #[derive(Clone, Debug)]
 pub(crate) struct Proposer {
     stage: Stage,
-    /// The highest ballot that was used here or that somebody named as promised: the next one is above it, so that one
+    /// The highest ballot used here or reported by a voter. The next must be higher, so that one
     /// ballot never carries two values.
     highest: Option<Ballot>,
-    /// When a plan that has to wait is looked at again.
+    /// When to rebuild a plan that had to wait.
     wait_until: Option<Timestamp>,
     retry_at: Option<Timestamp>,
     back_off_until: Timestamp,
@@ -64,7 +69,7 @@ pub(crate) struct Proposer {
     asked_at: Timestamp,
 }
 
-/// The ballot that the coordinator which the base names uses without phase 1.
+/// The coordinator's first ballot, which needs no phase 1.
 pub(crate) const ROUND_ZERO: Ballot = Ballot { round: 0, place: 0 };
 
 impl Proposer {
@@ -81,7 +86,7 @@ impl Proposer {
         }
     }
 
-    /// Goes on as far as it can; `acceptor` has this member's own votes. Returns the change if one is decided.
+    /// Advances the ballot, and returns the change once it is decided. `acceptor` is our own.
     pub(crate) fn advance(
         &mut self,
         facts: &Facts,
@@ -92,7 +97,8 @@ impl Proposer {
     ) -> Option<Arc<Change>> {
         match &self.stage {
             Stage::Idle => self.advance_idle(facts, may_propose, acceptor, plan, out),
-            // Its ballot may have made the rightful proposer back off, so it takes the promises that are on their way.
+            // We may no longer propose, but our ballot may have made the rightful proposer back
+            // off. So accept the promises in flight, and give up only when a retry is due.
             Stage::Preparing { .. } if may_propose == MayPropose::No && self.is_retry_due(facts) => {
                 self.stand_down()
             }
@@ -149,7 +155,7 @@ impl Proposer {
         }
     }
 
-    /// A member refused. Overtaken by a higher ballot, the proposer backs off and starts over.
+    /// Handles a rejection. If a higher ballot caused it, backs off and starts over.
     pub(crate) fn handle_refused(
         &mut self,
         facts: &Facts,
@@ -165,14 +171,14 @@ impl Proposer {
         if *higher > ballot {
             self.stage = Stage::Idle;
             self.retry_at = None;
-            // The one earlier in office comes back sooner, so that two of them do not chase each other. The steps grow with the
-            // rounds, because on a slow network a ballot takes longer than the first step.
+            // The proposer that is earlier in the succession retries sooner. The step grows with
+            // the round, because on a slow network a ballot outlasts the first step.
             let step = facts.timing().retry_interval() / 8 * (1 << higher.round.saturating_sub(3).min(4));
             self.back_off_until = facts.now + step * ballot.place.min(8) + step.mul_f64(rng.f64());
         }
     }
 
-    /// When to go on.
+    /// When to call [`Proposer::advance`].
     pub(crate) fn poll_timeout(&self, now: Timestamp) -> Option<Timestamp> {
         let back_off = (self.back_off_until > now).then_some(self.back_off_until);
         let wait = self.wait_until.filter(|until| *until > now);
@@ -184,12 +190,13 @@ impl Proposer {
         matches!(self.stage, Stage::Idle)
     }
 
-    /// Since when it tries to gather a majority without success.
+    /// Returns when the proposer started trying to gather a majority.
     pub(crate) const fn busy_since(&self) -> Option<Timestamp> {
         self.busy_since
     }
 
-    /// Whether voters have had T/2 to answer. Each phase collects its votes anew, so at first all look silent.
+    /// Whether the voters have had half a member timeout to respond in this phase. At the start
+    /// of a phase they all look silent.
     //= docs/protocol.md#st-6
     pub(crate) fn are_votes_overdue(&self, facts: &Facts) -> bool {
         facts.now.since(self.asked_at) >= facts.timing().member_timeout / 2
@@ -238,7 +245,8 @@ impl Proposer {
         }
     }
 
-    /// Proposes as soon as the plan is ready. What arrives during this round goes into the next view together.
+    /// Proposes as soon as the plan is ready. What arrives during this round goes into the next
+    /// view together.
     //= docs/protocol.md#vw-1
     fn propose(&mut self, facts: &Facts, ballot: Ballot, plan: Plan, out: &mut Outbox) {
         match plan {
@@ -255,7 +263,7 @@ impl Proposer {
         let seen = self.highest.max(acceptor.promised());
         let mut ballot = Ballot { round: seen.map_or(1, |b| b.round.max(1)), place };
         if seen.is_some_and(|b| b >= ballot) {
-            // Only a false word brings the rounds to their end. A ballot used twice would be worse than none.
+            // Only a bogus message can exhaust the rounds. Give up rather than reuse a ballot.
             let Some(round) = ballot.round.checked_add(1) else { return self.stand_down() };
             ballot.round = round;
         }
@@ -318,8 +326,8 @@ impl Proposer {
 
 #[cfg(test)]
 mod testing;
-/// The newest change that somebody accepted before promising. Nobody can have accepted what does not apply to the base; whoever
-/// says so is not believed.
+/// Returns the change with the highest ballot among the promises. Ignores changes that don't apply
+/// to the base, since no correct voter accepts those.
 //= docs/protocol.md#vw-8
 fn accepted_before(facts: &Facts, promised: &BTreeMap<MemberId, Option<(Ballot, Change)>>) -> Option<Change> {
     planted!(AcceptedIgnored => return None);

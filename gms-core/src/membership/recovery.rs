@@ -1,4 +1,8 @@
-//! Whether a process may go on without seeds that are off for good.
+//! Validates an operator's request to continue after a majority of the seeds is permanently lost.
+//!
+//! The seeds are the voters, so the survivors can't vote to shrink the list. Recovery replaces it
+//! without a vote, which splits the cluster if the lost seeds still run. It is therefore rejected
+//! if a working cluster is visible or a "lost" seed responds. A majority of the rest must be up.
 
 use crate::config::Timing;
 use crate::quorum;
@@ -8,7 +12,8 @@ use crate::token::Token;
 
 use super::seed_table::SeedTable;
 
-/// The list to go on with, for a process without a cluster in contact that knows no token above `newest`.
+/// Returns the seed list without `lost`. `newest` is the largest fencing token known here; the new
+/// list is stamped above it, so that it supersedes older lists.
 //= docs/protocol.md#st-13
 pub(crate) fn list_without(
     lost: &[SeedName],

@@ -1,5 +1,10 @@
-//! Requests to change the next view. Whoever asks repeats each until a view answers it. Every holder of a seat that
-//! hears of it keeps it as long, so that a coordinator which does nothing can be succeeded.
+//! Pending requests for a view change: to leave, remove a member, update a record, and so on.
+//!
+//! Requests have no response message. The sender ([`OwnRequests`]) repeats each until it installs
+//! a view (the agreed cluster state) that fulfils it. So requests survive a coordinator's crash.
+//!
+//! A coordinator may also be alive but do nothing. Retries therefore go to all voters. Each keeps
+//! the request with its age ([`OpenRequests`]), and takes over if it stays open for too long.
 
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
@@ -13,14 +18,15 @@ use crate::seeds::{SeedChange, SeedName};
 use crate::time::Timestamp;
 use crate::view::{Expelled, View};
 
-/// Most requests of one kind that are kept at once, where they may be long: one change has room for them. Whoever gets no answer asks
-/// again.
+/// The limit on stored requests per kind, so that they fit one change. Leaves are small and exempt.
+/// The sender of a dropped request retries.
 const LONG_ONES_MAX: usize = 256;
-/// Longest reason of a removal, in bytes; the rest is cut off. All removals of one change have to fit its frame.
+/// Longest reason of a removal, in bytes; the rest is cut off. All removals of one change have to
+/// fit its frame.
 const REASON_BYTES_MAX: usize = 512;
 
 impl ChangeRequest {
-    /// Whether `from` may ask for it: nobody leaves or gets another record on somebody else's word.
+    /// Whether `from` may send this request. Only a member itself may leave or update its record.
     pub(crate) fn may_come_from(&self, from: &MemberId) -> bool {
         match self {
             Self::Leave(member) => member == from,
@@ -29,7 +35,7 @@ impl ChangeRequest {
         }
     }
 
-    /// Whether `view` leaves it unanswered.
+    /// Whether the request is still unfulfilled in `view`.
     fn is_open(&self, view: &View) -> bool {
         match self {
             Self::Leave(member) => view.contains(member),
@@ -43,7 +49,7 @@ impl ChangeRequest {
         }
     }
 
-    /// What it is about: a newer request of its kind about the same member or role takes its place.
+    /// Returns the request's key. A newer request replaces an older one with the same key.
     fn subject(&self) -> (Discriminant<Self>, Option<MemberId>, &str) {
         let (member, role) = match self {
             Self::Leave(member) => (Some(*member), ""),
@@ -55,12 +61,12 @@ impl ChangeRequest {
         (discriminant(self), member, role)
     }
 
-    /// Whether `newer` has overtaken it on its way.
+    /// Whether this is a record update that `newer` has overtaken.
     fn is_older_than(&self, newer: &Self) -> bool {
         matches!((self, newer), (Self::Update(one), Self::Update(newer)) if newer.is_newer_than(one.version))
     }
 
-    /// The same, with texts that are no longer than a change can carry.
+    /// Truncates the request's texts to what a change can carry.
     fn within_bounds(mut self) -> Self {
         if let Self::Remove(Expelled { reason, by, .. }) = &mut self {
             for (text, max) in [(reason, REASON_BYTES_MAX), (by, NAME_BYTES_MAX)] {
@@ -77,7 +83,7 @@ impl ChangeRequest {
 pub(crate) struct OpenRequests(Vec<(Timestamp, ChangeRequest)>);
 
 impl OpenRequests {
-    /// Takes a request, unless the installed view answers it. One that takes the place of another is as old as that one.
+    /// Stores a request unless it is already fulfilled. A replacement keeps the original's age.
     pub(crate) fn add(&mut self, facts: &Facts, request: ChangeRequest) {
         if !request.is_open(&facts.view) {
             return;
@@ -100,7 +106,8 @@ impl OpenRequests {
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
         self.0.retain(|(_, request)| request.is_open(&facts.view));
         if facts.me.stores_seeds() && facts.view.seeds().stamp() == facts.view.token() {
-            // Another operator was first. This step was chosen for the list before, and no restart would end it.
+            // This view changed the seed list, so any open seed change was chosen for the old list.
+            // A member that stores its list is not restarted, so nothing else would drop it.
             self.0.retain(|(_, request)| !matches!(request, ChangeRequest::ChangeSeeds { .. }));
         }
     }
@@ -120,7 +127,7 @@ impl OpenRequests {
         self.find(|request| if let ChangeRequest::Update(record) = request { Some(record) } else { None })
     }
 
-    /// The roles that are wanted elsewhere.
+    /// Requests to move a role (a job or lock) to another member.
     pub(crate) fn moves(&self) -> impl Iterator<Item = &Move> {
         self.find(|request| if let ChangeRequest::MoveRole(wanted) = request { Some(wanted) } else { None })
     }
@@ -134,14 +141,14 @@ impl OpenRequests {
         seeds.next()
     }
 
-    /// Whether a change is due in any case, if only an empty one.
+    /// Whether a member needs a new view, even an empty one, to clear leftover votes.
     pub(crate) fn is_finish_due(&self) -> bool {
         self.find(|request| matches!(request, ChangeRequest::Unfinished { .. }).then_some(()))
             .next()
             .is_some()
     }
 
-    /// Since when the oldest request is not answered.
+    /// Returns when the oldest open request was made.
     pub(crate) fn oldest(&self) -> Option<Timestamp> {
         self.0.iter().map(|(since, _)| *since).min()
     }
@@ -156,18 +163,18 @@ impl OpenRequests {
     }
 }
 
-/// What this member asks for.
+/// This member's own requests and their retry timers.
 #[derive(Debug, Default)]
 pub(crate) struct OwnRequests {
     open: OpenRequests,
     /// When to ask next.
     retry_at: Option<Timestamp>,
-    /// From when on to ask all who may succeed the coordinator. Views don't put it off, because locks may cause many.
+    /// When to send to all voters. New views don't reset it, because locks may cause many views.
     all_at: Option<Timestamp>,
 }
 
 impl OwnRequests {
-    /// Begins to ask for something.
+    /// Adds a request, to be sent at once.
     //= docs/protocol.md#vw-14
     //= docs/protocol.md#vw-15
     //= docs/protocol.md#ro-8
@@ -177,12 +184,12 @@ impl OwnRequests {
         self.retry_at = Some(facts.now);
     }
 
-    /// This member's record, as it is to be.
+    /// Returns this member's record, including any pending update.
     pub(crate) fn record<'a>(&'a self, facts: &'a Facts) -> &'a Member {
         self.open.updates().next().map_or(&facts.me, |record| record)
     }
 
-    /// Begins to ask for a view with another record of this member.
+    /// Applies `change` to this member's record, and requests an update if the result differs.
     pub(crate) fn amend(&mut self, facts: &Facts, change: impl FnOnce(&mut Member)) {
         let mut record = self.record(facts).clone();
         change(&mut record);
@@ -191,13 +198,13 @@ impl OwnRequests {
         }
     }
 
-    /// Begins to ask for a view with the next version of this record, even if it says nothing new.
+    /// Requests an update to the next version of `record`, even if its content is unchanged.
     pub(crate) fn update(&mut self, facts: &Facts, mut record: Member) {
         record.version = record.version.wrapping_add(1);
         self.begin(facts, ChangeRequest::Update(Arc::new(record)));
     }
 
-    /// The record that no view has taken yet, and since when one has waited.
+    /// Returns the pending record, and since when an update has been pending.
     pub(crate) fn pending(&self) -> Option<(Timestamp, &Member)> {
         self.open.0.iter().find_map(|(since, request)| match request {
             ChangeRequest::Update(record) => Some((*since, &**record)),
@@ -205,7 +212,7 @@ impl OwnRequests {
         })
     }
 
-    /// Says that the installed view is half-decided, or that it is not any more.
+    /// Requests a view to clear the votes of an unfinished decision. `None` withdraws the request.
     //= docs/protocol.md#vw-23
     pub(crate) fn set_unfinished(&mut self, facts: &Facts, why: Option<UnfinishedReason>) {
         planted!(UnfinishedUnsaid => return);
@@ -217,7 +224,7 @@ impl OwnRequests {
         }
     }
 
-    /// Asks the first in office that is not suspect; after that, once a retry interval, everybody who may take office.
+    /// Sends the open requests: first to `coordinator`, then to all voters once per retry interval.
     //= docs/protocol.md#st-8
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, coordinator: MemberId, out: &mut Outbox) {
         if self.retry_at.is_none_or(|at| at > facts.now) {
@@ -225,7 +232,9 @@ impl OwnRequests {
         }
         self.retry_at = (!self.open.is_empty()).then(|| facts.now + facts.timing().retry_interval());
         let asks_all = self.all_at.is_some_and(|at| at <= facts.now);
-        self.all_at = self.all_at.filter(|_| !asks_all && !self.open.is_empty()).or(self.retry_at);
+        if asks_all || self.open.is_empty() || self.all_at.is_none() {
+            self.all_at = self.retry_at;
+        }
         self.retry_at = self.retry_at.min(self.all_at);
         for to in facts.view.office().map(|m| m.id).filter(|id| asks_all || *id == coordinator) {
             self.ask(facts, to, out);
@@ -235,11 +244,12 @@ impl OwnRequests {
     fn ask(&self, facts: &Facts, to: MemberId, out: &mut Outbox) {
         let has_news = self.open.updates().next().is_some();
         for (since, request) in &self.open.0 {
-            // A record that is under way may say that this member has stopped working on its roles: those wait for it otherwise.
             let is_early = facts.now.since(*since) < facts.timing().retry_interval();
             if !is_early {
                 out.repeat_to(to);
             }
+            // Briefly hold a leave back behind a record update. The update may say that we have
+            // stopped working on our roles, which spares their next owners a wait.
             if !(has_news && is_early && matches!(request, ChangeRequest::Leave(_))) {
                 let request = match request {
                     ChangeRequest::Update(record) if !facts.is_me(&to) => {
@@ -257,14 +267,17 @@ impl OwnRequests {
         self.retry_at
     }
 
-    /// A view answers what it can.
+    /// Drops the requests that the new view fulfils, and schedules the others to be sent again.
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
         self.open.handle_view_installed(facts);
         if self.record(facts).wire.newest < facts.view.wire_versions().oldest {
-            // Another record has outgrown that version first. No view would take this one, nor any that follows it.
+            // We asked to lower our wire version, but another record now needs a newer one. Undo
+            // that, or no view would accept this update or any later one.
             self.amend(facts, |me| me.wire.newest = facts.me.wire.newest);
         }
-        self.all_at = self.all_at.filter(|_| !self.open.is_empty());
+        if self.open.is_empty() {
+            self.all_at = None;
+        }
         self.retry_at = (!self.open.is_empty()).then_some(facts.now);
     }
 }

@@ -1,7 +1,10 @@
-//! Whether the seed list may be changed now.
+//! Checks whether one seed may be added or removed now.
 //!
-//! Majorities of two lists that differ in one entry always share a seat. Those of lists that are two steps apart may not, and then two
-//! clusters could act. So a further change waits until nobody can start with the list before.
+//! Each seed has a seat, worth one vote. As in Raft's single-server changes, majorities of two
+//! lists that differ in one entry always overlap. Lists two steps apart could form two clusters.
+//!
+//! So a change waits until no process can restart with the previous list. Each member must have
+//! stored the current list or been started with it. The operator must confirm seeds that are down.
 
 use crate::facts::Facts;
 use crate::member::Member;
@@ -10,7 +13,7 @@ use crate::seeds::{SeedChange, SeedChangeRefusal, SeedList, SeedName};
 
 use super::stored_seeds;
 
-/// The list that `change` makes of the view's, or why it may not be made now.
+/// Returns the seed list after `change`, or why the change is not allowed now.
 //= docs/protocol.md#st-12
 pub(crate) fn next_list(
     facts: &Facts,
@@ -29,7 +32,7 @@ pub(crate) fn next_list(
     }
     let next = view.seeds().changed(change).ok_or(SeedChangeRefusal::Length)?;
     let members = || view.records();
-    // Whoever came with the new list already is ahead, not behind.
+    // A member that was already started with the new list is not outdated.
     let fits =
         |m: &Member| m.stores_seeds() || m.started_with == view.seeds().tag() || m.started_with == next.tag();
     let outdated: Vec<String> = members().filter(|m| !fits(m)).map(|m| m.name.clone()).collect();
@@ -38,7 +41,7 @@ pub(crate) fn next_list(
     }
     let vacant = view.seeds().names().iter().zip(view.holders()).filter(|(_, holder)| holder.is_none());
     // Once the others have stored the new list, a removed seed finds no majority for the old one.
-    let retired = view.retired_seed().filter(|_| !members().all(Member::stores_seeds));
+    let retired = if members().all(Member::stores_seeds) { None } else { view.retired_seed() };
     let unseen = vacant.map(|(name, _)| name).chain(retired);
     let is_removed = |name: &SeedName| matches!(change, SeedChange::Remove(removed) if removed == name);
     let unconfirmed: Vec<SeedName> =

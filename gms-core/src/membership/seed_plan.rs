@@ -1,7 +1,11 @@
-//! The next step from the view's seed list to one that an operator wants.
+//! Plans the steps from the current seed list to the one that an operator wants.
 //!
-//! The step follows from the view alone. So nothing has to be resumed or cleaned up after an interruption, and
-//! [`next_list`] keeps each step safe, whoever else changes the list.
+//! Each seed has a seat, worth one vote, so the list may change by only one entry at a time. The
+//! plan removes unwanted dead seeds, adds the new ones, and then removes the rest. A member is
+//! offered its seat before the seat is added, so that it can vote as soon as the quorum grows.
+//!
+//! Each step follows from the current view alone, so an interruption leaves nothing to clean up.
+//! [`next_list`] keeps each step safe, even if another operator changes the list meanwhile.
 
 use std::net::SocketAddr;
 
@@ -19,13 +23,13 @@ use super::stored_seeds;
 pub struct Target {
     /// The list to reach.
     pub seeds: SeedList,
-    /// Where the names of the new seeds lead.
+    /// The resolved addresses of the new seeds.
     pub addresses: Vec<(SeedName, SocketAddr)>,
     /// Seeds that are down, and for which the operator vouches.
     pub confirmed: Vec<SeedName>,
 }
 
-/// What to do now.
+/// Returns the next step towards `target`. Errors that may pass by themselves become `Waiting`.
 //= docs/protocol.md#st-15
 pub(crate) fn next_step(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusal> {
     use SeedChangeRefusal::{Absent, NoMajority, Unstored};
@@ -58,7 +62,8 @@ fn plan(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusa
     let new = new_seeds(facts, target)?;
     let is_up =
         |holder: Option<&Member>| holder.is_some_and(|m| facts.is_me(&m.id) || facts.is_heard_lately(&m.id));
-    // The first steps could succeed, and leave a list that survives fewer failures than either.
+    // Check the final quorum first. Stopping halfway could leave a list that survives fewer
+    // failures than either the old or the new one.
     let seeds = target.seeds.len();
     let up = target.seeds.names().iter().filter(|name| is_up(member_at(facts, target, name))).count();
     if !quorum::is_majority(up, seeds) {
@@ -69,7 +74,7 @@ fn plan(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusa
     let seats = view.seeds().names().iter().zip(view.holders());
     let surplus = seats.filter(|(name, _)| target.seeds.seat(name).is_none());
     let leaving = surplus.min_by_key(|(_, holder)| (is_up(*holder), holder.is_some(), !is_renamed(*holder)));
-    // Adding comes first, because more seeds survive more. But a dead seed only raises the majority.
+    // Add first, since more seeds survive more failures. But a dead seed only raises the quorum.
     let may_add =
         view.seats() < SEEDS_MAX && (view.seats() == 1 || leaving.is_none_or(|(_, holder)| is_up(holder)));
     let coming = new.iter().find(|(_, member)| may_add && !view.is_holder(&member.id));
@@ -91,7 +96,8 @@ fn plan(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusa
     Ok(SeedProgress::Changing(change))
 }
 
-/// The seeds to add, each with its member. All must be there before the first step, so that a typo changes nothing.
+/// The seeds to add, each with its member. All must be there before the first step, so that a typo
+/// changes nothing.
 fn new_seeds<'a>(
     facts: &'a Facts,
     target: &Target,
@@ -113,6 +119,7 @@ fn new_seeds<'a>(
     if absent.is_empty() { Ok(found) } else { Err(SeedChangeRefusal::Absent(absent)) }
 }
 
+/// Returns the member that has the seat `name`, or else the only one at that name's addresses.
 fn member_at<'a>(facts: &'a Facts, target: &Target, name: &SeedName) -> Option<&'a Member> {
     let addresses = || target.addresses.iter().filter(|(of, _)| of == name).map(|(_, addr)| *addr);
     let own = facts.me.endpoint.addr;
@@ -128,8 +135,9 @@ fn member_at<'a>(facts: &'a Facts, target: &Target, name: &SeedName) -> Option<&
         let mut members = facts.view.records().filter(|m| {
             addresses().any(|addr| addr == m.endpoint.addr || facts.is_me(&m.id) && is_own_host(addr))
         });
-        // A name that leads to several members is the address of none.
-        members.next().filter(|_| members.next().is_none())
+        let first = members.next();
+        // A name that resolves to several members is ambiguous.
+        if members.next().is_none() { first } else { None }
     })
 }
 

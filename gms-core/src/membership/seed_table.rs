@@ -1,7 +1,13 @@
-//! What this process knows of its seeds: where each name leads, what answered there last, and which seed it is itself.
+//! Discovery state: each seed's address, its last response, and which seed this process is.
 //!
-//! Being heard is not enough to count: a process *answers* when it has replied to a question that was asked a moment ago. So
-//! each question carries the time at which it was asked, and each answer brings it back.
+//! Each entry of the seed list is a seat, worth one vote; the member that has it is its holder.
+//! Joiners use this table to find or bootstrap a cluster. Members use it to notice restarted
+//! voters, and rivals: working clusters with our name but an incompatible seed list. Lists are
+//! compatible ("near") if they differ by at most one entry.
+//!
+//! A delayed message may come from a process that has since died. So each request carries its send
+//! time and the seed's index (`Asked`), and the response repeats them. A process counts as present
+//! only if it responded to a request sent within the last quarter of a member timeout.
 
 mod configured;
 mod questions;
@@ -26,9 +32,9 @@ use seed::{Heard, Seed, Speaker};
 pub(crate) use questions::{Channel, asked};
 pub(super) use questions::{seat_of, time_of};
 
-/// How long an answer is good enough to join a cluster by it. Whoever is not a seed asks less often.
+/// How long a response stays valid for joining. It is long because non-seeds poll rarely.
 const KNOWN_FOR: Duration = Duration::from_secs(5);
-/// Answers of processes that are no seeds, such as coordinators, kept at once.
+/// The limit on stored unsolicited responses, such as redirects from coordinators.
 const OTHERS_MAX: usize = 16;
 
 /// A process that answers at a seed's name.
@@ -48,16 +54,16 @@ pub(crate) struct SeedTable {
     cluster_name: String,
     /// The seat that the user says this process has.
     claimed: Option<SeedName>,
-    /// Whether the seeds can change while that setting stays.
+    /// Whether the list can change without a restart, so that `claimed` may be out of date.
     may_be_renamed: bool,
     list: SeedList,
     /// In the order of the list.
     seeds: Vec<Seed>,
     /// The list of `--join`, if this process stores its own.
     configured: Option<SeedList>,
-    /// Those of its seeds that are asked only to find a rival.
+    /// Seeds of `configured` that are not in `list`. They are polled only to find a rival.
     outsiders: Vec<Seed>,
-    /// Since when the seats have had their numbers: what was asked before names other ones.
+    /// When the list last changed. The seed indexes in earlier requests are stale.
     numbered_at: Timestamp,
     others: Vec<Heard>,
     questions: Questions,
@@ -65,7 +71,7 @@ pub(crate) struct SeedTable {
 }
 
 impl SeedTable {
-    /// Nothing is known yet of the seeds in `list`. `claimed` is the seat that the user says this process has.
+    /// Creates a table without responses. `claimed` is this process's configured seat, if any.
     pub(crate) fn new(me: &Member, cluster_name: &str, list: &SeedList, claimed: Option<SeedName>) -> Self {
         let mut table = Self {
             me: me.id,
@@ -86,7 +92,7 @@ impl SeedTable {
         table
     }
 
-    /// Takes over a list; what is known of names that stay is kept.
+    /// Switches to `list`, keeping the state of the seeds that remain.
     pub(crate) fn adopt(&mut self, now: Timestamp, list: &SeedList) {
         if !list.has_names_of(&self.list) {
             self.numbered_at = time_of(asked(now, 0));
@@ -106,7 +112,7 @@ impl SeedTable {
         }
     }
 
-    /// Where host names lead at the moment. Returns whether that is news.
+    /// Records the resolved addresses of host names. Returns whether any has changed.
     //= docs/protocol.md#wr-5
     pub(crate) fn resolve(&mut self, found: &[(SeedName, SocketAddr)]) -> bool {
         let mut is_news = false;
@@ -127,7 +133,7 @@ impl SeedTable {
         &self.list
     }
 
-    /// The seat in which this process sits: the one that it was given, else the first whose name leads here.
+    /// Returns this process's seat: the configured one, or else the first whose name leads here.
     //= docs/protocol.md#st-5
     pub(crate) fn own_seat(&self) -> Option<usize> {
         let claimed = self.claimed.as_ref().map(|claimed| self.list.seat(claimed));
@@ -139,32 +145,33 @@ impl SeedTable {
         !seed.is_contested() && (seed.is_me() || seed.addr.is_some_and(|addr| self.is_my_address(addr)))
     }
 
-    /// Whether `addr` leads here. Many systems let their own host name lead to loopback, where no other host can be.
+    /// Whether `addr` is ours. Loopback counts, since many hosts resolve their own name to it.
     fn is_my_address(&self, addr: SocketAddr) -> bool {
         let is_this_host = addr.ip().is_loopback() && !self.my_addr.ip().is_loopback();
         addr == self.my_addr || is_this_host && addr.port() == self.my_addr.port()
     }
 
-    /// The name of that seat.
+    /// Returns this process's name in the seed list.
     pub(crate) fn own_name(&self) -> Option<&SeedName> {
         self.own_seat().map(|seat| &self.seeds[seat].name)
     }
 
-    /// The seat whose name leads to `addr`, if another than this process is expected there.
+    /// Returns the seat at `addr`, unless it is our own.
     pub(crate) fn seat_at(&self, addr: SocketAddr) -> Option<usize> {
         let own = self.own_seat();
         (0..self.seeds.len()).find(|seat| Some(*seat) != own && self.seeds[*seat].addr == Some(addr))
     }
 
-    /// A question of this process came back to it: the name asked is its own.
+    /// Handles our own request arriving here, which shows that the seed's name is ours.
     pub(crate) fn handle_own_question(&mut self, asked: Asked) {
         let is_own = self.has_asked(asked) && time_of(asked) >= self.numbered_at;
-        if let Some(seed) = self.seeds.get_mut(seat_of(asked)).filter(|_| is_own) {
+        if is_own && let Some(seed) = self.seeds.get_mut(seat_of(asked)) {
             seed.led_back = Some(time_of(asked));
         }
     }
 
-    /// Takes what a process says about itself, unless it answers a question that nobody has asked. Returns whether it answers one.
+    /// Records a response or a redirect, ignoring responses to requests that we never sent.
+    /// Returns whether `info` responds to one of our requests.
     //= docs/protocol.md#wr-9
     pub(crate) fn record(&mut self, now: Timestamp, info: &ClusterInfo) -> bool {
         let is_answer = self.has_asked(info.asked);
@@ -187,8 +194,10 @@ impl SeedTable {
             return self.record_unasked(now, heard);
         }
         let is_news = |seed: &&mut Seed| seed.heard.as_ref().is_none_or(|known| known.asked <= asked);
-        let is_numbered = asked >= self.numbered_at;
-        let seed = self.asked_mut().nth(seat_of(info.asked)).filter(|_| is_numbered);
+        if asked < self.numbered_at {
+            return;
+        }
+        let seed = self.asked_mut().nth(seat_of(info.asked));
         let Some(seed) = seed.filter(is_news) else { return };
         seed.led_elsewhere = Some(asked);
         seed.answered_at = now;
@@ -205,7 +214,7 @@ impl SeedTable {
         };
     }
 
-    /// Takes what a process says unasked. One that is in no cluster has nothing to say.
+    /// Records an unsolicited response, if it names a cluster.
     fn record_unasked(&mut self, now: Timestamp, heard: Option<Heard>) {
         let Some(heard) = heard.filter(|h| h.info.membership.is_some()) else { return };
         self.others.retain(|h| h.info.sender != heard.info.sender && now.since(h.at) <= KNOWN_FOR);
@@ -214,13 +223,13 @@ impl SeedTable {
         }
     }
 
-    /// A list of one entry that leads to a process which is its own only seed is that process's list, whatever the entry says.
+    /// Whether our only seed is also its own only seed. The lists then match, however spelled.
     //= docs/protocol.md#st-1
     fn is_same_single(&self, info: &ClusterInfo) -> bool {
         self.list.len() == 1 && info.seeds.len() == 1 && info.seat.is_some() && info.asked.0 != 0
     }
 
-    /// Takes the news that nobody listens at a seed's address, or somebody who can't be talked to. Other failures say nothing.
+    /// Records a refused connection or a configuration mismatch. Other failures prove nothing.
     pub(crate) fn record_failure(&mut self, now: Timestamp, seat: usize, failure: SendFailure) {
         let answer = match failure {
             SendFailure::Refused => SeedAnswer::Refused,
@@ -235,21 +244,21 @@ impl SeedTable {
         }
     }
 
-    /// A datagram to this address found nobody. That is worth telling an operator, and nothing more: anybody can forge it.
+    /// Notes "port unreachable" for the status. It can be forged, so the last response is kept.
     pub(crate) fn note_refusal(&mut self, now: Timestamp, to: SocketAddr) {
         for seed in self.seeds.iter_mut().filter(|seed| seed.addr == Some(to) && !seed.is_me()) {
             (seed.answer, seed.answered_at) = (SeedAnswer::Refused, now);
         }
     }
 
-    /// Somebody at this address can't be talked to. That, too, is only worth telling.
+    /// Notes a configuration mismatch at this address, for the status only.
     pub(crate) fn note_misfit(&mut self, now: Timestamp, at: SocketAddr, misfit: Misfit) {
         for seed in self.seeds.iter_mut().filter(|seed| seed.addr == Some(at) && !seed.is_me()) {
             seed.misfit = Some((now, misfit));
         }
     }
 
-    /// Who answers at which seat, this process left out.
+    /// Returns the other processes that have just responded at a seed's address.
     //= docs/protocol.md#st-5
     pub(crate) fn occupants(&self, now: Timestamp, timing: &Timing) -> impl Iterator<Item = Occupant<'_>> {
         let valid = timing.member_timeout / 4;
@@ -263,34 +272,35 @@ impl SeedTable {
         })
     }
 
-    /// Whether a seed is in a working cluster with this name and other seeds. A new cluster would run each job a second time.
+    /// Whether a seed is in a working cluster with this name and other seeds. A new cluster would
+    /// run each job a second time.
     //= docs/protocol.md#st-5
     pub(crate) fn has_rival(&self) -> bool {
         self.asked().any(|seed| seed.is_rival)
     }
 
-    /// The cluster to join: the newest that is in contact. If two say so, the older one has died since it was heard: they can't
-    /// both have a majority of the seats.
+    /// Returns the cluster to join: the newest that reports a quorum. Two can't both have a
+    /// majority, so an older one must have died since it responded.
     //= docs/protocol.md#vw-9
     pub(crate) fn best_cluster(
         &self,
         now: Timestamp,
         timing: &Timing,
     ) -> Option<(&ClusterInfo, &Membership)> {
-        // A seed asks often. It does not wait for a cluster that has died, because it may have to found the next one.
+        // A seed forgets a dead cluster quickly, because it may have to bootstrap the next one.
         let span = if self.own_seat().is_some() { timing.member_timeout / 4 } else { KNOWN_FOR };
         let heard = self.seeds.iter().filter_map(|seed| seed.heard.as_ref()).chain(&self.others);
         let known = heard.filter(|h| now.since(h.at) <= span);
         let clusters = known.filter_map(|h| Some((h.at, &h.info, h.info.membership.as_ref()?)));
         let living = clusters.filter(|(_, _, membership)| !membership.isolated);
         let (_, _, newest) = living.clone().max_by_key(|(at, info, m)| (info.token, m.view, *at))?;
-        // A token from a file may be ahead of its cluster, so it does not tell which member's answer is the newest.
+        // Within that cluster, compare view numbers: a token restored from disk may be ahead.
         let best =
             living.filter(|(_, _, m)| m.cluster == newest.cluster).max_by_key(|(at, _, m)| (m.view, *at));
         best.map(|(_, info, membership)| (info, membership))
     }
 
-    /// Forgets that a cluster was said to be in contact, until somebody says so again.
+    /// Marks `cluster` as having no quorum, until a new response says otherwise.
     pub(crate) fn mark_isolated(&mut self, cluster: ClusterId) {
         let heard = self.seeds.iter_mut().filter_map(|seed| seed.heard.as_mut()).chain(&mut self.others);
         for membership in heard.filter_map(|h| h.info.membership.as_mut()) {
@@ -310,7 +320,7 @@ impl SeedTable {
         self.seeds[seat].addr
     }
 
-    /// The newest list that a process without a cluster uses, if it takes the place of this one.
+    /// Returns the newest list that supersedes ours, among seeds that are in no cluster.
     //= docs/protocol.md#st-1
     pub(crate) fn newer_list(&self, now: Timestamp, timing: &Timing) -> Option<SeedList> {
         planted!(ListsWithoutStamps => return None);
@@ -320,19 +330,19 @@ impl SeedTable {
         newer.max_by_key(|list| list.stamp()).cloned()
     }
 
-    /// Whether somebody uses a list that an operator made after the majority of `view` was lost for good.
+    /// Whether a seed uses a list that an operator forced after `view` lost its majority.
     //= docs/protocol.md#st-13
     pub(crate) fn is_superseded(&self, now: Timestamp, view: &View) -> bool {
         let mut lists = self.occupants(now, view.timing()).map(|o| &o.info.seeds);
         lists.any(|list| !list.is_near(view.seeds()) && list.supersedes(view.seeds()))
     }
 
-    /// The largest token that anybody ever named.
+    /// The largest fencing token in any accepted response.
     pub(crate) const fn largest_token(&self) -> Token {
         self.largest_token
     }
 
-    /// Whether every seed has answered something, be it that nobody listens.
+    /// Whether every other seed has a result, even a failure such as "connection refused".
     pub(crate) fn all_answered(&self) -> bool {
         let own = self.own_seat();
         let answered =
@@ -353,21 +363,21 @@ impl SeedTable {
         self.seeds.iter().chain(rivals).map(|seed| (seed.name.clone(), answer(seed))).collect()
     }
 
-    /// Whether a process answers at this name, be it this one.
+    /// Whether any process, including this one, responds at this name.
     pub(crate) fn is_up(&self, now: Timestamp, name: &SeedName) -> bool {
         let is_me = |seed: &Seed| self.own_name() == Some(name) || self.leads_here(seed);
         let mut seeds = self.seeds.iter().filter(|seed| seed.name == *name);
         seeds.any(|seed| seed.is_contested() || is_me(seed) || seed.answer(now).is_from_process())
     }
 
-    /// What a process with other settings answers at a seat, once.
+    /// Returns a seed's configuration mismatch, unless it was already reported.
     pub(crate) fn take_misfit(&mut self, seat: usize) -> Option<(SeedName, SeedAnswer)> {
         let seed = self.seeds.get_mut(seat)?;
         let was_told = std::mem::replace(&mut seed.is_told, seed.answer.is_misfit());
         (seed.is_told && !was_told).then(|| (seed.name.clone(), seed.answer.clone()))
     }
 
-    /// What this process says to whoever asks, apart from its clock and its leases.
+    /// Builds our discovery response. The caller fills in the token, the clock and the lease.
     pub(crate) fn describe(&self, asked: Asked, membership: Option<Membership>) -> ClusterInfo {
         ClusterInfo {
             cluster_name: self.cluster_name.clone(),
@@ -382,11 +392,11 @@ impl SeedTable {
         }
     }
 
-    /// Seats of `view` at which a process answers that is neither their holder nor in this cluster, and vacant ones: they are lost
-    /// to this view for good, for whoever restarts has forgotten it.
+    /// Counts the seats that can't vote in `view`: vacant ones, and those where a process outside
+    /// the cluster has replaced the voter. A restarted process has forgotten the view.
     //= docs/protocol.md#st-6
     pub(crate) fn lost_seats(&self, now: Timestamp, view: &View) -> usize {
-        // One process at a time answers at a name: whoever does, with whatever list, shows that the holder is gone.
+        // A name leads to one process at a time, so any other responder shows the voter is gone.
         let is_elsewhere = |seat: usize, holder: &Member| {
             let Some(seed) = self.seeds.get(seat) else { return false };
             let seated_at = seed.holder.map_or(Timestamp::ZERO, |(_, since)| since);
@@ -406,7 +416,7 @@ impl SeedTable {
     }
 }
 
-/// Whether nothing in an answer would keep clusters from being founded or from acting for ever.
+/// Rejects absurd values, which could keep a cluster from ever bootstrapping or acting.
 fn is_plausible(info: &ClusterInfo) -> bool {
     info.seeds.is_plausible() && info.token <= Token::MAX && info.lease_left <= MEMBER_TIMEOUT_MAX * 2
 }

@@ -1,4 +1,8 @@
-//! Load shedding: a member that has fallen behind serves its cluster first, and joiners ask it less often.
+//! Load shedding, so that a flood of joiners can't delay a member's heartbeats.
+//!
+//! A member measures how long each joiner's request waited in its input queue. It serves only a
+//! few late requests per batch, and drops the rest. Joiners in turn back off if responses are slow.
+//! Both sides are bounded, so that joining still makes progress under overload.
 
 use std::time::Duration;
 
@@ -15,10 +19,11 @@ const SLOW: Duration = Duration::from_millis(250);
 /// The longest back-off. A joiner must ask again before it forgets the cluster.
 const BACK_OFF_MAX: Duration = Duration::from_secs(3);
 
-/// The least time between a joiner's requests, after an answer that `took` so long.
+/// Returns the least delay between a joiner's requests, given how long the last response `took`.
 //= docs/protocol.md#lv-9
 pub(super) fn back_off(took: Duration, timing: &Timing) -> Duration {
-    // Holders forget a waiting joiner after T, and would then not replace an idle coordinator.
+    // Voters replace a coordinator that ignores a joiner, but they forget the joiner after one
+    // member timeout. It must retry before then.
     let most = BACK_OFF_MAX.min(timing.member_timeout * 3 / 5);
     if took < SLOW { Duration::ZERO } else { took.saturating_mul(8).min(most) }
 }

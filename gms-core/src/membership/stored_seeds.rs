@@ -1,4 +1,11 @@
-//! Members that store the seed list: which of them lag, and which lists they take from others.
+//! Rules for members that keep the seed list (the set of voters) in a state directory.
+//!
+//! A process may miss changes of the list while it is down, or lose its directory. It must then
+//! adopt the current list from a peer, without following a stale or accidental one.
+//!
+//! A list that a cluster has decided has a stamp, which grows with each change. A list from
+//! `--join` has none. Lists are "near" if they differ by at most one entry, so that their
+//! majorities overlap. A newer list that is not near is "distant".
 
 use crate::facts::Facts;
 use crate::member::Member;
@@ -10,23 +17,24 @@ use crate::view::View;
 /// The members that have a state directory, and have not stored the view's list yet.
 //= docs/protocol.md#st-14
 pub(crate) fn behind(view: &View) -> Vec<String> {
-    // Equal names are not enough: a list that came between could still replace the older copy.
+    // Compare stamps, not names. After changes A → B → A, list B would supersede the old copy of A.
     let is_behind = |m: &&Member| m.stored_stamp().is_some_and(|stamp| stamp != view.seeds().stamp());
     view.records().filter(is_behind).map(|m| m.name.clone()).collect()
 }
 
-/// Whether a free process with the list `own` may take over `newer` from another free process.
+/// Whether a process may replace `own` with a peer's `newer` list while neither is in a cluster.
 //= docs/protocol.md#st-16
 pub(crate) fn may_adopt(me: &Member, own: &SeedList, newer: &SeedList) -> bool {
-    // Its directory may have been lost, and any old list has a larger stamp than `--join`.
+    // Without a stamp we may have lost our directory, and even a stale list would look newer. Then
+    // trust only a list that an operator forced in a recovery.
     !me.stores_seeds() || own.is_decided() || newer.is_recovered()
 }
 
-/// Whether a free process with the list `own` takes the distant list of the member that answered.
+/// Whether a joiner with the list `own` adopts the distant list of a working cluster.
 //= docs/protocol.md#st-16
 pub(crate) fn follows(me: &Member, own: &SeedList, answer: &ClusterInfo) -> bool {
     let list = &answer.seeds;
-    // Any host can found a cluster of one by mistake. That must not swallow the members of the real one.
+    // Any host can bootstrap alone by mistake. It must not attract the real cluster's members.
     let is_doubtful = own.is_decided() && list.len() == 1;
     me.stores_seeds()
         && answer.membership.as_ref().is_some_and(|membership| !membership.isolated)
@@ -34,7 +42,8 @@ pub(crate) fn follows(me: &Member, own: &SeedList, answer: &ClusterInfo) -> bool
         && !is_doubtful
 }
 
-/// Whether a sole seed that began with `own` gives its new cluster up, because it is asked as a seed of `asked_with`.
+/// Whether a sole seed abandons its new cluster during the startup grace period, because a
+/// discovery request shows that it belongs to the larger list `asked_with`.
 //= docs/protocol.md#st-16
 pub(crate) fn yields(facts: &Facts, own: &SeedList, asked_with: &SeedList) -> bool {
     facts.me.stores_seeds()
@@ -46,9 +55,11 @@ pub(crate) fn yields(facts: &Facts, own: &SeedList, asked_with: &SeedList) -> bo
         && is_distant(own, asked_with)
 }
 
-/// Whether a list from outside is newer than `own`, more than one step away, and means the same hosts here.
+/// Whether a list from outside is newer than `own`, more than one step away, and means the same
+/// hosts here.
 fn is_distant(own: &SeedList, other: &SeedList) -> bool {
-    // A host that runs alone may call itself 127.0.0.1. With that list, each host would be the only seed.
+    // A host that runs alone may call itself 127.0.0.1. With that list, each host would be the only
+    // seed.
     let has_loopback = |list: &SeedList| list.names().iter().any(SeedName::is_loopback);
     other.stamp() > own.stamp()
         && other.stamp() <= Token::MAX

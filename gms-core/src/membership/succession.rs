@@ -1,13 +1,16 @@
-//! Who acts for the cluster where the coordinator can't, or does nothing.
+//! Decides when a voter takes over from a coordinator that is dead, cut off or idle.
 //!
-//! Four questions sound alike. All follow the order of office:
+//! There is no election. The succession order (`View::office`) is the coordinator, then the other
+//! voters, oldest first. A voter may propose once each predecessor has failed its final check (has
+//! a verdict) or reports that it is isolated. A live coordinator may also do nothing, so overdue
+//! work lets voters skip their predecessors one by one. Paxos keeps competing proposers safe.
 //!
-//! | question | answer |
+//! | related function | what it returns |
 //! | --- | --- |
-//! | `Facts::is_coordinator` | whom the view names, whatever has happened since |
-//! | `Health::first_in_office` | the first whom this member does not suspect: requests go there |
-//! | `Health::is_acting_checker` | whether this member runs final checks. Signs of trouble before it are enough: a check harms nobody |
-//! | [`may_propose`] | whether this member may propose a view. That takes verdicts |
+//! | `Facts::is_coordinator` | whether the view names this member, whatever happened since |
+//! | `Health::first_in_office` | the first voter that we don't suspect; requests go there |
+//! | `Health::is_acting_checker` | whether we run final checks; suspicion suffices for that |
+//! | [`may_propose`] | whether we may propose a view; that takes verdicts |
 
 use crate::facts::Facts;
 use crate::member::MemberId;
@@ -18,15 +21,16 @@ use crate::time::Timestamp;
 pub(crate) enum MayPropose {
     /// It may not.
     No,
-    /// The view names it.
+    /// The view names it as coordinator.
     AsCoordinator,
-    /// Everyone before it in office is out of the way, or leaves work undone.
+    /// All its predecessors have failed or left work undone.
     AsSuccessor,
 }
 
-/// Whether the view names this member as its coordinator, or everyone before it in office is out of the way: proved dead or silent,
-/// cut off, or passed over because work has been left undone for too long. A role that has been `waiting_since` some moment
-/// can't wait that long: the holders step in one shortly after the other.
+/// Returns whether this member may propose the next view.
+///
+/// `waiting_since` is since when a role (a job or lock) has needed a decision. That is more urgent
+/// than other work, so the voters step in at short, staggered intervals.
 //= docs/protocol.md#st-8
 pub(super) fn may_propose(
     facts: &Facts,
@@ -40,15 +44,17 @@ pub(super) fn may_propose(
     let is_cut_off = |id: &MemberId| facts.contacts.get(id).is_some_and(|record| record.flags().isolated);
     let able = facts.view.office().take(place).filter(|m| !has_verdict(&m.id) && !is_cut_off(&m.id)).count();
     let turn = facts.timing().member_timeout / 20 * u32::try_from(able).expect("seats are few");
-    // Such a coordinator keeps its lease and its office, but may need a retry for each view.
+    // Step in sooner if a channel to the coordinator seems broken. It stays coordinator, but may
+    // need a retry for each view.
     let patience = facts.timing().reaction_time() / if facts.doubts_coordinator { 2 } else { 1 };
     let steps_in = waiting_since.is_some_and(|since| facts.now >= since + patience + turn);
     if able <= facts.passed_over || steps_in { MayPropose::AsSuccessor } else { MayPropose::No }
 }
 
-/// How many able members before this one in office may be passed over: one for each 2 T for which the oldest suspicion, join,
-/// leave, removal or half-decided view has waited, since `undone_since`. A view that leaves the work undone does not begin that
-/// time anew.
+/// Returns how many live predecessors to skip: one per two member timeouts since `undone_since`.
+///
+/// That is when the oldest pending suspicion, join, leave, removal or unfinished decision arose.
+/// A view that leaves the work undone does not reset it.
 //= docs/protocol.md#st-8
 pub(crate) fn count_passed_over(facts: &Facts, undone_since: Option<Timestamp>) -> usize {
     planted!(IdleCoordinatorStays => return 0);

@@ -1,4 +1,12 @@
-//! When a member asks for a view because the installed one is half-decided, or because fences of it hold somebody up.
+//! Detects an abandoned decision, so that this member can request a new view to clear it.
+//!
+//! A proposer may stop halfway. Voters are then left with an accepted Paxos value, or with a
+//! removal vote (a "fence"), which stops them from acking the suspect. That suspect hears a
+//! majority but stays isolated. Only the next view (the next agreed member list) clears these
+//! states, so a member requests one if any of them lasts too long.
+//!
+//! A one-way link looks the same, and no view fixes it. So the wait starts at the removal timeout
+//! (R), and doubles after each empty view that did not help.
 
 use std::time::Duration;
 
@@ -6,29 +14,29 @@ use crate::config::Timing;
 use crate::message::UnfinishedReason;
 use crate::time::Timestamp;
 
-/// Doublings after which a member that asks in vain waits no longer: 8 R.
+/// Caps the wait at 8 R.
 const DOUBLINGS_MAX: u32 = 3;
-/// Time without fences, in T, after which they are taken to be over.
+/// The back-off resets after this many member timeouts without a removal vote or isolation.
 const QUIET: u32 = 4;
 
-/// What this member sees of the installed view.
+/// The symptoms of an unfinished decision at this member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SignsOfUnfinished {
     /// When it accepted a change.
     pub(crate) accepted: Option<Timestamp>,
-    /// When it granted the oldest fence in force.
+    /// When it granted the oldest removal vote still in force.
     pub(crate) fenced: Option<Timestamp>,
     /// Whether it is isolated and hears a majority all the same.
     pub(crate) isolated_among_many: bool,
 }
 
-/// What is unfinished about the installed view, and how patient this member is with it.
+/// The timers and the back-off for requesting a view.
 #[derive(Debug, Default)]
 pub(crate) struct Unfinished {
     isolated_since: Option<Timestamp>,
-    /// When this member last was under a fence or had granted one.
+    /// When this member last had a removal vote in force, or seemed to be the target of one.
     held_at: Timestamp,
-    /// Views in a row that changed nobody and left everything as it was.
+    /// The number of consecutive empty views that did not help.
     in_vain: u32,
 }
 
@@ -60,18 +68,18 @@ impl Unfinished {
         }
     }
 
-    /// A view takes the place of the one in which `signs` were seen; `changes_nobody` tells that it is empty.
+    /// Updates the back-off. `signs` describes the old view, and `changes_nobody` an empty change.
     pub(crate) fn handle_view_installed(&mut self, signs: SignsOfUnfinished, changes_nobody: bool) {
         if !changes_nobody {
             self.in_vain = 0;
         } else if self.is_held(signs) {
             self.in_vain = self.in_vain.saturating_add(1);
         }
-        // One more view may not help: it is asked for again only after as long a wait.
+        // The new view may not help, so wait the full time before requesting another.
         self.isolated_since = None;
     }
 
-    /// R, and twice as long with each view that was asked for and helped nobody.
+    /// Returns the current wait: R, doubled for each view that did not help.
     fn patience(&self, timing: &Timing) -> Duration {
         timing.removal_silence() * (1 << self.in_vain.min(DOUBLINGS_MAX))
     }

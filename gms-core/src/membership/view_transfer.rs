@@ -1,5 +1,11 @@
-//! Giving the installed view to those who lack it: members that missed some changes, joiners, and processes that don't know yet that
-//! they are out.
+//! Sends views (the agreed member lists) to members, joiners and removed processes.
+//!
+//! A peer that is slightly behind gets the changes that it missed. Others get the full view. In a
+//! large cluster that would overload the coordinator, so it refers each joiner to another member,
+//! the "giver", chosen round-robin.
+//!
+//! A leaver stops as soon as it learns of its removal, and its vote is lost with it. So it gets
+//! the view only after a majority of the voters has installed it.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -16,34 +22,34 @@ use crate::view::{View, ViewId};
 
 use super::history::History;
 
-/// Outsiders remembered so that each is told at most once an interval that it is no member.
+/// The most non-members that get a `NotAMember` per heartbeat interval. Each gets at most one.
 const OUTSIDERS_MAX: usize = 64;
 /// Half of the time after which transports close an idle connection.
 const KEEP_OPEN_EVERY: Duration = Duration::from_secs(30);
-/// The most joiners of one view that are sent to a member without a seat. Over QUIC, each costs it a handshake, whereas
-/// holders know the joiners already, and have a higher priority.
+/// The most joiners per view that are referred to one non-voter. Over QUIC each costs it a
+/// handshake, whereas voters know the joiners already, and have a higher priority.
 const JOINERS_PER_GIVER: usize = 4;
 
-/// What this member gave to whom, and the changes from which it gives.
+/// The log of recent changes, and the state that spreads and limits transfers.
 #[derive(Debug, Default)]
 pub(crate) struct ViewTransfer {
     pub(crate) history: History,
-    /// The place of the member that gives the view to the next joiner, if the view is large.
+    /// The index in the view at which the search for the next giver starts.
     giver_turn: usize,
-    /// Who was told that it is no member, and when.
+    /// The recent recipients of `NotAMember`, with the send times.
     outsiders: VecDeque<(SocketAddr, Timestamp)>,
     /// When this member last sent a frame to all others.
     told_all_at: Timestamp,
 }
 
 impl ViewTransfer {
-    /// What somebody who holds view `held` lacks: the single changes where all are known, else the whole view.
+    /// Returns the changes since view `held` if the log can supply them, or else the full view.
     pub(crate) fn changes_since(&self, facts: &Facts, held: ViewId) -> Installation {
         let changes = self.history.since(held, &facts.view);
         changes.map_or_else(|| whole_view(facts, &facts.view), Installation::Changes)
     }
 
-    /// Sends what is newer than `held` to a member. A large view goes to none who has not asked for it.
+    /// Brings a member with view `held` up to date. A large full view is sent only on request.
     //= docs/protocol.md#lv-5
     pub(crate) fn send_newer(&self, facts: &Facts, to: MemberId, held: ViewId, out: &mut Outbox) {
         if held >= facts.view.id() || facts.is_me(&to) {
@@ -69,7 +75,7 @@ impl ViewTransfer {
         }
     }
 
-    /// Sends somebody who is not in the view, and holds the older view `held`, what says so.
+    /// Responds to a non-member's view request, so that it learns of its removal.
     //= docs/protocol.md#vw-18
     pub(crate) fn answer_outsider(
         &self,
@@ -86,7 +92,7 @@ impl ViewTransfer {
         }
     }
 
-    /// Tells somebody who sends datagrams like a member that it is none.
+    /// Sends `NotAMember` to a non-member that still sends datagrams as a member.
     //= docs/protocol.md#fd-16
     pub(crate) fn tell_outsider(&mut self, facts: &Facts, from: SocketAddr, head: &Head, out: &mut Outbox) {
         let interval = facts.timing().heartbeat_interval;
@@ -101,8 +107,8 @@ impl ViewTransfer {
         out.datagram_to(from, head.sender, DatagramBody::NotAMember { view: facts.view.id() });
     }
 
-    /// What tells `joiner` that it is in the installed view: the view; or, where that is large and this member the coordinator, which
-    /// of those that are `apt` can give it the view, another one each time.
+    /// Returns the message that admits `joiner`: the full view, or a referral to the next giver
+    /// for which `is_apt` holds.
     //= docs/protocol.md#lv-5
     pub(crate) fn welcome(
         &mut self,
@@ -127,7 +133,8 @@ impl ViewTransfer {
         FrameBody::Install(whole_view(facts, &facts.view))
     }
 
-    /// Keeps the coordinator's connections open in a quiet cluster. Otherwise the next view would wait for a handshake with each member.
+    /// Sends keep-alives from a large cluster's coordinator. Otherwise the next view after a quiet
+    /// period would wait for a handshake with each member.
     //= docs/protocol.md#lv-7
     pub(crate) fn keep_connections(&mut self, facts: &Facts, out: &mut Outbox) {
         if reach::is_large(&facts.view)
@@ -141,7 +148,7 @@ impl ViewTransfer {
         }
     }
 
-    /// Sends the change that made `next` of `old` to the members of `next`. Joiners get the whole view, or are told who has it.
+    /// Announces the change from `old` to `next`. Joiners get the full view or a referral.
     /// If this member is in `next`, it must have installed it.
     pub(crate) fn tell_decision(
         &mut self,
@@ -179,7 +186,7 @@ fn whole_view(facts: &Facts, view: &View) -> Installation {
     Installation::Whole { view: Box::new(view.clone()), rest: facts.rest_ends.since(facts.now) }
 }
 
-/// Whether holders of a majority of the seats are known to have the installed view, or a newer one.
+/// Whether a majority of the voters is known to have the installed view or a newer one.
 fn is_view_held(facts: &Facts) -> bool {
     planted!(LeaversLetGoEarly => return true);
     facts.view.is_majority(|id| facts.is_me(id) || facts.has_shown_view(id))

@@ -1,4 +1,11 @@
-//! One queued joiner: what it was asked, what it answered, and whose restart it is.
+//! Tests that one queued joiner is reachable, before the coordinator admits it.
+//!
+//! The joiner must respond to a heartbeat request (a datagram) and to a probe (a fresh
+//! connection). Both are retried until a deadline, after which the join is rejected.
+//!
+//! A restarted process has a new id, but its old incarnation may still be listed at the same
+//! address. The probe then asks for the old id. A response with the joiner's id proves both that
+//! the joiner is reachable and that the old member is dead, so one view change swaps them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,22 +25,22 @@ use super::{Join, refusal};
 
 /// Shortest time between two tries to reach a joiner.
 const TRY_AGAIN_MIN: Duration = Duration::from_millis(10);
-/// A joiner is given at least this long to show itself: on a machine with too much to do a handshake may take longer than a
-/// short member timeout, and nothing depends on how soon a joiner is refused.
+/// The least time that a joiner gets to respond. On a busy machine a handshake may outlast a short
+/// member timeout, and a late rejection does no harm.
 const ASKED_FOR_MIN: Duration = Duration::from_secs(2);
 
-/// What a step means for the queue.
+/// What the queue should do with a joiner after an input.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Progress {
-    /// It stays.
+    /// Keep it queued.
     Waits,
-    /// Another incarnation sits at its address: nobody waits for an answer any more.
+    /// Drop it silently: another process has its address, or it has joined another cluster.
     Vanished,
-    /// It is refused.
+    /// Reject it.
     Refused(JoinRefusal),
 }
 
-/// A fresh connection: begun when, asking for whom.
+/// A running probe, with the member id that it asks for.
 #[derive(Clone, Copy, Debug)]
 struct Probe {
     id: ProbeId,
@@ -46,31 +53,32 @@ struct Probe {
 struct Connected {
     started: Timestamp,
     at: Timestamp,
-    /// Who was asked for: the joiner, or the member whose restart it is.
+    /// The id that the probe asked for: the joiner's or its old incarnation's.
     target: MemberId,
 }
 
+/// A queued joiner and the state of its tests.
 #[derive(Debug)]
 pub(super) struct Candidate {
     pub(super) member: Arc<Member>,
     /// The connection of its newest join.
     pub(super) reply: ReplyHandle,
     pub(super) arrived: Timestamp,
-    /// Whether it is at its address for all that is known: it spoke from that host, or it has answered. Else somebody may only claim
-    /// the address of a host that has nothing to do with it.
+    /// Whether the joiner connected from its advertised host, or has responded there. Until then
+    /// the address may belong to an unrelated host.
     pub(super) is_reached: bool,
-    /// Whether a member that stays has its name, address or short id. Worked out once for each view.
+    /// Whether the joiner conflicts with a remaining member, as by name. Computed once per view.
     pub(super) is_blocked: bool,
-    /// Since when it has been asked to show itself.
+    /// When the current tests started.
     asked_since: Timestamp,
     request: RequestId,
     heard_at: Option<Timestamp>,
     connected: Option<Connected>,
     probe: Option<Probe>,
-    /// The member of the view whose address it has.
+    /// The current member at the joiner's address, presumably its old incarnation.
     old: Option<MemberId>,
     due: Timestamp,
-    /// When to look again whether a member has its name.
+    /// When to recheck a conflict over the joiner's name.
     name_due: Timestamp,
 }
 
@@ -93,7 +101,7 @@ impl Candidate {
         }
     }
 
-    /// Whether a further join says the same as the first.
+    /// Whether a repeated join request carries the same member record as the first.
     pub(super) fn is_same_record(&self, member: &Member) -> bool {
         *self.member == with_canonical_addresses(member.clone())
     }
@@ -102,7 +110,7 @@ impl Candidate {
         self.due.min(self.name_due)
     }
 
-    /// Refuses it where the member that has its name turns out to live, or not to answer for the moment.
+    /// Rejects the joiner once the member with the same name turns out to be alive or silent.
     //= docs/protocol.md#vw-11
     pub(super) fn look_at_name(&mut self, facts: &Facts) -> Progress {
         if facts.now < self.name_due {
@@ -121,8 +129,8 @@ impl Candidate {
         self.probe.is_some_and(|p| p.id == probe)
     }
 
-    /// Whether it answered a datagram and a fresh connection, and the member whose restart it is has been quiet since
-    /// that connection was begun.
+    /// Whether the joiner has passed both tests, and its old incarnation (if any) has been silent
+    /// since the probe started.
     //= docs/protocol.md#vw-12
     pub(super) fn is_proved(&self, facts: &Facts) -> bool {
         self.heard_at.is_some() && self.is_connected(facts)
@@ -135,7 +143,7 @@ impl Candidate {
         connected.target == old && contact.is_none_or(|at| at < connected.started)
     }
 
-    /// The member whose restart it is, with the proof that its process is gone.
+    /// Returns the joiner's old incarnation, with the evidence that its process is gone.
     //= docs/protocol.md#vw-12
     pub(super) fn replaced(&self, facts: &Facts) -> Option<Crashed> {
         let old = self.old.filter(|old| facts.view.contains(old))?;
@@ -157,8 +165,7 @@ impl Candidate {
         Some(Crashed { member: old, evidence: Arc::new(evidence) })
     }
 
-    /// Takes a further join: the answer goes to the newest connection. A sign of life of the member whose restart it
-    /// claims to be, since that was checked, makes it be checked again.
+    /// Handles a repeated join request. The response will go to the newest connection.
     pub(super) fn handle_join_again(
         &mut self,
         facts: &Facts,
@@ -170,11 +177,12 @@ impl Candidate {
         if !self.is_reached {
             self.ask(facts, out);
         } else if self.heard_at.is_some() && self.connected.is_some() && !self.is_proved(facts) {
+            // The old incarnation has been heard since the probe, so the proof no longer holds.
             self.start_over(facts, rng, out);
         }
     }
 
-    /// Begins to ask, or begins anew where another member than before has its address.
+    /// Starts the tests, or restarts them if a different member now has the joiner's address.
     pub(super) fn follow_view(&mut self, facts: &Facts, rng: &mut Rng, out: &mut Outbox) {
         self.plan_look_at_name(facts);
         let holder = facts.view.records().find(|m| refusal::share_address(m, &self.member));
@@ -190,7 +198,7 @@ impl Candidate {
         self.is_blocked = refusal::clashes(staying, &self.member);
     }
 
-    /// Forgets what it answered and asks again.
+    /// Discards the results and runs both tests again.
     pub(super) fn start_over(&mut self, facts: &Facts, rng: &mut Rng, out: &mut Outbox) {
         self.stop(out);
         self.request = RequestId(rng.u64(1..));
@@ -200,7 +208,7 @@ impl Candidate {
         self.ask(facts, out);
     }
 
-    /// Gives up what is under way.
+    /// Cancels the running probe.
     pub(super) fn stop(&mut self, out: &mut Outbox) {
         if let Some(probe) = self.probe.take() {
             out.stop_probe(probe.id);
@@ -236,7 +244,7 @@ impl Candidate {
         Progress::Waits
     }
 
-    /// Repeats what was not answered; what was answered long ago is asked again.
+    /// Retries unanswered tests until the deadline, and repeats tests whose results have expired.
     pub(super) fn handle_timeout(&mut self, facts: &Facts, rng: &mut Rng, out: &mut Outbox) -> Progress {
         if facts.now < self.due {
             return Progress::Waits;
@@ -253,8 +261,7 @@ impl Candidate {
         Progress::Waits
     }
 
-    /// Asks what it has not answered. Where somebody may only claim the address, that is one datagram for each join, so that nobody
-    /// gets more than the joiner has sent.
+    /// Sends the tests that the joiner has not passed yet.
     //= docs/protocol.md#vw-12
     fn ask(&mut self, facts: &Facts, out: &mut Outbox) {
         let timing = facts.timing();
@@ -268,15 +275,17 @@ impl Candidate {
             out.datagram_to(self.member.endpoint.addr, id.short(), body);
         }
         if !self.is_reached {
+            // An unverified address gets one datagram per join request, to prevent amplification.
             self.due = self.given_up_at(facts);
             return;
         }
         if self.probe.is_none() && !self.is_connected(facts) {
-            // Asked for the old incarnation, a restarted process names the new one: that proves both.
+            // Asked for the old incarnation, a restarted process names the new one: that proves
+            // both.
             let target = self.old.filter(|old| facts.view.contains(old)).unwrap_or(id);
             let request = CheckRequest { cluster: facts.view.cluster(), target, view: facts.view.id() };
             let address = self.member.endpoint.check_addr;
-            // A lost packet costs little, as the first tries are short. A slow joiner has ever more time.
+            // Early timeouts are short, so a lost packet costs little. They grow for a slow joiner.
             let span = timing.check_timeout.max(facts.now.since(self.asked_since));
             let probe = out.start_probe(CheckTarget { address, request }, span);
             self.probe = Some(Probe { id: probe, started: facts.now, target });
@@ -288,7 +297,7 @@ impl Candidate {
         self.asked_since + facts.timing().member_timeout.max(ASKED_FOR_MIN)
     }
 
-    /// An answer is good for T: a joiner that waits longer for its turn may have died meanwhile.
+    /// Schedules a retest one member timeout after success: the joiner may die in the queue.
     fn rest_if_proved(&mut self, facts: &Facts) {
         if self.is_proved(facts) {
             self.due = facts.now + facts.timing().member_timeout;
@@ -300,7 +309,7 @@ impl Candidate {
     }
 }
 
-/// When what was not answered is asked again.
+/// Returns the time of the next retry.
 fn try_again(facts: &Facts) -> Timestamp {
     facts.now + (facts.timing().check_timeout / 4).max(TRY_AGAIN_MIN)
 }

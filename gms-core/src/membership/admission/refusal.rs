@@ -1,4 +1,11 @@
-//! Why a join is refused before anything is queued, as pure functions of the join and the view.
+//! The reasons to reject a join request, as pure functions of the request and the current view.
+//!
+//! A joiner must match the cluster's name, seed list, timing and wire version. Its id, name,
+//! addresses and seat (its vote, if it is a seed) must be unique among the members.
+//!
+//! The hard case is a restart, which conflicts with its own dead incarnation. At the same address,
+//! the joiner is queued and a probe settles the matter. At another address, a name conflict is
+//! final only if the existing member proves to be alive after the request arrived.
 
 use crate::facts::Facts;
 use crate::member::{Member, canonical};
@@ -10,7 +17,7 @@ use super::Join;
 
 use std::time::Duration;
 
-/// What is wrong with a join whoever is asked: the cluster meant, the record, the timing.
+/// Runs the checks that any member can make: cluster name, record, seed list and timing.
 //= docs/protocol.md#vw-11
 pub(super) fn of_stranger(facts: &Facts, join: &Join<'_>) -> Option<JoinRefusal> {
     if join.cluster_name != facts.view.cluster_name() {
@@ -27,7 +34,7 @@ pub(super) fn of_stranger(facts: &Facts, join: &Join<'_>) -> Option<JoinRefusal>
     join.timing.conflict(facts.timing()).map(JoinRefusal::Timing)
 }
 
-/// What keeps the acting coordinator from queueing a joiner, or from keeping it queued, that asked first at `since`.
+/// Runs the coordinator's checks on a joiner whose first request arrived at `since`.
 //= docs/protocol.md#vw-11
 pub(super) fn of_joiner(facts: &Facts, joiner: &Member, since: Timestamp) -> Option<JoinRefusal> {
     if facts.isolated {
@@ -43,14 +50,17 @@ pub(super) fn of_joiner(facts: &Facts, joiner: &Member, since: Timestamp) -> Opt
     }
     let mut holders = facts.view.records().filter(|m| share_address(m, joiner));
     let holder = holders.next();
-    // One member's restart is checked; nobody restarts as two, and this process knows that it lives.
+    // A shared address may be a restart, but not of two members, and not of this process.
     if holders.next().is_some() || holder.is_some_and(|m| facts.is_me(&m.id)) {
         return Some(JoinRefusal::AddressInUse(joiner.endpoint.addr.to_string()));
     }
     of_name(facts, joiner, since)
 }
 
-/// The founders can't know which builds the other members of the last cluster run. Those come back while the new one rests.
+/// Whether the cluster may fall back to an older wire version to admit `joiner`.
+///
+/// The seeds that bootstrap a cluster can't know which builds the previous cluster's other members
+/// run. Those return during the startup grace period, so a downgrade is allowed until it ends.
 //= docs/protocol.md#wr-7
 fn may_lower_version(facts: &Facts, joiner: &Member) -> bool {
     let common = facts.view.wire_versions().and(joiner.wire);
@@ -61,7 +71,7 @@ fn may_lower_version(facts: &Facts, joiner: &Member) -> bool {
         && !drops_jobs
 }
 
-/// The member that has the joiner's name or its seat, and not its address.
+/// Returns the member that has the joiner's name or seat at a different address.
 pub(super) fn namesake<'a>(facts: &'a Facts, joiner: &Member) -> Option<&'a Member> {
     let mut members = facts.view.records();
     members.find(|m| (m.name == joiner.name || share_seat(m, joiner)) && !share_address(m, joiner))
@@ -71,16 +81,17 @@ fn share_seat(a: &Member, b: &Member) -> bool {
     a.seat.is_some() && a.seat == b.seat
 }
 
-/// The name is taken for good where its owner lives beside the joiner: it spoke in answer to something that was sent after
-/// the joiner asked. What was heard before says nothing, for a process that died and came back was heard a moment ago.
+/// Checks for a name or seat conflict. Returns `None` if there is none, or it is too early to say.
 //= docs/protocol.md#vw-11
 pub(super) fn of_name(facts: &Facts, joiner: &Member, since: Timestamp) -> Option<JoinRefusal> {
     let namesake = namesake(facts, joiner)?;
     let record = facts.contacts.get(&namesake.id);
     let name = || joiner.name.clone();
+    // Only a response to a message sent after the join request proves that the member is alive.
+    // A process that has just died and restarted was also heard a moment ago.
     let before = since - Duration::from_nanos(1);
     if facts.is_me(&namesake.id) || record.is_some_and(|r| r.is_proved_after(before)) {
-        let seat = joiner.seat.as_ref().filter(|_| namesake.name != joiner.name);
+        let seat = if namesake.name == joiner.name { None } else { joiner.seat.as_ref() };
         return Some(
             seat.map_or_else(|| JoinRefusal::NameInUse(name()), |s| JoinRefusal::SeatTaken(s.to_string())),
         );
@@ -95,12 +106,12 @@ pub(super) fn share_address(a: &Member, b: &Member) -> bool {
         || canonical(a.endpoint.check_addr) == canonical(b.endpoint.check_addr)
 }
 
-/// Whether a joiner can't be in one view with these.
+/// Whether `joiner` conflicts with any of `others`.
 pub(crate) fn clashes<'a>(others: impl IntoIterator<Item = &'a Member>, joiner: &Member) -> bool {
     clash(others, joiner).is_some()
 }
 
-/// Why a joiner can't be in one view with these, if it can't.
+/// Returns the first conflict that keeps `joiner` from sharing a view with `others`.
 pub(crate) fn clash<'a>(
     others: impl IntoIterator<Item = &'a Member>,
     joiner: &Member,

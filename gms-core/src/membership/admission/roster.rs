@@ -1,4 +1,6 @@
-//! Whether many joiners fit beside many members, without comparing each with each.
+//! Checks a batch of joiners for conflicts, without comparing every pair of members.
+//!
+//! Members need unique ids, names, addresses and seats (votes), and a common wire version.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -16,7 +18,7 @@ enum Key<'a> {
     CheckAddr(SocketAddr),
 }
 
-/// Members that can be in one view. It turns away the same joiners as [`clashes`](super::clashes).
+/// A set of compatible members. It rejects the same joiners as [`clashes`](super::clashes).
 #[derive(Debug, Default)]
 pub(crate) struct Roster<'a> {
     taken: BTreeSet<Key<'a>>,

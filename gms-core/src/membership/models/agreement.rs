@@ -1,8 +1,10 @@
-//! Agreement (vw-2, vw-3, vw-8, st-2): proposers and acceptors under every order, loss and doubling of messages. Any proposer may
-//! act at any time. There is never more than one view with one number.
+//! Agreement (vw-2, vw-3, vw-8, st-2): proposers and acceptors under every order, loss and doubling
+//! of messages. Any proposer may act at any time. There is never more than one view with one
+//! number.
 //!
-//! A message once sent may arrive at any later step, any number of times, or never. This covers loss, doubling, reordering and
-//! crashes: nothing happens to a crashed member any more. No wait has a length.
+//! A message once sent may arrive at any later step, any number of times, or never. This covers
+//! loss, doubling, reordering and crashes: nothing happens to a crashed member any more. No wait
+//! has a length.
 
 use std::sync::Arc;
 

@@ -1,5 +1,8 @@
-//! One cluster after the other (st-5 to st-7, st-10). Processes restart and lose all memory, members give up their views, and new
-//! clusters are founded. Members of two clusters never act at the same time, and tokens grow from one cluster to the next.
+//! Model check of successive clusters (st-5 to st-7, st-10).
+//!
+//! Processes restart and lose all memory, members abandon their views, and seeds bootstrap new
+//! clusters. Members of two clusters must never act at the same time, and fencing tokens must grow
+//! from one cluster to the next.
 
 mod admitting;
 mod code;
@@ -26,7 +29,8 @@ enum Step {
     Found(usize, u8),
     /// A first view arrives.
     Install(usize),
-    /// A member asks the seeds and gives its view up if there is a reason. The second number has a bit for each seed that answers.
+    /// A member asks the seeds and gives its view up if there is a reason. The second number has a
+    /// bit for each seed that answers.
     Ask(usize, u8),
     /// A member gives its view up without a reason.
     LetGo(usize),
@@ -123,7 +127,8 @@ impl Setting {
     }
 }
 
-/// The way to a state from which the processes at a majority of the seeds, or at all of them, can never act again without a restart.
+/// The way to a state from which the processes at a majority of the seeds, or at all of them, can
+/// never act again without a restart.
 fn stuck(name: &str, setting: &Setting, is_for_all: bool) -> Option<Vec<Step>> {
     let needed = if is_for_all { setting.seeds.len() } else { setting.seeds.len() / 2 + 1 };
     let is_well = |world: &World| world.acting.len() == 1 && world.acting_processes(setting) >= needed;
@@ -169,7 +174,8 @@ fn clusters_let_in_processes_that_restarted() {
     }
 }
 
-/// All processes begin in a cluster with a longer T than they have configured now. They do not restart.
+/// All processes begin in a cluster with a longer T than they have configured now. They do not
+/// restart.
 fn longer_before() -> Setting {
     Setting { first: Some((3, 4)), restarts: Some(0), lets_go_any_time: true, ..three() }
 }

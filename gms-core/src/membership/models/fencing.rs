@@ -1,4 +1,6 @@
-//! FenceVotes and isolation (st-3, st-4, vw-20, vw-21): a member that is removed for silence knows before that it may not act.
+//! Model check of removal votes, or "fences" (st-3, st-4, vw-20, vw-21).
+//!
+//! A member must know that it has lost its lease before the others remove it for silence.
 
 use stateright::{Model, Property};
 
@@ -124,7 +126,8 @@ impl Model for Fenced {
     }
 }
 
-/// One view for ever. The victim's T lasts as long as the others' R, which is the most by which clocks may differ.
+/// One view for ever. The victim's T lasts as long as the others' R, which is the most by which
+/// clocks may differ.
 fn one_view(others: u8, victim: usize, ticks: u64) -> Fenced {
     Fenced { setting: Setting::new(others, victim, ticks, ticks), base: 0, without: None, bound: None }
 }
@@ -136,7 +139,8 @@ fn three_views(bound: (u64, usize, usize)) -> Fenced {
     bounded(setting, 2, bound)
 }
 
-/// A holder dies, and a member that had no seat takes over its seat. The victim may have heard from the dead one last.
+/// A holder dies, and a member that had no seat takes over its seat. The victim may have heard from
+/// the dead one last.
 fn seat_passes(bound: (u64, usize, usize)) -> Fenced {
     bounded(Setting::new(1, 0, 1, 1).then_seat_passes(2, 3), 1, bound)
 }

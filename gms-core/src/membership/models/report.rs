@@ -48,7 +48,8 @@ where
     checker.threads(THREADS).spawn_bfs().join_and_report(&mut Summary(name))
 }
 
-/// Explores all of `model`: everything it calls *always* holds, everything it calls *sometimes* is reached.
+/// Explores all of `model`: everything it calls *always* holds, everything it calls *sometimes* is
+/// reached.
 pub(super) fn holds<M>(name: &str, model: M)
 where
     M: Model + Send + Sync + 'static,
@@ -77,7 +78,8 @@ where
     println!("{name}: broken in {} steps", path.into_actions().len());
 }
 
-/// Explores `model` to find a state from which no steps that are `usual` lead to one that `is_well`. Returns the way there.
+/// Explores `model` to find a state from which no steps that are `usual` lead to one that
+/// `is_well`. Returns the way there.
 pub(super) fn dead_end<M>(
     name: &str,
     model: &M,

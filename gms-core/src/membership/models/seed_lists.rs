@@ -1,8 +1,10 @@
-//! Seed lists on disk (st-14, st-16). However the list changes, no hosts can found a cluster beside the one that runs.
+//! Model check of stored seed lists (st-14, st-16): however the set of voters changes, no hosts can
+//! bootstrap a second cluster while the first one runs.
 //!
-//! A state is the lists that were decided, and the one that each host would start with. It does not say who runs: each state is
-//! judged as if any hosts had just crashed, come back or been cut off, and had heard of any newer list. Each step may add or remove
-//! any seed, as several operators would. The real rule allows or refuses it.
+//! A state holds the decided lists, and the list that each host would start with. It does not say
+//! which hosts run. Each state is checked as if any hosts had just crashed, restarted or been cut
+//! off, and had heard of any newer list. Each step may add or remove any seed, as concurrent
+//! operators would. The production rule allows or rejects it.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -83,7 +85,8 @@ fn is_majority(hosts: Hosts, list: Hosts) -> bool {
     quorum::is_majority((hosts & list).count_ones() as usize, list.count_ones() as usize)
 }
 
-/// Whether some view with `list` may add or remove `host`. The operator vouches for every seed that is down, rightly or not.
+/// Whether some view with `list` may add or remove `host`. The operator vouches for every seed that
+/// is down, rightly or not.
 fn is_allowed(list: Hosts, stored: Hosts, host: u8) -> bool {
     let change = if list & 1 << host == 0 { SeedChange::Add } else { SeedChange::Remove }(seed(host));
     let concerned = list | 1 << host;

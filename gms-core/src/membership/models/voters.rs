@@ -1,4 +1,4 @@
-//! Members that vote and propose, and the messages between them.
+//! The state of the Paxos model: members that vote and propose, and the messages between them.
 
 mod mail;
 mod voter;
@@ -199,7 +199,7 @@ impl World {
                     answer.map(|answer| out.frame(sender, answer));
                 }
                 FrameBody::Promised { ballot, base, accepted } if base_is_held(base) => {
-                    let accepted = accepted.filter(|_| flaw != Flaw::BlindSuccessor);
+                    let accepted = if flaw == Flaw::BlindSuccessor { None } else { accepted };
                     voter.proposer.handle_promise(sender, ballot, accepted);
                 }
                 FrameBody::Accepted { ballot, base } if base_is_held(base) => {

@@ -1,7 +1,8 @@
-//! One member that some do not hear, called the victim, and the others: echoes, fences and views between them, in ticks of time.
+//! The state of the removal model: one member that some can't hear (the victim), and its peers.
 //!
-//! The model has everything that decides whether the victim takes itself to be in contact, and everything that decides whether
-//! others may remove it for silence. Events happen at whole ticks and in any order within one. A datagram takes any time, or is lost.
+//! The model covers the acks ("echoes") on which the victim's lease rests, and the removal votes
+//! ("fences") and views by which the others remove it. Events happen at whole ticks, in any order
+//! within a tick. A datagram may take any time, or be lost.
 
 mod code;
 mod setting;
@@ -150,7 +151,8 @@ impl World {
         has_victim && !self.is_dead(setting, who)
     }
 
-    /// Whether `who` is dead. A change that gives its seat to another member is only proposed after its death.
+    /// Whether `who` is dead. A change that gives its seat to another member is only proposed after
+    /// its death.
     fn is_dead(&self, setting: &Setting, who: usize) -> bool {
         let is_replaced = |peer: &Arc<Peer>| peer.view > 0 || peer.acceptor.accepted().is_some();
         setting.dies == Some(who) && self.peers.iter().any(is_replaced)

@@ -1,4 +1,8 @@
-//! The seeds of `--join`, where a stored list far from it has taken its place. They may have founded a cluster of their own.
+//! Keeps polling the seeds of `--join` after a very different stored list has replaced them.
+//!
+//! A seed list on disk wins over the command line. If the lists differ by more than one entry (are
+//! not "near"), their majorities need not overlap, and the configured seeds may run a cluster of
+//! their own. The process polls these "outsiders", so that it does not bootstrap a second cluster.
 
 use crate::outbox::Outbox;
 use crate::seeds::{SeedList, SeedName};
@@ -9,27 +13,28 @@ use super::questions::SEATS_ASKED_MAX;
 use super::seed::Seed;
 
 impl SeedTable {
-    /// Whenever the list in use is not near this one, its seeds are asked too, and can be rivals.
+    /// Sets the configured list, to be polled whenever the list in use is not near it.
     //= docs/protocol.md#st-16
     pub(crate) fn keep_asking(&mut self, configured: &SeedList) {
         self.configured = Some(configured.clone());
         self.outsiders = self.outsiders_among(&[]);
     }
 
-    /// The configured seeds that have no seat in the list in use; what is `known` of them is kept.
+    /// Returns the configured seeds that the list in use lacks, reusing their `known` state.
     pub(super) fn outsiders_among(&self, known: &[Seed]) -> Vec<Seed> {
         let distant = self.configured.iter().filter(|configured| !configured.is_near(&self.list));
         let names = distant.flat_map(SeedList::names).filter(|name| self.list.seat(name).is_none());
-        // Two numbers are for clocks. That leaves at least five, and every majority of nine has one of any five.
+        // A request can carry 16 indexes, and clock polls use two. That leaves at least five for
+        // outsiders, and any five of at most nine seeds overlap every majority.
         names.take(SEATS_ASKED_MAX - 2 - self.list.len()).map(|name| Seed::among(known, name)).collect()
     }
 
-    /// The names of those seeds.
+    /// Returns the outsiders' names.
     pub(crate) fn outsiders(&self) -> impl Iterator<Item = &SeedName> {
         self.outsiders.iter().map(|seed| &seed.name)
     }
 
-    /// Their numbers in questions, which follow those of the seats.
+    /// Returns the outsiders' indexes in requests, which follow those of the list in use.
     pub(super) fn outsider_numbers(&self) -> std::ops::Range<usize> {
         self.seeds.len()..self.seeds.len() + self.outsiders.len()
     }

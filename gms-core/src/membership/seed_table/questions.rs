@@ -1,4 +1,11 @@
-//! Questions to the seeds: who is there? Each carries what its answer brings back, the time and the seat, and is as long as the answer.
+//! Sends discovery requests, which ask a seed who it is and which cluster it belongs to.
+//!
+//! Joiners and members without a quorum poll all seeds. Voters also poll vacant seats (entries of
+//! the seed list that no member fills). Each request carries an [`Asked`] value, which packs the
+//! send time and the seed's index. The response repeats it, so it serves as timestamp and nonce.
+//!
+//! A datagram's source can be forged. To prevent amplification, requests are padded to the size of
+//! the response. T is the member timeout.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -15,27 +22,26 @@ use crate::time::Timestamp;
 
 use super::{Occupant, SeedTable};
 
-/// How much longer an answer is at most than its question, names and zeros aside. A question carries as many zeros, so that nobody
-/// gets back more than he sent.
+/// The most bytes by which a response exceeds its request, not counting names and padding.
 //= docs/protocol.md#wr-4
 pub(super) const ANSWER_EXTRA: usize = 132;
-/// Zeros of a question whose own names are short. With them it is as long as the longest answer.
+/// The size to which a request's names are padded, so that it matches the longest response.
 pub(super) const PADDING_MAX: usize = 1_080;
-/// Questions remembered: those of the last T to nine seeds that are asked every T/20.
+/// How many requests to remember: T's worth, if every seed is polled each T/20.
 const QUESTIONS_MAX: usize = SEEDS_MAX * 20;
-/// How many rounds go by datagram alone before one goes on streams too.
+/// One in this many rounds uses streams as well as datagrams.
 const ROUNDS_PER_STREAM: u32 = 4;
 
-/// The questions of this process.
+/// The polling state.
 #[derive(Clone, Debug)]
 pub(super) struct Questions {
-    /// The newest: an answer must bring one of them back.
+    /// The recent requests. A response must match one of them.
     asked: VecDeque<Asked>,
     /// When all seeds are asked next, if there is a reason to.
     next_at: Timestamp,
-    /// How often they were since something new was learned.
+    /// The number of rounds since the back-off was reset.
     rounds: u32,
-    /// From when on a question of each seat is answered by another one again.
+    /// Per seat, the earliest time at which [`SeedTable::ask_back`] may send again.
     ask_back_from: [Timestamp; SEEDS_MAX],
 }
 
@@ -51,29 +57,29 @@ impl Questions {
 }
 
 impl SeedTable {
-    /// Something new was learned: the next round of questions is the first again, and due at `at`.
+    /// Resets the back-off, and schedules the next round for `at`.
     pub(crate) const fn ask_anew(&mut self, at: Timestamp) {
         (self.questions.next_at, self.questions.rounds) = (at, 0);
     }
 
-    /// When the next round of questions is due.
+    /// Returns when the next round is due.
     pub(crate) const fn next_round_at(&self) -> Timestamp {
         self.questions.next_at
     }
 
-    /// How many rounds of questions there were since something new was learned.
+    /// Returns the number of rounds since the back-off was reset.
     pub(crate) const fn rounds(&self) -> u32 {
         self.questions.rounds
     }
 
-    /// Asks every seed but this process itself, and in some rounds on streams too: a seed may be reachable by one of
-    /// them only, and a refused connection tells at once that nobody is there. Returns the frames, with the seat asked.
+    /// Polls every other seed. Returns the frames sent on streams, each with its seed's index.
     pub(crate) fn ask(
         &mut self,
         now: Timestamp,
         next_at: Timestamp,
         out: &mut Outbox,
     ) -> Vec<(FrameToken, usize)> {
+        // Datagrams may be blocked, and a refused connection shows at once that a seed is down.
         let on_streams = self.questions.rounds % ROUNDS_PER_STREAM == 1;
         self.questions.rounds = self.questions.rounds.saturating_add(1);
         self.questions.next_at = next_at;
@@ -88,16 +94,17 @@ impl SeedTable {
         sent
     }
 
-    /// A member without contact asks its seeds.
+    /// Polls the seeds while this member is cut off from the majority.
     //= docs/protocol.md#st-6
     pub(crate) fn look_around(&mut self, facts: &Facts, out: &mut Outbox) {
         if !facts.isolated {
             self.questions.rounds = 0;
         } else if facts.now >= self.questions.next_at {
             let timing = facts.timing();
-            // Overloaded seeds cost everybody the contact, and a flood of questions would keep them overloaded.
+            // Overloaded seeds isolate all members at once. In a large cluster, poll slowly so
+            // that they can recover.
             let wait = if facts.is_one_of_many() { timing.member_timeout / 2 } else { timing.ask_interval() };
-            // What becomes of the frames does not matter: their answers do.
+            // Only responses matter here, so delivery failures are not tracked.
             self.ask(facts.now, facts.now + wait, out);
         }
     }
@@ -107,7 +114,8 @@ impl SeedTable {
         facts.isolated.then_some(self.questions.next_at)
     }
 
-    /// Another process than the holder asks from a seat's address: only its answer to a question of this member counts.
+    /// Polls a seed's address after a non-member sent a request from it. The voter there may have
+    /// restarted, but only a response to our own request proves that.
     //= docs/protocol.md#st-6
     pub(crate) fn ask_back(
         &mut self,
@@ -117,7 +125,10 @@ impl SeedTable {
         on_stream: bool,
         out: &mut Outbox,
     ) {
-        let Some(seat) = self.seat_at(from).filter(|_| !facts.view.contains(&asker)) else { return };
+        if facts.view.contains(&asker) {
+            return;
+        }
+        let Some(seat) = self.seat_at(from) else { return };
         // Two members that ask each other back without a limit would never end.
         if facts.now >= self.questions.ask_back_from[seat] {
             self.questions.ask_back_from[seat] = facts.now + facts.timing().ask_interval();
@@ -128,10 +139,11 @@ impl SeedTable {
         }
     }
 
-    /// Asks who is at a seat without a holder. A process of another cluster may have its name, and the application is told so.
+    /// Polls vacant seats, and notifies the application of mismatched processes there.
     //= docs/protocol.md#st-5
     pub(crate) fn ask_vacant_seats(&mut self, facts: &Facts, out: &mut Outbox) {
-        // A member acts on a rival's answer when it comes. Remembering it would only keep old news in the status.
+        // A member reacts to a rival (a second cluster with our name) as its response arrives.
+        // Keeping the flag would only make the status stale.
         self.asked_mut().for_each(|seed| seed.is_rival = false);
         if !facts.view.is_holder(&facts.me.id) {
             return;
@@ -139,7 +151,7 @@ impl SeedTable {
         if facts.now < facts.rest_ends {
             self.ask_outsiders(facts.now, out);
         }
-        // Its own name leads elsewhere. Whoever answers there needs the seat, and would wait for it for ever.
+        // If our own seed name now leads elsewhere, a process there may be waiting for our seat.
         //= docs/protocol.md#st-6
         let held = facts.me.seat.as_ref().and_then(|name| self.list.seat(name));
         if let Some(seat) = held.filter(|seat| self.own_seat() != Some(*seat)) {
@@ -168,7 +180,8 @@ impl SeedTable {
         out.datagram_to(addr, ShortId::default(), body);
     }
 
-    /// A question to a member of the view, for each channel. That member has the same names, so its answer needs few zeros.
+    /// Builds a request to a fellow member, as a datagram and as a frame. It needs little padding,
+    /// because the response has the same cluster name and seed list.
     pub(crate) fn questions_to_member(&self, asked: Asked) -> (DatagramBody, FrameBody) {
         let (name, asker, list) = (&self.cluster_name, self.me, &self.list);
         let padding = Zeros(ANSWER_EXTRA);
@@ -184,7 +197,7 @@ impl SeedTable {
         )
     }
 
-    /// Remembers a question, in place of the oldest one.
+    /// Remembers a request, evicting the oldest if necessary.
     pub(crate) fn note_question(&mut self, asked: Asked) {
         if self.questions.asked.len() == QUESTIONS_MAX {
             self.questions.asked.pop_front();
@@ -201,13 +214,13 @@ impl SeedTable {
         let _ = self.record(now, info);
     }
 
-    /// Whether this process has asked that a moment ago. Who was not asked would have to guess the time to sixteen nanoseconds.
+    /// Whether we recently sent this request. A forger would have to guess its time to 16 ns.
     //= docs/protocol.md#wr-9
     pub(super) fn has_asked(&self, asked: Asked) -> bool {
         self.questions.asked.contains(&asked)
     }
 
-    /// Whether a question with `padding` zeros may be answered by datagram: the answer is no longer.
+    /// Whether a datagram request is padded to at least the size of our response.
     //= docs/protocol.md#wr-4
     pub(crate) fn may_answer(&self, asked_by: (&str, &SeedList), padding: Zeros) -> bool {
         let question = asked_by.0.len() + asked_by.1.bytes() + padding.0;
@@ -215,7 +228,7 @@ impl SeedTable {
     }
 }
 
-/// How an answer came. A founding needs both channels: streams carry the view, and datagrams the contact.
+/// How a response arrived. Bootstrapping needs both: streams carry views, datagrams heartbeats.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Channel {
     Datagram,
@@ -226,15 +239,15 @@ pub(crate) enum Channel {
 pub(super) type Answered = [Option<(MemberId, Timestamp)>; 2];
 
 impl SeedTable {
-    /// Notes the channel of an answer. Unlike its content, that is news even if a later question was answered first.
+    /// Records that `channel` works. Unlike its content, this counts even for a reordered response.
     pub(crate) fn note_channel(&mut self, info: &ClusterInfo, channel: Channel) {
         let is_answer = self.has_asked(info.asked) && time_of(info.asked) >= self.numbered_at;
-        if let Some(seed) = self.seeds.get_mut(seat_of(info.asked)).filter(|_| is_answer) {
+        if is_answer && let Some(seed) = self.seeds.get_mut(seat_of(info.asked)) {
             seed.answered[channel as usize] = Some((info.sender, time_of(info.asked)));
         }
     }
 
-    /// Whether `occupant` has answered on `channel` what was asked within T/2.
+    /// Whether `occupant` has responded on `channel` to a request sent within T/2.
     pub(crate) fn answers_on(
         &self,
         now: Timestamp,
@@ -247,7 +260,7 @@ impl SeedTable {
         })
     }
 
-    /// Whether it has done so on both.
+    /// Whether `occupant` has recently responded on both channels.
     //= docs/protocol.md#st-5
     pub(crate) fn answers_on_both(&self, now: Timestamp, timing: &Timing, occupant: &Occupant<'_>) -> bool {
         [Channel::Datagram, Channel::Stream]
@@ -255,7 +268,7 @@ impl SeedTable {
             .all(|channel| self.answers_on(now, timing, occupant, channel))
     }
 
-    /// Repeats a question on a stream.
+    /// Repeats a request on a stream.
     pub(crate) fn ask_on_stream(&self, asked: Asked, out: &mut Outbox) -> Option<FrameToken> {
         let to = self.asked().nth(seat_of(asked))?.addr?;
         let (cluster_name, asker, seeds) = (self.cluster_name.clone(), self.me, self.list.clone());
@@ -267,12 +280,12 @@ impl SeedTable {
     }
 }
 
-/// The bits of a question's time that name the seat asked: sixteen nanoseconds matter to nobody.
+/// The low bits of a request's timestamp, which hold the seed's index instead.
 const SEAT_BITS: u64 = 0xf;
 /// How many seats those bits can name.
 pub(super) const SEATS_ASKED_MAX: usize = SEAT_BITS as usize + 1;
 
-/// What a question to `seat` at `now` carries.
+/// Packs a send time and a seed's index.
 pub(crate) fn asked(now: Timestamp, seat: usize) -> Asked {
     Asked(now.as_nanos() & !SEAT_BITS | seat as u64 & SEAT_BITS)
 }

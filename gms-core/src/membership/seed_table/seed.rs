@@ -1,4 +1,7 @@
-//! What is known of one seed: where its name leads, and who answered there.
+//! One row of the seed table: a seed's address and the results of discovery requests to it.
+//!
+//! A seed is a configured host and port with one vote. Its name may lead to this very process,
+//! which finds that out by receiving its own request.
 
 use std::net::SocketAddr;
 
@@ -12,16 +15,16 @@ use crate::time::Timestamp;
 use super::KNOWN_FOR;
 use super::questions::Answered;
 
-/// What a process said about itself, and when.
+/// A discovery response from a compatible process, and when it arrived.
 #[derive(Clone, Debug)]
 pub(super) struct Heard {
     pub(super) at: Timestamp,
-    /// When this process had asked; [`Timestamp::ZERO`] where it had not.
+    /// When the request was sent, or [`Timestamp::ZERO`] for an unsolicited response.
     pub(super) asked: Timestamp,
     pub(super) info: ClusterInfo,
 }
 
-/// Who answered at a seed, whatever list or cluster it has.
+/// The last process that responded at a seed's address, compatible or not.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Speaker {
     pub(super) asked: Timestamp,
@@ -33,22 +36,22 @@ pub(super) struct Speaker {
 pub(super) struct Seed {
     pub(super) name: SeedName,
     pub(super) addr: Option<SocketAddr>,
-    /// When this process last asked there and got its own question back.
+    /// The send time of the last request that arrived back at this process.
     pub(super) led_back: Option<Timestamp>,
-    /// When this process last asked there and another one answered.
+    /// The send time of the last request to which another process responded.
     pub(super) led_elsewhere: Option<Timestamp>,
     pub(super) answer: SeedAnswer,
-    /// When it last answered, be it that nobody listens.
+    /// When `answer` was last set, by a response or by a failure such as "connection refused".
     pub(super) answered_at: Timestamp,
     pub(super) speaker: Option<Speaker>,
-    /// The seat's holder in this member's view, and since when the member has known that.
+    /// The member that has this seed's vote in our view, and when we learned that.
     pub(super) holder: Option<(MemberId, Timestamp)>,
     pub(super) heard: Option<Heard>,
     pub(super) answered: Answered,
-    /// What its datagrams say without being understood, and when: they may do so although its streams are.
+    /// The last configuration mismatch seen in its datagrams. Its streams may work regardless.
     pub(super) misfit: Option<(Timestamp, Misfit)>,
-    /// Whether it last answered from a working cluster with this name and other seeds. Silence does not end that: the cluster may
-    /// go on behind a cut.
+    /// Whether it last responded from a working cluster with our name but other seeds. Silence
+    /// does not clear this, because that cluster may continue behind a partition.
     pub(super) is_rival: bool,
     /// Whether the application was told that a process with other settings answers there.
     pub(super) is_told: bool,
@@ -74,13 +77,13 @@ impl Seed {
         }
     }
 
-    /// What is `known` of the seed with this name, or a new one.
+    /// Returns a copy of the row for `name` from `known`, or a new row.
     pub(super) fn among(known: &[Self], name: &SeedName) -> Self {
         let known = known.iter().find(|seed| seed.name == *name).cloned();
         known.unwrap_or_else(|| Self::new(name.clone(), name.address()))
     }
 
-    /// Whether the name leads to this process and to another one in turn.
+    /// Whether the name alternates between this process and another, as with round-robin DNS.
     pub(super) fn is_contested(&self) -> bool {
         let times = self.led_back.zip(self.led_elsewhere);
         times.is_some_and(|(here, there)| here.since(there).max(there.since(here)) <= KNOWN_FOR)
@@ -91,7 +94,7 @@ impl Seed {
         self.led_back.is_some() && self.led_back > self.led_elsewhere
     }
 
-    /// What to tell people about it.
+    /// Returns the status to show to operators.
     pub(super) fn told(&self, now: Timestamp) -> SeedAnswer {
         let misfit = self.misfit.filter(|(at, _)| now.since(*at) <= KNOWN_FOR);
         match misfit {
@@ -102,7 +105,7 @@ impl Seed {
         }
     }
 
-    /// What it answered, if that was a moment ago.
+    /// Returns the last result, or `NoAnswer` if it has expired.
     pub(super) fn answer(&self, now: Timestamp) -> SeedAnswer {
         let is_news = now.since(self.answered_at) <= KNOWN_FOR || self.addr.is_none();
         if is_news { self.answer.clone() } else { SeedAnswer::NoAnswer }

@@ -1,4 +1,5 @@
-//! How a cluster lets in a process that restarted: a holder proposes it, others vote, and the new view spreads.
+//! Models how a cluster admits a restarted process: one voter proposes it, the others vote, and the
+//! new view spreads.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +24,8 @@ pub(super) struct Proposal {
 }
 
 impl World {
-    /// `who` proposes to let in the free process at `joiner`, and `with` votes. A successor first gets a promise of `with`.
+    /// `who` proposes to let in the free process at `joiner`, and `with` votes. A successor first
+    /// gets a promise of `with`.
     pub(super) fn propose(&mut self, setting: &Setting, who: usize, joiner: usize, with: usize) -> bool {
         let me = self.processes[who].me.id;
         let newcomer = Arc::clone(&self.processes[joiner].me);
@@ -56,8 +58,8 @@ impl World {
         let now = at(self.tick);
         let is_able = |member: &Member| {
             let process = &self.processes[number_of(&member.id)];
-            let service = process.service.as_ref().filter(|_| process.me.id == member.id);
-            service.is_some_and(|service| service.is_in_contact(now, &member.id))
+            process.me.id == member.id
+                && process.service.as_ref().is_some_and(|service| service.is_in_contact(now, &member.id))
         };
         let service = self.processes[who].service.as_ref();
         let first = service.and_then(|service| service.view.office().find(|m| is_able(m)));
@@ -71,7 +73,8 @@ impl World {
         base.digest() == held.digest() && held.is_holder(&self.processes[voter].me.id)
     }
 
-    /// `who` and `with` promise the next ballot of `who`. Returns it, and the change that one of them had accepted.
+    /// `who` and `with` promise the next ballot of `who`. Returns it, and the change that one of
+    /// them had accepted.
     fn promise(&mut self, who: usize, with: usize, place: u32) -> Option<(Ballot, Option<Arc<Change>>)> {
         let seen = self.service_mut(who).acceptor.promised();
         let mut ballot = Ballot { round: seen.map_or(1, |b| b.round.max(1)), place };
@@ -91,9 +94,10 @@ impl World {
     /// `who` votes for what `of` has proposed.
     pub(super) fn vote(&mut self, of: usize, who: usize) -> bool {
         let proposal = self.processes[of].service.as_ref().and_then(|service| service.proposal.clone());
-        let Some(Proposal { ballot, change, .. }) = proposal.filter(|_| self.votes_on(of, who)) else {
+        let Some(Proposal { ballot, change, .. }) = proposal else { return false };
+        if !self.votes_on(of, who) {
             return false;
-        };
+        }
         let (now, id) = (at(self.tick), self.processes[who].me.id);
         let service = self.service_mut(who);
         let makes = service.view.apply(&change).expect("a change of that view").digest();

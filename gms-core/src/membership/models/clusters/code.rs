@@ -1,4 +1,5 @@
-//! What makes two states the same: ages and the order of tokens, as far as they matter.
+//! Encodes a state of the model of successive clusters, so that the checker can merge equivalent
+//! states. It keeps only the ages and the order of fencing tokens that can affect a decision.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -141,7 +142,7 @@ impl World {
                 let sent = record.echoed(|other| other == shown).unwrap_or(Timestamp::ZERO);
                 let age = ticks(at(self.tick).since(sent));
                 // What an older view showed makes no difference.
-                let accepted = shown.accepted.filter(|_| shown.view >= view.id());
+                let accepted = if shown.view >= view.id() { shown.accepted } else { None };
                 let accepted = accepted.map(|tag| place(&mut names.changes, tag));
                 let newer = shown.view.0.saturating_sub(view.id().0);
                 if age < ticks(view.timing().member_timeout) {

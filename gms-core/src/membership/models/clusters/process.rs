@@ -1,4 +1,5 @@
-//! One process at a seat: free, or a member of one cluster.
+//! One seed in the model of successive clusters. It is a member of one cluster, or in none
+//! ("free").
 
 use std::sync::Arc;
 
@@ -141,7 +142,8 @@ impl Process {
         self.me = Arc::new(Member { id, ..Member::clone(&self.me) });
     }
 
-    /// What it says about itself, as `node/in_view/discovery.rs` and `membership/joining.rs` have it.
+    /// What it says about itself, as `node/in_view/discovery.rs` and `membership/joining.rs` have
+    /// it.
     pub(super) fn describe(&self, setting: &Setting, host: usize, tick: u64, asked: Asked) -> ClusterInfo {
         let now = at(tick);
         let membership = self.service.as_ref().map(|service| Membership {

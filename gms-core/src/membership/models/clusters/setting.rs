@@ -1,4 +1,5 @@
-//! What does not change during a run: seeds, spans of time, clocks, and the flaw.
+//! The fixed parameters of the model of successive clusters: seeds, durations, clocks, and the
+//! injected bug (the "flaw") that the checker must find.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! All processes, and what they do.
+//! The state and transitions of the model of successive clusters: all processes and their actions.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -145,7 +145,10 @@ impl World {
     /// Whether both serve one cluster and have each other in their views.
     pub(super) fn may_echo(&self, who: usize, by: usize) -> bool {
         let (asking, answering) = (&self.processes[who], &self.processes[by]);
-        let Some(service) = asking.service.as_ref().filter(|_| who != by) else { return false };
+        if who == by {
+            return false;
+        }
+        let Some(service) = &asking.service else { return false };
         answering.services().any(|(id, other)| {
             let is_same = other.view.cluster() == service.view.cluster();
             is_same && service.view.contains(id) && other.view.contains(&asking.me.id)
@@ -184,9 +187,10 @@ impl World {
     pub(super) fn ask(&mut self, setting: &Setting, who: usize, of: u8) -> bool {
         let now = at(self.tick);
         let process = &self.processes[who];
-        let Some(service) = process.service.as_ref().filter(|_| setting.flaw != Flaw::NeverLetsGo) else {
+        if setting.flaw == Flaw::NeverLetsGo {
             return false;
-        };
+        }
+        let Some(service) = &process.service else { return false };
         let seeds = self.answers(setting, who, of, self.tick);
         let alone_for = service.isolation(now, &process.me.id).lasted(now);
         letting_go::reason(&process.facts(now, service), &seeds, true, alone_for).is_some()
@@ -199,11 +203,13 @@ impl World {
         true
     }
 
-    /// A free process founds a cluster with the free processes in the set `with`, if these are enough.
+    /// A free process founds a cluster with the free processes in the set `with`, if these are
+    /// enough.
     pub(super) fn found(&mut self, setting: &Setting, who: usize, with: u8) -> bool {
         let process = Arc::clone(&self.processes[who]);
         let mut founding = Founding::default();
-        // It has already waited for others to found, for the longest possible time. Now they ask it.
+        // It has already waited for others to found, for the longest possible time. Now they ask
+        // it.
         let earlier = self.tick - 2 * setting.spans.0 - 1;
         let mut first = None;
         for tick in [earlier, self.tick] {

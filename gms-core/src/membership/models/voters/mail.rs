@@ -1,4 +1,4 @@
-//! Messages on their way, and which of them can still change anything.
+//! The network of the Paxos model: the messages in flight, and which can still have an effect.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -58,7 +58,8 @@ impl World {
         });
     }
 
-    /// Drops messages that can change nothing any more, whenever they arrive: what differs only in these is one state.
+    /// Drops messages that can change nothing any more, whenever they arrive: what differs only in
+    /// these is one state.
     pub(super) fn forget_the_useless(&mut self) {
         let mut sent = std::mem::take(&mut self.sent);
         let is_answered = |e: &Envelope, all: &[(u64, Arc<Envelope>)], ballot: Ballot| {

@@ -1,4 +1,4 @@
-//! One member: how it votes, proposes and takes decided views.
+//! One member in the Paxos model: how it votes, proposes and installs decided views.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -56,7 +56,8 @@ impl fmt::Debug for Voter {
 }
 
 impl Voter {
-    /// Whether it has left, or has decided the view without itself and only waits for others to have it.
+    /// Whether it has left, or has decided the view without itself and only waits for others to
+    /// have it.
     pub(super) fn has_decided_to_leave(&self, who: usize) -> bool {
         let me = id(u8::try_from(who).expect("few members"));
         self.gone || self.departures.as_ref().is_some_and(|d| !d.view().contains(&me))

@@ -1,4 +1,6 @@
-//! What makes two states the same: ages, as far as they matter.
+//! Encodes a state of the removal model, so that the checker can merge equivalent states.
+//!
+//! The encoding keeps ages instead of times, and only as far as they can affect a decision.
 
 use std::time::Duration;
 
@@ -8,8 +10,8 @@ use crate::membership::models::digest_of;
 use crate::testing::id;
 
 impl World {
-    /// Puts everything that matters for the future into one number. It has ages instead of times, and no age above the span after which
-    /// it makes no difference.
+    /// Puts everything that matters for the future into one number. It has ages instead of times,
+    /// and no age above the span after which it makes no difference.
     pub(super) fn encode(&mut self, setting: &Setting) {
         let age = |tick: u64, cap: u64| (self.tick - tick).min(cap);
         let mut codes: Vec<Vec<u64>> = setting.others().map(|who| self.code_of(setting, who)).collect();

@@ -1,4 +1,5 @@
-//! What does not change during a run: members, views, spans of time, and the flaw.
+//! The fixed parameters of the removal model: members, views, durations, and the injected bug
+//! (the "flaw") that the checker must find.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +56,8 @@ pub(in crate::membership::models) struct Setting {
 }
 
 impl Setting {
-    /// Three members with a seat, and `others` without one. T and R are in ticks; `lapse` is T on the victim's clock.
+    /// Three members with a seat, and `others` without one. T and R are in ticks; `lapse` is T on
+    /// the victim's clock.
     pub(in crate::membership::models) fn new(others: u8, victim: usize, lapse: u64, silence: u64) -> Self {
         let timing = |ticks: u64| Timing {
             member_timeout: TICK * u32::try_from(ticks).expect("few ticks"),
