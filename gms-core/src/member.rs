@@ -1,4 +1,7 @@
-//! A member's record: its id, name, addresses and tags.
+//! A member's record: its id, name, addresses, tags and the roles (jobs and locks) that it wants.
+//!
+//! A member is one incarnation of a process, so a restart gets a new id. Each view (the agreed
+//! member list) holds every member's record. Only the member itself may request a change to it.
 
 mod delta;
 mod requests;
@@ -29,13 +32,14 @@ pub const BUILD_BYTES_MAX: usize = 32;
 /// Most extensions of one record.
 pub const EXTENSIONS_MAX: usize = 8;
 
-/// Where a member is reached: datagrams at one address, streams and checks at another (the same number over UDP
-/// and TCP with `gms-udp`).
+/// A member's addresses: one for datagrams, and one for streams and health checks.
+///
+/// With `gms-udp`, these are the same port number over UDP and TCP.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct Endpoint {
     /// The address at which the member receives datagrams.
     pub addr: SocketAddr,
-    /// Address of streams and of the final check's fresh connection.
+    /// The address for streams, and for the connection that tests a suspect before its removal.
     pub check_addr: SocketAddr,
 }
 
@@ -46,14 +50,15 @@ impl Endpoint {
     }
 }
 
-/// Who on a member's host can give it commands. Only the program `gms` says this, and it may change in any release.
+/// Who on a member's host can send it commands. Only the `gms` program sets this, and it may
+/// change in any release.
 #[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Access {
     /// Every local user.
     Everyone,
-    /// Any client that may take a role there: the holders of its secret, and the users of its socket.
+    /// Any client that may take a role there, by knowing the secret or by using the socket.
     Clients,
     /// Its operators.
     Operators,
@@ -72,30 +77,34 @@ pub struct Member {
     pub name: String,
     /// The addresses at which peers reach the member.
     pub endpoint: Endpoint,
-    /// The seed that it is, if it is one: the name in the seed list that leads to it. It has a vote.
+    /// The member's vote: its name in the seed list, or `None` for a member that is not a seed.
+    #[doc(alias = "vote")]
     pub seat: Option<SeedName>,
-    /// The seed list that this process was started with, so that others can name members whose list is outdated.
+    /// A hash of the seed list that the process was started with, to detect outdated settings.
     pub started_with: SeedsTag,
-    /// Free attributes, at most [`TAGS_MAX`], in the order given.
+    /// User-defined attributes, at most [`TAGS_MAX`], in the order given.
     pub tags: Vec<(String, String)>,
     /// Whether it gives its roles to others and takes no more, because it is about to leave.
     pub drains: bool,
-    /// The roles that the member wants, at most [`MEMBER_ROLES_MAX`](crate::roles::MEMBER_ROLES_MAX).
+    /// The roles that the member wants, at most
+    /// [`MEMBER_ROLES_MAX`](crate::roles::MEMBER_ROLES_MAX).
     pub roles: Vec<RoleWish>,
-    /// How often the record has changed since the process began. An old record that arrives late is known by it.
+    /// A counter that grows with each change of the record, so that a delayed update is ignored.
     pub version: u32,
     /// The build that it runs, at most [`BUILD_BYTES_MAX`] bytes.
     pub build: String,
     /// The wire versions that the member supports.
     pub wire: WireVersions,
-    /// Fields that later builds add, by number, at most [`EXTENSIONS_MAX`]. This build passes them on.
+    /// Fields that later builds add, by number, at most [`EXTENSIONS_MAX`]. This build passes them
+    /// on.
     //= docs/protocol.md#wr-8
     pub extensions: Vec<(u8, Vec<u8>)>,
 }
 
 impl fmt::Debug for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Programs log events and views, and the key releases every turn of this member. A delta may hold it too.
+        // Programs log views, so hide the secret key that can release this member's roles. A delta
+        // may contain it too.
         let shown: Vec<_> =
             self.extensions.iter().filter(|it| it.0 != TurnKey::NUMBER && !self.is_delta()).collect();
         f.debug_struct("Member")
@@ -139,18 +148,19 @@ impl Member {
         self.tags.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.as_str())
     }
 
-    /// Whether this record was made after the one with `version`. A busy lock uses up all versions within weeks, so they wrap
-    /// around and compare as in RFC 1982.
+    /// Whether this record was made after the one with `version`. A busy lock uses up all versions
+    /// within weeks, so they wrap around and compare as in RFC 1982.
     pub(crate) const fn is_newer_than(&self, version: u32) -> bool {
         self.version.wrapping_sub(version).cast_signed() > 0
     }
 
-    /// Whether it can be in a view that has the feature.
+    /// Whether the member's newest wire version has `feature`.
     pub(crate) fn supports(&self, feature: Feature) -> bool {
         self.wire.newest.has(feature)
     }
 
-    /// The stamp of the seed list that this incarnation knows to be on disk; `None` without a state directory.
+    /// Returns the stamp (the version) of the seed list that the member has synced to disk, or
+    /// `None` if it has no state directory.
     pub(crate) fn stored_stamp(&self) -> Option<Token> {
         v2::read_stored_stamp(&self.extensions)
     }
@@ -172,9 +182,11 @@ impl Member {
         v3::write_extension(&mut self.extensions, value);
     }
 
-    /// How many milliseconds its wall clock is ahead of the seeds', or behind if negative, if it has found that clock wrong.
+    /// Returns the member's clock error in milliseconds, if it has found its wall clock wrong.
+    /// The value is positive if the clock is ahead of the seeds' clocks.
     ///
-    /// Only members that ask for a scheduled role, and the seeds of their cluster, compare their clocks.
+    /// Only members that ask for a scheduled role, and the seeds of their cluster, compare their
+    /// clocks.
     pub fn clock_error_ms(&self) -> Option<i64> {
         let v3::ClockError { is_behind, ms } = self.extension()?;
         i64::try_from(ms).ok().map(|ms| if is_behind { -ms } else { ms })
@@ -185,7 +197,7 @@ impl Member {
         self.set_extension(error.as_ref());
     }
 
-    /// Who on its host can give it commands, if it says so.
+    /// Returns who on the member's host can send it commands, if the record says.
     #[doc(hidden)]
     pub fn access(&self) -> Option<Access> {
         self.extension()
@@ -196,8 +208,8 @@ impl Member {
         self.extensions.iter().map(|(_, bytes)| bytes.len()).sum()
     }
 
-    /// Why this record is invalid, or `None` if it is valid. A joiner checks its own record before it starts,
-    /// and members check each record that they receive.
+    /// Why this record is invalid, or `None` if it is valid. A joiner checks its own record before
+    /// it starts, and members check each record that they receive.
     pub fn fault(&self) -> Option<RecordFault> {
         if !is_name(&self.name) {
             return Some(RecordFault::Name);
@@ -238,7 +250,7 @@ pub enum RecordFault {
     /// The name is empty, longer than [`NAME_BYTES_MAX`] or has control characters.
     #[error("name must have 1 to 64 bytes and no control characters: choose another")]
     Name,
-    /// The seat is no name of a seed.
+    /// The seat is not a valid seed name.
     #[error("a seat must be a seed's name, HOST:PORT")]
     Seat,
     /// Too many or too long tags.
@@ -251,10 +263,10 @@ pub enum RecordFault {
         "a member wants at most 2048 roles (64 in wire version 1), with names of 1 to 64 bytes: leave some out, or shorten them"
     )]
     Roles,
-    /// What it says of its build, or what later builds add, is out of bounds.
+    /// The build name, the wire versions or the extensions are out of bounds.
     #[error("the name of its build, its wire versions or its extensions are out of bounds")]
     Build,
-    /// An address that nobody can send to.
+    /// An address is unspecified, is multicast, or has port 0.
     #[error("address must have a port and an IP that others can send to: advertise another")]
     Address,
 }

@@ -1,7 +1,8 @@
-//! The catalogue of messages: who sends each, on which channel, and who answers with what.
+//! The protocol's messages, with their senders, channels and responses.
 //!
-//! Datagrams are best effort and fit [`DATAGRAM_BYTES_MAX`]; whatever can grow with the view goes by stream, in
-//! frames of at most [`FRAME_BYTES_MAX`]. `codec.rs` turns these into bytes and back; nothing else does.
+//! A [`Datagram`] is best effort, and fits [`DATAGRAM_BYTES_MAX`]. Failure detection and discovery
+//! use datagrams. Anything that can grow with the cluster travels on a stream, as a [`Frame`] of at
+//! most [`FRAME_BYTES_MAX`]. Only `codec.rs` encodes and decodes them.
 
 mod agreement;
 mod change_request;

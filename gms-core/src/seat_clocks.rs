@@ -1,4 +1,13 @@
-//! The wall clocks of the seats, and what a majority of them says. Times are microseconds since 1970.
+//! Derives cluster time from the voters' wall clocks, so that one wrong clock can't misfire a job.
+//!
+//! Each seed has a seat, worth one vote, and the member there is its holder, or voter. This module
+//! keeps the last clock reading per seat. Cluster time is the latest time that a majority of the
+//! seats has reached, so a minority of fast clocks can't start a scheduled run early.
+//!
+//! When a voter is down, one wrong clock among the rest could hold cluster time back. So a lost
+//! voter's reading still counts for a while, provided that it matches cluster time.
+//!
+//! Times are microseconds since 1970. Clocks agree if they are within the member timeout (T).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,22 +19,26 @@ use crate::seeds::{SEEDS_MAX, SeedName};
 use crate::time::{Timestamp, WallClock};
 use crate::view::View;
 
-/// For how many T a reading counts: long enough for a seed to reboot.
+/// A reading's lifetime, in member timeouts: long enough for a seed to reboot.
 const KEPT_FOR: u32 = 120;
 
-/// The time by which an owner plans. Its program reads the host's clock, and must not find the day before its slot.
-/// A clock that is further behind than `tolerance` is named as wrong, and holds up no run.
+/// Returns the time by which a job's owner starts scheduled runs.
+///
+/// The job's program reads the host's clock, and a run at midnight must not see yesterday's date.
+/// So the owner also waits for its `own` clock, unless that lags by more than `tolerance`. Such a
+/// clock is reported as wrong, and delays no run.
 //= docs/protocol.md#sc-16
 pub(crate) fn owners_time(cluster: Duration, own: Duration, tolerance: Duration) -> Duration {
     if cluster.saturating_sub(own) <= tolerance { cluster.min(own) } else { cluster }
 }
 
-/// What an answer has shown of a holder's clock. It goes on with the monotonic clock, so no step of this host's wall clock moves it.
+/// One sample of a voter's clock. It advances with our monotonic clock, so a step of our wall
+/// clock does not move it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reading {
     pub(crate) holder: MemberId,
     pub(crate) asked_at: Timestamp,
-    /// The holder read its clock between the question and the answer, so that clock lies between these two.
+    /// Bounds on the voter's clock, which it read at some point during the round trip.
     earliest: WallClock,
     latest: WallClock,
 }
@@ -36,9 +49,11 @@ impl Reading {
         Self { holder, asked_at, earliest, latest }
     }
 
-    /// Clocks that are in sync give exactly `own_us`, so runs lose no round trip. A wrong clock must not pull towards the later bound.
+    /// Estimates the voter's clock at `now`.
     fn unix_us(&self, now: Timestamp, own_us: u64) -> u64 {
         let earliest = self.earliest.unix_us(now);
+        // If our clock is within the bounds, use it, so that runs are not late by a round trip.
+        // Otherwise use the lower bound: clamping would let a fast local clock pull the result up.
         if (earliest..=self.latest.unix_us(now)).contains(&own_us) { own_us } else { earliest }
     }
 }
@@ -48,7 +63,7 @@ impl Reading {
 pub(crate) struct SeatClocks(BTreeMap<SeedName, Reading>);
 
 impl SeatClocks {
-    /// Those of holders whose clocks always show this member's time.
+    /// Returns readings in which every voter's clock always matches ours.
     #[cfg(test)]
     pub(crate) fn in_sync(view: &View) -> Self {
         let reading = |holder| Reading {
@@ -64,14 +79,16 @@ impl SeatClocks {
         self.0.get(seat)
     }
 
-    /// Takes a reading, unless a later question was answered first.
+    /// Stores a reading, unless one from a later request has already arrived.
     pub(crate) fn record(&mut self, seat: &SeedName, reading: Reading) {
         if self.get(seat).is_none_or(|known| known.asked_at <= reading.asked_at) {
             self.0.insert(seat.clone(), reading);
         }
     }
 
-    /// Keeps the reading of a lost seat only if it is right. A wrong one may have been corrected since, and would make a majority with
+    /// Drops the readings of removed seats, and wrong readings of voters that we no longer hear.
+    ///
+    /// Such a clock may have been corrected since. Its stale reading could form a majority with
     /// the next clock that goes wrong.
     //= docs/protocol.md#sc-12
     pub(crate) fn forget_wrong(
@@ -86,7 +103,7 @@ impl SeatClocks {
         });
     }
 
-    /// What the clocks show at `now`, as the member `me` with the clock `own` knows them.
+    /// Returns all known voters' clocks at `now`. If `me` is a voter, its seat uses `own`.
     pub(crate) fn read(&self, now: Timestamp, view: &View, me: &MemberId, own: WallClock) -> Clocks {
         let (own_us, timing) = (own.unix_us(now), view.timing());
         let times = view.seeds().names().iter().zip(view.holders()).filter_map(|(seat, holder)| {
@@ -114,8 +131,9 @@ pub(crate) struct Clocks {
     /// Unknown ones come last.
     latest_first: [Option<u64>; SEEDS_MAX],
     majority: usize,
-    /// T and R.
+    /// How far clocks may differ and still agree: T.
     tolerance_us: u64,
+    /// The safety margin for a schedule's start: the removal timeout, which exceeds T.
     margin_us: u64,
 }
 
@@ -133,16 +151,17 @@ impl Clocks {
         self.latest_first[self.majority - 1]
     }
 
-    /// Cluster time as this member tells it to owners.
+    /// Returns cluster time as adjusted by [`owners_time`] for jobs on this host.
     pub(crate) fn owners_time_us(&self) -> Option<u64> {
         let [cluster, own, t] =
             [self.cluster_time_us()?, self.own_us, self.tolerance_us].map(Duration::from_micros);
         Some(owners_time(cluster, own, t).as_micros() as u64)
     }
 
-    /// Where a schedule begins if nobody knows its past. One of the clocks that agree is right, and no right one is T ahead of it.
+    /// Returns a start time for a schedule without history, late enough to repeat no run.
     //= docs/protocol.md#sc-12
     pub(crate) fn beginning_us(&self) -> Option<u64> {
+        // One of the agreeing clocks is right, and no right clock is more than T ahead of it.
         Some(self.latest_agreed()?.saturating_add(self.margin_us))
     }
 
@@ -156,7 +175,8 @@ impl Clocks {
     pub(crate) fn own_error_us(&self, is_holder: bool) -> Option<i64> {
         let reference = match self.cluster_time_us()? {
             time if self.agree() => time,
-            // Nobody can tell which seed is right, so each is compared with another.
+            // No majority agrees, so we can't tell which clock is right. A non-voter reports no
+            // error, and a voter compares itself with a clock that disagrees.
             _ if !is_holder => self.own_us,
             _ if self.is_near_cluster_time(self.own_us) => self.latest_first[0]?,
             time => time,
@@ -169,6 +189,7 @@ impl Clocks {
         self.cluster_time_us().is_some_and(|time| time.abs_diff(unix_us) <= self.tolerance_us)
     }
 
+    /// Returns the latest clock that belongs to a majority of agreeing clocks.
     fn latest_agreed(&self) -> Option<u64> {
         self.latest_first.windows(self.majority).find_map(|clocks| {
             let (latest, earliest) = clocks[0].zip(clocks[self.majority - 1])?;

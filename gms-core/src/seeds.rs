@@ -1,4 +1,11 @@
-//! The seed list: the same at every member. Each entry is a seat with one vote.
+//! The seed list: the cluster's contact addresses, which are also its set of voters.
+//!
+//! Every member has the same list. Each entry is a seat, worth one vote, and the process at that
+//! address is a voting member. A quorum is a majority of all seats, including vacant ones.
+//!
+//! The list changes by one entry at a time, so that old and new majorities overlap. A restarted
+//! process may bring an old list. To tell which is newer, each list is stamped with the fencing
+//! token of the view that decided it.
 
 mod answers;
 
@@ -10,7 +17,7 @@ use crate::token::Token;
 
 pub use answers::{RecoveryRefusal, SeedChangeRefusal, SeedProgress};
 
-/// The port of a seed that names none.
+/// The port of a seed whose name has no port.
 pub const DEFAULT_PORT: u16 = 7790;
 /// The maximum number of seeds. More voters would slow every decision down.
 pub const SEEDS_MAX: usize = 9;
@@ -22,11 +29,11 @@ pub const SEED_BYTES_MAX: usize = 96;
 pub struct SeedName(String);
 
 impl SeedName {
-    /// Takes `HOST:PORT`, `IP:PORT` or `[IPV6]:PORT`; without a port it is [`DEFAULT_PORT`].
+    /// Parses `HOST:PORT`, `IP:PORT` or `[IPV6]:PORT`. The port defaults to [`DEFAULT_PORT`].
     ///
     /// # Errors
     ///
-    /// [`SeedError`]: what is wrong with it.
+    /// [`SeedError::Malformed`], with the reason.
     pub fn parse(text: &str) -> Result<Self, SeedError> {
         let error = |why| SeedError::Malformed { seed: text.into(), why };
         if text.starts_with("dns:") {
@@ -52,7 +59,7 @@ impl SeedName {
         if name.0.len() > SEED_BYTES_MAX { Err(error("is longer than 96 bytes")) } else { Ok(name) }
     }
 
-    /// The name of a process that is known by its address alone. `None` if nobody can send there.
+    /// Returns the name for a socket address, or `None` if its IP is unspecified or its port is 0.
     pub fn of_address(addr: std::net::SocketAddr) -> Option<Self> {
         let addr = crate::model::identity::canonical(addr);
         (!addr.ip().is_unspecified() && addr.port() != 0).then(|| Self(addr.to_string()))
@@ -74,18 +81,18 @@ impl SeedName {
         (host, port.parse().unwrap_or(DEFAULT_PORT))
     }
 
-    /// Whether it is `localhost` or a loopback address, which each host takes for itself.
+    /// Whether the host is `localhost` or a loopback address.
     pub fn is_loopback(&self) -> bool {
         self.address().map_or_else(|| self.host_and_port().0 == "localhost", |addr| addr.ip().is_loopback())
     }
 
-    /// Whether the text could have come from [`SeedName::parse`], for names that arrive from outside.
+    /// Validates a received name: whether [`SeedName::parse`] could have produced it.
     pub(crate) fn is_plausible(&self) -> bool {
         Self::parse(&self.0).is_ok_and(|parsed| parsed == *self)
     }
 }
 
-/// Names as a text for messages.
+/// Joins names with commas, for error messages.
 pub(crate) fn names(seeds: &[SeedName]) -> String {
     seeds.iter().map(SeedName::as_str).collect::<Vec<_>>().join(", ")
 }
@@ -113,7 +120,7 @@ pub enum SeedChange {
     Remove(SeedName),
 }
 
-/// Stands for the names of a seed list where only equality matters.
+/// A short hash of a seed list's names, for comparing lists.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct SeedsTag([u8; 4]);
 
@@ -134,19 +141,20 @@ pub enum SeedError {
     TooMany(usize),
 }
 
-/// A seed list and its age.
+/// A set of seeds, with a stamp that orders it among earlier and later lists.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct SeedList {
-    /// Sorted, each once.
+    /// Sorted, without duplicates.
     names: Vec<SeedName>,
     /// The token of the view that decided the list; [`Token::NONE`] for one from a command line.
     stamp: Token,
-    /// Whether an operator made it after a majority was lost for good: it replaces older lists, however different.
+    /// Whether an operator forced this list after a majority was permanently lost. It then
+    /// supersedes older lists, however different they are.
     is_recovered: bool,
 }
 
 impl SeedList {
-    /// A list as a user gives it; the order does not matter.
+    /// Creates a list without a stamp. Order and duplicates don't matter.
     ///
     /// # Errors
     ///
@@ -162,13 +170,13 @@ impl SeedList {
         }
     }
 
-    /// The same names, decided by the view with this token.
+    /// Returns a copy stamped with the token of the view that decided it.
     #[must_use]
     pub(crate) fn decided_by(&self, stamp: Token) -> Self {
         Self { stamp, ..self.clone() }
     }
 
-    /// The same names, with the age that they were stored with.
+    /// Restores the stamp and the recovery flag that were stored on disk.
     #[cfg(feature = "runtime")]
     pub(crate) fn restored(self, stamp: Token, is_recovered: bool) -> Self {
         Self { stamp, is_recovered, ..self }
@@ -203,12 +211,13 @@ impl SeedList {
         self.names.is_empty()
     }
 
-    /// The seat with this name.
+    /// Returns the index of the seat (the vote) with this name.
+    #[doc(alias = "vote")]
     pub fn seat(&self, name: &SeedName) -> Option<usize> {
         self.names.binary_search(name).ok()
     }
 
-    /// The list with one entry more or one less. `None` if it would be empty or too long, or nothing changes.
+    /// Applies `change`. Returns `None` if the result would be empty, too long or unchanged.
     //= docs/protocol.md#st-12
     pub fn changed(&self, change: &SeedChange) -> Option<Self> {
         let mut names = self.names.clone();
@@ -220,7 +229,7 @@ impl SeedList {
         (!list.is_empty() && !list.has_names_of(self)).then_some(list)
     }
 
-    /// The list without seeds that are lost for good, for survivors that know no token above `newest`.
+    /// Returns a recovered list without the `lost` seeds, stamped above the `newest` known token.
     //= docs/protocol.md#st-13
     pub(crate) fn recovered(&self, lost: &[SeedName], newest: Token) -> Self {
         let names = self.names.iter().filter(|name| !lost.contains(name)).cloned().collect::<Vec<_>>();
@@ -228,7 +237,8 @@ impl SeedList {
         Self { names, stamp, is_recovered: true }
     }
 
-    /// Whether this list takes the place of `other`: it is newer, and near or recovered.
+    /// Whether this list replaces `other`. It must be newer, and either recovered or
+    /// [near](Self::is_near).
     pub(crate) fn supersedes(&self, other: &Self) -> bool {
         self.stamp > other.stamp && (self.is_recovered || self.is_near(other))
     }
@@ -238,8 +248,8 @@ impl SeedList {
         self.names == other.names
     }
 
-    /// Whether the lists are equal or differ in one entry only, which one of them lacks. Majorities of two such lists
-    /// always share a seat.
+    /// Whether the lists are equal, or one has a single extra entry. Majorities of two such lists
+    /// always overlap.
     //= docs/protocol.md#st-1
     pub fn is_near(&self, other: &Self) -> bool {
         let lacks = |a: &Self, b: &Self| a.names.iter().filter(|name| b.seat(name).is_none()).count();
@@ -258,7 +268,7 @@ impl SeedList {
         self.names.iter().map(|name| name.0.len() + 1).sum()
     }
 
-    /// Whether a list from outside is one that could exist.
+    /// Validates a received list: its length, its names and their order.
     pub(crate) fn is_plausible(&self) -> bool {
         (1..=SEEDS_MAX).contains(&self.names.len())
             && self.names.iter().all(SeedName::is_plausible)

@@ -1,4 +1,11 @@
 //! Views: the numbered member lists that all members agree on, and the changes between them.
+//!
+//! A [`View`] is one immutable version of the cluster's state: its members, seed list, timing and
+//! role owners. Applying a [`Change`] yields the next view.
+//!
+//! Each entry of the seed list is a seat, worth one vote. The member at that address is the seat's
+//! holder, or voter. A majority of all seats, vacant ones included, decides each change. One voter,
+//! the coordinator, normally proposes it.
 
 mod change;
 pub(crate) mod decoded;
@@ -30,7 +37,7 @@ pub use change::{Change, ChangeError, Crashed, Expelled};
 pub(crate) use index::Index;
 pub(crate) use members::Having;
 
-/// Number of a view. A founder's first view is 1; 0 means none yet.
+/// A view's number. A cluster's first view is 1, and 0 means no view.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct ViewId(pub u64);
 
@@ -66,7 +73,7 @@ impl Digest {
         &self.0
     }
 
-    /// The first 8 bytes, as heads of messages carry them.
+    /// Returns the first 8 bytes, which message headers carry.
     pub const fn tag(&self) -> DigestTag {
         let b = &self.0;
         DigestTag([b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7]])
@@ -107,7 +114,7 @@ pub struct View {
     cluster: ClusterId,
     cluster_name: String,
     timing: Timing,
-    /// Where this cluster's tokens begin.
+    /// The base of this cluster's fencing tokens.
     pub(crate) epoch: u64,
     seeds: SeedList,
     roles: Arc<Rows>,
@@ -119,7 +126,8 @@ pub struct View {
     index: Arc<Index>,
 }
 
-/// What a founder decides alone: everything about the first view but its members.
+/// The bootstrap parameters of a cluster: everything in its first view but the members.
+#[doc(alias = "bootstrap")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Founding {
     /// The new cluster's id.
@@ -132,7 +140,7 @@ pub struct Founding {
     pub epoch: u64,
     /// The seed list.
     pub seeds: SeedList,
-    /// The founder.
+    /// The member that bootstraps the cluster and becomes its first coordinator.
     pub founder: MemberId,
 }
 
@@ -151,11 +159,12 @@ impl fmt::Display for View {
 }
 
 impl View {
-    /// The first view of a new cluster, or why these members can't be in one view.
+    /// Bootstraps a cluster: returns its first view.
     ///
     /// # Errors
     ///
     /// [`ChangeError`]: a record is malformed, or two clash.
+    #[doc(alias = "bootstrap")]
     pub fn founding(founding: Founding, members: Vec<Member>) -> Result<Self, ChangeError> {
         let Founding { cluster, cluster_name, timing, epoch, seeds, founder: coordinator } = founding;
         let nobody = Self {
@@ -177,7 +186,7 @@ impl View {
         nobody.apply(&first)
     }
 
-    /// Works out what is not on the wire, for a view that has no predecessor here.
+    /// Builds the lookup tables of a deserialized view.
     fn indexed(mut self) -> Self {
         let mut index = Index::new(&self.members, &self.seeds, &self.coordinator);
         index.requests = index.requests.with(std::iter::empty(), self.members.iter().map(|m| &m.member));
@@ -190,12 +199,12 @@ impl View {
         self.id
     }
 
-    /// The number: 1 for a cluster's first view. It begins again when a cluster is founded anew; [`View::token`] does not.
+    /// Returns the view's number. Unlike [`View::token`], it restarts at 1 after each bootstrap.
     pub const fn number(&self) -> u64 {
         self.id.0
     }
 
-    /// The fencing token: larger than that of every earlier view, also of clusters before this one.
+    /// Returns the fencing token, which exceeds those of all earlier views and earlier clusters.
     //= docs/protocol.md#st-10
     pub const fn token(&self) -> Token {
         Token(self.epoch.saturating_add(self.id.0))
@@ -206,32 +215,37 @@ impl View {
         &self.seeds
     }
 
-    /// The seed that was removed last, if the list was changed by that.
+    /// Returns the seed that the last change of the seed list removed, if it removed one.
     pub const fn retired_seed(&self) -> Option<&SeedName> {
         self.retired_seed.as_ref()
     }
 
-    /// How many seats there are, vacant ones included.
+    /// Returns the number of votes (seats), including vacant ones.
+    #[doc(alias = "votes")]
     pub const fn seats(&self) -> usize {
         self.seeds.len()
     }
 
-    /// The holder of each seat, in the order of the seed list; `None` for a vacant one.
+    /// Returns the voter in each seat, in the order of the seed list, or `None` for a vacant seat.
+    #[doc(alias = "voters")]
     pub fn holders(&self) -> impl Iterator<Item = Option<&Member>> {
         self.index.holders().map(|place| place.map(|place| &*self.members[place].member))
     }
 
-    /// Whether `id` holds a seat.
+    /// Whether `id` is a voting member, that is, holds a seat.
+    #[doc(alias = "is_voter")]
     pub fn is_holder(&self, id: &MemberId) -> bool {
         self.holders().flatten().any(|m| m.id == *id)
     }
 
-    /// How many seats are held by members for which `counts` holds.
+    /// Counts the votes of the members for which `counts` returns true.
+    #[doc(alias = "votes")]
     pub fn seats_of(&self, mut counts: impl FnMut(&MemberId) -> bool) -> usize {
         self.holders().flatten().filter(|m| counts(&m.id)).count()
     }
 
-    /// Whether members for which `counts` holds have a majority of the seats.
+    /// Whether the members for which `counts` returns true have a majority of all votes.
+    #[doc(alias = "quorum")]
     //= docs/protocol.md#st-2
     pub fn is_majority(&self, counts: impl FnMut(&MemberId) -> bool) -> bool {
         quorum::is_majority(self.seats_of(counts), self.seats())
@@ -273,27 +287,28 @@ impl View {
         self.wire_version().has(feature)
     }
 
-    /// The oldest member that keeps the feature from the cluster, if one does.
+    /// Returns the oldest member that does not support `feature`.
     pub(crate) fn member_without(&self, feature: Feature) -> Option<&Member> {
         if self.has(feature) { None } else { self.records().find(|m| !m.supports(feature)) }
     }
 
-    /// The members, oldest first. In a large view the first call copies the list, which [`View::records`] does not.
+    /// The members, oldest first. In a large view the first call copies the list, which
+    /// [`View::records`] does not.
     pub fn members(&self) -> &[ViewMember] {
         self.members.as_slice()
     }
 
-    /// The member at a place of the order.
+    /// Returns the member at this index.
     pub(crate) fn at(&self, place: usize) -> &ViewMember {
         &self.members[place]
     }
 
-    /// The records that have `what`, oldest first, without a pass over the others.
+    /// Returns the records with the property `what`, oldest first, without a full scan.
     pub(crate) fn records_having(&self, what: Having) -> impl Iterator<Item = &Member> + Clone {
         self.members.having(what).map(|(_, record)| record)
     }
 
-    /// The records, oldest first, without most of those that `other` has too.
+    /// Returns the records that may differ in `other`, oldest first. Some may be equal.
     pub(crate) fn records_apart_from<'a>(
         &'a self,
         other: &'a Self,
@@ -316,7 +331,8 @@ impl View {
         self.len() == 0
     }
 
-    /// Place of `id` in the order, 0 for the oldest.
+    /// Returns the index of `id` in the member list: 0 for the oldest.
+    #[doc(alias = "index")]
     pub fn place(&self, id: &MemberId) -> Option<usize> {
         self.index.place(id.short()).filter(|place| self.members[*place].member.id == *id)
     }
@@ -341,19 +357,22 @@ impl View {
         self.records().find(|m| m.name == name)
     }
 
-    /// The name of `id`, or the start of the id itself where it is no member.
+    /// Returns the name of `id`, or the first characters of the id for a non-member.
     pub fn name_of(&self, id: &MemberId) -> String {
         self.member(id).map_or_else(|| id.to_string()[..8].to_owned(), |m| m.name.clone())
     }
 
-    /// Returns the members that may coordinate, in order of succession. The coordinator comes first, then the
-    /// other voters (seat holders), oldest first.
+    /// Returns the members that may coordinate, in order of succession. The coordinator comes
+    /// first, then the other voters (seat holders), oldest first.
+    #[doc(alias = "succession")]
     //= docs/protocol.md#st-8
     pub fn office(&self) -> impl Iterator<Item = &Member> {
         self.index.office().map(|place| &*self.members[place].member)
     }
 
-    /// The position of `id` in the succession order: 0 for the coordinator, `None` if `id` holds no seat.
+    /// The position of `id` in the succession order: 0 for the coordinator, `None` if `id` holds no
+    /// seat.
+    #[doc(alias = "succession")]
     pub fn office_place(&self, id: &MemberId) -> Option<usize> {
         self.office().position(|m| m.id == *id)
     }
@@ -362,13 +381,14 @@ impl View {
     ///
     /// # Panics
     ///
-    /// If nobody holds a seat, which is true of no installed view.
+    /// If the view has no voter. Every installed view has one.
     pub fn coordinator(&self) -> &Member {
         self.office().next().expect("an installed view has holders in a majority of its seats")
     }
 
-    /// Whether a view from outside is one that could exist: no count of views gets into the upper half of the numbers.
+    /// Validates a received view: whether a correct cluster could have produced it.
     pub fn is_plausible(&self) -> bool {
+        // No real view number or epoch reaches the upper half of `u64`.
         !self.is_empty()
             && (1..=u64::MAX / 2).contains(&self.id.0)
             && self.timing.validate().is_ok()
@@ -390,12 +410,12 @@ impl View {
         claims.count() != self.holders().flatten().count()
     }
 
-    /// The record of `id`, to be shared.
+    /// Returns the shared pointer to the record of `id`.
     pub(crate) fn record(&self, id: &MemberId) -> Option<&Arc<Member>> {
         self.place(id).map(|place| &self.members[place].member)
     }
 
-    /// The places of its members: shared by what has a record of each of them.
+    /// Returns the lookup tables, which other per-member tables share.
     pub(crate) const fn index(&self) -> &Arc<Index> {
         &self.index
     }
@@ -407,8 +427,8 @@ impl View {
     }
 }
 
-/// A view as it is read: fields in the order of [`View`]'s, records by value, so that a decoder which bounds the memory
-/// of lists sees their size.
+/// A [`View`] as it is deserialized, with the fields in the same order. Records are held by value,
+/// because the decoder limits a list's memory by its element size.
 #[derive(Deserialize)]
 struct Unindexed {
     id: ViewId,

@@ -1,6 +1,10 @@
-//! A record as its difference from an earlier one.
+//! Encodes a member's record as a delta against an earlier version.
 //!
-//! The released frames can't gain variants, so a delta travels as a record that has no wishes and one extension.
+//! A record may list thousands of role requests (`wishes`), and each use of a lock changes it. A
+//! delta carries byte patches for those requests and the extensions, and a checksum of the result.
+//!
+//! The released message types can't gain variants. So a delta travels as a [`Member`] with no
+//! roles, an empty range of wire versions as a marker, and one extension that holds the patches.
 
 use crate::wire::decode::{read_large_value, value_bytes};
 use crate::wire::v2;
@@ -8,11 +12,11 @@ use crate::wire::v4::{self, Delta, Patch};
 
 use super::Member;
 
-/// With fewer bytes of wishes and extensions, a delta would save too little to be worth its time.
+/// Up to this many bytes of role requests and extensions, a delta saves too little.
 const WHOLE_BYTES_MAX: usize = 128;
 
 impl Member {
-    /// This record as a delta of `base`, if that is shorter.
+    /// Returns this record as a delta against `base`, if that is shorter.
     pub(crate) fn delta_of(&self, base: &Self) -> Option<Self> {
         let wishes = value_bytes(&self.roles);
         let whole_bytes = wishes.len() + self.extension_bytes();
@@ -35,12 +39,13 @@ impl Member {
         self.wire == v4::NO_VERSIONS
     }
 
-    /// Whether this is a delta of a newer record than `known`.
+    /// Whether this is a delta whose base is newer than `known`.
     pub(crate) fn is_delta_beyond(&self, known: &Self) -> bool {
         self.delta().is_some_and(|delta| delta.base != known.version && !known.is_newer_than(delta.base))
     }
 
-    /// The record that this delta makes of `base`, if that is its base. It takes its bytes from `room`.
+    /// Applies this delta to `base`, and deducts the output's size from the budget `room`.
+    /// Returns `None` if the base is wrong, the budget is exceeded, or the result is invalid.
     pub(crate) fn expand(&self, base: &Self, room: &mut usize) -> Option<Self> {
         let delta = self.delta().filter(|delta| delta.base == base.version)?;
         let wishes = delta.wishes.apply(&value_bytes(&base.roles), room)?;

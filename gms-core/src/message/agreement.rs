@@ -1,4 +1,7 @@
-//! What frames about agreement carry: ballots, refusals, fences, decided changes.
+//! The payloads of the messages that decide and distribute views (the agreed member lists).
+//!
+//! Each view is one instance of Paxos, whose value is a change to the previous view, the base.
+//! Removing a silent member first needs a majority of removal votes, called "fences" on the wire.
 
 use std::time::Duration;
 
@@ -9,14 +12,15 @@ use crate::view::{Change, Digest, View, ViewId};
 
 use super::CheckId;
 
-/// A proposal's rank: by round, and within a round the earlier place in office is the higher ballot.
+/// A Paxos ballot. Ballots are ordered by round; within a round, the lower `place` wins.
 ///
-/// Round 0 belongs to the coordinator that the base names, and needs no phase 1.
+/// Round 0 belongs to the base view's coordinator, and needs no phase 1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub struct Ballot {
     /// The round.
     pub round: u32,
-    /// Place of the proposer in the order of office of the base.
+    /// The proposer's index in the base view's coordinator succession: 0 for the coordinator.
+    #[doc(alias = "index")]
     pub place: u32,
 }
 
@@ -32,30 +36,32 @@ impl PartialOrd for Ballot {
     }
 }
 
-/// Why a promise or an acceptance is not given.
+/// Why a voter rejects a ballot.
+#[doc(alias = "rejection")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Refusal {
     /// A higher ballot was promised.
     Promised(Ballot),
-    /// The view is another one: the number held.
+    /// The voter has installed a different view, with this number.
     OtherView(ViewId),
 }
 
-/// Why a member says that a view is unfinished.
+/// Why a member needs a new view to clear the votes of an abandoned decision.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum UnfinishedReason {
-    /// The member accepted a change and has seen no install.
+    /// The member accepted a change, but has not received the resulting view.
     Accepted,
-    /// The member granted a fence long ago.
+    /// The member granted a removal vote long ago.
     Fenced,
-    /// The member is isolated although it hears a majority.
+    /// The member hears a majority but lacks its acks, perhaps because of removal votes against it.
     Isolated,
 }
 
-/// A member that a proposer wants to remove for silence.
+/// The subject of a removal vote: a member that a proposer wants to remove for silence.
+#[doc(alias = "removal vote")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FenceTarget {
-    /// The member to fence.
+    /// The suspect.
     pub member: MemberId,
     /// The final check that found the member silent.
     pub check: CheckId,
@@ -77,11 +83,12 @@ pub struct Decided {
 pub enum Installation {
     /// Decided changes, oldest first, each the base of the next.
     Changes(Vec<Decided>),
-    /// A whole view, for a joiner or somebody too far behind.
+    /// A full view, for a joiner or a member that is too far behind.
     Whole {
         /// The view.
         view: Box<View>,
-        /// How long nobody in this cluster may act yet, as of sending.
+        /// What remains of the cluster's startup grace period, in which no member may act.
+        #[doc(alias = "startup grace period")]
         rest: Duration,
     },
 }

@@ -1,4 +1,6 @@
-//! What members ask of the coordinator: that the next view says something else than the installed one.
+//! The requests that members send to the coordinator, which proposes the next view.
+//!
+//! They have no response. The sender sees the result in a later view (the agreed cluster state).
 
 use std::sync::Arc;
 
@@ -11,25 +13,25 @@ use crate::view::{Expelled, ViewId};
 
 use super::UnfinishedReason;
 
-/// A request for a change in the next view. The sender repeats it until a view answers it.
+/// A request for a change in the next view. The sender repeats it until a view fulfils it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::EnumCount, strum::IntoStaticStr)]
 pub enum ChangeRequest {
-    /// This member leaves, by its own wish.
+    /// The sender wants to leave.
     Leave(MemberId),
-    /// A member is out, because an operator wants it.
+    /// An operator wants a member removed.
     Remove(Expelled),
-    /// A member has a new record, by its own word.
+    /// The sender wants to update its own record.
     Update(Arc<Member>),
-    /// The cluster has other seeds, because an operator wants it.
+    /// An operator wants to change the seed list, which is the set of voters.
     ChangeSeeds {
         /// The seed to add or remove.
         change: SeedChange,
-        /// Seeds of which the operator says that they will start with the cluster's list.
+        /// Seeds that are down, but that the operator confirms will start with the cluster's list.
         confirmed: Vec<SeedName>,
     },
-    /// A role's owner is to hand it over, because an operator wants it.
+    /// An operator wants a role (a job, lock or shard) handed over to another member.
     MoveRole(Move),
-    /// Anything: the installed view is half-decided, and only another one ends that.
+    /// The sender needs a new view, even an empty one, to clear the votes of an abandoned decision.
     Unfinished {
         /// The member's view.
         base: ViewId,

@@ -1,11 +1,14 @@
-//! The final check's question and answer on a fresh connection.
+//! The request and response of a probe, which tests a suspect or a joiner on a fresh connection.
+//!
+//! The request names one incarnation (one run of a process). A restarted process has a new id, so
+//! its response proves that the old one is dead.
 
 use serde::{Deserialize, Serialize};
 
 use crate::member::{ClusterId, MemberId};
 use crate::view::ViewId;
 
-/// The final check's question on a fresh connection; understood by strangers.
+/// Asks whether the process at an address is `target`. Non-members respond too.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckRequest {
     /// The checker's cluster.
@@ -16,7 +19,8 @@ pub struct CheckRequest {
     pub view: ViewId,
 }
 
-/// The answer to a [`CheckRequest`].
+/// The response to a [`CheckRequest`].
+#[doc(alias = "response")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum CheckAnswer {
@@ -24,7 +28,8 @@ pub enum CheckAnswer {
     Ok,
     /// The responder is another incarnation, with this id.
     Other(MemberId),
-    /// The responder is the target, but its application is unhealthy.
+    /// The responder is the target, but its application is hung or unhealthy.
+    #[doc(alias = "hung")]
     Sick,
     /// The responder is the target, but belongs to another cluster than the checker.
     Elsewhere,

@@ -1,4 +1,10 @@
-//! The datagrams: heartbeats, accusations, verification, discovery.
+//! The messages that travel as datagrams: failure detection and discovery.
+//!
+//! A member that misses a peer's heartbeats sends it a heartbeat request. Without a response, it
+//! sends a suspect report (an "accusation") to the coordinator. The coordinator runs a final check,
+//! and has other members verify the suspect, like SWIM's indirect probes.
+//!
+//! For discovery, a joiner asks the seeds (the configured voters) for the coordinator.
 
 use std::time::Duration;
 
@@ -28,25 +34,28 @@ pub enum Answers {
     Nothing,
     /// The heartbeat answers this request.
     Request(RequestId),
-    /// The heartbeat confirms that this accusation arrived.
+    /// The heartbeat acknowledges this suspect report.
+    #[doc(alias = "suspect report")]
     Accusation(AccusationId),
 }
 
-/// One accused member in [`DatagramBody::SuspectMembers`].
+/// One suspect in [`DatagramBody::SuspectMembers`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SuspectRequest {
-    /// The accused.
+    /// The suspect.
     pub member: MemberId,
     /// Why the member is suspected.
     pub reason: Reason,
-    /// How long the accuser has not heard from the accused.
+    /// How long the reporter has not heard from the suspect.
     pub silent_for: Duration,
     /// The incarnation that answered at its address, for [`Reason::Replaced`].
     pub replaced_by: Option<MemberId>,
 }
 
-/// When a question was asked, on the asker's clock: it comes back with the answer, so that the asker knows how old that is and
-/// need not remember its questions. Nothing where nobody asked.
+/// The send time of a discovery request, on the requester's clock.
+///
+/// The response repeats it, which shows how fresh that is. It is 0 in an unsolicited response.
+#[doc(alias = "request time")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct Asked(pub u64);
 
@@ -57,17 +66,18 @@ pub struct ClusterInfo {
     pub cluster_name: String,
     /// The sender's own incarnation.
     pub sender: MemberId,
-    /// When the question was asked that this answers.
+    /// The send time of the request to which this responds.
     pub asked: Asked,
-    /// The seat in which the sender sits.
+    /// The sender's vote, as an index into `seeds`, or `None` if it is not a seed.
+    #[doc(alias = "vote")]
     pub seat: Option<u8>,
-    /// The sender's seed list, in which `seat` counts.
+    /// The sender's seed list.
     pub seeds: SeedList,
-    /// The largest token that the sender knows.
+    /// The largest fencing token that the sender knows.
     pub token: Token,
     /// The sender's wall clock, in microseconds since 1970.
     pub unix_us: u64,
-    /// How long others may still act on the lease of the cluster that the sender left last.
+    /// How long members of the sender's previous cluster may still hold a lease.
     pub lease_left: Duration,
     /// The sender's cluster, if it is in one.
     pub membership: Option<Membership>,
@@ -84,48 +94,52 @@ pub struct Membership {
     pub endpoint: Endpoint,
     /// Number of the sender's view.
     pub view: ViewId,
-    /// Whether the sender is without contact to a majority of the seats.
+    /// Whether the sender has lost contact with a majority of the voters.
     pub isolated: bool,
 }
 
 /// Bodies of datagrams.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::EnumCount, strum::IntoStaticStr)]
 pub enum DatagramBody {
-    /// Member to its recipients every `heartbeat_interval`; asked member to the asker. Not answered.
+    /// A sign of life, sent every `heartbeat_interval` and on request. It has no response.
     Heartbeat {
-        /// The request or accusation that the heartbeat answers, if any.
+        /// The request or suspect report that the heartbeat responds to, if any.
         answers: Answers,
     },
-    /// Checker to suspect. That incarnation answers with a heartbeat, if it is healthy.
+    /// Requests a heartbeat. The target responds if it is healthy.
     HeartbeatRequest {
         /// The incarnation asked.
         target: MemberId,
-        /// The question's id.
+        /// The request's id.
         request: RequestId,
         /// Why the sender asks for a heartbeat.
         reason: Reason,
     },
-    /// Accuser to probable coordinators and to the suspects. The coordinator answers with a heartbeat that names
-    /// the accusation, the suspects with a heartbeat.
+    /// A suspect report, sent to the likely coordinators and to the suspects. The coordinator
+    /// acknowledges it with a heartbeat that names the report. Live suspects send a heartbeat too.
     SuspectMembers {
-        /// The accusation's id.
+        /// The report's id.
         accusation: AccusationId,
-        /// The accused, at most [`SUSPECT_REQUESTS_PER_DATAGRAM`](super::SUSPECT_REQUESTS_PER_DATAGRAM) in a datagram.
+        /// The suspects, at most
+        /// [`SUSPECT_REQUESTS_PER_DATAGRAM`](super::SUSPECT_REQUESTS_PER_DATAGRAM).
         requests: Vec<SuspectRequest>,
     },
-    /// Coordinator to all: a suspicion is cleared. Never counts as contact with the member. Not answered.
+    /// The coordinator's announcement that a suspect is alive. Being second-hand, it does not count
+    /// as contact with that member. It has no response.
     FinalCheckPassed {
         /// The suspect that answered.
         member: MemberId,
     },
-    /// Coordinator to verifier: look for yourself. Answered by [`DatagramBody::VerifyReply`].
+    /// The coordinator's request that another member test a suspect. The response is
+    /// [`DatagramBody::VerifyReply`].
     VerifyRequest {
         /// The final check.
         check: CheckId,
         /// The member to check.
         suspect: MemberId,
     },
-    /// Verifier to coordinator. With check 0, a report to the holders about an owner. Not answered.
+    /// The result of that test. With check id 0, it instead reports to the voters that a role's
+    /// owner can't work. It has no response.
     VerifyReply {
         /// The final check.
         check: CheckId,
@@ -134,7 +148,7 @@ pub enum DatagramBody {
         /// The result of the verifier's check.
         finding: Finding,
     },
-    /// Joiner to seed, padded to the answer's size. Answered by [`DatagramBody::Coordinator`].
+    /// A discovery request to a seed. The response is [`DatagramBody::Coordinator`].
     FindCoordinator {
         /// The name of the cluster that the joiner looks for.
         cluster_name: String,
@@ -144,12 +158,13 @@ pub enum DatagramBody {
         asked: Asked,
         /// The joiner's seed list.
         seeds: SeedList,
-        /// Zeros, so that an answer is never larger than the question.
+        /// Padding to the size of the response, which prevents amplification attacks.
         padding: Zeros,
     },
-    /// Anyone asked, to the asker. Not answered.
+    /// The response to a discovery request.
     Coordinator(Box<ClusterInfo>),
-    /// Member to a stranger that speaks as a member: a reason to ask, no verdict. Rate limited. Not answered.
+    /// Notifies a process that it is not in the sender's view. This is only a hint to fetch that
+    /// view. It is rate limited, and has no response.
     NotAMember {
         /// The sender's view.
         view: ViewId,
@@ -157,7 +172,7 @@ pub enum DatagramBody {
 }
 
 impl DatagramBody {
-    /// The message's name, as in the catalogue.
+    /// Returns the message's name, as in `docs/protocol.md`.
     pub fn name(&self) -> &'static str {
         self.into()
     }

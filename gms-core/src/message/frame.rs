@@ -1,4 +1,11 @@
-//! The frames: fences, founding, joining, agreement, installation.
+//! Frames: the messages that travel on reliable streams.
+//!
+//! They cover joining, deciding the next view (the agreed member list) by Paxos, and distributing
+//! it. `base` is always the view whose successor is being decided.
+//!
+//! A silent suspect first fails the coordinator's final check. Its removal then needs removal votes
+//! from a majority of the voters. On the wire such a vote is a "fence": the voter has not heard the
+//! suspect for the removal timeout, and stops renewing its lease. It is not a fencing token.
 
 use std::time::Duration;
 
@@ -26,47 +33,51 @@ pub struct Frame {
 /// Bodies of frames.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::EnumCount, strum::IntoStaticStr)]
 pub enum FrameBody {
-    /// Accuses members, like the datagram of the same name, but with the whole list.
+    /// A suspect report, like the datagram of the same name, but with the whole list.
     SuspectMembers {
-        /// The accusation's id.
+        /// The report's id.
         accusation: AccusationId,
-        /// The accused.
+        /// The suspects.
         requests: Vec<SuspectRequest>,
     },
-    /// Proposer to holders of seats: may these be removed for silence? Answered by `Fenced`, `NotYet` or `Heard` per member.
+    /// Requests a voter's removal votes. It responds `Fenced`, `NotYet` or `Heard` for each
+    /// suspect.
+    #[doc(alias = "removal vote")]
     Fence {
         /// The view whose successor is being decided.
         base: ViewId,
         /// Digest of the base view.
         base_digest: Digest,
-        /// The members to fence.
+        /// The suspects to remove.
         members: Vec<FenceTarget>,
     },
-    /// Member to proposer: granted, until a newer view.
+    /// Grants a removal vote, which stays in force until the next view.
+    #[doc(alias = "removal vote")]
     Fenced {
-        /// The base of the fence.
+        /// The view in which the vote was requested.
         base: ViewId,
-        /// The fenced member.
+        /// The suspect.
         member: MemberId,
         /// The final check named in the request.
         check: CheckId,
     },
-    /// Member to proposer: not silent for long enough here; will be granted unasked after this time.
+    /// Defers a removal vote. If the suspect stays silent, the voter grants it later by itself.
     NotYet {
-        /// The base of the fence.
+        /// The view in which the vote was requested.
         base: ViewId,
-        /// The member that the proposer asked to fence.
+        /// The suspect.
         member: MemberId,
         /// The final check named in the request.
         check: CheckId,
-        /// The time left until the sender can grant the fence.
+        /// The time left until the sender can grant the vote.
         left: Duration,
     },
-    /// Member to proposer: heard since the final check began. The proposer clears the member.
+    /// Reports that the voter has heard the suspect since the final check started. The proposer
+    /// drops its suspicion.
     Heard {
-        /// The base of the fence.
+        /// The view in which the vote was requested.
         base: ViewId,
-        /// The member that the proposer asked to fence.
+        /// The suspect.
         member: MemberId,
         /// The final check named in the request.
         check: CheckId,
@@ -84,8 +95,8 @@ pub enum FrameBody {
     },
     /// Answers a search for the coordinator, like the datagram of the same name.
     Coordinator(ClusterInfo),
-    /// Joiner to coordinator. Answered by `Install` or `JoinRefused`, or by `Coordinator` where somebody else is. Also among
-    /// processes that are in no cluster: the first of them founds one with those who asked it.
+    /// A join request. The coordinator responds with `Install`, `Admitted` or `JoinRefused`, and
+    /// other members redirect with `Coordinator`. Seeds also exchange it to bootstrap a cluster.
     Join {
         /// The name of the cluster to join.
         cluster_name: String,
@@ -96,15 +107,15 @@ pub enum FrameBody {
         /// The joiner's seed list.
         seeds: SeedList,
     },
-    /// Coordinator to joiner: the join is refused.
+    /// Rejects a join request.
     JoinRefused {
-        /// Why the join was refused.
+        /// Why the request was rejected.
         reason: JoinRefusal,
     },
-    /// Member to coordinator, and to all holders of seats if no view answers it.
+    /// Requests a view change from the coordinator. Retries go to all voters.
     Request(ChangeRequest),
-    /// Paxos phase 1a, which the literature calls *Prepare*: a new coordinator asks the voters for a promise.
-    /// Answered by `Promised` or `Refused`.
+    /// Paxos phase 1a, which the literature calls *Prepare*: a new coordinator asks the voters for
+    /// a promise. Answered by `Promised` or `Refused`.
     #[doc(alias = "phase 1a")]
     Promise {
         /// The coordinator's ballot.
@@ -124,8 +135,8 @@ pub enum FrameBody {
         /// The change accepted before, and in which ballot.
         accepted: Option<(Ballot, Change)>,
     },
-    /// Paxos phase 2a, which the literature calls *Accept*: the coordinator asks the voters to accept a change.
-    /// Despite its name, this is not phase 1. Answered by `Accepted` or `Refused`.
+    /// Paxos phase 2a, which the literature calls *Accept*: the coordinator asks the voters to
+    /// accept a change. Despite its name, this is not phase 1. Answered by `Accepted` or `Refused`.
     #[doc(alias("Accept", "phase 2a"))]
     Prepare {
         /// The coordinator's ballot.
@@ -141,13 +152,14 @@ pub enum FrameBody {
         /// The view whose successor is being decided.
         base: ViewId,
     },
-    /// Member to coordinator: neither promised nor accepted.
+    /// A voter's rejection of a ballot, in either phase.
+    #[doc(alias = "rejected")]
     Refused {
-        /// The ballot refused.
+        /// The rejected ballot.
         ballot: Ballot,
-        /// The base view of the refused request.
+        /// The base view of the rejected request.
         base: ViewId,
-        /// Why the ballot was refused.
+        /// Why the ballot was rejected.
         why: Refusal,
     },
     /// Acknowledges an `Install`, so that its sender can release leaving members.
@@ -162,8 +174,8 @@ pub enum FrameBody {
         /// The number of the sender's current view.
         held: ViewId,
     },
-    /// Coordinator to joiner, in place of a view that is too large for it to send to all who join: it is a member. The
-    /// joiner asks the giver, by `Join`.
+    /// Notifies a joiner that it is a member, when the view is too large for the coordinator to
+    /// send to every joiner. The joiner fetches it by sending `Join` to `giver`.
     Admitted {
         /// The view that contains the joiner.
         view: ViewId,
@@ -175,7 +187,7 @@ pub enum FrameBody {
 }
 
 impl FrameBody {
-    /// The message's name, as in the catalogue.
+    /// Returns the message's name, as in `docs/protocol.md`.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Request(request) => request.into(),

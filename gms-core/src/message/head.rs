@@ -1,4 +1,7 @@
-//! What every message begins with: who speaks to whom, in what state, and what was last received.
+//! The header of every message: sender, recipient, the sender's state, and an ack.
+//!
+//! Acks ("echoes") prove two-way contact. A member keeps its lease only while a majority of the
+//! voters acks its recent datagrams. The view number lets a recipient notice that it is behind.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,21 +9,22 @@ use crate::member::{ClusterTag, ShortId};
 use crate::view::{DigestTag, ViewId};
 use crate::wire::WireVersion;
 
-/// Facts about the sender's state that every message tells.
+/// The sender's state, as reported in every message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Hash, Serialize, Deserialize)]
 pub struct Flags {
-    /// Without two-way contact to a majority.
+    /// The sender has no two-way contact with a majority of the voters.
     pub isolated: bool,
-    /// The sender's application is unhealthy.
+    /// The sender's application is hung or unhealthy.
+    #[doc(alias = "hung")]
     pub sick: bool,
-    /// A coordinator that loses too much time to pauses.
+    /// The sender is a coordinator that loses too much time to process pauses.
     pub paused: bool,
     /// The sender has asked to leave.
     pub leaving: bool,
 }
 
 impl Flags {
-    /// The names of those that are set, for traces.
+    /// Returns the names of the flags that are set, for traces.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
         let Self { isolated, sick, paused, leaving } = self;
         let all = [(isolated, "isolated"), (sick, "sick"), (paused, "paused"), (leaving, "leaving")];
@@ -28,16 +32,18 @@ impl Flags {
     }
 }
 
-/// The newest datagram received from the recipient, and how long ago.
+/// An ack of the newest datagram received from the recipient.
+#[doc(alias("ack", "acknowledgement"))]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct Echo {
-    /// The sequence number being echoed.
+    /// The acknowledged sequence number.
     pub number: u64,
-    /// Time since it was read from the socket, in microseconds; the largest value stands for longer.
+    /// Microseconds since that datagram was read from the socket. Saturates at `u32::MAX`.
     pub age_us: u32,
 }
 
-/// What every message begins with. The default is the head of a process in no cluster: name only what differs from it.
+/// A message header. The default is that of a process in no cluster.
+#[doc(alias = "header")]
 #[derive(Clone, PartialEq, Eq, Debug, Default, Hash)]
 pub struct Head {
     /// The wire version of the message.
@@ -46,16 +52,17 @@ pub struct Head {
     pub cluster: ClusterTag,
     /// The sender's incarnation.
     pub sender: ShortId,
-    /// The incarnation meant, all zero where the sender does not know it.
+    /// The recipient's incarnation, or all zeros if the sender does not know it.
     pub recipient: ShortId,
     /// The sender's installed view.
     pub view: ViewId,
-    /// The change that it has accepted for that view.
+    /// The digest of the next view, if the sender has accepted a Paxos proposal for it.
     pub accepted: Option<DigestTag>,
     /// The sender's state.
     pub flags: Flags,
-    /// Count of datagrams (on streams: of frames) to this recipient, from 1; 0 to strangers.
+    /// The sequence number per recipient, from 1, or 0 to a non-member. Datagrams and frames are
+    /// counted separately.
     pub number: u64,
-    /// What the sender last received from this recipient.
+    /// The ack of the last datagram from this recipient.
     pub echo: Option<Echo>,
 }

@@ -1,20 +1,21 @@
-//! Numbers that name questions, so that an answer is matched to what was asked.
+//! Ids that match the failure detector's responses to its requests.
 
 use serde::{Deserialize, Serialize};
 
-/// Defines a newtype over a number drawn at random or counted, so that ids of different kinds can't be mixed.
+/// Defines a newtype for each kind of id, so that they can't be mixed up.
 macro_rules! id_type {
-    ($(#[$doc:meta] $name:ident)*) => {$(
-        #[$doc]
+    ($($(#[$doc:meta])+ $name:ident)*) => {$(
+        $(#[$doc])+
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
         pub struct $name(pub u64);
     )*};
 }
 id_type! {
-    /// Names one heartbeat request; drawn at random, so that an old answer can't pass for a new one.
+    /// Identifies a heartbeat request. It is random, so that an old response can't pass for new.
     RequestId
-    /// Names one accusation of one accuser.
+    /// Identifies one of a member's suspect reports.
+    #[doc(alias = "suspect report")]
     AccusationId
-    /// Names one final check of one checker.
+    /// Identifies one of a member's final checks, the last test of a suspect before its removal.
     CheckId
 }

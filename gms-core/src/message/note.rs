@@ -1,11 +1,14 @@
-//! The notes: what members of one view tell each other from wire version 3 on.
+//! Notes: the extensible family of messages between members, from wire version 3 on.
 //!
-//! The released enums of datagrams and frames can't gain variants. Notes can, without another wire version.
+//! The released enums of datagrams and frames can't gain variants. Notes can, without a new wire
+//! version, because receivers ignore unknown ones. They carry snapshots, application requests,
+//! reports about roles (jobs and locks), and fragments of messages when streams are blocked.
 
 use super::Head;
 use crate::model::secret::StoppedTurn;
 
-/// A message between two members of one view. It is no contact, and its head has no number and no echo.
+/// A message between two members of one view. The failure detector does not count it as a sign of
+/// life, and its header has no sequence number or ack.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Note {
     /// The header: sender, recipient and the sender's state.
@@ -18,40 +21,40 @@ pub struct Note {
 #[derive(Clone, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[non_exhaustive]
 pub enum NoteBody {
-    /// Holder to holder. Answered by `Memo`.
+    /// One voter's request for another's snapshot. The response is `Memo`.
     AskMemo,
-    /// What a seed remembers of an earlier cluster.
+    /// A voter's encoded snapshot of an earlier cluster.
     Memo(Vec<u8>),
-    /// A question of the sender's application. Answered by `Answer`.
+    /// A request from the sender's application. The response is `Answer`.
     Ask {
-        /// The question's id, which the answer repeats.
+        /// The request's id, which the response repeats.
         id: u64,
-        /// The question.
+        /// The request's payload.
         bytes: Vec<u8>,
     },
-    /// The answer of the sender's application.
+    /// A response from the sender's application.
     Answer {
-        /// The question's id.
+        /// The request's id.
         id: u64,
-        /// The answer.
+        /// The response's payload.
         bytes: Vec<u8>,
     },
-    /// Part of an encoded frame or note, in a datagram.
+    /// An unacknowledged fragment of an encoded frame or note, sent as a datagram.
     Piece {
-        /// Names the message. Later ones have larger ids.
+        /// The message's id. Later messages have larger ids.
         id: u64,
-        /// The place of this piece, from 0.
+        /// The index of this piece, from 0.
         index: u8,
         /// How many pieces the message has.
         count: u8,
         /// Its part of the message.
         bytes: Vec<u8>,
     },
-    /// Part of a message that is too long for pieces, in a datagram. Answered by `SegmentAck`.
+    /// A fragment of a message that is too long for pieces. `SegmentAck` acknowledges it.
     Segment {
-        /// Names the message. Later ones have larger ids.
+        /// The message's id. Later messages have larger ids.
         id: u64,
-        /// The place of this segment, from 0.
+        /// The index of this segment, from 0.
         index: u16,
         /// How many segments the message has.
         count: u16,
@@ -65,11 +68,11 @@ pub enum NoteBody {
         /// The index of the acknowledged segment, from 0.
         index: u16,
     },
-    /// The sender gets the recipient's datagrams only on streams.
+    /// The recipient's datagrams reach the sender only when they are tunnelled through a stream.
     NoDatagrams,
-    /// Owner to holders: no view takes the record that has news of this role.
+    /// An owner's report to the voters that its update for this role is not getting into a view.
     Stuck(String),
-    /// Any member to holders and owners: clients say that these turns have stopped.
+    /// A report to voters and owners that clients have stopped work in these terms of ownership.
     Stopped(Vec<StoppedTurn>),
     /// A note of a later build. It is ignored.
     Unknown {
@@ -81,7 +84,7 @@ pub enum NoteBody {
 }
 
 impl NoteBody {
-    /// The message's name, as in the catalogue.
+    /// Returns the message's name, as in `docs/protocol.md`.
     pub fn name(&self) -> &'static str {
         self.into()
     }

@@ -1,23 +1,26 @@
-//! Why a join is refused.
+//! The reasons for rejecting a join request.
+//!
+//! The joiner receives one, shows it to its user, and either retries or gives up.
 
 use serde::{Deserialize, Serialize};
 
 use crate::config::{MEMBERS_MAX, TimingConflict};
 use crate::wire::{WireVersion, WireVersions};
 
-/// Why a join is refused.
+/// Why a join request was rejected.
+#[doc(alias = "rejection")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum JoinRefusal {
     /// The member asked belongs to another cluster.
     #[error("this is cluster {0:?}: ask a member of your own cluster, or change the cluster name")]
     ClusterName(String),
-    /// The joiner sets timing otherwise than the cluster has it.
+    /// The joiner's timing settings conflict with the cluster's.
     #[error("{0}")]
     Timing(TimingConflict),
     /// A live member has the name.
     #[error("the name {0:?} is in use by a live member: choose another, or stop that member first")]
     NameInUse(String),
-    /// A member that is silent has the name; it may be out soon.
+    /// A silent member has the name. It may be removed soon.
     #[error("the name {0:?} is held by a member that does not answer at the moment")]
     NameHeldBySilent(String),
     /// A live member has the address.
@@ -36,13 +39,13 @@ pub enum JoinRefusal {
         /// The cluster's seeds.
         cluster: String,
     },
-    /// A living member holds the joiner's seat.
+    /// A live member has the joiner's seat: its entry in the seed list, and so its vote.
     #[error("the seed {0} is another process that is running: start one process at each seed's name")]
     SeatTaken(String),
-    /// The first 8 bytes of the joiner's id are those of a member: the joiner draws a new one and asks again.
+    /// The first 8 bytes of the joiner's id match a member's. The joiner retries with a new id.
     #[error("another member has the same short id")]
     IdInUse,
-    /// The member asked cannot admit anybody now.
+    /// The recipient has no quorum, so it can't admit members now.
     #[error("the member asked has no contact to a majority of the seeds")]
     Isolated,
     /// Nothing came back from the address that the joiner advertises.

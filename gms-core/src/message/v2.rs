@@ -1,4 +1,7 @@
-//! What wire version 2 says with the messages of version 1, whose public types can't gain variants.
+//! Two messages of wire version 2, encoded as special cases of version 1 messages.
+//!
+//! The released message enums can't gain variants. Each new message therefore reuses an old variant
+//! with values that older builds ignore.
 
 use crate::evidence::Finding;
 use crate::member::{Member, MemberId};
@@ -13,7 +16,7 @@ use super::ids::CheckId;
 const UNASKED: CheckId = CheckId(0);
 
 impl DatagramBody {
-    /// Tells a holder that `owner` can't do its work.
+    /// Builds a report to a voter that `owner` can't work on its roles (jobs and locks).
     pub(crate) const fn absence_report(owner: MemberId) -> Self {
         Self::VerifyReply { check: UNASKED, suspect: owner, finding: Finding::Silent }
     }
@@ -28,7 +31,8 @@ impl DatagramBody {
 }
 
 impl FrameBody {
-    /// Asks `member` to take a seat. An older build ignores a new record that its own member did not send.
+    /// Builds a request that `member` take a seat, and so become a voter. An older build ignores
+    /// it, because a member may update only its own record.
     pub(crate) fn seat_offer(member: &Member, seat: &SeedName) -> Self {
         let offer =
             Member { seat: Some(seat.clone()), ..Member::new(member.id, &member.name, member.endpoint) };

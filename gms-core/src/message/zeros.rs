@@ -1,4 +1,6 @@
-//! Zeros that only make a message longer.
+//! Padding for discovery requests.
+//!
+//! A request must be as large as its response, so that a forged source address amplifies nothing.
 
 use std::fmt;
 
@@ -18,7 +20,7 @@ impl Serialize for Zeros {
         if serializer.is_human_readable() {
             return self.0.serialize(serializer);
         }
-        // More do not fit into a datagram, and neither does a head with as many.
+        // Capping hides no error: with its header, such a datagram is too large either way.
         serializer.serialize_bytes(&ZEROS[..self.0.min(ZEROS.len())])
     }
 }

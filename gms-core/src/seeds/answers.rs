@@ -1,4 +1,7 @@
-//! What an operator is told who changes the seed list, or recovers without some seeds.
+//! The progress reports and errors of an operator's changes to the seed list.
+//!
+//! Each seed has a seat, worth one vote. A working cluster changes the list one entry at a time.
+//! Recovery instead drops seeds without a vote, after a majority of them is permanently lost.
 
 use std::fmt;
 
@@ -6,19 +9,19 @@ use crate::model::identity::MemberId;
 
 use super::{SEEDS_MAX, SeedChange, SeedName, names};
 
-/// How far [`Gms::step_seeds`](crate::Gms::step_seeds) has come. It prints as a sentence.
+/// The progress of [`Gms::step_seeds`](crate::Gms::step_seeds). It prints as a sentence.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum SeedProgress {
     /// The cluster has the list, and its members have stored it.
     Done,
-    /// This member was asked to take this seat, before the seat is added.
+    /// The given member was asked to take the given seat (vote), before the seat is added.
     Offering(MemberId, SeedName),
     /// The cluster was asked for this change.
     Changing(SeedChange),
     /// A member has just joined, and may not have exchanged heartbeats with all others.
     Settling,
-    /// The next step is refused for a reason that may pass by itself.
+    /// The next step was rejected for a reason that may be temporary.
     Waiting(SeedChangeRefusal),
 }
 
@@ -35,7 +38,8 @@ impl fmt::Display for SeedProgress {
     }
 }
 
-/// Why the seed list can't be changed.
+/// Why a change of the seed list was rejected.
+#[doc(alias = "rejection")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SeedChangeRefusal {
@@ -50,16 +54,16 @@ pub enum SeedChangeRefusal {
         "a list has 1 to {SEEDS_MAX} seeds: remove one before you add one, or add one before you remove the last"
     )]
     Length,
-    /// Some members were started with another list than the cluster has now.
+    /// These members were started with a list that differs from the cluster's.
     #[error(
         "started with another --join than the cluster has: {}; restart them with the new list first",
         .0.join(", ")
     )]
     Outdated(Vec<String>),
-    /// Nobody can see how these seeds are configured.
+    /// These seeds are down, so the operator must confirm that they won't start with an old list.
     #[error("not running, so nobody sees their configuration: {}. If they are off for good, have a state directory, or will start with the new list, repeat this with --confirm HOST:PORT,…", names(.0))]
     Unconfirmed(Vec<SeedName>),
-    /// The members that hold seats of the new list are no majority of it.
+    /// The running seeds would not be a majority of the new list.
     #[error(
         "only {up} of {seeds} seeds of the new list are running: start the others first, with the new --join"
     )]
@@ -92,7 +96,8 @@ pub enum SeedChangeRefusal {
     SameMember(SeedName, SeedName),
 }
 
-/// Why a process does not go on without some seeds.
+/// Why a request to continue without lost seeds was rejected.
+#[doc(alias = "rejection")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoveryRefusal {
@@ -105,12 +110,12 @@ pub enum RecoveryRefusal {
     /// A process still answers at each of these seeds.
     #[error("not lost, since a process answers there: {}", names(.0))]
     Answering(Vec<SeedName>),
-    /// Nobody would be left to decide.
+    /// No seed would remain.
     #[error(
         "no seed would be left: start a process under the name of one of them, and the cluster recovers by itself"
     )]
     NobodyLeft,
-    /// These don't answer either, and without them those that are left would be no majority.
+    /// These remaining seeds don't respond either, and a majority needs them.
     #[error("silent too, and needed for a majority: {}; start them, or name them as lost as well", names(.0))]
     NoMajority(Vec<SeedName>),
 }

@@ -1,4 +1,9 @@
-//! Changes between views: what members agree on, and what it makes of a view.
+//! A view change, and how it is validated and applied.
+//!
+//! Members agree on each [`Change`] by Paxos, and apply it to the previous view (the base), as Raft
+//! applies a log entry. [`View::apply`] is deterministic, and rejects a change that would break an
+//! invariant, such as unique names or one member per seat (one of the cluster's votes). Digests
+//! chain the views, so a change never applies to a different view with the same number.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +25,7 @@ use crate::wire::Feature;
 pub struct Crashed {
     /// The removed member.
     pub member: MemberId,
-    /// The whole chain that led here: accusations, final check, fences.
+    /// The evidence for the removal: suspect reports, the final check and the removal votes.
     pub evidence: Arc<Evidence>,
 }
 
@@ -35,10 +40,10 @@ pub struct Expelled {
     pub by: String,
 }
 
-/// The difference between a view and its successor; what members agree on. An empty one is legal.
+/// The difference between a view and its successor. It may be empty.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Change {
-    /// Number of the view whose successor this makes.
+    /// The number of the view to which this change applies.
     pub base: ViewId,
     /// Digest of the base view.
     pub base_digest: Digest,
@@ -53,17 +58,17 @@ pub struct Change {
     pub crashed: Vec<Crashed>,
     /// The members that an operator removes.
     pub expelled: Vec<Expelled>,
-    /// New records of members that stay: another seat, other tags.
+    /// Updated records of members that stay.
     #[serde(deserialize_with = "records_by_value")]
     pub updated: Vec<Arc<Member>>,
     /// The new seed list, if it changes.
     pub seeds: Option<SeedList>,
-    /// The roles that get another owner, or another turn.
+    /// The roles (jobs, locks and shards) whose owner, term of ownership or handover changes.
     pub roles: Vec<RoleChange>,
 }
 
 impl Change {
-    /// A change of `base` that changes nobody; `coordinator` proposes it.
+    /// Creates an empty change of `base`, proposed by `coordinator`.
     pub const fn empty(base: &View, coordinator: MemberId) -> Self {
         Self {
             base: base.id,
@@ -90,7 +95,7 @@ impl Change {
             && self.roles.is_empty()
     }
 
-    /// Number of the view that this makes.
+    /// Returns the number of the resulting view.
     pub const fn makes(&self) -> ViewId {
         self.base.next()
     }
@@ -100,22 +105,23 @@ impl Change {
         evicted.chain(&self.left)
     }
 
-    /// Whether `id` is no member any more after this change.
+    /// Whether this change removes `id`, for any reason.
     pub fn removes(&self, id: &MemberId) -> bool {
         self.left.contains(id) || self.evicts(id)
     }
 
-    /// Whether `id` is removed other than by its own wish: crashed or expelled.
+    /// Whether `id` is removed involuntarily: as crashed, or by an operator.
     pub fn evicts(&self, id: &MemberId) -> bool {
         self.removes_crashed(id) || self.expelled.iter().any(|e| e.member == *id)
     }
 
-    /// Whether `id` is removed by a verdict.
+    /// Whether the failure detector removes `id`.
     pub fn removes_crashed(&self, id: &MemberId) -> bool {
         self.crashed.iter().any(|c| c.member == *id)
     }
 
-    /// Digest of the view that this makes: over the base's digest and number, and all that the change decides but the evidence.
+    /// Returns the resulting view's digest. It covers the base's number and digest, and what the
+    /// change decides, but not the evidence.
     pub fn digest(&self) -> Digest {
         let mut hasher = blake3::Hasher::new();
         hasher.update(b"gms view 4");
@@ -134,7 +140,7 @@ impl Change {
         kind(b'c', &mut self.crashed.iter().map(|c| &c.member));
         kind(b'e', &mut self.expelled.iter().map(|e| &e.member));
         kind(b'u', &mut self.updated.iter().map(|m| &m.id));
-        // A member never makes two records with one version.
+        // The version identifies the content, since a member never reuses one.
         for member in &self.updated {
             hasher.update(&member.version.to_be_bytes());
         }
@@ -167,11 +173,11 @@ impl Change {
 }
 
 impl View {
-    /// The view that `change` makes of this one. Records of members are shared, not copied.
+    /// Applies `change` and returns the next view. Member records are shared, not copied.
     ///
     /// # Errors
     ///
-    /// [`ChangeError`] where the change isn't one of this view; the view is unchanged.
+    /// [`ChangeError`] if the change has another base, or the result would be invalid.
     pub fn apply(&self, change: &Change) -> Result<Self, ChangeError> {
         if change.base != self.id || change.base_digest != self.digest {
             return Err(ChangeError::OtherBase { change: change.base, view: self.id });
@@ -208,7 +214,7 @@ impl View {
             return Err(ChangeError::Roles);
         }
         if self.has(Feature::Jobs) && !next.has(Feature::Jobs) {
-            // An old build would take the rows of jobs for roles.
+            // The wire version drops. An old build would mistake the rows of job state for roles.
             next.roles = Arc::new(next.each_role().cloned().collect());
         }
         if self.has(Feature::Memos) && !next.has(Feature::Memos) {
@@ -235,19 +241,19 @@ impl View {
         new.map(|new| &**new).or_else(|| self.member(id))
     }
 
-    /// The requests of the members after `change`.
+    /// Returns the members' role requests after `change`.
     pub(crate) fn requests_after(&self, change: &Change) -> RequestTable {
         self.requests().with(change.removed(), change.updated.iter().chain(&change.joined))
     }
 
-    /// The sorted places of those that `change` removes; `None` if one is no member, or is named twice.
+    /// Returns the sorted indexes of removed members, or `None` if one is unknown or named twice.
     fn places_of_leavers(&self, change: &Change) -> Option<Vec<usize>> {
         let mut places: Vec<usize> = change.removed().map(|id| self.place(id)).collect::<Option<_>>()?;
         places.sort_unstable();
         places.is_sorted_by(|a, b| a < b).then_some(places)
     }
 
-    /// What `change` puts at each place that it touches, in order; `None` if a new record does not fit the old one.
+    /// Returns the removals and updates, sorted by index, or `None` if an update is invalid.
     fn edits<'a>(&self, change: &'a Change, gone: &[usize]) -> Option<Vec<Edit<'a>>> {
         let mut edits: BTreeMap<_, _> = gone.iter().map(|place| (*place, None)).collect();
         for record in &change.updated {
@@ -261,7 +267,7 @@ impl View {
         Some(edits.into_iter().collect())
     }
 
-    /// Everything but the members.
+    /// Clones everything but the members.
     fn clone_head(&self) -> Self {
         Self {
             id: self.id,
@@ -279,8 +285,8 @@ impl View {
         }
     }
 
-    /// The first of `joiners` that is malformed, or clashes with one of this view, of those `kept` or of the joiners
-    /// before it.
+    /// Returns the first joiner that is malformed, is already a member, or conflicts with a `kept`
+    /// member or an earlier joiner.
     fn misfit<'a>(&self, kept: &Members, gone: &[usize], joiners: &'a [Arc<Member>]) -> Option<&'a Member> {
         if joiners.is_empty() {
             return None;
@@ -297,7 +303,7 @@ impl View {
     }
 }
 
-/// The first of `joiners` whose key is that of one of `kept` or of a joiner before it.
+/// Returns the index of the first joiner that shares its key with `kept` or an earlier joiner.
 fn first_clash<'a, K: Ord>(
     kept: &[&'a Member],
     joiners: &'a [Arc<Member>],
@@ -314,8 +320,8 @@ fn first_clash<'a, K: Ord>(
     among_joiners.chain(with_kept).min()
 }
 
-/// Reads a list of records as values, so that a decoder which bounds the memory of lists by the size of their elements
-/// sees that of records, not of pointers.
+/// Deserializes records by value. The decoder limits a list's memory by its element size, and
+/// would undercount a list of pointers.
 fn records_by_value<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Arc<Member>>, D::Error> {
     Ok(Vec::<Member>::deserialize(deserializer)?.into_iter().map(Arc::new).collect())
 }
@@ -329,7 +335,7 @@ pub enum ChangeError {
     OtherBase {
         /// The change's base.
         change: ViewId,
-        /// The view at hand.
+        /// The view to which the change was applied.
         view: ViewId,
     },
     /// The change removes a non-member, or the same member twice.
@@ -338,19 +344,19 @@ pub enum ChangeError {
     /// A joiner is malformed, or clashes with a member in id, name or address.
     #[error("joiner {0:?} clashes with a member or has a malformed record")]
     Joiner(String),
-    /// A new record is of no member, changes what can't change while a member runs, or is not new.
+    /// An update is for a non-member, changes a name or address, or is stale or malformed.
     #[error("change updates a member that is not in the view, or its name or address, or has an old record")]
     Updated,
-    /// Roles would belong to somebody who is no member, or are too many.
+    /// A role would belong to a non-member, or there would be too many roles.
     #[error("change gives a role to somebody who is not in the view, or makes too many roles")]
     Roles,
-    /// Two members would hold one seat.
+    /// Two members would hold the same seat (vote).
     #[error("change gives one seat to two members")]
     SeatTaken,
     /// The members would have no wire version in common.
     #[error("change leaves members that speak no common wire version")]
     WireVersions,
-    /// Nobody would hold a seat, and so nobody could decide the next view.
+    /// No voting member would remain to decide the next view.
     #[error("change leaves nobody who could decide another")]
     NobodyDecides,
     /// The change would remove every member.

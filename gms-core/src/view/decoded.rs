@@ -1,6 +1,12 @@
-//! A view's role requests and job state, as types. Each is decoded once, and shared with the next view unless it changes.
+//! Typed, cached access to the role requests and job state in a view.
 //!
-//! The records and rows stay the truth: the digest is made of them, and they keep what only a later build can read.
+//! A role is a job, lock or shard with one owner at a time. The first wire format had no fields for
+//! details such as schedules. So the details of requests travel as extension bytes in member
+//! records. Job state (a [`RoleMark`]) is encoded in the names of special rows of the role table.
+//!
+//! Both are decoded on first use, and the result is shared with later views until it changes. The
+//! encoded form stays authoritative: the view's digest is based on it, and it preserves data that
+//! only a later build can read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -23,9 +29,9 @@ pub(crate) const SCHEDULES_MAX: usize = 1_024;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct RequestTable(Arc<BTreeMap<MemberId, Arc<Decoded>>>);
 
-/// A record, and its requests once somebody has asked for them.
+/// A member's record and its lazily decoded requests.
 ///
-/// They can take many times the memory of their bytes, so a view that merely arrives must not decode them.
+/// Decoded requests can be many times larger, so merely receiving a view must not decode them.
 #[derive(Debug)]
 struct Decoded(Arc<Member>, OnceLock<Requests>);
 
@@ -38,7 +44,7 @@ impl PartialEq for Decoded {
 impl Eq for Decoded {}
 
 impl RequestTable {
-    /// This table with these records, and without the members that are `gone`.
+    /// Returns a copy with `records` added or replaced, and without the members that are `gone`.
     pub(super) fn with<'a>(
         &self,
         gone: impl Iterator<Item = &'a MemberId>,
@@ -61,7 +67,8 @@ impl RequestTable {
         self.0.get(member).map_or(&NONE, |it| it.1.get_or_init(|| it.0.decode_requests()))
     }
 
-    /// The requests of `record`, each with the index and the name of its wish. The table must have this version of it.
+    /// Returns the requests of `record`, each with its index and role name. The table must hold
+    /// this version of the record.
     pub(crate) fn named<'a, 'r>(
         &'a self,
         record: &'r Member,
@@ -72,18 +79,18 @@ impl RequestTable {
     }
 }
 
-/// A job that a view remembers.
+/// The decoded row of one job.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct Job {
     pub(crate) role: String,
     pub(crate) class: Class,
-    /// `None` if this build can't read it.
+    /// The job's state, or `None` if this build can't read it.
     pub(crate) mark: Option<RoleMark>,
     /// The view that last changed it.
     pub(crate) since: ViewId,
 }
 
-/// The jobs of one page of the role table: one for each of its first rows.
+/// The decoded job rows of one page of the role table. They precede the page's other rows.
 pub(super) struct Jobs {
     list: Vec<Job>,
     schedules: usize,
@@ -106,7 +113,7 @@ impl Jobs {
     }
 }
 
-/// What a change makes of one job. Without a state, the view forgets the job.
+/// An update to one job's state. A `state` of `None` deletes the job.
 #[derive(Debug)]
 pub(crate) struct JobChange {
     pub(crate) role: String,
@@ -120,13 +127,13 @@ impl JobChange {
         fits(false, v2::JOB_ROW_BYTES_MAX) && fits(true, v3::JOB_ROW_BYTES_MAX)
     }
 
-    /// The schedule in a row of a memo.
+    /// Decodes a row from a previous cluster's snapshot, if it holds a schedule.
     pub(crate) fn read_schedule(row: &str) -> Option<(&str, RoleMark)> {
         let (role, class, mark) = v2::read_job_row(row, true);
-        Some((role, mark?)).filter(|_| class == Class::Schedule && is_name(role))
+        if class == Class::Schedule && is_name(role) { Some((role, mark?)) } else { None }
     }
 
-    /// The versions of a crontab in a row of a memo.
+    /// Decodes a row from a previous cluster's snapshot, if it holds a crontab's versions.
     pub(crate) fn read_crontab(row: &str) -> Option<Self> {
         let (role, class, mark) = v2::read_job_row(row, true);
         let mark =
@@ -145,7 +152,7 @@ impl View {
         &self.index.requests
     }
 
-    /// The roles for which some candidate has a schedule.
+    /// Returns the roles that some member requests with a schedule.
     pub(crate) fn scheduled_roles(&self) -> BTreeSet<&str> {
         let wishes = self
             .records_having(Having::Roles)
@@ -153,9 +160,10 @@ impl View {
         wishes.map(|(_, wish)| wish.role.as_str()).collect()
     }
 
-    /// The address that the owner of this role has published for its present turn.
+    /// Returns the address that the role's owner has published for its current term of ownership.
     ///
-    /// It appears one view after the work began. See [`RoleOptions::address`](crate::RoleOptions::address).
+    /// It appears one view after the work began. See
+    /// [`RoleOptions::address`](crate::RoleOptions::address).
     //= docs/protocol.md#ro-12
     pub fn role_address(&self, role: &str) -> Option<&str> {
         let owner = self.owner_record(role)?;
@@ -165,20 +173,22 @@ impl View {
         addresses.iter().find(|(_, turns)| turns.contains(&turn)).map(|(address, _)| address.as_str())
     }
 
-    /// What the cluster remembers about a role, from wire version 2.
+    /// Returns the job state that the cluster keeps for a role. It needs wire version 2 or later.
+    #[doc(alias = "job state")]
     pub fn role_mark(&self, role: &str) -> Option<RoleMark> {
         self.job_state(role).cloned()
     }
 
-    /// All marks, by the names of their roles.
+    /// Returns the state of every job, sorted by role name.
     ///
-    /// A schedule, and a job whose last candidate crashed, keep their marks until an operator
-    /// forgets them. [`View::roles`] may not list those.
+    /// A schedule, or a job whose last candidate crashed, keeps its state until an operator deletes
+    /// it. [`View::roles`] may not list such jobs.
+    #[doc(alias = "job state")]
     pub fn role_marks(&self) -> impl Iterator<Item = (&str, RoleMark)> {
         self.remembered_jobs().filter_map(|job| Some((job.role.as_str(), job.mark.clone()?)))
     }
 
-    /// The jobs that it remembers, by name.
+    /// Returns the jobs with stored state, sorted by name.
     pub(crate) fn remembered_jobs(&self) -> impl Iterator<Item = &Job> + Clone {
         self.job_pages().flat_map(|jobs| &jobs.list)
     }
@@ -195,7 +205,7 @@ impl View {
         Some(self.job_with_row(role)?.0)
     }
 
-    /// How many jobs it remembers. The terms count as one.
+    /// Returns the number of job rows, including the row of [schedule settings](Self::terms).
     pub(crate) fn job_count(&self) -> usize {
         self.roles.marks()
     }
@@ -209,9 +219,9 @@ impl View {
         self.job_pages().filter_map(|jobs| jobs.newest_revision).max()
     }
 
-    /// The jobs that `other` lacks, or has otherwise.
+    /// Returns the jobs that are missing or different in `other`.
     pub(crate) fn jobs_unlike<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Job> {
-        // In another wire version, the same rows can read otherwise.
+        // Shared pages can be skipped only if both views' wire versions decode them the same way.
         let is_read_alike = self.has(Feature::Memos) == other.has(Feature::Memos);
         let all = (!is_read_alike).then(|| self.job_pages()).into_iter().flatten();
         let own = is_read_alike.then(|| self.roles.pages_apart_from(&other.roles)).into_iter().flatten();
@@ -219,7 +229,7 @@ impl View {
         jobs.filter(|job| other.remembered_job(&job.role) != Some(job))
     }
 
-    /// Whether `other` has the same rows with the state of jobs.
+    /// Whether `other` has the same job rows.
     pub(crate) fn has_same_marks(&self, other: &Self) -> bool {
         let is_mark = |row: &&Role| v2::is_job_row(&row.name);
         let (own, theirs) = (self.roles.apart_from(&other.roles), other.roles.apart_from(&self.roles));
@@ -231,13 +241,13 @@ impl View {
         self.remembered_job(role)?.mark.as_ref()
     }
 
-    /// The progress of a schedule, while the view names this turn.
+    /// Returns a schedule's progress, if `turn` is the token of its current term of ownership.
     pub(crate) fn progress(&self, role: &str, turn: Token) -> Option<Progress> {
         self.role(role).filter(|role| self.turn_token(role) == turn)?;
         self.job_state(role)?.progress
     }
 
-    /// Whether it remembers a job that nobody asks for.
+    /// Whether the job has stored state, but no member requests it.
     pub(crate) fn can_forget(&self, role: &str) -> bool {
         is_name(role)
             && self.remembered_job(role).is_some()
@@ -248,13 +258,14 @@ impl View {
         SCHEDULES_MAX.saturating_sub(self.schedule_count()).min(ROLES_MAX.saturating_sub(self.job_count()))
     }
 
-    /// `changes` as a change carries them. A free row that nobody wants is dropped, and a blocked one stays.
+    /// Encodes `changes` as changes to the role table.
     pub(crate) fn job_rows(&self, changes: &[JobChange]) -> Vec<RoleChange> {
         let mut rows = BTreeMap::new();
         for change in changes {
             let old = self.job_with_row(&change.role).map(|(_, row)| row.name.clone());
             let new = change.row(self.has(Feature::Memos));
             if old != new {
+                // The table drops a free row that no member requests, and keeps a blocked one.
                 rows.extend(old.map(|old| (old, Owner::Free)));
                 rows.extend(new.map(|new| (new, Owner::Blocked)));
             }
@@ -262,19 +273,20 @@ impl View {
         rows.into_iter().map(|(row, owner)| RoleChange::owner(row, owner)).collect()
     }
 
-    /// How it keeps its schedules. A view has terms from its first schedule on, or once it has restored the memos.
+    /// Returns the cluster-wide schedule settings. They exist from the first schedule on, or once
+    /// the previous cluster's snapshots have been restored.
     pub(crate) fn terms(&self) -> Option<Terms> {
         v2::read_terms_row(&self.roles.iter().next()?.name)
     }
 
-    /// New terms, as a change carries them.
+    /// Encodes new schedule settings as changes to the role table.
     pub(crate) fn terms_rows(&self, terms: Terms) -> Vec<RoleChange> {
         let old = self.roles.iter().next().filter(|row| v2::is_terms_row(&row.name));
         let old = old.map(|row| RoleChange::owner(&row.name, Owner::Free));
         old.into_iter().chain([RoleChange::owner(v2::terms_row(terms), Owner::Blocked)]).collect()
     }
 
-    /// The rows of its schedules and crontabs, for a memo.
+    /// Returns the encoded schedules and crontabs, for a snapshot.
     pub(crate) fn schedule_rows(&self) -> impl Iterator<Item = &str> {
         let jobs = self.remembered_jobs().zip(self.roles.iter());
         let is_crontab = |job: &Job| job.mark.as_ref().is_some_and(|mark| mark.versions.is_some());
@@ -282,7 +294,7 @@ impl View {
             .map(|(_, row)| row.name.as_str())
     }
 
-    /// Leaves only what version 2 knows of jobs.
+    /// Strips the job state that wire version 2 can't represent.
     //= docs/protocol.md#wr-20
     pub(super) fn drop_job_fields(&mut self) {
         let plain = |row: &Role| {

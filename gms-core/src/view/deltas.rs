@@ -1,4 +1,7 @@
-//! New records as deltas of those in a view. Only frames and the history hold deltas: the rules see whole records.
+//! Compresses updated member records as deltas against the current view, and expands them again.
+//!
+//! A large record often changes by only a few bytes. Deltas exist only in messages and in the log
+//! of recent changes, so the protocol logic always sees full records.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,18 +11,19 @@ use super::change::Change;
 use crate::member::Member;
 use crate::wire::Feature;
 
-/// Most bytes that the deltas of one change or request make. A frame could not carry more as whole records.
+/// The limit on the expanded size of one change or request: what a frame could carry uncompressed.
 const EXPANDED_BYTES_MAX: usize = 4 << 20;
 
 impl View {
-    /// The shortest form of a member's new record, for those who hold this view.
+    /// Returns `record` as a delta against this view, if that is shorter and all members can read
+    /// it.
     //= docs/protocol.md#wr-21
     pub(crate) fn shorten_record(&self, record: &Arc<Member>) -> Arc<Member> {
-        let base = self.member(&record.id).filter(|_| self.has(Feature::Deltas));
+        let base = if self.has(Feature::Deltas) { self.member(&record.id) } else { None };
         base.and_then(|base| record.delta_of(base)).map_or_else(|| Arc::clone(record), Arc::new)
     }
 
-    /// The same for a change of this view. Its digest stays.
+    /// Compresses the updated records in `change`. Its digest stays the same.
     pub(crate) fn shorten(&self, change: &Change) -> Change {
         let (mut change, mut seen) = (change.clone(), BTreeSet::new());
         for record in change.updated.iter_mut().filter(|record| seen.insert(record.id)) {
@@ -28,7 +32,7 @@ impl View {
         change
     }
 
-    /// The whole record; `None` for a delta that does not fit this view.
+    /// Returns the full record, or `None` for a delta that does not apply to this view.
     pub(crate) fn expand_record(&self, record: &Arc<Member>) -> Option<Arc<Member>> {
         if !record.is_delta() {
             return Some(Arc::clone(record));
@@ -37,12 +41,12 @@ impl View {
         record.expand(self.member(&record.id)?, &mut room).map(Arc::new)
     }
 
-    /// The change with whole records; `None` if a delta does not fit this view.
+    /// Returns `change` with full records, or `None` if a delta does not apply to this view.
     //= docs/protocol.md#wr-21
     pub(crate) fn expand(&self, mut change: Change) -> Option<Change> {
         let (mut room, mut seen) = (EXPANDED_BYTES_MAX, BTreeSet::new());
         for record in change.updated.iter_mut().filter(|record| record.is_delta()) {
-            // Each delta costs a pass over its base, however short it is.
+            // Allow one delta per member, because even a tiny one costs a pass over its base.
             let base = self.member(&record.id).filter(|base| seen.insert(base.id))?;
             *record = Arc::new(record.expand(base, &mut room)?);
         }

@@ -1,5 +1,8 @@
-//! Where members stand in a view, in its order and in that of office, and who holds which seat: worked out once per view, so
-//! that no question about one member looks at all.
+//! Lookup tables for one view, built once so that queries need not scan all members.
+//!
+//! They map to positions in the member list: from a short id (the first 8 bytes of a member's id),
+//! from a seat (an entry of the seed list, worth one vote), and from a rank in the coordinator
+//! succession.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,11 +16,11 @@ use crate::wire::WireVersions;
 /// The index of one view.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub(crate) struct Index {
-    /// Sorted; of members with one short id, which no plausible view has, the oldest comes first.
+    /// Sorted by short id. Duplicates occur only in an invalid view; the oldest then comes first.
     by_short: Arc<[(ShortId, u32)]>,
-    /// Place of each seat's holder.
+    /// For each seat, the position of its voter, or `None` if it is vacant.
     holders: Box<[Option<u32>]>,
-    /// Places of the holders, the coordinator first.
+    /// The voters' positions in succession order: the coordinator, then the others, oldest first.
     office: Box<[u32]>,
     /// The versions that all members speak; `None` without members.
     wire: Option<WireVersions>,
@@ -30,8 +33,8 @@ impl Index {
         Self::default().next(&[], members, seeds, coordinator)
     }
 
-    /// The index of the next view: the members at the sorted places `gone` are out, and joiners stand at the end.
-    /// The caller updates the requests.
+    /// Builds the next view's index. The members at the sorted positions `gone` were removed, and
+    /// joiners were appended. The caller updates `requests`.
     pub(super) fn next(
         &self,
         gone: &[usize],
@@ -78,7 +81,7 @@ impl Index {
         by_short.into()
     }
 
-    /// Place of the member with this short id.
+    /// Returns the position of the member with this short id.
     pub(crate) fn place(&self, short: ShortId) -> Option<usize> {
         #[cfg(test)]
         crate::testing::LOOK_UPS.with(|count| count.update(|count| count + 1));
@@ -86,7 +89,7 @@ impl Index {
         self.by_short.get(at).filter(|(other, _)| *other == short).map(|(_, place)| *place as usize)
     }
 
-    /// Place of each seat's holder, in the order of the seed list.
+    /// Returns the position of each seat's voter, in the order of the seed list.
     pub(super) fn holders(&self) -> impl Iterator<Item = Option<usize>> {
         self.holders.iter().map(|place| place.map(|place| place as usize))
     }
@@ -96,7 +99,7 @@ impl Index {
         self.wire.unwrap_or_else(WireVersions::of_this_build)
     }
 
-    /// Places in the order of office.
+    /// Returns the voters' positions in succession order.
     pub(super) fn office(&self) -> impl Iterator<Item = usize> {
         self.office.iter().map(|place| *place as usize)
     }

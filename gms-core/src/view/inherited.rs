@@ -1,4 +1,8 @@
-//! What a member's record says of the cluster before this one.
+//! A summary of a member's previous cluster, carried in its record.
+//!
+//! After losing its majority, a cluster is bootstrapped again. Each process keeps a snapshot (a
+//! "memo") of its last view, and advertises this summary of it. The new cluster uses the summaries
+//! to inherit the timing, keep fencing tokens growing, and learn of job schedules to restore.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +12,7 @@ use crate::token::Token;
 use crate::wire::WireVersion;
 use crate::wire::v3::{self, Extension};
 
-/// What a record says of the memo with which its incarnation began.
+/// The summary of the snapshot with which a member started.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Summary {
     pub(crate) token: Token,
@@ -26,18 +30,19 @@ impl Summary {
         member.extension::<Self>().filter(|summary| summary.token <= Token::MAX)
     }
 
-    /// The lowest wire version at which these seeds may found a cluster. A lower one would drop pauses and durability.
+    /// Returns the lowest wire version at which these seeds may bootstrap. A lower one would lose
+    /// the schedules' pauses and durability.
     //= docs/protocol.md#wr-7
     pub(crate) fn founding_floor<'a>(seeds: impl Iterator<Item = &'a Member> + Clone) -> WireVersion {
         let Some(last) = Self::newest(seeds.clone()).filter(|last| last.has_schedules) else {
             return WireVersion::COMMON;
         };
-        // A seed that has used a newer version than it offers has missed no upgrade: an operator took it back.
+        // A seed that offers an older version than it once used was downgraded on purpose.
         let lowered = seeds.filter(|seed| Self::of(seed).is_some_and(|own| own.wire > seed.wire.newest));
         lowered.map(|seed| seed.wire.newest).fold(last.wire, Ord::min)
     }
 
-    /// That of the newest memo that these members have brought.
+    /// Returns the summary of the newest snapshot among `members`.
     pub(crate) fn newest<'a>(members: impl Iterator<Item = &'a Member>) -> Option<Self> {
         members.filter_map(Self::of).max_by_key(|summary| summary.token)
     }

@@ -1,4 +1,7 @@
-//! The members of a view, [in pages](super::pages).
+//! A view's member list, stored [in pages](super::pages) that successive views share.
+//!
+//! Each page summarizes its records. Searches for a rare property, or for a name or address that
+//! conflicts with a joiner's, can therefore skip most pages.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::sync::Arc;
@@ -9,14 +12,18 @@ use super::pages::{Pages, Row};
 use crate::member::Member;
 use crate::wire::WireVersions;
 
-/// Something that few records have.
+/// A rare property of member records, which page summaries track.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Having {
+    /// The member has a seat, one of the cluster's votes.
     Seat,
+    /// The member requests roles: jobs, locks or shards.
     Roles,
+    /// The member has found its wall clock wrong.
     ClockError,
+    /// The member is handing its roles over before it leaves.
     Drains,
-    /// Schedules from an earlier cluster.
+    /// The member brings job schedules from an earlier cluster.
     Inheritance,
 }
 
@@ -60,7 +67,7 @@ impl Keys {
     }
 }
 
-/// What the records of a page have.
+/// The summary of one page of records.
 pub(super) struct Contents {
     has: [bool; Having::ALL.len()],
     wire: Option<WireVersions>,
@@ -82,31 +89,31 @@ impl Row for ViewMember {
     }
 }
 
-/// A place, and its new record. Without one, its member is out.
+/// A member's index and its new record, or `None` to remove the member.
 pub(super) type Edit<'a> = (usize, Option<&'a Arc<Member>>);
 
 /// The list, oldest first.
 pub(super) type Members = Pages<ViewMember>;
 
 impl Members {
-    /// Place and record of those that have `what`.
+    /// Returns the records with the property `what`, and their indexes.
     pub(super) fn having(&self, what: Having) -> impl Iterator<Item = (usize, &Member)> + Clone {
         let rows = self.iter_where(move |page| page.has[what as usize]);
         rows.map(|(place, row)| (place, &*row.member)).filter(move |(_, record)| what.holds_for(record))
     }
 
-    /// Some of the records, among them all that have the name or the address of one of `others`.
+    /// Returns a superset of the records that share a name or address with one of `others`.
     pub(super) fn resembling<'a>(&self, others: impl Iterator<Item = &'a Member>) -> Vec<&Member> {
         let keys = Keys::of(others);
         self.iter_where(|page| page.keys.may_overlap(&keys)).map(|(_, row)| &*row.member).collect()
     }
 
-    /// The versions that all speak; `None` without members.
+    /// Returns the wire versions that all members support, or `None` for an empty list.
     pub(super) fn wire(&self) -> Option<WireVersions> {
         self.pages().iter().filter_map(|(_, page)| page.summary.wire).reduce(WireVersions::and)
     }
 
-    /// This list with `edits`, which are sorted.
+    /// Returns a copy with `edits` applied. They must be sorted by index.
     pub(super) fn edited(&self, mut edits: &[Edit<'_>]) -> Self {
         self.rewritten(|first, rows| {
             let here;

@@ -1,7 +1,10 @@
-//! A list in pages. The next view shares every page that does not change.
+//! A persistent list, split into reference-counted pages.
 //!
-//! Rows lie all over the heap, so a pass over a thousand costs more than all the rest of a view. Each page therefore has a
-//! summary of its rows, and most questions skip most pages.
+//! Each view (one version of the cluster state) stores its members and roles this way, and shares
+//! all unchanged pages with the previous view.
+//!
+//! Rows point all over the heap, so scanning a thousand costs more than the rest of a view change.
+//! Each page therefore has a summary of its rows, which lets most queries skip most pages.
 
 use std::fmt;
 use std::ops::Index;
@@ -9,18 +12,19 @@ use std::sync::{Arc, OnceLock};
 
 use serde::ser::{Serialize, SerializeSeq as _, Serializer};
 
-/// What can stand in [`Pages`].
+/// An element of [`Pages`].
 pub(super) trait Row: Clone {
-    /// Most rows of one page. The root of the longest list balances copying a page against sharing the others.
+    /// The most rows per page. A change copies one page and a pointer to each of the others, so
+    /// the best value is near the square root of the longest list.
     const PAGE_MAX: usize;
 
     type Summary;
 
-    /// There is at least one row.
+    /// Summarizes a page. `rows` is never empty.
     fn summarize(rows: &[Self]) -> Self::Summary;
 }
 
-/// Rows that follow each other; never none.
+/// A non-empty run of consecutive rows.
 pub(super) struct Page<T: Row> {
     pub(super) rows: Vec<T>,
     pub(super) summary: T::Summary,
@@ -28,10 +32,10 @@ pub(super) struct Page<T: Row> {
 
 /// The list.
 pub(super) struct Pages<T: Row> {
-    /// Each page, with the place of its first row.
+    /// Each page, with the index of its first row.
     pages: Vec<(usize, Arc<Page<T>>)>,
     len: usize,
-    /// All rows in one piece, once an application has asked for that.
+    /// A contiguous copy of all rows, made on first use.
     slice: OnceLock<Vec<T>>,
 }
 
@@ -40,7 +44,7 @@ impl<T: Row> Pages<T> {
         self.len
     }
 
-    /// Each page, with the place of its first row.
+    /// Returns each page, with the index of its first row.
     pub(super) fn pages(&self) -> &[(usize, Arc<Page<T>>)] {
         &self.pages
     }
@@ -49,13 +53,13 @@ impl<T: Row> Pages<T> {
         self.pages.iter().flat_map(|(_, page)| &page.rows)
     }
 
-    /// The rows from `place` on.
+    /// Returns the rows from this index on.
     pub(super) fn iter_from(&self, place: usize) -> impl Iterator<Item = &T> + Clone {
         let before = self.pages.partition_point(|(first, page)| first + page.rows.len() <= place);
         self.pages[before..].iter().flat_map(move |(first, page)| &page.rows[place.saturating_sub(*first)..])
     }
 
-    /// Place and row of all in the pages whose summary `fits`.
+    /// Returns the rows, with their indexes, of the pages whose summary satisfies `fits`.
     pub(super) fn iter_where(
         &self,
         fits: impl Fn(&T::Summary) -> bool + Clone,
@@ -82,7 +86,7 @@ impl<T: Row> Pages<T> {
         &'a self,
         other: &'a Self,
     ) -> impl Iterator<Item = &'a Page<T>> + Clone {
-        // Shared pages have one order in both lists.
+        // Shared pages are in the same order in both lists.
         let mut rest = &other.pages[..];
         self.pages.iter().filter_map(move |(_, page)| {
             let Some(at) = rest.iter().position(|(_, theirs)| Arc::ptr_eq(page, theirs)) else {
@@ -98,7 +102,8 @@ impl<T: Row> Pages<T> {
         self.pages_apart_from(other).flat_map(|page| &page.rows)
     }
 
-    /// This list with new rows for some pages. `rewrite` gets each page in turn, with the place of its first row.
+    /// Returns a copy with some pages replaced. `rewrite` gets each page's first index and rows,
+    /// and returns the new rows, or `None` to share the page.
     pub(super) fn rewritten(&self, mut rewrite: impl FnMut(usize, &[T]) -> Option<Vec<T>>) -> Self {
         let mut next = Self { pages: Vec::with_capacity(self.pages.len() + 1), ..Self::default() };
         for (first, page) in &self.pages {
@@ -110,7 +115,7 @@ impl<T: Row> Pages<T> {
         next
     }
 
-    /// This list with `rows` at its end.
+    /// Appends `rows`.
     pub(super) fn with(mut self, rows: impl IntoIterator<Item = T>) -> Self {
         let mut rows = rows.into_iter().peekable();
         while rows.peek().is_some() {
@@ -119,7 +124,7 @@ impl<T: Row> Pages<T> {
         Self { slice: OnceLock::new(), ..self }
     }
 
-    /// Neighbours that fit into one page are merged, so that pages stay half full on average.
+    /// Appends a page. Merges it with the last if both fit, so pages stay half full on average.
     fn push(&mut self, page: Arc<Page<T>>) {
         let (first, rows) = (self.len, page.rows.len());
         self.len += rows;
@@ -163,7 +168,7 @@ impl<T: Row> Clone for Pages<T> {
     }
 }
 
-/// Equal lists may be cut into other pages.
+/// Compares rows, since equal lists may have different page boundaries.
 impl<T: Row + PartialEq> PartialEq for Pages<T> {
     fn eq(&self, other: &Self) -> bool {
         self.len == other.len && self.iter().eq(other.iter())

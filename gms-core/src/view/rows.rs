@@ -1,4 +1,11 @@
-//! The rows of the role table, [in pages](super::pages), what a change makes of them, and the questions that skip pages.
+//! Stores and updates a view's role table, [in pages](super::pages) that successive views share.
+//!
+//! A role is a job, lock or shard with one owner at a time. The table has one row per role, sorted
+//! by name. Each page summarizes its rows, so that queries can skip most pages. A row is dropped
+//! once its role is free and no member requests it.
+//!
+//! The table also stores job state, because the released wire format has no field for it. Such a
+//! "job row" encodes the state in its name, and sorts before all roles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
@@ -13,18 +20,18 @@ use crate::model::request::{ROLES_MAX, shard_names, shard_of};
 use crate::wire::v2::{is_job_row, is_terms_row};
 use crate::wire::v3::JOB_ROW_BYTES_MAX;
 
-/// The table, by name. The rows with the state of jobs come first.
+/// The role table, sorted by name.
 pub(super) type Rows = Pages<Role>;
 
-/// What the rows of a page have.
+/// The summary of one page of rows.
 pub(super) struct Contents {
-    /// Sorted, and each once.
+    /// Sorted, without duplicates.
     owners: Vec<MemberId>,
     has_blocked_role: bool,
     #[cfg(any(test, feature = "runtime"))]
     has_handover: bool,
     has_free: bool,
-    /// Its jobs without and with the fields of wire version 3, once somebody has asked for them.
+    /// The page's job rows, decoded on first use: without and with the fields of wire version 3.
     pub(super) jobs: [OnceLock<Jobs>; 2],
 }
 
@@ -69,8 +76,9 @@ impl Rows {
         self.pages().iter().any(|(_, page)| page.summary.has_owner(id))
     }
 
-    /// The rows after `changes` in `view`, or nothing where they don't fit its members. It checks only the rows that change,
-    /// so the caller has to check that no other is left to a member that went.
+    /// Applies `changes` for the new `view`. Returns `None` if the result is invalid.
+    ///
+    /// Only changed rows are checked. The caller must check that no removed member owns another.
     pub(super) fn changed(&self, changes: &[RoleChange], view: &View) -> Option<Self> {
         let (mut known, mut new) = (BTreeMap::new(), Vec::new());
         for RoleChange { role: name, owner, to } in changes {
@@ -81,7 +89,8 @@ impl Rows {
                 (None, role) => new.push(role?),
             }
         }
-        // Free roles that nobody asks for go. Their next turn gets a newer token anyway.
+        // Drop free roles that no member requests. No history is needed, since a later owner's
+        // fencing token comes from a newer view.
         //= docs/protocol.md#ro-1
         let kept = self.iter_where(|page| page.has_free).map(|(_, row)| row);
         let rows =
@@ -99,7 +108,8 @@ impl Rows {
         Some(self.merged(edits)).filter(Self::is_within_limits)
     }
 
-    /// These rows with `edits`: a row for each name, or none.
+    /// Returns a copy with `edits` applied. `Some` inserts or replaces a row, and `None` deletes
+    /// it.
     fn merged(&self, edits: BTreeMap<&str, Option<&Role>>) -> Self {
         let mut edits = edits.into_iter().peekable();
         let next = self.rewritten(|_, rows| {
@@ -119,7 +129,7 @@ impl Rows {
         next.with(edits.filter_map(|(_, new)| new.cloned()))
     }
 
-    /// Whether these can be the rows of `view`.
+    /// Validates the table of a received view.
     pub(super) fn is_plausible(&self, view: &View) -> bool {
         self.iter().is_sorted_by(|one, next| one.name < next.name)
             && self.iter().all(|row| fits(row, view))
@@ -127,13 +137,14 @@ impl Rows {
     }
 
     fn is_within_limits(&self) -> bool {
+        // The row with the cluster's schedule settings does not count towards the limit.
         let terms = usize::from(self.iter().next().is_some_and(|row| is_terms_row(&row.name)));
         (self.marks() - terms).max(self.len() - self.marks()) <= ROLES_MAX
     }
 }
 
 impl View {
-    /// The roles of the pages that `fit`.
+    /// Returns the roles in the pages whose summary satisfies `fit`.
     fn roles_where(&self, fit: impl Fn(&Contents) -> bool + Clone) -> impl Iterator<Item = &Role> {
         self.roles.iter_where(fit).map(|(_, row)| row).filter(|row| !is_job_row(&row.name))
     }
@@ -143,7 +154,7 @@ impl View {
         self.roles_where(move |page| page.has_owner(&owner)).filter(move |role| role.member() == Some(owner))
     }
 
-    /// The owners of its roles. One can come several times.
+    /// Returns the members that own a role, possibly with duplicates.
     pub(crate) fn role_owners(&self) -> impl Iterator<Item = MemberId> {
         self.roles.pages().iter().flat_map(|(_, page)| &page.summary.owners).copied()
     }
@@ -153,7 +164,7 @@ impl View {
         self.roles_where(|page| page.has_blocked_role).filter(|role| role.owner == Owner::Blocked)
     }
 
-    /// The roles whose owners are asked to hand them over, or drain.
+    /// Returns the roles whose owner is draining or was asked to hand them over.
     #[cfg(any(test, feature = "runtime"))]
     pub(crate) fn handovers(&self) -> impl Iterator<Item = &Role> {
         let asked = self.roles_where(|page| page.has_handover).filter(|role| role.to.is_some());
@@ -162,6 +173,7 @@ impl View {
     }
 }
 
+/// Whether `row` is valid in `view`.
 fn fits(row: &Role, view: &View) -> bool {
     let longest = if is_job_row(&row.name) { JOB_ROW_BYTES_MAX } else { NAME_BYTES_MAX };
     (1..=longest).contains(&row.name.len())
@@ -171,7 +183,7 @@ fn fits(row: &Role, view: &View) -> bool {
 
 /// The `names` that no member asks for, either alone or as part of a group.
 fn unwanted<'a>(names: impl Iterator<Item = &'a str>, view: &View) -> BTreeSet<&'a str> {
-    // No wish can have the name of a job's row.
+    // Members can't request job rows, so those need no search.
     let (marks, mut names): (BTreeSet<_>, BTreeSet<_>) = names.partition(|name| is_job_row(name));
     let is_named = |record: &Member, name: &str| {
         [false, true].into_iter().any(|is_group| record.wish_place((is_group, name)).is_some())
@@ -180,7 +192,7 @@ fn unwanted<'a>(names: impl Iterator<Item = &'a str>, view: &View) -> BTreeSet<&
     while !names.is_empty()
         && let Some(record) = records.next()
     {
-        // Either side can have thousands, so the smaller one looks into the larger.
+        // Either side can have thousands of entries, so iterate over the smaller one.
         if names.len() <= record.roles.len() {
             let is_covered = |name: &str| shard_of(name).is_some_and(|(group, _)| is_named(record, group));
             names.retain(|name| !is_named(record, name) && !is_covered(name));

@@ -1,4 +1,8 @@
 //! The role table: who owns each role in a view.
+//!
+//! A role is a job, lock or shard with one owner at a time. Ownership is part of the view, so all
+//! members agree on it. Each turn (one term of ownership) is identified by the fencing token of the
+//! view that started it. A role is blocked while a former owner may still be working on it.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +20,7 @@ pub enum Owner {
     Member(MemberId),
     /// The role has no owner, and no former owner still works on it.
     Free,
-    /// Nobody, but the last owner may still be at work.
+    /// The role has no owner, but the last owner may still be working on it.
     Blocked,
 }
 
@@ -33,23 +37,25 @@ pub struct Role {
     pub to: Option<MemberId>,
 }
 
-/// What a change makes of one role.
+/// The update to one role in a view change.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RoleChange {
     /// The role's name.
     pub role: String,
-    /// The new owner, or `None` if the current turn continues. Naming the same member starts a new turn.
+    /// The new owner, or `None` if the current term continues. Naming the same member again starts
+    /// a new term of ownership.
     pub owner: Option<Owner>,
     /// The member to which the owner is asked to hand over, or `None` for no handover.
     pub to: Option<MemberId>,
 }
 
-/// A role that an operator wants elsewhere. It names the turn that is to end, so that it says nothing about later ones.
+/// An operator's request to move a role to another member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Move {
     /// The role's name.
     pub role: String,
-    /// The turn that is to end.
+    /// The term of ownership to end. A delayed request therefore can't affect a later term.
+    #[doc(alias = "term")]
     pub turn: Token,
     /// The member that should own the role next.
     pub to: MemberId,
@@ -61,7 +67,7 @@ impl RoleChange {
         Self { role: role.into(), owner: Some(owner), to: None }
     }
 
-    /// The owner of a role is asked to hand it over, or not asked any more.
+    /// Creates a change that asks the owner to hand `role` over. `None` cancels a handover.
     pub fn to(role: impl Into<String>, to: Option<MemberId>) -> Self {
         Self { role: role.into(), owner: None, to }
     }
@@ -78,7 +84,8 @@ impl Role {
 }
 
 impl View {
-    /// The roles, in the order of their names. In a large table the first call copies them, which [`View::role`] does not.
+    /// The roles, in the order of their names. In a large table the first call copies them, which
+    /// [`View::role`] does not.
     pub fn roles(&self) -> &[Role] {
         &self.roles.as_slice()[self.roles.marks()..]
     }
@@ -92,12 +99,12 @@ impl View {
         self.roles.len() - self.roles.marks()
     }
 
-    /// The role with this name, if somebody wants it or may still work on it.
+    /// Returns the role with this name, if a member requests it or may still be working on it.
     pub fn role(&self, name: &str) -> Option<&Role> {
         self.roles.named(name)
     }
 
-    /// The roles that `other` lacks, or has otherwise.
+    /// Returns the roles that are missing or different in `other`.
     pub(crate) fn roles_unlike<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Role> {
         let rows = self.roles.apart_from(&other.roles);
         rows.filter(|row| !is_job_row(&row.name) && other.role(&row.name) != Some(row))
@@ -113,19 +120,21 @@ impl View {
         })
     }
 
-    /// How many shards a group has: what the owner of one says, and before there is any, the oldest member that wants them.
+    /// Returns the number of shards in `group`. A shard's owner decides it, or else the oldest
+    /// member that requests the group.
     //= docs/protocol.md#ro-9
     pub fn shard_count(&self, group: &str) -> Option<u16> {
         shard_count(self, self.records_having(Having::Roles), group)
     }
 
-    /// The token of the turn in which a role's owner works: that of the view that made it the owner.
+    /// Returns the fencing token of the owner's term: the token of the view that made it the owner.
+    #[doc(alias = "term")]
     //= docs/protocol.md#ro-1
     pub const fn turn_token(&self, role: &Role) -> Token {
         Token(self.epoch.saturating_add(role.since.0))
     }
 
-    /// Whether the owner of this role holds it for a client.
+    /// Whether the owner holds its current term on behalf of a client program.
     pub fn is_client_turn(&self, role: &str) -> bool {
         self.owner_record(role).is_some_and(|owner| owner.kind_of(role).is_client)
     }
@@ -137,7 +146,7 @@ impl View {
         self.owner_record(role).map_or_else(|| self.records_having(Having::Roles).any(locks), locks)
     }
 
-    /// Whether it has a role, or a member that wants one.
+    /// Whether any role exists or is requested.
     pub(crate) fn has_roles(&self) -> bool {
         self.role_count() > 0 || self.records_having(Having::Roles).next().is_some()
     }
@@ -147,13 +156,13 @@ impl View {
         self.member(&self.role(role)?.member()?)
     }
 
-    /// The turn of `member` in a role, if it owns that.
+    /// Returns the token of the current term of `role`, if `member` owns it.
     pub(crate) fn turn_of(&self, member: &MemberId, role: &str) -> Option<Token> {
         self.role(role).filter(|role| role.member() == Some(*member)).map(|role| self.turn_token(role))
     }
 }
 
-/// As [`View::shard_count`], with the records of a view that is to come.
+/// As [`View::shard_count`], but with the member records of a planned view.
 pub(crate) fn shard_count<'a>(
     view: &View,
     records: impl Iterator<Item = &'a Member> + Clone,
