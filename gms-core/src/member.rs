@@ -223,7 +223,7 @@ impl Member {
         if self.tags.len() > TAGS_MAX || !self.tags.iter().all(tag_fits) {
             return Some(RecordFault::Tags);
         }
-        if !self.has_plausible_wishes() {
+        if !self.has_valid_role_requests() {
             return Some(RecordFault::Roles);
         }
         let is_long =

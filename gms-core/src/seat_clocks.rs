@@ -36,7 +36,7 @@ pub(crate) fn owners_time(cluster: Duration, own: Duration, tolerance: Duration)
 /// clock does not move it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reading {
-    pub(crate) holder: MemberId,
+    pub(crate) voter: MemberId,
     pub(crate) asked_at: Timestamp,
     /// Bounds on the voter's clock, which it read at some point during the round trip.
     earliest: WallClock,
@@ -44,9 +44,9 @@ pub(crate) struct Reading {
 }
 
 impl Reading {
-    pub(crate) const fn new(holder: MemberId, unix_us: u64, asked_at: Timestamp, now: Timestamp) -> Self {
+    pub(crate) const fn new(voter: MemberId, unix_us: u64, asked_at: Timestamp, now: Timestamp) -> Self {
         let (earliest, latest) = (WallClock::new(unix_us, now), WallClock::new(unix_us, asked_at));
-        Self { holder, asked_at, earliest, latest }
+        Self { voter, asked_at, earliest, latest }
     }
 
     /// Estimates the voter's clock at `now`.
@@ -66,8 +66,8 @@ impl SeatClocks {
     /// Returns readings in which every voter's clock always matches ours.
     #[cfg(test)]
     pub(crate) fn in_sync(view: &View) -> Self {
-        let reading = |holder| Reading {
-            holder,
+        let reading = |voter| Reading {
+            voter,
             asked_at: Timestamp::FAR_FUTURE,
             earliest: WallClock::default(),
             latest: WallClock::new(u64::MAX, Timestamp::ZERO),
@@ -99,15 +99,15 @@ impl SeatClocks {
     ) {
         self.0.retain(|seat, reading| {
             let is_right = || clocks.is_near_cluster_time(reading.unix_us(clocks.now, clocks.own_us));
-            view.seeds().seat(seat).is_some() && (is_heard(&reading.holder) || is_right())
+            view.seeds().seat(seat).is_some() && (is_heard(&reading.voter) || is_right())
         });
     }
 
     /// Returns all known voters' clocks at `now`. If `me` is a voter, its seat uses `own`.
     pub(crate) fn read(&self, now: Timestamp, view: &View, me: &MemberId, own: WallClock) -> Clocks {
         let (own_us, timing) = (own.unix_us(now), view.timing());
-        let times = view.seeds().names().iter().zip(view.holders()).filter_map(|(seat, holder)| {
-            if holder.is_some_and(|holder| holder.id == *me) {
+        let times = view.seeds().names().iter().zip(view.holders()).filter_map(|(seat, voter)| {
+            if voter.is_some_and(|voter| voter.id == *me) {
                 return Some(own_us);
             }
             let reading =
@@ -115,8 +115,8 @@ impl SeatClocks {
             reading.map(|reading| reading.unix_us(now, own_us))
         });
         let mut clocks = Clocks::new(now, own_us, quorum::needed(view.seats()), timing);
-        for (place, time) in clocks.latest_first.iter_mut().zip(times) {
-            *place = Some(time);
+        for (cell, time) in clocks.latest_first.iter_mut().zip(times) {
+            *cell = Some(time);
         }
         clocks.latest_first.sort_unstable_by(|one, other| other.cmp(one));
         clocks

@@ -148,8 +148,8 @@ pub struct Founding {
 impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "view {}:", self.id)?;
-        for (place, row) in self.members.iter().enumerate() {
-            write!(f, "{} {}", if place == 0 { "" } else { "," }, row.member.name)?;
+        for (position, row) in self.members.iter().enumerate() {
+            write!(f, "{} {}", if position == 0 { "" } else { "," }, row.member.name)?;
         }
         match self.office().next() {
             Some(coordinator) => write!(f, " (coordinator {})", coordinator.name),
@@ -229,7 +229,7 @@ impl View {
     /// Returns the voter in each seat, in the order of the seed list, or `None` for a vacant seat.
     #[doc(alias = "voters")]
     pub fn holders(&self) -> impl Iterator<Item = Option<&Member>> {
-        self.index.holders().map(|place| place.map(|place| &*self.members[place].member))
+        self.index.holders().map(|position| position.map(|position| &*self.members[position].member))
     }
 
     /// Whether `id` is a voting member, that is, holds a seat.
@@ -299,8 +299,8 @@ impl View {
     }
 
     /// Returns the member at this index.
-    pub(crate) fn at(&self, place: usize) -> &ViewMember {
-        &self.members[place]
+    pub(crate) fn at(&self, position: usize) -> &ViewMember {
+        &self.members[position]
     }
 
     /// Returns the records with the property `what`, oldest first, without a full scan.
@@ -334,7 +334,7 @@ impl View {
     /// Returns the index of `id` in the member list: 0 for the oldest.
     #[doc(alias = "index")]
     pub fn place(&self, id: &MemberId) -> Option<usize> {
-        self.index.place(id.short()).filter(|place| self.members[*place].member.id == *id)
+        self.index.place(id.short()).filter(|position| self.members[*position].member.id == *id)
     }
 
     /// Whether `id` is a member.
@@ -344,12 +344,12 @@ impl View {
 
     /// The record of `id`.
     pub fn member(&self, id: &MemberId) -> Option<&Member> {
-        self.place(id).map(|place| &*self.members[place].member)
+        self.place(id).map(|position| &*self.members[position].member)
     }
 
     /// The record of the member with this short id.
     pub fn by_short(&self, short: ShortId) -> Option<&Member> {
-        self.index.place(short).map(|place| &*self.members[place].member)
+        self.index.place(short).map(|position| &*self.members[position].member)
     }
 
     /// The record of the member with this name.
@@ -367,7 +367,7 @@ impl View {
     #[doc(alias = "succession")]
     //= docs/protocol.md#st-8
     pub fn office(&self) -> impl Iterator<Item = &Member> {
-        self.index.office().map(|place| &*self.members[place].member)
+        self.index.office().map(|position| &*self.members[position].member)
     }
 
     /// The position of `id` in the succession order: 0 for the coordinator, `None` if `id` holds no
@@ -412,7 +412,7 @@ impl View {
 
     /// Returns the shared pointer to the record of `id`.
     pub(crate) fn record(&self, id: &MemberId) -> Option<&Arc<Member>> {
-        self.place(id).map(|place| &self.members[place].member)
+        self.place(id).map(|position| &self.members[position].member)
     }
 
     /// Returns the lookup tables, which other per-member tables share.

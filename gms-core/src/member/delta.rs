@@ -1,6 +1,6 @@
 //! Encodes a member's record as a delta against an earlier version.
 //!
-//! A record may list thousands of role requests (`wishes`), and each use of a lock changes it. A
+//! A record may list thousands of role requests, and each use of a lock changes it. A
 //! delta carries byte patches for those requests and the extensions, and a checksum of the result.
 //!
 //! The released message types can't gain variants. So a delta travels as a [`Member`] with no

@@ -16,25 +16,25 @@ use super::Member;
 impl Member {
     /// Whether the role requests are valid and within the size limits.
     //= docs/protocol.md#wr-10
-    pub(super) fn has_plausible_wishes(&self) -> bool {
-        let wishes = &self.roles;
+    pub(super) fn has_valid_role_requests(&self) -> bool {
+        let role_requests = &self.roles;
         let may_have_many = || {
             self.wire.oldest.has(Feature::LargeRecords)
-                && wishes.len() <= MEMBER_ROLES_MAX
-                && wishes.is_sorted_by(|one, next| one.key() < next.key())
+                && role_requests.len() <= MEMBER_ROLES_MAX
+                && role_requests.is_sorted_by(|one, next| one.key() < next.key())
         };
         // Job state is stored under reserved role names, which members must not request.
-        let is_plausible = |wish: &RoleWish| wish.is_plausible() && !v2::is_job_row(&wish.role);
-        (wishes.len() <= WISHES_MAX || may_have_many()) && wishes.iter().all(is_plausible)
+        let is_plausible = |request: &RoleWish| request.is_plausible() && !v2::is_job_row(&request.role);
+        (role_requests.len() <= WISHES_MAX || may_have_many()) && role_requests.iter().all(is_plausible)
     }
 
     /// Returns the index of the role request with this [key](RoleWish::key): `(is_group, name)`.
     pub(crate) fn wish_place(&self, key: (bool, &str)) -> Option<usize> {
         if self.roles.len() <= WISHES_MAX {
             // Only large records are guaranteed to be sorted.
-            return self.roles.iter().position(|wish| wish.key() == key);
+            return self.roles.iter().position(|request| request.key() == key);
         }
-        self.roles.binary_search_by(|wish| wish.key().cmp(&key)).ok()
+        self.roles.binary_search_by(|request| request.key().cmp(&key)).ok()
     }
 
     /// Returns the member's request for the shards of `group`.
@@ -45,24 +45,24 @@ impl Member {
     /// Returns the index of the request that covers `role`. If that is a request for the role's
     /// group, also returns the shard number.
     pub(crate) fn cover(&self, role: &str) -> Option<(usize, Option<u16>)> {
-        self.wish_place((false, role)).map(|place| (place, None)).or_else(|| {
+        self.wish_place((false, role)).map(|index| (index, None)).or_else(|| {
             let (group, shard) = shard_of(role)?;
-            let place = self.wish_place((true, group))?;
-            (shard < self.roles[place].shards.as_ref()?.count).then_some((place, Some(shard)))
+            let index = self.wish_place((true, group))?;
+            (shard < self.roles[index].shards.as_ref()?.count).then_some((index, Some(shard)))
         })
     }
 
-    fn wish_for(&self, role: &str) -> Option<(&RoleWish, Option<(u16, &ShardsWish)>)> {
-        let (place, shard) = self.cover(role)?;
-        let wish = &self.roles[place];
-        Some((wish, shard.zip(wish.shards.as_ref())))
+    fn request_for(&self, role: &str) -> Option<(&RoleWish, Option<(u16, &ShardsWish)>)> {
+        let (index, shard) = self.cover(role)?;
+        let request = &self.roles[index];
+        Some((request, shard.zip(request.shards.as_ref())))
     }
 
     /// Whether the member has released the term `turn`, or no longer requests the role.
     //= docs/protocol.md#ro-5
     pub(crate) fn has_given_up(&self, role: &str, turn: Token) -> bool {
-        self.wish_for(role).is_none_or(|(wish, shard)| {
-            let is_done = wish.done >= turn;
+        self.request_for(role).is_none_or(|(request, shard)| {
+            let is_done = request.done >= turn;
             shard.map_or(is_done, |(shard, shards)| {
                 is_done && shards.given_up.contains(&shard) || shards.busy.contains(&shard)
             })
@@ -73,7 +73,7 @@ impl Member {
     pub(crate) fn wants(&self, role: &str) -> bool {
         let is_able =
             |shard: Option<(u16, &ShardsWish)>| shard.is_none_or(|(shard, s)| !s.busy.contains(&shard));
-        !self.drains && self.wish_for(role).is_some_and(|(_, shard)| is_able(shard))
+        !self.drains && self.request_for(role).is_some_and(|(_, shard)| is_able(shard))
     }
 
     /// Whether the member would accept `role` and, for a shard, agrees on the shard `count`.
@@ -88,18 +88,18 @@ impl Member {
     }
 
     /// Returns the kind of the role request at this index.
-    pub(crate) fn kind_at(&self, place: usize) -> Kind {
-        v2::read_kind(&self.extensions, place)
+    pub(crate) fn kind_at(&self, index: usize) -> Kind {
+        v2::read_kind(&self.extensions, index)
     }
 
     /// Whether the role request at this index has a schedule, even one that this build can't read.
-    pub(crate) fn is_scheduled_at(&self, place: usize) -> bool {
-        v2::read_is_scheduled(&self.extensions, place)
+    pub(crate) fn is_scheduled_at(&self, index: usize) -> bool {
+        v2::read_is_scheduled(&self.extensions, index)
     }
 
     /// Whether any role request has a schedule.
     pub(crate) fn has_schedule(&self) -> bool {
-        !self.has_only_bare_jobs() && (0..self.roles.len()).any(|place| self.is_scheduled_at(place))
+        !self.has_only_bare_jobs() && (0..self.roles.len()).any(|index| self.is_scheduled_at(index))
     }
 
     /// Whether all role requests have the default kind and no further details.
@@ -110,19 +110,19 @@ impl Member {
     /// Returns the kind of the request that covers `role`.
     pub(crate) fn kind_of(&self, role: &str) -> Kind {
         // Most records have no kinds, so skip the search for them.
-        let wish = if self.has_only_bare_jobs() { None } else { self.cover(role) };
-        wish.map(|(place, _)| self.kind_at(place)).unwrap_or_default()
+        let request = if self.has_only_bare_jobs() { None } else { self.cover(role) };
+        request.map(|(index, _)| self.kind_at(index)).unwrap_or_default()
     }
 
     /// Returns the requested roles that are jobs: neither shard groups nor locks.
     pub(crate) fn jobs(&self) -> impl Iterator<Item = &str> {
-        let single = self.roles.iter().enumerate().filter(|(_, wish)| wish.shards.is_none());
-        single.filter(|(place, _)| !self.kind_at(*place).is_lock).map(|(_, wish)| wish.role.as_str())
+        let single = self.roles.iter().enumerate().filter(|(_, request)| request.shards.is_none());
+        single.filter(|(index, _)| !self.kind_at(*index).is_lock).map(|(_, request)| request.role.as_str())
     }
 
     /// Returns the index of the request for `role`, if that is one of the [jobs](Self::jobs).
     pub(crate) fn job_place(&self, role: &str) -> Option<usize> {
-        self.wish_place((false, role)).filter(|place| !self.kind_at(*place).is_lock)
+        self.wish_place((false, role)).filter(|index| !self.kind_at(*index).is_lock)
     }
 
     /// Decodes the details of the role requests. A view caches the result for its members.
@@ -137,10 +137,10 @@ impl Member {
 
     /// Replaces all role requests. `kinds` must have one entry for each.
     //= docs/protocol.md#wr-10
-    pub(crate) fn set_requests(&mut self, wishes: Vec<RoleWish>, kinds: &[Kind], requests: &Requests) {
-        assert_eq!(wishes.len(), kinds.len(), "a reader finds the notes after one kind for each wish");
+    pub(crate) fn set_requests(&mut self, role_requests: Vec<RoleWish>, kinds: &[Kind], requests: &Requests) {
+        assert_eq!(role_requests.len(), kinds.len(), "a reader finds the notes after one kind for each wish");
         let was_large = v2::is_large(&self.extensions, self.roles.len());
-        self.roles = wishes;
+        self.roles = role_requests;
         v2::write_requests(&mut self.extensions, kinds, requests);
         let is_large = v2::is_large(&self.extensions, self.roles.len());
         if is_large != was_large {

@@ -10,7 +10,7 @@
 //! member timeout.
 
 mod candidate;
-mod refusal;
+mod rejection;
 mod roster;
 
 use std::collections::VecDeque;
@@ -32,9 +32,9 @@ use crate::seeds::SeedList;
 use crate::time::Timestamp;
 use crate::view::Crashed;
 
-use candidate::{Candidate, Progress};
+use candidate::{QueueAction, QueuedJoiner};
 
-pub(crate) use refusal::{clash, clashes};
+pub(crate) use rejection::{clash, clashes};
 pub(crate) use roster::Roster;
 
 /// The queue limit for non-voting joiners; the rest must retry. It bounds the coordinator's work
@@ -42,15 +42,15 @@ pub(crate) use roster::Roster;
 const QUEUE_MAX: usize = 256;
 /// The limit on queued joiners whose advertised host is unverified: they neither connected from it
 /// nor responded there. Over QUIC, testing one sends that host 2.4 KB in a second.
-const CLAIMS_MAX: usize = 32;
+const UNVERIFIED_MAX: usize = 32;
 /// With this many joiners queued, more are likely to follow.
-const CROWD: usize = 16;
+const BURST: usize = 16;
 /// The batching delay grows by T/20 per this many members.
-const MEMBERS_PER_GATHERING: usize = 64;
+const MEMBERS_PER_DELAY_STEP: usize = 64;
 /// Joiners remembered by a member that is not the coordinator.
 const WAITING_MAX: usize = 64;
 /// How many reported rejections are remembered, to suppress duplicate events.
-const TOLD_MAX: usize = 64;
+const REPORTED_MAX: usize = 64;
 
 /// A received join request.
 #[derive(Clone, Copy, Debug)]
@@ -106,11 +106,11 @@ struct Waiting {
 #[derive(Debug)]
 pub(crate) struct Admission {
     rng: Rng,
-    queue: Vec<Candidate>,
+    queue: Vec<QueuedJoiner>,
     waiting: Vec<Waiting>,
-    told: VecDeque<(MemberId, JoinRefusal)>,
+    reported: VecDeque<(MemberId, JoinRefusal)>,
     /// The end of the current batching delay for non-voting joiners.
-    gather_until: Option<Timestamp>,
+    batch_until: Option<Timestamp>,
     /// The size at which the cluster takes only seeds.
     pub(crate) members_max: usize,
 }
@@ -122,8 +122,8 @@ impl Admission {
             rng: Rng::with_seed(seed),
             queue: Vec::new(),
             waiting: Vec::new(),
-            told: VecDeque::new(),
-            gather_until: None,
+            reported: VecDeque::new(),
+            batch_until: None,
             members_max: usize::MAX,
         }
     }
@@ -139,9 +139,9 @@ impl Admission {
         out: &mut Outbox,
     ) -> AfterJoin {
         let recipient = join.member.id.short();
-        if let Some(refusal) = refusal::of_stranger(facts, &join) {
-            self.tell(join.member, &refusal, out);
-            refuse(join.reply, recipient, refusal, out);
+        if let Some(rejection) = rejection::of_request(facts, &join) {
+            self.report_rejection(join.member, &rejection, out);
+            reject(join.reply, recipient, rejection, out);
             return AfterJoin::Nothing;
         }
         if facts.view.contains(&join.member.id) {
@@ -153,26 +153,26 @@ impl Admission {
             return AfterJoin::Nothing;
         }
         let known = self.queue.iter().position(|c| c.member.id == join.member.id);
-        let since = known.map_or(facts.now, |place| self.queue[place].arrived);
-        let refusal = refusal::of_joiner(facts, join.member, since);
-        let needs_check = refusal.as_ref().is_none_or(|r| matches!(r, JoinRefusal::NameHeldBySilent(_)));
-        let namesake = if needs_check { refusal::namesake(facts, join.member).map(|m| m.id) } else { None };
-        match refusal {
-            Some(refusal) => {
-                if let Some(place) = known {
-                    self.queue.remove(place).stop(out);
+        let since = known.map_or(facts.now, |index| self.queue[index].arrived);
+        let rejection = rejection::of_joiner(facts, join.member, since);
+        let needs_check = rejection.as_ref().is_none_or(|r| matches!(r, JoinRefusal::NameHeldBySilent(_)));
+        let namesake = if needs_check { rejection::namesake(facts, join.member).map(|m| m.id) } else { None };
+        match rejection {
+            Some(rejection) => {
+                if let Some(index) = known {
+                    self.queue.remove(index).stop(out);
                 }
-                self.tell(join.member, &refusal, out);
-                refuse(join.reply, recipient, refusal, out);
+                self.report_rejection(join.member, &rejection, out);
+                reject(join.reply, recipient, rejection, out);
             }
-            None if known.is_some_and(|place| self.queue[place].is_same_record(join.member)) => {
-                let place = known.expect("the pattern's guard found it");
-                self.queue[place].handle_join_again(facts, join.reply, &mut self.rng, out);
+            None if known.is_some_and(|index| self.queue[index].is_same_record(join.member)) => {
+                let index = known.expect("the pattern's guard found it");
+                self.queue[index].handle_join_again(facts, join.reply, &mut self.rng, out);
             }
-            None if self.is_full_for(facts, &join) => refuse(join.reply, recipient, JoinRefusal::Busy, out),
+            None if self.is_full_for(facts, &join) => reject(join.reply, recipient, JoinRefusal::Busy, out),
             None => {
-                if let Some(place) = known {
-                    self.queue.remove(place).stop(out);
+                if let Some(index) = known {
+                    self.queue.remove(index).stop(out);
                 }
                 self.enqueue(facts, join, out);
             }
@@ -197,27 +197,27 @@ impl Admission {
         outcome: ProbeOutcome,
         out: &mut Outbox,
     ) -> bool {
-        let Some(place) = self.queue.iter().position(|c| c.is_probed_by(probe)) else { return false };
-        let progress = self.queue[place].handle_probe_done(facts, outcome);
-        self.handle_progress(place, progress, out);
+        let Some(index) = self.queue.iter().position(|c| c.is_probed_by(probe)) else { return false };
+        let progress = self.queue[index].handle_probe_done(facts, outcome);
+        self.handle_progress(index, progress, out);
         true
     }
 
     /// Retries the tests of joiners, and rejects those that have not responded in time.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
-        self.gather_until = self.gather_until.filter(|until| *until > facts.now);
-        for place in (0..self.queue.len()).rev() {
-            let progress = match self.queue[place].look_at_name(facts) {
-                Progress::Waits => self.queue[place].handle_timeout(facts, &mut self.rng, out),
+        self.batch_until = self.batch_until.filter(|until| *until > facts.now);
+        for index in (0..self.queue.len()).rev() {
+            let progress = match self.queue[index].recheck_name(facts) {
+                QueueAction::Waits => self.queue[index].handle_timeout(facts, &mut self.rng, out),
                 refused => refused,
             };
-            self.handle_progress(place, progress, out);
+            self.handle_progress(index, progress, out);
         }
     }
 
     /// When to call [`Admission::handle_timeout`]. More joiners may be admissible after that.
     pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
-        self.queue.iter().map(Candidate::due).chain(self.gather_until).min()
+        self.queue.iter().map(QueuedJoiner::due).chain(self.batch_until).min()
     }
 
     /// Returns the joiners that the next change may admit, oldest request first.
@@ -253,14 +253,15 @@ impl Admission {
             let (reply, recipient) = (candidate.reply, candidate.member.id.short());
             if facts.view.contains(&candidate.member.id) {
                 // More joiners may follow, so batch them.
-                self.gather_until = Some(facts.now + gathering(facts));
+                self.batch_until = Some(facts.now + batch_delay(facts));
                 candidate.stop(out);
             } else if let Some(info) = redirect {
                 candidate.stop(out);
                 out.reply(reply, recipient, FrameBody::Coordinator(info.clone()));
-            } else if let Some(refusal) = refusal::of_joiner(facts, &candidate.member, candidate.arrived) {
+            } else if let Some(rejection) = rejection::of_joiner(facts, &candidate.member, candidate.arrived)
+            {
                 candidate.stop(out);
-                refuse(reply, recipient, refusal, out);
+                reject(reply, recipient, rejection, out);
             } else {
                 candidate.follow_view(facts, &mut self.rng, out);
                 self.queue.push(candidate);
@@ -273,9 +274,9 @@ impl Admission {
         self.ready(facts).next().is_none()
     }
 
-    fn ready(&self, facts: &Facts) -> impl Iterator<Item = &Candidate> {
-        let gathers = self.gather_until.is_some_and(|until| until > facts.now);
-        let waits = move |c: &Candidate| gathers && c.member.seat.is_none();
+    fn ready(&self, facts: &Facts) -> impl Iterator<Item = &QueuedJoiner> {
+        let is_batching = self.batch_until.is_some_and(|until| until > facts.now);
+        let waits = move |c: &QueuedJoiner| is_batching && c.member.seat.is_none();
         self.queue.iter().filter(move |c| !c.is_blocked && c.is_proved(facts) && !waits(c))
     }
 
@@ -284,20 +285,20 @@ impl Admission {
     //= docs/protocol.md#st-8
     pub(crate) fn oldest_unanswered(&self, facts: &Facts) -> Option<Timestamp> {
         let proved = self.queue.iter().filter(|c| c.is_proved(facts)).map(|c| c.arrived);
-        let patience = facts.timing().member_timeout;
-        let returned = |w: &&Waiting| w.last > w.since && facts.now.since(w.last) <= patience;
+        let timeout = facts.timing().member_timeout;
+        let returned = |w: &&Waiting| w.last > w.since && facts.now.since(w.last) <= timeout;
         proved.chain(self.waiting.iter().filter(returned).map(|w| w.since)).min()
     }
 
     /// Notifies the application of a rejection, once per joiner and reason.
-    fn tell(&mut self, joiner: &Member, reason: &JoinRefusal, out: &mut Outbox) {
-        if self.told.iter().any(|(id, told)| *id == joiner.id && told == reason) {
+    fn report_rejection(&mut self, joiner: &Member, reason: &JoinRefusal, out: &mut Outbox) {
+        if self.reported.iter().any(|(id, reported)| *id == joiner.id && reported == reason) {
             return;
         }
-        if self.told.len() == TOLD_MAX {
-            self.told.pop_front();
+        if self.reported.len() == REPORTED_MAX {
+            self.reported.pop_front();
         }
-        self.told.push_back((joiner.id, reason.clone()));
+        self.reported.push_back((joiner.id, reason.clone()));
         out.event(Event::JoinerRefused {
             joiner: Subject::from(joiner),
             address: joiner.endpoint.addr,
@@ -307,49 +308,50 @@ impl Admission {
 
     //= docs/protocol.md#lv-6
     fn is_full_for(&self, facts: &Facts, join: &Join<'_>) -> bool {
-        let claims = || self.queue.iter().filter(|candidate| !candidate.is_reached).count();
+        let unverified = || self.queue.iter().filter(|candidate| !candidate.is_reached).count();
         let room = self.members_max.saturating_sub(facts.view.len()).min(QUEUE_MAX);
         // A view costs the cluster joiners × members introductions, so bound that product.
         let room = room.min((QUEUE_MAX * QUEUE_MAX / facts.view.len()).max(QUEUE_MAX / 4));
         // The quorum may need a voter, so neither a burst nor a full cluster keeps one out.
         let room = if join.member.seat.is_some() { 2 * QUEUE_MAX } else { room };
-        self.queue.len() >= room || !join.is_from_its_host() && claims() >= CLAIMS_MAX
+        self.queue.len() >= room || !join.is_from_its_host() && unverified() >= UNVERIFIED_MAX
     }
 
     fn enqueue(&mut self, facts: &Facts, join: Join<'_>, out: &mut Outbox) {
         // An earlier joiner at the same address may have died, so test it again.
-        let is_there = |c: &&mut Candidate| c.is_reached && refusal::share_address(&c.member, join.member);
+        let is_there =
+            |c: &&mut QueuedJoiner| c.is_reached && rejection::share_address(&c.member, join.member);
         for older in self.queue.iter_mut().filter(is_there) {
             older.start_over(facts, &mut self.rng, out);
         }
-        let mut candidate = Candidate::new(facts.now, &join);
+        let mut candidate = QueuedJoiner::new(facts.now, &join);
         candidate.follow_view(facts, &mut self.rng, out);
         self.queue.push(candidate);
         //= docs/protocol.md#st-11
-        if self.queue.len() >= CROWD {
+        if self.queue.len() >= BURST {
             // Wait for the rest of the burst. Growing in small steps would pass through the sizes
             // at which every member contacts every other after each view.
             let timeout = facts.timing().member_timeout;
             let until = (facts.now + timeout / 10).min(self.queue[0].arrived + timeout / 2);
-            self.gather_until = self.gather_until.max(Some(until));
+            self.batch_until = self.batch_until.max(Some(until));
         }
     }
 
-    fn handle_progress(&mut self, place: usize, progress: Progress, out: &mut Outbox) {
+    fn handle_progress(&mut self, index: usize, progress: QueueAction, out: &mut Outbox) {
         match progress {
-            Progress::Waits => {}
-            Progress::Vanished => self.queue.remove(place).stop(out),
-            Progress::Refused(refusal) => {
-                let mut candidate = self.queue.remove(place);
+            QueueAction::Waits => {}
+            QueueAction::Vanished => self.queue.remove(index).stop(out),
+            QueueAction::Refused(rejection) => {
+                let mut candidate = self.queue.remove(index);
                 candidate.stop(out);
-                refuse(candidate.reply, candidate.member.id.short(), refusal, out);
+                reject(candidate.reply, candidate.member.id.short(), rejection, out);
             }
         }
     }
 
     fn note_waiting(&mut self, facts: &Facts, joiner: MemberId) {
-        let patience = facts.timing().member_timeout;
-        self.waiting.retain(|w| facts.now.since(w.last) <= patience);
+        let timeout = facts.timing().member_timeout;
+        self.waiting.retain(|w| facts.now.since(w.last) <= timeout);
         if let Some(waiting) = self.waiting.iter_mut().find(|w| w.joiner == joiner) {
             waiting.last = facts.now;
         } else if self.waiting.len() < WAITING_MAX {
@@ -360,12 +362,12 @@ impl Admission {
 
 /// Returns the batching delay between two views. It grows with the cluster, as a view's cost does.
 //= docs/protocol.md#st-11
-fn gathering(facts: &Facts) -> Duration {
-    let steps = facts.view.len().div_ceil(MEMBERS_PER_GATHERING).min(4);
+fn batch_delay(facts: &Facts) -> Duration {
+    let steps = facts.view.len().div_ceil(MEMBERS_PER_DELAY_STEP).min(4);
     facts.timing().ask_interval() * u32::try_from(steps).expect("at most 4")
 }
 
-fn refuse(reply: ReplyHandle, recipient: ShortId, reason: JoinRefusal, out: &mut Outbox) {
+fn reject(reply: ReplyHandle, recipient: ShortId, reason: JoinRefusal, out: &mut Outbox) {
     out.reply(reply, recipient, FrameBody::JoinRefused { reason });
 }
 

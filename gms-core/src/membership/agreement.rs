@@ -23,12 +23,12 @@ use crate::timer::{Earliest, WakeReason};
 use crate::view::Change;
 
 use super::acceptor::Acceptor;
-use super::fence_requests::FenceRequests;
-use super::fence_votes::FenceVotes;
+use super::fence_requests::RemovalVoteRequests;
+use super::fence_votes::RemovalVotes;
 use super::plan::{self, Agenda};
 use super::proposer::Proposer;
 use super::succession::{self, MayPropose};
-use super::unfinished::{SignsOfUnfinished, Unfinished};
+use super::unfinished::{Symptoms, Unfinished};
 
 /// This member's votes, and its attempts to decide.
 #[derive(Debug)]
@@ -36,10 +36,10 @@ pub(crate) struct Agreement {
     /// Votes for changes.
     pub(crate) acceptor: Acceptor,
     /// Votes that a member may be removed for silence.
-    pub(crate) fence_votes: FenceVotes,
+    pub(crate) fence_votes: RemovalVotes,
     pub(crate) proposer: Proposer,
     /// The removal votes that this member collects as proposer.
-    pub(crate) fence_requests: FenceRequests,
+    pub(crate) fence_requests: RemovalVoteRequests,
     unfinished: Unfinished,
     rng: Rng,
 }
@@ -49,9 +49,9 @@ impl Agreement {
     pub(crate) fn new(rng: Rng) -> Self {
         Self {
             acceptor: Acceptor::default(),
-            fence_votes: FenceVotes::default(),
+            fence_votes: RemovalVotes::default(),
             proposer: Proposer::new(),
-            fence_requests: FenceRequests::default(),
+            fence_requests: RemovalVoteRequests::default(),
             unfinished: Unfinished::default(),
             rng,
         }
@@ -60,7 +60,7 @@ impl Agreement {
     /// Resets all votes before the view in `facts` is replaced. `changes_nobody` is set if the
     /// change is empty.
     pub(crate) fn end_view(&mut self, facts: &Facts, changes_nobody: bool) {
-        self.unfinished.handle_view_installed(self.signs_of_unfinished(facts), changes_nobody);
+        self.unfinished.handle_view_installed(self.symptoms(facts), changes_nobody);
         self.acceptor = Acceptor::default();
         self.fence_votes.lift_all();
         self.proposer = Proposer::new();
@@ -81,15 +81,16 @@ impl Agreement {
     ) -> Option<Arc<Change>> {
         let has_verdict = |id: &MemberId| agenda.verdicts.iter().any(|(member, _)| *member == id);
         let may_propose = succession::may_propose(facts, agenda.roles.waiting_since(), has_verdict);
-        let to_fence = if may_propose == MayPropose::No { Vec::new() } else { self.to_fence(facts, agenda) };
-        self.fence_requests.sync(facts, &to_fence, out);
+        let removal_targets =
+            if may_propose == MayPropose::No { Vec::new() } else { self.removal_targets(facts, agenda) };
+        self.fence_requests.sync(facts, &removal_targets, out);
         self.fence_requests.handle_timeout(facts, out);
-        let fences = &self.fence_requests;
-        self.proposer.advance(facts, may_propose, &self.acceptor, &|| plan::build(facts, agenda, fences), out)
+        let votes = &self.fence_requests;
+        self.proposer.advance(facts, may_propose, &self.acceptor, &|| plan::build(facts, agenda, votes), out)
     }
 
     /// Returns the suspects that need removal votes and could get a majority of them.
-    fn to_fence(&self, facts: &Facts, agenda: Agenda<'_>) -> Vec<FenceTarget> {
+    fn removal_targets(&self, facts: &Facts, agenda: Agenda<'_>) -> Vec<FenceTarget> {
         let leaves = |id: &MemberId| agenda.requests.leavers().any(|leaver| leaver == *id);
         let is_wanted = |(id, verdict): &&(&MemberId, &VerdictInForce)| {
             verdict.evidence.verdict != Verdict::Gone
@@ -112,19 +113,19 @@ impl Agreement {
     /// Returns the voters that have not responded, once the proposer has been stuck for R.
     //= docs/protocol.md#vw-16
     pub(crate) fn missing_voters(&self, facts: &Facts) -> Option<Vec<MemberId>> {
-        let patience = facts.timing().removal_silence();
-        let is_stuck = self.proposer.busy_since().is_some_and(|since| facts.now.since(since) >= patience);
+        let timeout = facts.timing().removal_silence();
+        let is_stuck = self.proposer.busy_since().is_some_and(|since| facts.now.since(since) >= timeout);
         is_stuck.then(|| self.proposer.silent_voters(&facts.view))
     }
 
     /// Returns why a view is needed to clear leftover votes. Called once per heartbeat interval.
     //= docs/protocol.md#vw-23
     pub(crate) fn look_for_unfinished(&mut self, facts: &Facts) -> Option<UnfinishedReason> {
-        self.unfinished.update(facts.now, facts.timing(), self.signs_of_unfinished(facts))
+        self.unfinished.update(facts.now, facts.timing(), self.symptoms(facts))
     }
 
-    fn signs_of_unfinished(&self, facts: &Facts) -> SignsOfUnfinished {
-        SignsOfUnfinished {
+    fn symptoms(&self, facts: &Facts) -> Symptoms {
+        Symptoms {
             accepted: self.acceptor.accepted().map(|a| a.since),
             fenced: self.fence_votes.oldest_grant(),
             isolated_among_many: facts.isolated && facts.hears_majority,

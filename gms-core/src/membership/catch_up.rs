@@ -16,13 +16,13 @@ use crate::reach;
 use crate::time::Timestamp;
 use crate::view::ViewId;
 
-use super::history::CHANGES_PER_ANSWER;
+use super::history::CHANGES_PER_RESPONSE;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 /// The delay before the first request, since the view is usually already on its way.
-const PATIENCE: Duration = Duration::from_millis(20);
+const REQUEST_DELAY: Duration = Duration::from_millis(20);
 
 /// The limit on buffered frames: a removal vote request and a ballot from each of two proposers.
 const EARLY_MAX: usize = 4;
@@ -31,9 +31,9 @@ const EARLY_MAX: usize = 4;
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
     wanted: Option<MissingView>,
-    turn: usize,
+    attempt: usize,
     /// The address and id of a non-member that showed a higher number.
-    stranger: Option<(SocketAddr, ShortId)>,
+    non_member: Option<(SocketAddr, ShortId)>,
     /// Frames that arrived early, each with the view that it needs and its sender.
     early: Vec<(ViewId, MemberId, FrameBody)>,
 }
@@ -55,7 +55,7 @@ impl CatchUp {
         planted!(BehindForEver => return);
         let interval = facts.timing().heartbeat_interval;
         let ask_at =
-            facts.now + if facts.is_one_of_many() { interval / 2 } else { PATIENCE.min(interval / 4) };
+            facts.now + if facts.is_one_of_many() { interval / 2 } else { REQUEST_DELAY.min(interval / 4) };
         match &mut self.wanted {
             Some(wanted) => {
                 wanted.by = by.or(wanted.by);
@@ -67,7 +67,7 @@ impl CatchUp {
 
     /// Schedules a request, because a non-member showed a higher number.
     pub(crate) fn note_stranger(&mut self, facts: &Facts, shown: ViewId, address: SocketAddr, id: ShortId) {
-        self.stranger = Some((address, id));
+        self.non_member = Some((address, id));
         self.note(facts, shown, None);
     }
 
@@ -93,26 +93,26 @@ impl CatchUp {
         let held = facts.view.id();
         // A member this far behind gets a full view. In a large cluster it starts with its ring
         // neighbours, to keep that load off the voters.
-        let is_far = wanted.shown.0.saturating_sub(held.0) > CHANGES_PER_ANSWER as u64;
-        let begins_near = reach::spreads_views(&facts.view) && is_far && !wanted.asked;
-        let shown_by = wanted.by.filter(|by| !begins_near && facts.view.contains(by) && !facts.is_me(by));
+        let is_far = wanted.shown.0.saturating_sub(held.0) > CHANGES_PER_RESPONSE as u64;
+        let starts_near = reach::spreads_views(&facts.view) && is_far && !wanted.asked;
+        let shown_by = wanted.by.filter(|by| !starts_near && facts.view.contains(by) && !facts.is_me(by));
         let to = match shown_by {
             Some(by) => {
                 wanted.by = None;
                 Some(by)
             }
             None => {
-                self.turn += 1;
-                in_turn(facts, self.turn - 1)
+                self.attempt += 1;
+                round_robin(facts, self.attempt - 1)
             }
         };
         if wanted.asked && !is_far {
             // Our connection to the last peer may be cut, and our lease would expire before we had
             // tried each member. So ask every voter that is ahead.
             let is_ahead = |id: &MemberId| facts.contacts.get(id).is_some_and(|r| r.newest_view() > held);
-            for holder in facts.view.office().filter(|m| Some(m.id) != to && is_ahead(&m.id)) {
-                out.repeat_to(holder.id);
-                out.frame(holder.id, FrameBody::ViewRequest { held });
+            for voter in facts.view.office().filter(|m| Some(m.id) != to && is_ahead(&m.id)) {
+                out.repeat_to(voter.id);
+                out.frame(voter.id, FrameBody::ViewRequest { held });
             }
         }
         let is_repeated = std::mem::replace(&mut wanted.asked, true);
@@ -122,7 +122,7 @@ impl CatchUp {
             }
             out.frame(to, FrameBody::ViewRequest { held });
         }
-        if let Some((address, id)) = self.stranger {
+        if let Some((address, id)) = self.non_member {
             out.frame_to(address, id, FrameBody::ViewRequest { held });
         }
     }
@@ -130,14 +130,14 @@ impl CatchUp {
     /// Buffers a proposer's request if it builds on the next view. Dropping it would cost a
     /// heartbeat interval, until the proposer retries.
     //= docs/protocol.md#vw-2
-    pub(crate) fn keep_if_early(&mut self, installed: ViewId, from: MemberId, question: &FrameBody) {
-        let base = match question {
+    pub(crate) fn keep_if_early(&mut self, installed: ViewId, from: MemberId, request: &FrameBody) {
+        let base = match request {
             FrameBody::Fence { base, .. } | FrameBody::Promise { base, .. } => *base,
             FrameBody::Prepare { change, .. } => change.base,
             _ => return,
         };
         if base == installed.next() {
-            self.keep_for_next_view(installed, from, question.clone());
+            self.keep_for_next_view(installed, from, request.clone());
         }
     }
 
@@ -153,7 +153,7 @@ impl CatchUp {
     pub(crate) fn take_early(&mut self, facts: &Facts) -> Vec<(MemberId, FrameBody)> {
         let due = self.early.extract_if(.., |(base, ..)| *base <= facts.view.id());
         let open = due.filter(|(base, from, _)| *base == facts.view.id() && facts.view.contains(from));
-        open.map(|(_, from, question)| (from, question)).collect()
+        open.map(|(_, from, request)| (from, request)).collect()
     }
 
     /// When to ask.
@@ -167,21 +167,21 @@ impl CatchUp {
     }
 
     /// Whether a request to this non-member is outstanding.
-    pub(crate) fn is_asked_of(&self, stranger: ShortId) -> bool {
-        self.is_asked() && self.stranger.is_some_and(|(_, id)| id == stranger)
+    pub(crate) fn is_asked_of(&self, non_member: ShortId) -> bool {
+        self.is_asked() && self.non_member.is_some_and(|(_, id)| id == non_member)
     }
 
     /// Stops requesting once the missing view is installed.
     pub(crate) fn handle_view_installed(&mut self, installed: ViewId) {
         if self.wanted.as_ref().is_some_and(|w| w.shown <= installed) {
             self.wanted = None;
-            self.stranger = None;
+            self.non_member = None;
         }
     }
 }
 
 /// Picks another member round-robin, starting at the oldest, or in large views at our successor.
-fn in_turn(facts: &Facts, turn: usize) -> Option<MemberId> {
+fn round_robin(facts: &Facts, attempt: usize) -> Option<MemberId> {
     let members = &facts.view;
     let me = facts.view.place(&facts.me.id)?;
     let others = members.len() - 1;
@@ -190,8 +190,8 @@ fn in_turn(facts: &Facts, turn: usize) -> Option<MemberId> {
     }
     let first = if reach::spreads_views(&facts.view) { me } else { members.len() - 1 };
     let mut ring =
-        (1..=members.len()).map(|step| (first + step) % members.len()).filter(|place| *place != me);
-    ring.nth(turn % others).map(|place| members.at(place).member.id)
+        (1..=members.len()).map(|step| (first + step) % members.len()).filter(|index| *index != me);
+    ring.nth(attempt % others).map(|index| members.at(index).member.id)
 }
 
 #[cfg(test)]

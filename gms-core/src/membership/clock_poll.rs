@@ -46,11 +46,11 @@ struct Awaited {
 
 impl Awaited {
     /// Sends the request as a datagram, and returns it as a frame for use on a stream.
-    fn ask(&mut self, holder: &Member, asked: Asked, seeds: &SeedTable, out: &mut Outbox) -> FrameBody {
+    fn ask(&mut self, voter: &Member, asked: Asked, seeds: &SeedTable, out: &mut Outbox) -> FrameBody {
         self.open.truncate(OPEN_MAX - 1);
         self.open.push_front(asked);
-        let (datagram, frame) = seeds.questions_to_member(asked);
-        out.datagram_to(holder.endpoint.addr, ShortId::default(), datagram);
+        let (datagram, frame) = seeds.requests_to_member(asked);
+        out.datagram_to(voter.endpoint.addr, ShortId::default(), datagram);
         frame
     }
 }
@@ -61,7 +61,7 @@ pub(crate) struct ClockPoll {
     /// When the next round is due. `None` while polling is off.
     round_at: Option<Timestamp>,
     /// The wall clock after its last step.
-    told: WallClock,
+    last_step: WallClock,
     awaited: BTreeMap<MemberId, Awaited>,
 }
 
@@ -85,10 +85,10 @@ impl ClockPoll {
             *round_at = (*round_at).min(facts.now + facts.timing().member_timeout * ROUND_EVERY_IF_WRONG);
         }
         self.awaited.retain(|id, _| view.is_holder(id));
-        for holder in other_holders(facts) {
-            let reading = holder.seat.as_ref().and_then(|seat| facts.seat_clocks.get(seat));
-            if reading.is_none_or(|reading| reading.holder != holder.id) {
-                self.awaited.entry(holder.id).or_default();
+        for voter in other_voters(facts) {
+            let reading = voter.seat.as_ref().and_then(|seat| facts.seat_clocks.get(seat));
+            if reading.is_none_or(|reading| reading.voter != voter.id) {
+                self.awaited.entry(voter.id).or_default();
             }
         }
     }
@@ -103,23 +103,23 @@ impl ClockPoll {
         &mut self,
         facts: &Facts,
         seeds: &SeedTable,
-        (asker, question): (MemberId, Asked),
+        (asker, request): (MemberId, Asked),
         out: &mut Outbox,
     ) {
-        let is_news = seat_of(question) == AFTER_STEP && self.is_on();
-        let Some(holder) = other_holders(facts).find(|holder| is_news && holder.id == asker) else { return };
+        let is_new = seat_of(request) == AFTER_STEP && self.is_on();
+        let Some(voter) = other_voters(facts).find(|voter| is_new && voter.id == asker) else { return };
         let next_at = facts.now + facts.timing().retry_interval();
         let awaited = self.awaited.entry(asker).or_insert_with(|| Awaited { next_at, ..Awaited::default() });
         // Never `AFTER_STEP`, or two voters with stepped clocks would poll each other forever.
         let asked = asked(facts.now, PLAIN);
         awaited.since = time_of(asked);
-        awaited.ask(holder, asked, seeds, out);
+        awaited.ask(voter, asked, seeds, out);
     }
 
     /// Records the clock in a response. Returns whether the response belongs to this poll.
     pub(crate) fn handle_answer(&mut self, facts: &mut Facts, info: &ClusterInfo) -> bool {
         let awaited = self.awaited.get_mut(&info.sender).filter(|it| it.open.contains(&info.asked));
-        let seat = facts.view.member(&info.sender).and_then(|holder| holder.seat.as_ref());
+        let seat = facts.view.member(&info.sender).and_then(|voter| voter.seat.as_ref());
         let Some((awaited, seat)) = awaited.zip(seat) else { return false };
         let asked_at = time_of(info.asked);
         facts.seat_clocks.record(seat, Reading::new(info.sender, info.unix_us, asked_at, facts.now));
@@ -140,28 +140,28 @@ impl ClockPoll {
             *round_at = now;
             return;
         }
-        let step_us = facts.clock.unix_us(now).abs_diff(self.told.unix_us(now));
+        let step_us = facts.clock.unix_us(now).abs_diff(self.last_step.unix_us(now));
         let has_stepped = u128::from(step_us) > timing.ask_interval().as_micros();
         if has_stepped || *round_at <= now {
             *round_at = now + timing.member_timeout * ROUND_EVERY;
-            for holder in other_holders(facts) {
-                let awaited = self.awaited.entry(holder.id).or_default();
+            for voter in other_voters(facts) {
+                let awaited = self.awaited.entry(voter.id).or_default();
                 (awaited.since, awaited.next_at) = (time_of(asked(now, PLAIN)), now);
                 awaited.stepped_at = has_stepped.then_some(awaited.since).or(awaited.stepped_at);
             }
         }
         if has_stepped {
-            self.told = facts.clock;
+            self.last_step = facts.clock;
         }
         for (id, awaited) in self.awaited.iter_mut().filter(|(_, awaited)| awaited.next_at <= now) {
             awaited.next_at = now + timing.retry_interval();
-            let Some(holder) = facts.view.member(id) else { continue };
-            let mark = if awaited.stepped_at.is_some() { AFTER_STEP } else { PLAIN };
-            let frame = awaited.ask(holder, asked(now, mark), seeds, out);
+            let Some(voter) = facts.view.member(id) else { continue };
+            let tag = if awaited.stepped_at.is_some() { AFTER_STEP } else { PLAIN };
+            let frame = awaited.ask(voter, asked(now, tag), seeds, out);
             awaited.tries = awaited.tries.wrapping_add(1);
             // Datagrams to this voter may be blocked, so sometimes try a stream too.
             if awaited.tries % 4 == 2 {
-                out.frame_to(holder.endpoint.check_addr, ShortId::default(), frame);
+                out.frame_to(voter.endpoint.check_addr, ShortId::default(), frame);
             }
         }
     }
@@ -186,6 +186,6 @@ fn awaits_correction(facts: &Facts) -> bool {
     clocks.cluster_time_us().is_some() && !clocks.agree()
 }
 
-fn other_holders(facts: &Facts) -> impl Iterator<Item = &Member> {
-    facts.view.office().filter(|holder| !facts.is_me(&holder.id))
+fn other_voters(facts: &Facts) -> impl Iterator<Item = &Member> {
+    facts.view.office().filter(|voter| !facts.is_me(&voter.id))
 }

@@ -21,8 +21,8 @@ use crate::time::Timestamp;
 #[derive(Clone, Debug)]
 struct Requested {
     check: CheckId,
-    began: Timestamp,
-    asked_at: Timestamp,
+    check_started: Timestamp,
+    requested_at: Timestamp,
     granted: Vec<MemberId>,
     /// Voters that said they can't grant within the response window.
     later: Vec<MemberId>,
@@ -30,7 +30,7 @@ struct Requested {
 
 /// Whether a removal for silence may be proposed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum FenceState {
+pub(crate) enum RemovalVoteState {
     /// A majority has granted the vote.
     Ready,
     /// Outstanding responses could still make a majority. Wait for them until this time.
@@ -41,50 +41,56 @@ pub(crate) enum FenceState {
 
 impl Requested {
     /// Returns the end of the response window.
-    fn answers_until(&self, facts: &Facts) -> Timestamp {
-        self.asked_at + facts.timing().heartbeat_interval / 4
+    fn response_deadline(&self, facts: &Facts) -> Timestamp {
+        self.requested_at + facts.timing().heartbeat_interval / 4
     }
 }
 
 /// The removal votes that this member has requested in its installed view, by suspect.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FenceRequests {
-    asked: BTreeMap<MemberId, Requested>,
+pub(crate) struct RemovalVoteRequests {
+    requested: BTreeMap<MemberId, Requested>,
     retry_at: Option<Timestamp>,
     /// Whether a voter may have granted a vote against a member that is no longer a suspect.
     lift_due: bool,
 }
 
-impl FenceRequests {
+impl RemovalVoteRequests {
     /// Requests votes for the new suspects in `wanted`, and forgets suspects that it lacks.
     pub(crate) fn sync(&mut self, facts: &Facts, wanted: &[FenceTarget], out: &mut Outbox) {
-        let before = self.asked.len();
-        self.asked.retain(|id, _| wanted.iter().any(|target| target.member == *id));
-        self.lift_due |= self.asked.len() < before;
+        let before = self.requested.len();
+        self.requested.retain(|id, _| wanted.iter().any(|target| target.member == *id));
+        self.lift_due |= self.requested.len() < before;
         let mut new = false;
         for FenceTarget { member, check, age } in wanted.iter().cloned() {
-            let known = self.asked.get(&member).is_some_and(|a| a.check == check);
+            let known = self.requested.get(&member).is_some_and(|a| a.check == check);
             if !known {
                 new = true;
                 let (granted, later) = (Vec::new(), Vec::new());
-                let asked = Requested { check, began: facts.now - age, asked_at: facts.now, granted, later };
-                self.asked.insert(member, asked);
+                let requested = Requested {
+                    check,
+                    check_started: facts.now - age,
+                    requested_at: facts.now,
+                    granted,
+                    later,
+                };
+                self.requested.insert(member, requested);
             }
         }
         if new {
-            self.ask(facts, out);
+            self.send_requests(facts, out);
         }
-        if self.asked.is_empty() {
+        if self.requested.is_empty() {
             self.retry_at = None;
         }
     }
 
     /// Records a granted vote.
     pub(crate) fn handle_fenced(&mut self, from: MemberId, member: &MemberId, check: CheckId) {
-        if let Some(asked) = self.asked.get_mut(member).filter(|a| a.check == check)
-            && !asked.granted.contains(&from)
+        if let Some(requested) = self.requested.get_mut(member).filter(|a| a.check == check)
+            && !requested.granted.contains(&from)
         {
-            asked.granted.push(from);
+            requested.granted.push(from);
         }
     }
 
@@ -97,18 +103,18 @@ impl FenceRequests {
         (member, check): (&MemberId, CheckId),
         left: Duration,
     ) {
-        if let Some(asked) = self.asked.get_mut(member).filter(|a| a.check == check)
-            && !asked.later.contains(&from)
-            && facts.now + left > asked.answers_until(facts)
+        if let Some(requested) = self.requested.get_mut(member).filter(|a| a.check == check)
+            && !requested.later.contains(&from)
+            && facts.now + left > requested.response_deadline(facts)
         {
-            asked.later.push(from);
+            requested.later.push(from);
         }
     }
 
     /// Repeats the requests to voters that have not granted.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.retry_at.is_some_and(|at| at <= facts.now) {
-            self.ask(facts, out);
+            self.send_requests(facts, out);
         }
     }
 
@@ -119,23 +125,23 @@ impl FenceRequests {
 
     /// Whether `member` may be proposed for removal.
     //= docs/protocol.md#st-4
-    pub(crate) fn state(&self, facts: &Facts, member: &MemberId) -> FenceState {
-        let Some(asked) = self.asked.get(member) else { return FenceState::Open };
-        planted!(NoFences => return FenceState::Ready);
+    pub(crate) fn state(&self, facts: &Facts, member: &MemberId) -> RemovalVoteState {
+        let Some(requested) = self.requested.get(member) else { return RemovalVoteState::Open };
+        planted!(NoFences => return RemovalVoteState::Ready);
         let granted = |m: &MemberId| {
             planted!(SuspectVotes => if m == member { return true; });
-            m != member && asked.granted.contains(m)
+            m != member && requested.granted.contains(m)
         };
         if facts.view.is_majority(granted) {
-            return FenceState::Ready;
+            return RemovalVoteState::Ready;
         }
         // Responses arrive one by one. `Pending` lets the proposer batch several removals.
-        let until = asked.answers_until(facts);
+        let until = requested.response_deadline(facts);
         let may = |m: &MemberId| {
-            granted(m) || m != member && !asked.later.contains(m) && self.is_to_be_asked(facts, m)
+            granted(m) || m != member && !requested.later.contains(m) && self.is_to_be_asked(facts, m)
         };
         let soon = until > facts.now && facts.view.is_majority(may);
-        if soon { FenceState::Pending(until) } else { FenceState::Open }
+        if soon { RemovalVoteState::Pending(until) } else { RemovalVoteState::Open }
     }
 
     /// Whether votes against `suspect` are already requested, or could reach a majority.
@@ -150,19 +156,19 @@ impl FenceRequests {
             let is_silent = || facts.contacts.get(id).is_none_or(|record| record.silence(facts.now) >= span);
             id != suspect && (facts.is_me(id) || !is_silent() || is_heard(facts, id))
         };
-        self.asked.contains_key(suspect) || facts.view.is_majority(may_answer)
+        self.requested.contains_key(suspect) || facts.view.is_majority(may_answer)
     }
 
     /// Whether to request votes from `id`. A voter that is itself a suspect is skipped, unless we
     /// still hear it: one whose application hangs, or that is half cut off, can still vote.
     //= docs/protocol.md#st-4
     fn is_to_be_asked(&self, facts: &Facts, id: &MemberId) -> bool {
-        !self.asked.contains_key(id) || is_heard(facts, id)
+        !self.requested.contains_key(id) || is_heard(facts, id)
     }
 
     /// Returns the voters that granted the removal of `member`.
     pub(crate) fn granted_by(&self, member: &MemberId) -> &[MemberId] {
-        self.asked.get(member).map_or(&[], |a| &a.granted)
+        self.requested.get(member).map_or(&[], |a| &a.granted)
     }
 
     /// Whether a new view is needed to cancel obsolete votes.
@@ -173,7 +179,7 @@ impl FenceRequests {
 
     /// Whether nothing is asked and nothing is due.
     pub(crate) fn is_idle(&self) -> bool {
-        self.asked.is_empty() && !self.lift_due
+        self.requested.is_empty() && !self.lift_due
     }
 
     /// Forgets all votes when a view is installed, since each is valid in one view only.
@@ -182,29 +188,29 @@ impl FenceRequests {
         *self = Self::default();
     }
 
-    fn ask(&mut self, facts: &Facts, out: &mut Outbox) {
+    fn send_requests(&mut self, facts: &Facts, out: &mut Outbox) {
         self.retry_at = None;
         for to in facts.view.office().map(|m| m.id) {
             let members: Vec<FenceTarget> = self
-                .asked
+                .requested
                 .iter()
-                .filter(|(id, asked)| **id != to && !asked.granted.contains(&to))
-                .map(|(id, asked)| FenceTarget {
+                .filter(|(id, requested)| **id != to && !requested.granted.contains(&to))
+                .map(|(id, requested)| FenceTarget {
                     member: *id,
-                    check: asked.check,
-                    age: facts.now.since(asked.began),
+                    check: requested.check,
+                    age: facts.now.since(requested.check_started),
                 })
                 .collect();
             if members.is_empty() || !self.is_to_be_asked(facts, &to) {
                 continue;
             }
             self.retry_at = Some(facts.now + facts.timing().retry_interval());
-            let is_overdue = |asked: &Requested| {
-                facts.now > asked.answers_until(facts)
-                    && !asked.granted.contains(&to)
-                    && !asked.later.contains(&to)
+            let is_overdue = |requested: &Requested| {
+                facts.now > requested.response_deadline(facts)
+                    && !requested.granted.contains(&to)
+                    && !requested.later.contains(&to)
             };
-            if self.asked.iter().any(|(id, asked)| *id != to && is_overdue(asked)) {
+            if self.requested.iter().any(|(id, requested)| *id != to && is_overdue(requested)) {
                 out.repeat_to(to);
             }
             let (base, base_digest) = (facts.view.id(), facts.view.digest());

@@ -22,42 +22,42 @@ use crate::time::Timestamp;
 
 /// The state of this member's vote on one suspect.
 #[derive(Clone, Debug)]
-struct Hold {
-    asker: MemberId,
+struct Vote {
+    proposer: MemberId,
     check: CheckId,
     /// When the proposer started its final check (its last test of the suspect), on our clock.
-    began: Timestamp,
+    check_started: Timestamp,
     granted_at: Option<Timestamp>,
-    told_heard: bool,
+    reported_heard: bool,
     /// Whether the suspect gets no more acks, so that its lease expires.
     withholds_echo: bool,
 }
 
 /// The removal votes requested from this member in its installed view.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FenceVotes {
-    holds: BTreeMap<MemberId, Hold>,
+pub(crate) struct RemovalVotes {
+    votes: BTreeMap<MemberId, Vote>,
     /// Suspects of earlier views that still get no acks, and until when.
     lingering: BTreeMap<MemberId, Timestamp>,
     /// The earliest time at which this member may grant a vote.
     may_grant_from: Timestamp,
 }
 
-impl Hold {
+impl Vote {
     /// Whether we still have to report that the suspect was `heard` since the check started.
-    fn is_worth_telling(&self, heard: bool) -> bool {
+    fn should_report_heard(&self, heard: bool) -> bool {
         planted!(HeardUntold => return false);
-        heard && !self.told_heard
+        heard && !self.reported_heard
     }
 
     /// Whether the vote is granted. Only a new view cancels it.
-    fn stands(&self) -> bool {
+    fn is_granted(&self) -> bool {
         planted!(FenceTakenBack => return false);
         self.granted_at.is_some()
     }
 }
 
-impl FenceVotes {
+impl RemovalVotes {
     /// Grants nothing until `from`, after this member became a voter or the seed list changed.
     /// A suspect's lease may still rest on the last ack from a previous voter.
     //= docs/protocol.md#st-4
@@ -71,27 +71,34 @@ impl FenceVotes {
     pub(crate) fn handle_fence(
         &mut self,
         facts: &Facts,
-        asker: MemberId,
+        proposer: MemberId,
         targets: &[FenceTarget],
         out: &mut Outbox,
     ) {
         for FenceTarget { member, check, age } in targets.iter().cloned() {
             if facts.is_me(&member) {
-                out.frame(asker, FrameBody::Heard { base: facts.view.id(), member, check });
+                out.frame(proposer, FrameBody::Heard { base: facts.view.id(), member, check });
                 continue;
             }
             if !facts.view.contains(&member) {
                 continue;
             }
-            let began = facts.now - age;
-            let new =
-                Hold { asker, check, began, granted_at: None, told_heard: false, withholds_echo: false };
-            let hold = self.holds.entry(member).or_insert(new);
-            if hold.asker != asker || hold.check != check {
+            let check_started = facts.now - age;
+            let new = Vote {
+                proposer,
+                check,
+                check_started,
+                granted_at: None,
+                reported_heard: false,
+                withholds_echo: false,
+            };
+            let vote = self.votes.entry(member).or_insert(new);
+            if vote.proposer != proposer || vote.check != check {
                 // Another check begins, but what was granted in this view stands.
-                (hold.asker, hold.check, hold.began, hold.told_heard) = (asker, check, began, false);
+                (vote.proposer, vote.check, vote.check_started, vote.reported_heard) =
+                    (proposer, check, check_started, false);
             }
-            self.answer(facts, member, out);
+            self.respond(facts, member, out);
         }
     }
 
@@ -102,19 +109,19 @@ impl FenceVotes {
             return;
         }
         self.lingering.remove(&contact.from);
-        let Some(hold) = self.holds.get_mut(&contact.from) else { return };
-        let newer = contact.sent_after().is_some_and(|sent| sent > hold.began);
-        if hold.is_worth_telling(newer) {
-            hold.told_heard = true;
-            let (member, check) = (contact.from, hold.check);
-            out.frame(hold.asker, FrameBody::Heard { base: facts.view.id(), member, check });
+        let Some(vote) = self.votes.get_mut(&contact.from) else { return };
+        let newer = contact.sent_after().is_some_and(|sent| sent > vote.check_started);
+        if vote.should_report_heard(newer) {
+            vote.reported_heard = true;
+            let (member, check) = (contact.from, vote.check);
+            out.frame(vote.proposer, FrameBody::Heard { base: facts.view.id(), member, check });
         }
-        if hold.stands() {
+        if vote.is_granted() {
             return;
         }
-        hold.withholds_echo = false;
+        vote.withholds_echo = false;
         if newer {
-            self.holds.remove(&contact.from);
+            self.votes.remove(&contact.from);
         }
     }
 
@@ -124,7 +131,7 @@ impl FenceVotes {
         let is_due = |id: &MemberId| self.grantable_at(facts, id) <= facts.now;
         let due: Vec<MemberId> = self.open().filter(|id| is_due(id)).copied().collect();
         for member in due {
-            self.answer(facts, member, out);
+            self.respond(facts, member, out);
         }
     }
 
@@ -137,56 +144,56 @@ impl FenceVotes {
     //= docs/protocol.md#vw-21
     pub(crate) fn withholds_echo(&self, id: &MemberId) -> bool {
         planted!(EchoAfterGrant => return false);
-        self.holds.get(id).is_some_and(|hold| hold.withholds_echo) || self.lingering.contains_key(id)
+        self.votes.get(id).is_some_and(|vote| vote.withholds_echo) || self.lingering.contains_key(id)
     }
 
     /// Keeps withholding acks into the next view, until the proposer has had time to ask again.
     /// Otherwise frequent views, with one ack in each, would postpone the vote forever.
     //= docs/protocol.md#vw-21
     pub(crate) fn linger(&mut self, facts: &Facts) {
-        let suspects = self.holds.iter().filter(|(_, hold)| hold.withholds_echo);
+        let suspects = self.votes.iter().filter(|(_, vote)| vote.withholds_echo);
         self.lingering.extend(suspects.map(|(id, _)| (*id, facts.now + facts.timing().ask_interval())));
     }
 
     /// Cancels all votes, because a newer view is installed.
     //= docs/protocol.md#vw-21
     pub(crate) fn lift_all(&mut self) {
-        self.holds.clear();
+        self.votes.clear();
     }
 
     /// Returns when the oldest vote still in force was granted.
     pub(crate) fn oldest_grant(&self) -> Option<Timestamp> {
-        self.holds.values().filter_map(|hold| hold.granted_at).min()
+        self.votes.values().filter_map(|vote| vote.granted_at).min()
     }
 
     /// Whether nothing was asked in this view.
     #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
-        self.holds.is_empty()
+        self.votes.is_empty()
     }
 
     /// Returns the suspects whose vote is requested but not yet granted.
     fn open(&self) -> impl Iterator<Item = &MemberId> {
-        self.holds.iter().filter(|(_, hold)| hold.granted_at.is_none()).map(|(id, _)| id)
+        self.votes.iter().filter(|(_, vote)| vote.granted_at.is_none()).map(|(id, _)| id)
     }
 
-    fn answer(&mut self, facts: &Facts, member: MemberId, out: &mut Outbox) {
+    fn respond(&mut self, facts: &Facts, member: MemberId, out: &mut Outbox) {
         let grantable = self.grantable_at(facts, &member);
-        let (Some(hold), Some(record)) = (self.holds.get_mut(&member), facts.contacts.get(&member)) else {
+        let (Some(vote), Some(record)) = (self.votes.get_mut(&member), facts.contacts.get(&member)) else {
             return;
         };
-        let (asker, base, check) = (hold.asker, facts.view.id(), hold.check);
-        if hold.granted_at.is_none() && hold.is_worth_telling(record.is_proved_after(hold.began)) {
-            self.holds.remove(&member);
-            out.frame(asker, FrameBody::Heard { base, member, check });
-        } else if hold.granted_at.is_some() || grantable <= facts.now {
-            hold.granted_at.get_or_insert(facts.now);
-            hold.withholds_echo = true;
-            out.frame(asker, FrameBody::Fenced { base, member, check });
+        let (proposer, base, check) = (vote.proposer, facts.view.id(), vote.check);
+        if vote.granted_at.is_none() && vote.should_report_heard(record.is_proved_after(vote.check_started)) {
+            self.votes.remove(&member);
+            out.frame(proposer, FrameBody::Heard { base, member, check });
+        } else if vote.granted_at.is_some() || grantable <= facts.now {
+            vote.granted_at.get_or_insert(facts.now);
+            vote.withholds_echo = true;
+            out.frame(proposer, FrameBody::Fenced { base, member, check });
         } else {
-            hold.withholds_echo |= holds_back(facts, record);
+            vote.withholds_echo |= should_stop_acks(facts, record);
             let left = grantable.since(facts.now);
-            out.frame(asker, FrameBody::NotYet { base, member, check, left });
+            out.frame(proposer, FrameBody::NotYet { base, member, check, left });
         }
     }
 
@@ -209,7 +216,7 @@ fn silence_needed(facts: &Facts) -> Duration {
 }
 
 /// Whether to stop acking a suspect before the vote, so that the earlier acks can expire.
-fn holds_back(facts: &Facts, record: &Record) -> bool {
+fn should_stop_acks(facts: &Facts, record: &Record) -> bool {
     planted!(NoHold => return false);
     record.silence(facts.now) >= facts.timing().removal_silence()
 }

@@ -21,7 +21,7 @@ use crate::outbox::Outbox;
 use crate::quorum;
 use crate::time::Timestamp;
 use crate::token::Token;
-use crate::view::{Founding as Terms, View};
+use crate::view::{Founding, View};
 
 use super::joiner::Joiner;
 use super::seed_table::{Channel, Occupant};
@@ -42,7 +42,7 @@ struct Companion {
 
 /// The state of this process's attempt to bootstrap.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Founding {
+pub(super) struct Bootstrap {
     companions: Vec<Companion>,
     /// Since when a majority of the seeds has been free, and our random delay before stepping in.
     possible: Option<(Timestamp, Duration)>,
@@ -56,7 +56,7 @@ pub(super) struct Founding {
     pub(super) outdated: Option<JoinRefusal>,
 }
 
-impl Founding {
+impl Bootstrap {
     /// Records a join request from another free seed.
     pub(super) fn handle_join(&mut self, member: &Member, timing: &TimingOverrides) {
         self.companions.retain(|known| known.member.id != member.id && known.member.seat != member.seat);
@@ -66,11 +66,11 @@ impl Founding {
     }
 
     /// Cancels the attempt, so that the next one starts its delays from zero.
-    pub(super) fn stand_back(&mut self) {
+    pub(super) fn cancel(&mut self) {
         (self.possible, self.first_since, self.due, self.outdated) = (None, None, None, None);
     }
 
-    /// When to call [`Founding::advance`].
+    /// When to call [`Bootstrap::advance`].
     pub(super) const fn poll_timeout(&self) -> Option<Timestamp> {
         self.due
     }
@@ -90,41 +90,41 @@ impl Founding {
         let free: Vec<Occupant<'_>> = free_seeds(now, joiner).collect();
         // A rival is a working cluster with our name but other seeds. Don't start a second one.
         if seeds.has_rival() || !quorum::is_majority(free.len() + 1, seeds.list().len()) {
-            self.stand_back();
+            self.cancel();
             return None;
         }
         let t = timing.member_timeout;
-        let (since, patience) =
+        let (since, step_in_delay) =
             *self.possible.get_or_insert_with(|| (now, t / 2 + (t * 3 / 2).mul_f64(rng.f64())));
-        self.ask(now, joiner, &free, out);
+        self.send_joins(now, joiner, &free, out);
         let is_first = free.iter().all(|o| o.seat > own);
         self.first_since = is_first.then(|| self.first_since.unwrap_or(now));
         let companions: Vec<&Companion> = free.iter().filter_map(|o| self.companion(o.info.sender)).collect();
-        let is_complete = companions.len() == seeds.occupants(now, timing).count() && seeds.all_answered();
+        let is_complete = companions.len() == seeds.occupants(now, timing).count() && seeds.all_responded();
         let is_sure = |o: &&Occupant<'_>| {
-            self.companion(o.info.sender).is_some() && seeds.answers_on_both(now, timing, o)
+            self.companion(o.info.sender).is_some() && seeds.responds_on_both(now, timing, o)
         };
         let due = match self.first_since {
             // Without working datagrams and streams to a majority, our attempts would likely fail.
             // Let better connected seeds go first.
             _ if !quorum::is_majority(free.iter().filter(is_sure).count() + 1, seeds.list().len()) => {
-                since + t * 2 + patience
+                since + t * 2 + step_in_delay
             }
             Some(_) if is_complete => now,
             // Wait for stragglers, or for the view of an earlier seed that has just bootstrapped.
             Some(first_since) => first_since + timing.ask_interval(),
-            None => since + patience,
+            None => since + step_in_delay,
         };
         if now < due {
             self.due = Some(due.min(self.ask_at));
             return None;
         }
         // Leave out seeds whose wire version is too old for the previous cluster's schedules.
-        let floor = Summary::founding_floor(companions.iter().map(|it| &it.member).chain([&joiner.me]));
+        let floor = Summary::bootstrap_floor(companions.iter().map(|it| &it.member).chain([&joiner.me]));
         let (companions, old): (Vec<_>, Vec<_>) =
             companions.into_iter().partition(|it| it.member.wire.newest >= floor);
         let agreed = common_timing(joiner, &companions);
-        let members = fitting(joiner, &agreed, &companions, out);
+        let members = compatible(joiner, &agreed, &companions, out);
         self.outdated =
             old.first().map(|it| JoinRefusal::WireVersion { joiner: it.member.wire, cluster: floor });
         if !quorum::is_majority(members.len(), seeds.list().len()) {
@@ -140,17 +140,17 @@ impl Founding {
     }
 
     /// Sends join requests to the other free seeds, so that any of them can include this process.
-    fn ask(&mut self, now: Timestamp, joiner: &Joiner, free: &[Occupant<'_>], out: &mut Outbox) {
+    fn send_joins(&mut self, now: Timestamp, joiner: &Joiner, free: &[Occupant<'_>], out: &mut Outbox) {
         if now < self.ask_at {
             return;
         }
         self.ask_at = now + joiner.timing.ask_interval();
         for occupant in free {
             if let Some(to) = joiner.seeds.address(occupant.seat) {
-                joiner.ask_to_join(to, occupant.info.sender, joiner.seeds.list().clone(), out);
+                joiner.send_join(to, occupant.info.sender, joiner.seeds.list().clone(), out);
             }
-            if !joiner.seeds.answers_on_both(now, &joiner.timing, occupant) {
-                joiner.seeds.ask_on_stream(occupant.info.asked, out);
+            if !joiner.seeds.responds_on_both(now, &joiner.timing, occupant) {
+                joiner.seeds.poll_on_stream(occupant.info.asked, out);
             }
         }
     }
@@ -159,7 +159,7 @@ impl Founding {
 /// Whether a first view includes a seed that missed an upgrade. Older founders don't check that.
 pub(super) fn is_outdated(first: &View) -> bool {
     let seeds: Vec<&Member> = first.records().collect();
-    first.wire_version() < Summary::founding_floor(seeds.into_iter())
+    first.wire_version() < Summary::bootstrap_floor(seeds.into_iter())
 }
 
 /// Whether to ignore a first view: this process reaches too few of its members for a quorum, but
@@ -172,8 +172,8 @@ pub(super) fn can_do_better(now: Timestamp, joiner: &Joiner, first: &View) -> bo
     let members = seeds.occupants(now, timing).filter(is_other).filter(|o| first.contains(&o.info.sender));
     let free = free_seeds(now, joiner).filter(is_other);
     // The founder always counts: it has tried its links to this process.
-    !is_majority(1 + members.filter(|o| seeds.answers_on(now, timing, o, Channel::Datagram)).count())
-        && is_majority(free.filter(|o| seeds.answers_on_both(now, timing, o)).count())
+    !is_majority(1 + members.filter(|o| seeds.responds_on(now, timing, o, Channel::Datagram)).count())
+        && is_majority(free.filter(|o| seeds.responds_on_both(now, timing, o)).count())
 }
 
 /// Returns the responding seeds that are in no cluster and have our seed list.
@@ -200,12 +200,12 @@ fn common_timing(joiner: &Joiner, companions: &[&Companion]) -> Timing {
     let members = companions.iter().map(|companion| &companion.member).chain([&joiner.me]);
     let Some(last) = Summary::newest(members).map(|summary| summary.timing) else { return common };
     // These two may not fit a new member timeout.
-    let fitting = TimingOverrides { heartbeat_interval: None, refused_grace: None, ..last };
-    [last, fitting].iter().find_map(|inherited| set.or(inherited).resolve().ok()).unwrap_or(common)
+    let compatible = TimingOverrides { heartbeat_interval: None, refused_grace: None, ..last };
+    [last, compatible].iter().find_map(|inherited| set.or(inherited).resolve().ok()).unwrap_or(common)
 }
 
 /// Returns this process and the seeds that are compatible with it. Rejects the others.
-fn fitting(joiner: &Joiner, agreed: &Timing, companions: &[&Companion], out: &mut Outbox) -> Vec<Member> {
+fn compatible(joiner: &Joiner, agreed: &Timing, companions: &[&Companion], out: &mut Outbox) -> Vec<Member> {
     let mut members = vec![joiner.me.clone()];
     for Companion { member, timing } in companions {
         match timing
@@ -238,15 +238,15 @@ fn first_view(
 ) -> Option<FirstView> {
     let Joiner { me, cluster_name, seeds, timing, past, clock, .. } = joiner;
     let known = past.token.max(seeds.largest_token());
-    let terms = Terms {
-        cluster: draw_cluster_id(me.id, rng),
+    let parameters = Founding {
+        cluster: random_cluster_id(me.id, rng),
         cluster_name: cluster_name.clone(),
         timing: agreed,
         epoch: Token::epoch(clock.unix_us(now), known),
         seeds: seeds.list().clone(),
         founder: me.id,
     };
-    let view = View::founding(terms, members).ok()?;
+    let view = View::founding(parameters, members).ok()?;
     // The cluster before may have had the founder's own timing, if that is longer.
     let leases_left = leases_left.max(past.leases_end.since(now)).max(timing.removal_silence());
     Some(FirstView { rest: rest(view.timing(), leases_left), view })
@@ -260,7 +260,7 @@ fn rest(timing: &Timing, leases_left: Duration) -> Duration {
 }
 
 /// Returns a random cluster id. Mixing in our own id keeps equally seeded founders apart.
-fn draw_cluster_id(me: MemberId, rng: &mut Rng) -> ClusterId {
+fn random_cluster_id(me: MemberId, rng: &mut Rng) -> ClusterId {
     let mut bytes = *me.as_bytes();
     bytes.iter_mut().for_each(|byte| *byte ^= rng.u8(..));
     ClusterId::from_bytes(bytes)

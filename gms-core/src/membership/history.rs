@@ -14,7 +14,7 @@ pub(crate) use crate::message::Decided;
 /// The most changes to keep.
 const CHANGES_MAX: usize = 64;
 /// Most changes in one answer: the joins of a bootstrap are large, so fewer than [`CHANGES_MAX`].
-pub(super) const CHANGES_PER_ANSWER: usize = 16;
+pub(super) const CHANGES_PER_RESPONSE: usize = 16;
 
 /// The limit on role data (requests for jobs and locks, and their owners) in the log. A member may
 /// request a thousand roles, and a response must fit one frame.
@@ -47,15 +47,15 @@ impl History {
     /// Saves memory by making recent changes share their member records with `view`.
     pub(crate) fn share_records(&mut self, view: &View) {
         for decided in self.changes.iter_mut().rev().filter(|d| !d.change.joined.is_empty()) {
-            let mut is_news = false;
+            let mut is_new = false;
             for record in &mut decided.change.joined {
                 let shared = view.record(&record.id).filter(|shared| *shared == record);
                 if let Some(shared) = shared.filter(|shared| !Arc::ptr_eq(shared, record)) {
                     *record = Arc::clone(shared);
-                    is_news = true;
+                    is_new = true;
                 }
             }
-            if !is_news {
+            if !is_new {
                 return;
             }
         }
@@ -65,7 +65,7 @@ impl History {
     //= docs/protocol.md#vw-5
     pub(crate) fn since(&self, held: ViewId, installed: &View) -> Option<Vec<Decided>> {
         let missing = usize::try_from(installed.id().0.saturating_sub(held.0)).ok()?;
-        if held == ViewId::NONE || missing > CHANGES_PER_ANSWER.min(self.changes.len()) {
+        if held == ViewId::NONE || missing > CHANGES_PER_RESPONSE.min(self.changes.len()) {
             return None;
         }
         Some(self.changes.iter().skip(self.changes.len() - missing).cloned().collect())
@@ -77,7 +77,7 @@ impl History {
     }
 
     /// Whether `id` left gracefully in the newest logged change.
-    pub(crate) fn has_let_go(&self, id: ShortId) -> bool {
+    pub(crate) fn has_just_left(&self, id: ShortId) -> bool {
         self.changes.back().is_some_and(|d| d.change.left.iter().any(|leaver| leaver.short() == id))
     }
 }
@@ -109,7 +109,7 @@ mod tests {
         assert_eq!(history.since(first.id(), &third), Some(vec![a, b.clone()]));
         assert_eq!(history.since(second.id(), &third), Some(vec![b]));
         assert_eq!(history.since(ViewId::NONE, &third), None, "a joiner takes the whole view");
-        assert!(history.has_let_go(id(3).short()) && !history.has_let_go(id(4).short()));
+        assert!(history.has_just_left(id(3).short()) && !history.has_just_left(id(4).short()));
         history.push(None);
         assert_eq!(history.since(second.id(), &third), None, "what came before a gap is of no use");
     }

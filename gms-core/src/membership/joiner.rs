@@ -45,7 +45,7 @@ impl Joiner {
     }
 
     /// Sends `recipient` a join request that gives `seeds` as our seed list.
-    pub(super) fn ask_to_join(
+    pub(super) fn send_join(
         &self,
         to: SocketAddr,
         recipient: MemberId,

@@ -25,17 +25,17 @@ use crate::time::{Timestamp, WallClock};
 use crate::timer::WakeReason;
 use crate::view::{View, ViewId};
 
-use super::founding::{self, FirstView, Founding};
+use super::founding::{self, Bootstrap, FirstView};
 use super::joiner::Joiner;
 use super::past::Past;
 use super::seed_table::{Channel, SeedTable, time_of};
 use super::{recovery, shedding, stored_seeds};
 
 /// The bounds of the back-off between polls. A process that is a seed backs off to T/20 instead.
-const ASK_AFTER_MIN: Duration = Duration::from_millis(50);
-const ASK_AFTER_MAX: Duration = Duration::from_secs(1);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// The delay before the application is notified of what the process is waiting for.
-const SAYS_AFTER: Duration = Duration::from_secs(2);
+const NOTIFY_AFTER: Duration = Duration::from_secs(2);
 
 /// How joining ended, other than by receiving a view.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,20 +56,20 @@ pub(crate) struct Joining {
     rng: Rng,
     started: Timestamp,
     deadline: Option<Timestamp>,
-    founding: Founding,
+    founding: Bootstrap,
     join_at: Option<Timestamp>,
     first_cluster_at: Option<Timestamp>,
-    request: Option<Request>,
+    request: Option<SentJoin>,
     /// When a coordinator last responded, or else when the first join request was sent.
-    last_word: Option<Timestamp>,
+    last_response_at: Option<Timestamp>,
     /// The least time between two requests; zero unless the seeds answer slowly.
     back_off: Duration,
     sent: Sent,
     refusal: Option<JoinRefusal>,
     /// The last `Waiting` event, kept to suppress duplicates.
-    told: Option<Event>,
-    tell_at: Timestamp,
-    told_clock: bool,
+    last_notified: Option<Event>,
+    notify_at: Timestamp,
+    reported_skew: bool,
     outcome: Option<JoinOutcome>,
     is_over: bool,
 }
@@ -88,7 +88,7 @@ impl Joining {
         let list = newest.unwrap_or_else(|| config.seeds.clone());
         let mut seeds = SeedTable::new(me, &config.cluster_name, &list, config.seat.clone());
         if me.stores_seeds() {
-            seeds.keep_asking(&config.seeds);
+            seeds.keep_polling(&config.seeds);
         }
         seeds.ask_anew(now);
         let joiner = Joiner {
@@ -105,17 +105,17 @@ impl Joining {
             rng: Rng::with_seed(seed),
             started: now,
             deadline: config.join_timeout.map(|timeout| now + timeout),
-            founding: Founding::default(),
+            founding: Bootstrap::default(),
             join_at: None,
             first_cluster_at: None,
             request: None,
-            last_word: None,
+            last_response_at: None,
             back_off: Duration::ZERO,
             sent: Sent::default(),
             refusal: None,
-            told: None,
-            tell_at: now + SAYS_AFTER,
-            told_clock: false,
+            last_notified: None,
+            notify_at: now + NOTIFY_AFTER,
+            reported_skew: false,
             outcome: None,
             is_over: false,
         }
@@ -132,7 +132,7 @@ impl Joining {
             return None;
         }
         let next = self.join_at.or_else(|| self.founding.poll_timeout());
-        let due = [self.deadline, Some(self.joiner.seeds.next_round_at()), next, Some(self.tell_at)];
+        let due = [self.deadline, Some(self.joiner.seeds.next_round_at()), next, Some(self.notify_at)];
         Some((due.into_iter().flatten().min()?, WakeReason::Joining))
     }
 
@@ -217,10 +217,10 @@ impl Joining {
         let is_off =
             self.joiner.clock.is_set() && other != 0 && by > self.joiner.timing.removal_silence() / 4;
         if is_off
-            && !self.told_clock
+            && !self.reported_skew
             && let Some(seed) = seed
         {
-            self.told_clock = true;
+            self.reported_skew = true;
             out.event(Event::ClockDiffers { seed: seed.clone(), by });
         }
     }
@@ -248,7 +248,7 @@ impl Joining {
         // `Unreachable` counts as no response. Another coordinator may be able to reach us, so the
         // other seeds must learn that we are waiting.
         if !matches!(reason, JoinRefusal::Unreachable(_)) {
-            self.last_word = Some(now);
+            self.last_response_at = Some(now);
         }
         // Only a cluster's rejection is final for a seed, which may yet bootstrap with others.
         //= docs/protocol.md#st-5
@@ -287,7 +287,7 @@ impl Joining {
             }
             // The coordinator is gone or cut off: the others may know another one soon.
             Some(Purpose::Join) => {
-                self.joiner.seeds.ask_anew(self.joiner.seeds.next_round_at().min(now + ASK_AFTER_MIN));
+                self.joiner.seeds.ask_anew(self.joiner.seeds.next_round_at().min(now + POLL_INTERVAL_MIN));
             }
             None => return,
         }
@@ -328,13 +328,13 @@ impl Joining {
             self.ask(now, out);
         }
         if self.joiner.seeds.best_cluster(now, &self.joiner.timing).is_some() {
-            self.founding.stand_back();
+            self.founding.cancel();
             self.join(now, out);
         } else {
             self.join_at = None;
-            self.found(now, out);
+            self.try_bootstrap(now, out);
         }
-        self.tell(now, out);
+        self.notify_waiting(now, out);
     }
 
     fn adopt(&mut self, now: Timestamp, list: &SeedList) {
@@ -349,13 +349,13 @@ impl Joining {
         self.request.map(|request| request.cluster)
     }
 
-    fn found(&mut self, now: Timestamp, out: &mut Outbox) {
+    fn try_bootstrap(&mut self, now: Timestamp, out: &mut Outbox) {
         // If our stored list differs from `--join`, give those seeds time to respond. A sole seed
         // would otherwise bootstrap at once.
         //= docs/protocol.md#st-16
         let is_early = now.since(self.started) < self.joiner.timing.ask_interval() * 2;
         if is_early && self.joiner.seeds.outsiders().next().is_some() {
-            return self.founding.stand_back();
+            return self.founding.cancel();
         }
         if let Some(first) = self.founding.advance(now, &self.joiner, &mut self.rng, out) {
             self.outcome = Some(JoinOutcome::Found(Box::new(first)));
@@ -366,8 +366,8 @@ impl Joining {
     /// Polls every seed. A seed polls more often, because bootstrapping needs fresh responses.
     fn ask(&mut self, now: Timestamp, out: &mut Outbox) {
         let longest =
-            if self.joiner.me.seat.is_some() { self.joiner.timing.ask_interval() } else { ASK_AFTER_MAX };
-        let wait = ASK_AFTER_MIN.saturating_mul(1 << self.joiner.seeds.rounds().min(8)).min(longest);
+            if self.joiner.me.seat.is_some() { self.joiner.timing.ask_interval() } else { POLL_INTERVAL_MAX };
+        let wait = POLL_INTERVAL_MIN.saturating_mul(1 << self.joiner.seeds.rounds().min(8)).min(longest);
         let wait = wait.max(self.back_off);
         let next_at = now + wait * 3 / 4 + (wait / 2).mul_f64(self.rng.f64());
         let sent = self.joiner.seeds.ask(now, next_at, out);
@@ -375,25 +375,25 @@ impl Joining {
     }
 
     /// Notifies the application of what this process is waiting for, whenever that changes.
-    fn tell(&mut self, now: Timestamp, out: &mut Outbox) {
-        if now < self.tell_at || self.is_over {
+    fn notify_waiting(&mut self, now: Timestamp, out: &mut Outbox) {
+        if now < self.notify_at || self.is_over {
             return;
         }
-        self.tell_at = now + SAYS_AFTER;
+        self.notify_at = now + NOTIFY_AFTER;
         let seeds = self.joiner.seeds.answers(now);
         let waiting = Event::Waiting {
-            refusal: self.told_refusal(&seeds).or_else(|| self.founding.outdated.clone()),
+            refusal: self.rejection_to_report(&seeds).or_else(|| self.founding.outdated.clone()),
             seeds,
         };
-        if self.told.as_ref() != Some(&waiting) {
-            self.told = Some(waiting.clone());
+        if self.last_notified.as_ref() != Some(&waiting) {
+            self.last_notified = Some(waiting.clone());
             out.event(waiting);
         }
     }
 
     /// Returns the last rejection, unless it would mislead. With mismatched transport settings,
     /// the cluster reports us as unreachable, but the mismatch is the real cause.
-    fn told_refusal(&self, seeds: &[(SeedName, SeedAnswer)]) -> Option<JoinRefusal> {
+    fn rejection_to_report(&self, seeds: &[(SeedName, SeedAnswer)]) -> Option<JoinRefusal> {
         let is_misfit = seeds.iter().any(|(_, answer)| matches!(answer, SeedAnswer::Misfit(_)));
         let is_known_better =
             |refusal: &&JoinRefusal| is_misfit && matches!(refusal, JoinRefusal::Unreachable(_));
@@ -404,7 +404,7 @@ impl Joining {
         self.is_over = true;
         let seeds = self.joiner.seeds.answers(now);
         self.outcome = Some(JoinOutcome::Failed(JoinFailure {
-            refusal: self.told_refusal(&seeds),
+            refusal: self.rejection_to_report(&seeds),
             seeds,
             tried_for: now.since(self.started),
         }));
@@ -430,9 +430,9 @@ impl Joining {
         }
         let Some(request) = &mut self.request else { return };
         request.giver = Some(giver);
-        self.last_word = Some(now);
+        self.last_response_at = Some(now);
         let seeds = self.joiner.seeds.list().clone();
-        let token = self.joiner.ask_to_join(endpoint.check_addr, giver, seeds, out);
+        let token = self.joiner.send_join(endpoint.check_addr, giver, seeds, out);
         self.sent.remember([(token, Purpose::Giver)]);
     }
 
@@ -453,11 +453,11 @@ impl Joining {
             _ => self.joiner.timing.retry_interval().max(AGAIN_MIN).max(self.back_off),
         };
         let due = match self.request {
-            None if self.joiner.seeds.all_answered() => now,
+            None if self.joiner.seeds.all_responded() => now,
             None => first + SETTLE,
             Some(request) if (request.cluster, request.coordinator) == (best.cluster, best.coordinator) => {
-                let took_office = request.put_off_in.is_some_and(|view| best.view > view);
-                request.at + if request.is_urgent || took_office { REDIRECT_MIN } else { again }
+                let took_over = request.deferred_in.is_some_and(|view| best.view > view);
+                request.at + if request.is_urgent || took_over { REDIRECT_MIN } else { again }
             }
             Some(request) => request.at + REDIRECT_MIN,
         };
@@ -466,16 +466,22 @@ impl Joining {
             return;
         }
         let Membership { cluster, coordinator, .. } = best;
-        self.request =
-            Some(Request { cluster, coordinator, at: now, giver: None, is_urgent: false, put_off_in: None });
-        let token = self.joiner.ask_to_join(best.endpoint.check_addr, coordinator, seeds.clone(), out);
+        self.request = Some(SentJoin {
+            cluster,
+            coordinator,
+            at: now,
+            giver: None,
+            is_urgent: false,
+            deferred_in: None,
+        });
+        let token = self.joiner.send_join(best.endpoint.check_addr, coordinator, seeds.clone(), out);
         let mut sent = vec![(token, Purpose::Join)];
-        let last_word = *self.last_word.get_or_insert(now);
-        if now.since(last_word) >= self.joiner.timing.retry_interval() {
+        let last_response_at = *self.last_response_at.get_or_insert(now);
+        if now.since(last_response_at) >= self.joiner.timing.retry_interval() {
             // The coordinator is silent. Notify the other seeds, so that one can take over.
             //= docs/protocol.md#st-8
             for (addr, member) in self.joiner.seeds.members_besides(coordinator) {
-                sent.push((self.joiner.ask_to_join(addr, member, seeds.clone(), out), Purpose::Join));
+                sent.push((self.joiner.send_join(addr, member, seeds.clone(), out), Purpose::Join));
             }
         }
         self.sent.remember(sent);
@@ -491,7 +497,7 @@ const REDIRECT_MIN: Duration = Duration::from_millis(20);
 
 /// The newest join sent.
 #[derive(Clone, Copy, Debug)]
-struct Request {
+struct SentJoin {
     cluster: ClusterId,
     coordinator: MemberId,
     at: Timestamp,
@@ -501,16 +507,16 @@ struct Request {
     is_urgent: bool,
     /// The view in which the recipient redirected us to itself. It may be about to become
     /// coordinator, so a newer view triggers an early retry.
-    put_off_in: Option<ViewId>,
+    deferred_in: Option<ViewId>,
 }
 
-impl Request {
+impl SentJoin {
     /// Notes whether a response from the giver or the coordinator calls for an early retry.
     fn handle_cluster_info(&mut self, info: &ClusterInfo) {
         self.is_urgent |= self.giver == Some(info.sender);
         let is_its_own = |m: &&Membership| m.cluster == self.cluster && m.coordinator == self.coordinator;
-        if info.sender == self.coordinator && self.put_off_in.is_none() {
-            self.put_off_in = info.membership.as_ref().filter(is_its_own).map(|membership| membership.view);
+        if info.sender == self.coordinator && self.deferred_in.is_none() {
+            self.deferred_in = info.membership.as_ref().filter(is_its_own).map(|membership| membership.view);
         }
     }
 }

@@ -53,13 +53,13 @@ impl Leaving {
     /// Starts leaving. Returns `false` if this member was already leaving.
     //= docs/protocol.md#vw-14
     pub(crate) fn begin(&mut self, facts: &mut Facts) -> bool {
-        let is_news = self.deadline.is_none();
-        if is_news {
+        let is_new = self.deadline.is_none();
+        if is_new {
             let timeout = self.timeout.unwrap_or_else(|| facts.timing().member_timeout);
             self.deadline = Some(facts.now + timeout);
             facts.leaving = true;
         }
-        is_news
+        is_new
     }
 
     /// Holds back other leavers until a majority has installed the view that removes them.
@@ -136,19 +136,19 @@ pub(crate) struct Departures {
     view: Arc<View>,
     decided: Decided,
     leavers: Vec<Member>,
-    holders: BTreeSet<MemberId>,
+    installed_by: BTreeSet<MemberId>,
 }
 
 impl Departures {
     /// Starts waiting for a majority to install `view`, the result of `decided`.
     pub(crate) const fn new(view: Arc<View>, decided: Decided, leavers: Vec<Member>) -> Self {
-        Self { view, decided, leavers, holders: BTreeSet::new() }
+        Self { view, decided, leavers, installed_by: BTreeSet::new() }
     }
 
     /// Records that `from` has installed the view. Returns whether the leavers were released.
     //= docs/protocol.md#vw-3
     pub(crate) fn handle_installed(&mut self, from: MemberId, out: &mut Outbox) -> bool {
-        self.holders.insert(from);
+        self.installed_by.insert(from);
         let held = self.is_held();
         if held {
             self.release(out);
@@ -158,7 +158,7 @@ impl Departures {
 
     fn is_held(&self) -> bool {
         planted!(LeaversLetGoEarly => return true);
-        self.view.is_majority(|m| self.holders.contains(m))
+        self.view.is_majority(|m| self.installed_by.contains(m))
     }
 
     /// Sends the leavers the change that removes them, which lets them stop.

@@ -78,7 +78,7 @@ pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[Membe
     let holders = view.holders().enumerate().filter(|(seat, _)| free.iter().all(|o| o.seat != *seat));
     let votes = |holder: &Member| facts.is_me(&holder.id) || !silent_voters.contains(&holder.id);
     let voters = holders.filter(|(_, holder)| holder.is_some_and(votes)).count();
-    let founders = free.iter().filter(|o| seeds.answers_on_both(facts.now, facts.timing(), o)).count();
+    let founders = free.iter().filter(|o| seeds.responds_on_both(facts.now, facts.timing(), o)).count();
     !quorum::is_majority(voters, view.seats()) && quorum::is_majority(voters + founders, view.seats())
 }
 
@@ -91,8 +91,8 @@ pub(crate) fn unable_to_work<'a>(
 ) -> Vec<MemberId> {
     // A member that is merely silent here may keep its lease through the other voters, unless
     // they are not a majority without us.
-    let other_holders = facts.view.seats().saturating_sub(seeds.lost_seats(facts.now, &facts.view) + 1);
-    let is_needed = !quorum::is_majority(other_holders, facts.view.seats());
+    let other_voters = facts.view.seats().saturating_sub(seeds.lost_seats(facts.now, &facts.view) + 1);
+    let is_needed = !quorum::is_majority(other_voters, facts.view.seats());
     verdicts
         .filter(|(_, its)| is_needed || its.evidence.verdict == Verdict::Gone)
         .map(|(id, _)| *id)

@@ -21,7 +21,7 @@ use crate::time::Timestamp;
 use crate::view::{Change, Crashed, Expelled, Having, ViewId};
 
 use super::admission::{self, Admissible, Roster};
-use super::fence_requests::{FenceRequests, FenceState};
+use super::fence_requests::{RemovalVoteRequests, RemovalVoteState};
 use super::proposer::Plan;
 use super::requests::OpenRequests;
 use super::seed_change;
@@ -44,23 +44,23 @@ pub(crate) struct Agenda<'a> {
 
 /// The change to propose now, or what to wait for.
 //= docs/protocol.md#vw-1
-pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -> Plan {
+pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, votes: &RemovalVoteRequests) -> Plan {
     let mut change = Change::empty(&facts.view, facts.me.id);
-    let holders_stay_until = holders_stay_until(facts, agenda);
-    let may_go = |id: &MemberId| holders_stay_until.is_none() || !facts.view.is_holder(id);
+    let voters_stay_until = voters_stay_until(facts, agenda);
+    let may_go = |id: &MemberId| voters_stay_until.is_none() || !facts.view.is_holder(id);
     change.left = agenda.requests.leavers().filter(may_go).collect();
     let is_not_leaving = |expelled: &&Expelled| !change.left.contains(&expelled.member);
     change.expelled = agenda.requests.removals().filter(is_not_leaving).cloned().collect();
     let mut silent = Vec::new();
     let Admissible { joiners, replaced } = (agenda.admissible)();
-    for condemned in condemned(agenda, &replaced) {
-        if !facts.view.contains(&condemned.member) || change.removes(&condemned.member) {
+    for failed in failed(agenda, &replaced) {
+        if !facts.view.contains(&failed.member) || change.removes(&failed.member) {
             continue;
         }
-        if condemned.evidence.verdict == Verdict::Gone {
-            change.crashed.push(condemned);
+        if failed.evidence.verdict == Verdict::Gone {
+            change.crashed.push(failed);
         } else {
-            silent.push(condemned);
+            silent.push(failed);
         }
     }
     let only_gone = !change.crashed.is_empty() && change.left.is_empty() && change.expelled.is_empty();
@@ -71,13 +71,13 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
         return Plan::Wait(Some(until));
     }
     add_records(facts, agenda, &joiners, &mut change);
-    if let Some(until) = records_wait_until(facts, &change, &silent, fences) {
+    if let Some(until) = records_wait_until(facts, &change, &silent, votes) {
         return Plan::Wait(Some(until));
     }
-    let is_view_due = agenda.requests.is_finish_due() || fences.is_lift_due();
+    let is_view_due = agenda.requests.is_finish_due() || votes.is_lift_due();
     // Such a change does not wait to batch the removals of silent members.
     let prompt = !change.is_empty() || is_view_due;
-    let silences = add_silent(facts, (agenda, fences), &silent, &mut change, prompt);
+    let silences = add_silent(facts, (agenda, votes), &silent, &mut change, prompt);
     // A change that both updates and removes a member would be invalid.
     let mut updated = std::mem::take(&mut change.updated);
     updated.retain(|record| !change.removes(&record.id));
@@ -96,9 +96,9 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
     let is_role_due = agenda.roles.waiting_since().is_some() && !owners.any(|id| change.removes_crashed(&id));
     match silences {
         Silences::Wait(until) if is_idle || !(prompt || is_role_due) => {
-            Plan::Wait(until.into_iter().chain(holders_stay_until).min())
+            Plan::Wait(until.into_iter().chain(voters_stay_until).min())
         }
-        _ if is_idle => holders_stay_until.map_or(Plan::Nothing, |until| Plan::Wait(Some(until))),
+        _ if is_idle => voters_stay_until.map_or(Plan::Nothing, |until| Plan::Wait(Some(until))),
         _ => Plan::Ready(change),
     }
 }
@@ -106,7 +106,7 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, fences: &FenceRequests) -
 /// Returns until when leaving voters must stay after a new voter has arrived. A role owner's lease
 /// depends on their acks until the new voter has acked it too.
 //= docs/protocol.md#vw-14
-fn holders_stay_until(facts: &Facts, agenda: Agenda<'_>) -> Option<Timestamp> {
+fn voters_stay_until(facts: &Facts, agenda: Agenda<'_>) -> Option<Timestamp> {
     let until = agenda.last_seated + facts.timing().short_silence();
     let mut owners = facts.view.role_owners();
     let is_needed = facts.now < until
@@ -121,31 +121,31 @@ fn records_wait_until(
     facts: &Facts,
     change: &Change,
     silent: &[Crashed],
-    fences: &FenceRequests,
+    votes: &RemovalVoteRequests,
 ) -> Option<Timestamp> {
-    let until = silent.iter().find_map(|condemned| match fences.state(facts, &condemned.member) {
-        FenceState::Pending(until) => Some(until),
-        FenceState::Ready | FenceState::Open => None,
+    let until = silent.iter().find_map(|failed| match votes.state(facts, &failed.member) {
+        RemovalVoteState::Pending(until) => Some(until),
+        RemovalVoteState::Ready | RemovalVoteState::Open => None,
     })?;
     (!change.is_empty() && Change { updated: Vec::new(), ..change.clone() }.is_empty()).then_some(until)
 }
 
 /// Returns the members to remove as crashed: those with a verdict, and those that have restarted.
-fn condemned(agenda: Agenda<'_>, replaced: &[Crashed]) -> Vec<Crashed> {
+fn failed(agenda: Agenda<'_>, replaced: &[Crashed]) -> Vec<Crashed> {
     let by_verdict = |(member, verdict): &(&MemberId, &VerdictInForce)| Crashed {
         member: **member,
         evidence: Arc::clone(&verdict.evidence),
     };
-    let mut condemned: Vec<Crashed> = agenda.verdicts.iter().map(by_verdict).collect();
+    let mut failed: Vec<Crashed> = agenda.verdicts.iter().map(by_verdict).collect();
     for proof in replaced {
         // Proof of a restart overrides a "silent" verdict. That would wait for removal votes while
         // the new process is already being admitted.
-        condemned.retain(|c| c.evidence.verdict == Verdict::Gone || c.member != proof.member);
-        if !condemned.iter().any(|c| c.member == proof.member) {
-            condemned.push(proof.clone());
+        failed.retain(|c| c.evidence.verdict == Verdict::Gone || c.member != proof.member);
+        if !failed.iter().any(|c| c.member == proof.member) {
+            failed.push(proof.clone());
         }
     }
-    condemned
+    failed
 }
 
 /// Adds the joiners, record updates and seed change that are valid with the remaining members.
@@ -159,10 +159,10 @@ fn add_records(facts: &Facts, agenda: Agenda<'_>, joiners: &[Arc<Member>], chang
         let new = change.joined.iter().chain(&change.updated).map(|m| &**m);
         let others = staying(facts, change).filter(|m| m.id != record.id).chain(new);
         let known = facts.view.member(&record.id).filter(|m| !change.removes(&m.id));
-        let is_news = |m: &Member| {
+        let is_new = |m: &Member| {
             m.name == record.name && m.endpoint == record.endpoint && record.is_newer_than(m.version)
         };
-        if known.is_some_and(is_news) && !admission::clashes(others, record) {
+        if known.is_some_and(is_new) && !admission::clashes(others, record) {
             change.updated.push(Arc::clone(record));
         }
     }
@@ -189,14 +189,14 @@ fn keep_majority(facts: &Facts, change: &mut Change) -> bool {
             && facts.view.member(id).is_some_and(|old| !admission::clashes(new.iter().map(|m| &**m), old))
     };
     while !can_decide_after(facts, change) {
-        if let Some(place) = change.left.iter().rposition(can_stay) {
-            change.left.remove(place);
-        } else if let Some(place) = change.expelled.iter().rposition(|e| can_stay(&e.member)) {
-            change.expelled.remove(place);
-        } else if let Some(place) =
+        if let Some(index) = change.left.iter().rposition(can_stay) {
+            change.left.remove(index);
+        } else if let Some(index) = change.expelled.iter().rposition(|e| can_stay(&e.member)) {
+            change.expelled.remove(index);
+        } else if let Some(index) =
             change.crashed.iter().rposition(|c| c.evidence.verdict != Verdict::Gone && can_stay(&c.member))
         {
-            change.crashed.remove(place);
+            change.crashed.remove(index);
         } else if change.seeds.take().is_none() {
             return false;
         }
@@ -224,8 +224,8 @@ fn name_coordinator(facts: &Facts, change: &mut Change) {
         return;
     }
     let staying = || facts.view.records().map(|m| m.id).filter(|id| !change.removes(id));
-    let holders = || staying().filter(|id| facts.view.is_holder(id));
-    if let Some(next) = holders().find(|id| facts.is_heard_lately(id)).or_else(|| holders().next()) {
+    let voters = || staying().filter(|id| facts.view.is_holder(id));
+    if let Some(next) = voters().find(|id| facts.is_heard_lately(id)).or_else(|| voters().next()) {
         change.coordinator = next;
     }
 }
@@ -243,7 +243,7 @@ enum Silences {
 /// and for checks that can end before the longest silence reaches 1.5 member timeouts.
 fn add_silent(
     facts: &Facts,
-    (agenda, fences): (Agenda<'_>, &FenceRequests),
+    (agenda, votes): (Agenda<'_>, &RemovalVoteRequests),
     silent: &[Crashed],
     change: &mut Change,
     prompt: bool,
@@ -253,16 +253,15 @@ fn add_silent(
     }
     let mut limit = Timestamp::FAR_FUTURE;
     let mut pending = None;
-    for condemned in silent {
-        match fences.state(facts, &condemned.member) {
-            FenceState::Ready => {
-                let since =
-                    facts.contacts.get(&condemned.member).map_or(Timestamp::ZERO, |r| r.last_contact());
-                limit = limit.min(since + patience(facts));
-                change.crashed.push(fenced(condemned, fences.granted_by(&condemned.member)));
+    for failed in silent {
+        match votes.state(facts, &failed.member) {
+            RemovalVoteState::Ready => {
+                let since = facts.contacts.get(&failed.member).map_or(Timestamp::ZERO, |r| r.last_contact());
+                limit = limit.min(since + batching_limit(facts));
+                change.crashed.push(with_votes(failed, votes.granted_by(&failed.member)));
             }
-            FenceState::Pending(until) => pending = Some(until),
-            FenceState::Open => {}
+            RemovalVoteState::Pending(until) => pending = Some(until),
+            RemovalVoteState::Open => {}
         }
     }
     if limit == Timestamp::FAR_FUTURE {
@@ -280,14 +279,14 @@ fn add_silent(
     }
 }
 
-fn patience(facts: &Facts) -> Duration {
+fn batching_limit(facts: &Facts) -> Duration {
     facts.timing().member_timeout * 3 / 2
 }
 
-fn fenced(condemned: &Crashed, granted: &[MemberId]) -> Crashed {
-    let mut evidence = Evidence::clone(&condemned.evidence);
+fn with_votes(failed: &Crashed, granted: &[MemberId]) -> Crashed {
+    let mut evidence = Evidence::clone(&failed.evidence);
     evidence.fenced_by = granted.iter().take(FENCES_MAX).copied().collect();
-    Crashed { member: condemned.member, evidence: Arc::new(evidence) }
+    Crashed { member: failed.member, evidence: Arc::new(evidence) }
 }
 
 #[cfg(test)]

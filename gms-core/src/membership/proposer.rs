@@ -241,7 +241,7 @@ impl Proposer {
         }
         // What is accepted must be finished.
         if has_accepted || plan() != Plan::Nothing {
-            self.begin_phase_1(facts, acceptor, out);
+            self.start_phase_1(facts, acceptor, out);
         }
     }
 
@@ -252,12 +252,12 @@ impl Proposer {
         match plan {
             Plan::Nothing => self.stand_down(),
             Plan::Wait(again) => self.wait_until = again,
-            Plan::Ready(change) => self.begin_phase_2(facts, ballot, change, out),
+            Plan::Ready(change) => self.start_phase_2(facts, ballot, change, out),
         }
     }
 
     //= docs/protocol.md#st-8
-    fn begin_phase_1(&mut self, facts: &Facts, acceptor: &Acceptor, out: &mut Outbox) {
+    fn start_phase_1(&mut self, facts: &Facts, acceptor: &Acceptor, out: &mut Outbox) {
         let Some(place) = facts.view.office_place(&facts.me.id) else { return };
         let place = u32::try_from(place).unwrap_or(u32::MAX);
         let seen = self.highest.max(acceptor.promised());
@@ -275,7 +275,7 @@ impl Proposer {
         self.send(facts, out);
     }
 
-    fn begin_phase_2(&mut self, facts: &Facts, ballot: Ballot, change: Change, out: &mut Outbox) {
+    fn start_phase_2(&mut self, facts: &Facts, ballot: Ballot, change: Change, out: &mut Outbox) {
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
         self.asked_at = facts.now;

@@ -20,7 +20,7 @@ use crate::view::{Expelled, View};
 
 /// The limit on stored requests per kind, so that they fit one change. Leaves are small and exempt.
 /// The sender of a dropped request retries.
-const LONG_ONES_MAX: usize = 256;
+const PER_KIND_MAX: usize = 256;
 /// Longest reason of a removal, in bytes; the rest is cut off. All removals of one change have to
 /// fit its frame.
 const REASON_BYTES_MAX: usize = 512;
@@ -96,8 +96,7 @@ impl OpenRequests {
             return;
         }
         let (kind, is_short) = (discriminant(&request), matches!(request, ChangeRequest::Leave(_)));
-        if is_short || self.find(|known| (discriminant(known) == kind).then_some(())).count() < LONG_ONES_MAX
-        {
+        if is_short || self.find(|known| (discriminant(known) == kind).then_some(())).count() < PER_KIND_MAX {
             self.0.push((facts.now, request));
         }
     }
@@ -242,7 +241,7 @@ impl OwnRequests {
     }
 
     fn ask(&self, facts: &Facts, to: MemberId, out: &mut Outbox) {
-        let has_news = self.open.updates().next().is_some();
+        let has_update = self.open.updates().next().is_some();
         for (since, request) in &self.open.0 {
             let is_early = facts.now.since(*since) < facts.timing().retry_interval();
             if !is_early {
@@ -250,7 +249,7 @@ impl OwnRequests {
             }
             // Briefly hold a leave back behind a record update. The update may say that we have
             // stopped working on our roles, which spares their next owners a wait.
-            if !(has_news && is_early && matches!(request, ChangeRequest::Leave(_))) {
+            if !(has_update && is_early && matches!(request, ChangeRequest::Leave(_))) {
                 let request = match request {
                     ChangeRequest::Update(record) if !facts.is_me(&to) => {
                         ChangeRequest::Update(facts.view.shorten_record(record))

@@ -10,7 +10,7 @@
 //! only if it responded to a request sent within the last quarter of a member timeout.
 
 mod configured;
-mod questions;
+mod polling;
 mod seed;
 
 use std::net::SocketAddr;
@@ -26,11 +26,11 @@ use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::View;
 
-use questions::Questions;
-use seed::{Heard, Seed, Speaker};
+use polling::Polling;
+use seed::{Heard, Responder, Seed};
 
-pub(crate) use questions::{Channel, asked};
-pub(super) use questions::{seat_of, time_of};
+pub(crate) use polling::{Channel, asked};
+pub(super) use polling::{seat_of, time_of};
 
 /// How long a response stays valid for joining. It is long because non-seeds poll rarely.
 const KNOWN_FOR: Duration = Duration::from_secs(5);
@@ -66,7 +66,7 @@ pub(crate) struct SeedTable {
     /// When the list last changed. The seed indexes in earlier requests are stale.
     numbered_at: Timestamp,
     others: Vec<Heard>,
-    questions: Questions,
+    polling: Polling,
     largest_token: Token,
 }
 
@@ -85,7 +85,7 @@ impl SeedTable {
             outsiders: Vec::new(),
             numbered_at: Timestamp::ZERO,
             others: Vec::new(),
-            questions: Questions::new(),
+            polling: Polling::new(),
             largest_token: Token::NONE,
         };
         table.adopt(Timestamp::ZERO, list);
@@ -115,17 +115,17 @@ impl SeedTable {
     /// Records the resolved addresses of host names. Returns whether any has changed.
     //= docs/protocol.md#wr-5
     pub(crate) fn resolve(&mut self, found: &[(SeedName, SocketAddr)]) -> bool {
-        let mut is_news = false;
+        let mut is_new = false;
         for (name, addr) in found {
             let addr = canonical(*addr);
-            let Some(seed) = self.asked_mut().find(|seed| seed.name == *name && seed.addr != Some(addr))
+            let Some(seed) = self.polled_mut().find(|seed| seed.name == *name && seed.addr != Some(addr))
             else {
                 continue;
             };
             *seed = Seed { holder: seed.holder, ..Seed::new(name.clone(), Some(addr)) };
-            is_news = true;
+            is_new = true;
         }
-        is_news
+        is_new
     }
 
     /// The list in use.
@@ -174,11 +174,11 @@ impl SeedTable {
     /// Returns whether `info` responds to one of our requests.
     //= docs/protocol.md#wr-9
     pub(crate) fn record(&mut self, now: Timestamp, info: &ClusterInfo) -> bool {
-        let is_answer = self.has_asked(info.asked);
-        if info.sender != self.me && is_plausible(info) && (is_answer || info.asked == Asked::default()) {
+        let is_response = self.has_asked(info.asked);
+        if info.sender != self.me && is_plausible(info) && (is_response || info.asked == Asked::default()) {
             self.take(now, info);
         }
-        is_answer
+        is_response
     }
 
     fn take(&mut self, now: Timestamp, info: &ClusterInfo) {
@@ -191,18 +191,18 @@ impl SeedTable {
             self.largest_token = self.largest_token.max(info.token);
         }
         if asked == Timestamp::ZERO {
-            return self.record_unasked(now, heard);
+            return self.record_unsolicited(now, heard);
         }
-        let is_news = |seed: &&mut Seed| seed.heard.as_ref().is_none_or(|known| known.asked <= asked);
+        let is_new = |seed: &&mut Seed| seed.heard.as_ref().is_none_or(|known| known.asked <= asked);
         if asked < self.numbered_at {
             return;
         }
-        let seed = self.asked_mut().nth(seat_of(info.asked));
-        let Some(seed) = seed.filter(is_news) else { return };
+        let seed = self.polled_mut().nth(seat_of(info.asked));
+        let Some(seed) = seed.filter(is_new) else { return };
         seed.led_elsewhere = Some(asked);
         seed.answered_at = now;
         let cluster = info.membership.as_ref().map(|membership| membership.cluster);
-        seed.speaker = Some(Speaker { asked, id: info.sender, cluster });
+        seed.responder = Some(Responder { asked, id: info.sender, cluster });
         seed.heard = heard;
         seed.is_rival = is_ours && !is_near && info.membership.as_ref().is_some_and(|m| !m.isolated);
         seed.answer = match &info.membership {
@@ -215,7 +215,7 @@ impl SeedTable {
     }
 
     /// Records an unsolicited response, if it names a cluster.
-    fn record_unasked(&mut self, now: Timestamp, heard: Option<Heard>) {
+    fn record_unsolicited(&mut self, now: Timestamp, heard: Option<Heard>) {
         let Some(heard) = heard.filter(|h| h.info.membership.is_some()) else { return };
         self.others.retain(|h| h.info.sender != heard.info.sender && now.since(h.at) <= KNOWN_FOR);
         if self.others.len() < OTHERS_MAX {
@@ -236,7 +236,7 @@ impl SeedTable {
             SendFailure::Misfit(misfit) => SeedAnswer::Misfit(misfit),
             _ => return,
         };
-        if let Some(seed) = self.asked_mut().nth(seat).filter(|seed| !seed.is_me()) {
+        if let Some(seed) = self.polled_mut().nth(seat).filter(|seed| !seed.is_me()) {
             seed.answer = answer;
             seed.answered_at = now;
             seed.heard = None;
@@ -276,7 +276,7 @@ impl SeedTable {
     /// run each job a second time.
     //= docs/protocol.md#st-5
     pub(crate) fn has_rival(&self) -> bool {
-        self.asked().any(|seed| seed.is_rival)
+        self.polled().any(|seed| seed.is_rival)
     }
 
     /// Returns the cluster to join: the newest that reports a quorum. Two can't both have a
@@ -343,7 +343,7 @@ impl SeedTable {
     }
 
     /// Whether every other seed has a result, even a failure such as "connection refused".
-    pub(crate) fn all_answered(&self) -> bool {
+    pub(crate) fn all_responded(&self) -> bool {
         let own = self.own_seat();
         let answered =
             |(seat, seed): (usize, &Seed)| Some(seat) == own || seed.answer != SeedAnswer::NoAnswer;
@@ -357,7 +357,7 @@ impl SeedTable {
         let answer = |seed: &Seed| match seed {
             _ if seed.is_contested() => SeedAnswer::TwoProcesses,
             _ if is_me(seed) => SeedAnswer::ThisProcess,
-            _ => seed.told(now),
+            _ => seed.status(now),
         };
         let rivals = self.outsiders.iter().filter(|seed| seed.is_rival);
         self.seeds.iter().chain(rivals).map(|seed| (seed.name.clone(), answer(seed))).collect()
@@ -371,10 +371,10 @@ impl SeedTable {
     }
 
     /// Returns a seed's configuration mismatch, unless it was already reported.
-    pub(crate) fn take_misfit(&mut self, seat: usize) -> Option<(SeedName, SeedAnswer)> {
+    pub(crate) fn take_mismatch(&mut self, seat: usize) -> Option<(SeedName, SeedAnswer)> {
         let seed = self.seeds.get_mut(seat)?;
-        let was_told = std::mem::replace(&mut seed.is_told, seed.answer.is_misfit());
-        (seed.is_told && !was_told).then(|| (seed.name.clone(), seed.answer.clone()))
+        let was_notified = std::mem::replace(&mut seed.is_reported, seed.answer.is_misfit());
+        (seed.is_reported && !was_notified).then(|| (seed.name.clone(), seed.answer.clone()))
     }
 
     /// Builds our discovery response. The caller fills in the token, the clock and the lease.
@@ -400,13 +400,13 @@ impl SeedTable {
         let is_elsewhere = |seat: usize, holder: &Member| {
             let Some(seed) = self.seeds.get(seat) else { return false };
             let seated_at = seed.holder.map_or(Timestamp::ZERO, |(_, since)| since);
-            let recent = seed.speaker.filter(|s| now.since(s.asked) < view.timing().member_timeout / 4);
-            recent.is_some_and(|speaker| match speaker.cluster {
+            let recent = seed.responder.filter(|s| now.since(s.asked) < view.timing().member_timeout / 4);
+            recent.is_some_and(|responder| match responder.cluster {
                 // That may be the holder's predecessor.
-                _ if speaker.id != holder.id && speaker.asked < seated_at => false,
+                _ if responder.id != holder.id && responder.asked < seated_at => false,
                 Some(cluster) => cluster != view.cluster(),
                 // The holder itself may not have seen its first view yet.
-                None => speaker.id != holder.id,
+                None => responder.id != holder.id,
             })
         };
         let is_lost = |(seat, holder): &(usize, Option<&Member>)| {

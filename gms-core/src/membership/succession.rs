@@ -37,17 +37,17 @@ pub(super) fn may_propose(
     waiting_since: Option<Timestamp>,
     has_verdict: impl Fn(&MemberId) -> bool,
 ) -> MayPropose {
-    let Some(place) = facts.view.office_place(&facts.me.id) else { return MayPropose::No };
-    if place == 0 {
+    let Some(rank) = facts.view.office_place(&facts.me.id) else { return MayPropose::No };
+    if rank == 0 {
         return MayPropose::AsCoordinator;
     }
     let is_cut_off = |id: &MemberId| facts.contacts.get(id).is_some_and(|record| record.flags().isolated);
-    let able = facts.view.office().take(place).filter(|m| !has_verdict(&m.id) && !is_cut_off(&m.id)).count();
-    let turn = facts.timing().member_timeout / 20 * u32::try_from(able).expect("seats are few");
+    let able = facts.view.office().take(rank).filter(|m| !has_verdict(&m.id) && !is_cut_off(&m.id)).count();
+    let stagger = facts.timing().member_timeout / 20 * u32::try_from(able).expect("seats are few");
     // Step in sooner if a channel to the coordinator seems broken. It stays coordinator, but may
     // need a retry for each view.
-    let patience = facts.timing().reaction_time() / if facts.doubts_coordinator { 2 } else { 1 };
-    let steps_in = waiting_since.is_some_and(|since| facts.now >= since + patience + turn);
+    let timeout = facts.timing().reaction_time() / if facts.doubts_coordinator { 2 } else { 1 };
+    let steps_in = waiting_since.is_some_and(|since| facts.now >= since + timeout + stagger);
     if able <= facts.passed_over || steps_in { MayPropose::AsSuccessor } else { MayPropose::No }
 }
 
@@ -59,6 +59,6 @@ pub(super) fn may_propose(
 pub(crate) fn count_passed_over(facts: &Facts, undone_since: Option<Timestamp>) -> usize {
     planted!(IdleCoordinatorStays => return 0);
     let waited = facts.now.since(undone_since.unwrap_or(facts.now));
-    let patience = facts.timing().member_timeout * 2;
-    usize::try_from(waited.as_nanos() / patience.as_nanos()).unwrap_or(usize::MAX)
+    let timeout = facts.timing().member_timeout * 2;
+    usize::try_from(waited.as_nanos() / timeout.as_nanos()).unwrap_or(usize::MAX)
 }

@@ -21,7 +21,7 @@ const QUIET: u32 = 4;
 
 /// The symptoms of an unfinished decision at this member.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SignsOfUnfinished {
+pub(crate) struct Symptoms {
     /// When it accepted a change.
     pub(crate) accepted: Option<Timestamp>,
     /// When it granted the oldest removal vote still in force.
@@ -47,32 +47,32 @@ impl Unfinished {
         &mut self,
         now: Timestamp,
         timing: &Timing,
-        signs: SignsOfUnfinished,
+        symptoms: Symptoms,
     ) -> Option<UnfinishedReason> {
-        self.isolated_since = signs.isolated_among_many.then(|| self.isolated_since.unwrap_or(now));
-        if self.is_held(signs) {
+        self.isolated_since = symptoms.isolated_among_many.then(|| self.isolated_since.unwrap_or(now));
+        if self.is_held(symptoms) {
             self.held_at = now;
         } else if now.since(self.held_at) > timing.member_timeout * QUIET {
             self.in_vain = 0;
         }
-        let patience = self.patience(timing);
+        let timeout = self.timeout(timing);
         let older = |at: Option<Timestamp>, span| at.is_some_and(|at| now.since(at) > span);
-        if older(signs.accepted, timing.check_timeout) {
+        if older(symptoms.accepted, timing.check_timeout) {
             Some(UnfinishedReason::Accepted)
-        } else if older(signs.fenced, patience) {
+        } else if older(symptoms.fenced, timeout) {
             Some(UnfinishedReason::Fenced)
-        } else if older(self.isolated_since, patience) {
+        } else if older(self.isolated_since, timeout) {
             Some(UnfinishedReason::Isolated)
         } else {
             None
         }
     }
 
-    /// Updates the back-off. `signs` describes the old view, and `changes_nobody` an empty change.
-    pub(crate) fn handle_view_installed(&mut self, signs: SignsOfUnfinished, changes_nobody: bool) {
+    /// Updates the back-off. `symptoms` describes the old view, and `changes_nobody` an empty change.
+    pub(crate) fn handle_view_installed(&mut self, symptoms: Symptoms, changes_nobody: bool) {
         if !changes_nobody {
             self.in_vain = 0;
-        } else if self.is_held(signs) {
+        } else if self.is_held(symptoms) {
             self.in_vain = self.in_vain.saturating_add(1);
         }
         // The new view may not help, so wait the full time before requesting another.
@@ -80,12 +80,12 @@ impl Unfinished {
     }
 
     /// Returns the current wait: R, doubled for each view that did not help.
-    fn patience(&self, timing: &Timing) -> Duration {
+    fn timeout(&self, timing: &Timing) -> Duration {
         timing.removal_silence() * (1 << self.in_vain.min(DOUBLINGS_MAX))
     }
 
-    fn is_held(&self, signs: SignsOfUnfinished) -> bool {
-        signs.fenced.is_some() || signs.isolated_among_many || self.isolated_since.is_some()
+    fn is_held(&self, symptoms: Symptoms) -> bool {
+        symptoms.fenced.is_some() || symptoms.isolated_among_many || self.isolated_since.is_some()
     }
 }
 
@@ -94,33 +94,28 @@ mod tests {
     use super::*;
     use crate::testing::timing;
 
-    const NOTHING: SignsOfUnfinished =
-        SignsOfUnfinished { accepted: None, fenced: None, isolated_among_many: false };
+    const NOTHING: Symptoms = Symptoms { accepted: None, fenced: None, isolated_among_many: false };
 
     fn at(millis: u64) -> Timestamp {
         Timestamp::from_millis(millis)
     }
 
     /// The first heartbeat, from `begin` on, at which a view is due.
-    fn due(
-        unfinished: &mut Unfinished,
-        begin: u64,
-        signs: SignsOfUnfinished,
-    ) -> Option<(u64, UnfinishedReason)> {
+    fn due(unfinished: &mut Unfinished, begin: u64, symptoms: Symptoms) -> Option<(u64, UnfinishedReason)> {
         let beats = (begin..begin + 20_000).step_by(50);
-        beats.into_iter().find_map(|now| Some((now, unfinished.update(at(now), &timing(), signs)?)))
+        beats.into_iter().find_map(|now| Some((now, unfinished.update(at(now), &timing(), symptoms)?)))
     }
 
     #[test]
     //= docs/protocol.md#vw-23
     fn unfinished_views_make_another_due() {
         let mut unfinished = Unfinished::default();
-        let fenced = SignsOfUnfinished { fenced: Some(at(1_000)), ..NOTHING };
+        let fenced = Symptoms { fenced: Some(at(1_000)), ..NOTHING };
         assert_eq!(due(&mut unfinished, 1_000, NOTHING), None);
         assert_eq!(due(&mut unfinished, 1_000, fenced), Some((2_300, UnfinishedReason::Fenced)));
-        let accepted = SignsOfUnfinished { accepted: Some(at(1_000)), ..fenced };
+        let accepted = Symptoms { accepted: Some(at(1_000)), ..fenced };
         assert_eq!(due(&mut unfinished, 1_000, accepted), Some((1_300, UnfinishedReason::Accepted)));
-        let isolated = SignsOfUnfinished { isolated_among_many: true, ..NOTHING };
+        let isolated = Symptoms { isolated_among_many: true, ..NOTHING };
         let mut unfinished = Unfinished::default();
         assert_eq!(due(&mut unfinished, 1_000, isolated), Some((2_300, UnfinishedReason::Isolated)));
     }
@@ -132,7 +127,7 @@ mod tests {
         let mut now = 1_000;
         let mut waits = Vec::new();
         for _ in 0..5 {
-            let fenced = SignsOfUnfinished { fenced: Some(at(now)), ..NOTHING };
+            let fenced = Symptoms { fenced: Some(at(now)), ..NOTHING };
             let (asked, _) = due(&mut unfinished, now, fenced).unwrap();
             waits.push(asked - now);
             unfinished.handle_view_installed(fenced, true);
@@ -140,7 +135,7 @@ mod tests {
         }
         assert_eq!(waits, [1_300, 2_550, 5_050, 10_050, 10_050]);
         unfinished.handle_view_installed(NOTHING, false);
-        let fenced = SignsOfUnfinished { fenced: Some(at(now)), ..NOTHING };
+        let fenced = Symptoms { fenced: Some(at(now)), ..NOTHING };
         assert_eq!(due(&mut unfinished, now, fenced).unwrap().0 - now, 1_300, "that view changed somebody");
     }
 
@@ -148,13 +143,13 @@ mod tests {
     fn patience_ends_with_four_t_without_fences() {
         let mut unfinished = Unfinished::default();
         for (quiet, waits) in [(3_900, 2_550), (4_100, 1_300)] {
-            let fenced = SignsOfUnfinished { fenced: Some(at(1_000)), ..NOTHING };
+            let fenced = Symptoms { fenced: Some(at(1_000)), ..NOTHING };
             unfinished = Unfinished { held_at: at(1_000), ..unfinished };
             unfinished.in_vain = 0;
             unfinished.handle_view_installed(fenced, true);
             unfinished.update(at(1_000 + quiet), &timing(), NOTHING);
             let begin = 1_000 + quiet;
-            let fenced = SignsOfUnfinished { fenced: Some(at(begin)), ..NOTHING };
+            let fenced = Symptoms { fenced: Some(at(begin)), ..NOTHING };
             assert_eq!(due(&mut unfinished, begin, fenced).unwrap().0 - begin, waits);
         }
     }

@@ -35,11 +35,11 @@ const JOINERS_PER_GIVER: usize = 4;
 pub(crate) struct ViewTransfer {
     pub(crate) history: History,
     /// The index in the view at which the search for the next giver starts.
-    giver_turn: usize,
+    next_giver: usize,
     /// The recent recipients of `NotAMember`, with the send times.
     outsiders: VecDeque<(SocketAddr, Timestamp)>,
     /// When this member last sent a frame to all others.
-    told_all_at: Timestamp,
+    broadcast_at: Timestamp,
 }
 
 impl ViewTransfer {
@@ -85,7 +85,7 @@ impl ViewTransfer {
         out: &mut Outbox,
     ) {
         //= docs/protocol.md#vw-3
-        let is_leaver = head.flags.leaving || self.history.has_let_go(head.sender);
+        let is_leaver = head.flags.leaving || self.history.has_just_left(head.sender);
         let may_know = !is_leaver || is_view_held(facts);
         if held != ViewId::NONE && held < facts.view.id() && may_know {
             out.reply(reply, head.sender, FrameBody::Install(self.changes_since(facts, held)));
@@ -99,8 +99,8 @@ impl ViewTransfer {
         while self.outsiders.front().is_some_and(|(_, at)| facts.now.since(*at) >= interval) {
             self.outsiders.pop_front();
         }
-        let was_told = self.outsiders.iter().any(|(address, _)| *address == from);
-        if was_told || self.outsiders.len() == OUTSIDERS_MAX || head.view == ViewId::NONE {
+        let was_notified = self.outsiders.iter().any(|(address, _)| *address == from);
+        if was_notified || self.outsiders.len() == OUTSIDERS_MAX || head.view == ViewId::NONE {
             return;
         }
         self.outsiders.push_back((from, facts.now));
@@ -119,14 +119,14 @@ impl ViewTransfer {
         let members = &facts.view;
         if reach::spreads_views(&facts.view) && facts.is_coordinator() {
             let is_other = |id: &MemberId| !facts.is_me(id) && id != joiner;
-            let mut places = (0..members.len()).map(|step| (self.giver_turn + step) % members.len());
-            let giver = places.find(|place| {
-                let id = &members.at(*place).member.id;
+            let mut indexes = (0..members.len()).map(|step| (self.next_giver + step) % members.len());
+            let giver = indexes.find(|index| {
+                let id = &members.at(*index).member.id;
                 is_other(id) && is_apt(id)
             });
-            if let Some(place) = giver {
-                let Member { id: giver, endpoint, .. } = *members.at(place).member;
-                self.giver_turn = place + 1;
+            if let Some(index) = giver {
+                let Member { id: giver, endpoint, .. } = *members.at(index).member;
+                self.next_giver = index + 1;
                 return FrameBody::Admitted { view: facts.view.id(), giver, endpoint };
             }
         }
@@ -139,9 +139,9 @@ impl ViewTransfer {
     pub(crate) fn keep_connections(&mut self, facts: &Facts, out: &mut Outbox) {
         if reach::is_large(&facts.view)
             && facts.is_coordinator()
-            && facts.now >= self.told_all_at + KEEP_OPEN_EVERY
+            && facts.now >= self.broadcast_at + KEEP_OPEN_EVERY
         {
-            self.told_all_at = facts.now;
+            self.broadcast_at = facts.now;
             for member in facts.others() {
                 out.frame(member.id, FrameBody::Installed { view: facts.view.id() });
             }
@@ -158,7 +158,7 @@ impl ViewTransfer {
         is_suspect: &dyn Fn(&MemberId) -> bool,
         out: &mut Outbox,
     ) {
-        self.told_all_at = facts.now;
+        self.broadcast_at = facts.now;
         let is_in_next = next.contains(&facts.me.id);
         let mut joiners = 0;
         for m in next.records().filter(|m| !facts.is_me(&m.id)) {

@@ -13,18 +13,18 @@ use super::frame::FrameBody;
 use super::ids::CheckId;
 
 /// No check has this id, so an older build ignores the reply.
-const UNASKED: CheckId = CheckId(0);
+const UNSOLICITED: CheckId = CheckId(0);
 
 impl DatagramBody {
     /// Builds a report to a voter that `owner` can't work on its roles (jobs and locks).
     pub(crate) const fn absence_report(owner: MemberId) -> Self {
-        Self::VerifyReply { check: UNASKED, suspect: owner, finding: Finding::Silent }
+        Self::VerifyReply { check: UNSOLICITED, suspect: owner, finding: Finding::Silent }
     }
 
     /// The owner, if this is an [absence report](Self::absence_report).
     pub(crate) const fn absent_owner(&self) -> Option<MemberId> {
         match self {
-            Self::VerifyReply { check: UNASKED, suspect, finding: Finding::Silent } => Some(*suspect),
+            Self::VerifyReply { check: UNSOLICITED, suspect, finding: Finding::Silent } => Some(*suspect),
             _ => None,
         }
     }

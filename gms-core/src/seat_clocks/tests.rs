@@ -47,10 +47,10 @@ impl<'a> Model<'a> {
     fn ask(&mut self) {
         let asked_at = self.now;
         self.now = asked_at + ROUND_TRIP;
-        for (host, holder) in self.view.records().enumerate().skip(1).filter(|(n, _)| !self.is_lost[*n]) {
+        for (host, voter) in self.view.records().enumerate().skip(1).filter(|(n, _)| !self.is_lost[*n]) {
             let early = if host % 2 == 0 { ROUND_TRIP.as_micros() as i64 } else { 0 };
-            let reading = Reading::new(holder.id, self.time(self.errors[host] - early), asked_at, self.now);
-            self.known.record(holder.seat.as_ref().unwrap(), reading);
+            let reading = Reading::new(voter.id, self.time(self.errors[host] - early), asked_at, self.now);
+            self.known.record(voter.seat.as_ref().unwrap(), reading);
         }
         let clocks = self.clocks();
         let is_heard =

@@ -183,9 +183,9 @@ impl View {
             return Err(ChangeError::OtherBase { change: change.base, view: self.id });
         }
         let id = self.id.next();
-        let gone = self.places_of_leavers(change).ok_or(ChangeError::Leavers)?;
+        let gone = self.positions_of_removed(change).ok_or(ChangeError::Leavers)?;
         let kept = self.members.edited(&self.edits(change, &gone).ok_or(ChangeError::Updated)?);
-        if let Some(joiner) = self.misfit(&kept, &gone, &change.joined) {
+        if let Some(joiner) = self.invalid_joiner(&kept, &gone, &change.joined) {
             return Err(ChangeError::Joiner(joiner.name.clone()));
         }
         let members =
@@ -195,7 +195,7 @@ impl View {
             digest: change.digest(),
             coordinator: change.coordinator,
             members,
-            ..self.clone_head()
+            ..self.clone_without_members()
         };
         if next.is_empty() {
             return Err(ChangeError::Empty);
@@ -247,18 +247,19 @@ impl View {
     }
 
     /// Returns the sorted indexes of removed members, or `None` if one is unknown or named twice.
-    fn places_of_leavers(&self, change: &Change) -> Option<Vec<usize>> {
-        let mut places: Vec<usize> = change.removed().map(|id| self.place(id)).collect::<Option<_>>()?;
-        places.sort_unstable();
-        places.is_sorted_by(|a, b| a < b).then_some(places)
+    fn positions_of_removed(&self, change: &Change) -> Option<Vec<usize>> {
+        let mut positions: Vec<usize> = change.removed().map(|id| self.place(id)).collect::<Option<_>>()?;
+        positions.sort_unstable();
+        positions.is_sorted_by(|a, b| a < b).then_some(positions)
     }
 
     /// Returns the removals and updates, sorted by index, or `None` if an update is invalid.
     fn edits<'a>(&self, change: &'a Change, gone: &[usize]) -> Option<Vec<Edit<'a>>> {
-        let mut edits: BTreeMap<_, _> = gone.iter().map(|place| (*place, None)).collect();
+        let mut edits: BTreeMap<_, _> = gone.iter().map(|position| (*position, None)).collect();
         for record in &change.updated {
-            let place = self.place(&record.id)?;
-            let old = edits.insert(place, Some(record)).unwrap_or_else(|| Some(&self.at(place).member))?;
+            let position = self.place(&record.id)?;
+            let old =
+                edits.insert(position, Some(record)).unwrap_or_else(|| Some(&self.at(position).member))?;
             let fits = old.name == record.name && old.endpoint == record.endpoint;
             if !fits || !record.is_newer_than(old.version) || record.fault().is_some() {
                 return None;
@@ -268,7 +269,7 @@ impl View {
     }
 
     /// Clones everything but the members.
-    fn clone_head(&self) -> Self {
+    fn clone_without_members(&self) -> Self {
         Self {
             id: self.id,
             digest: self.digest,
@@ -287,19 +288,24 @@ impl View {
 
     /// Returns the first joiner that is malformed, is already a member, or conflicts with a `kept`
     /// member or an earlier joiner.
-    fn misfit<'a>(&self, kept: &Members, gone: &[usize], joiners: &'a [Arc<Member>]) -> Option<&'a Member> {
+    fn invalid_joiner<'a>(
+        &self,
+        kept: &Members,
+        gone: &[usize],
+        joiners: &'a [Arc<Member>],
+    ) -> Option<&'a Member> {
         if joiners.is_empty() {
             return None;
         }
-        let stays = |place: usize| gone.binary_search(&place).is_err();
+        let stays = |position: usize| gone.binary_search(&position).is_err();
         let is_taken = |id: &MemberId| self.contains(id) || self.index.place(id.short()).is_some_and(stays);
         let mut first = joiners.iter().position(|m| m.fault().is_some() || is_taken(&m.id));
         let kept = kept.resembling(joiners.iter().map(|m| &**m));
-        let mut note = |place: Option<usize>| first = first.into_iter().chain(place).min();
+        let mut note = |position: Option<usize>| first = first.into_iter().chain(position).min();
         note(first_clash(&[], joiners, |m| m.id.short()));
         note(first_clash(&kept, joiners, |m| m.name.as_str()));
         note(first_clash(&kept, joiners, |m| m.endpoint.addr));
-        first.map(|place| &*joiners[place])
+        first.map(|position| &*joiners[position])
     }
 }
 
@@ -309,13 +315,14 @@ fn first_clash<'a, K: Ord>(
     joiners: &'a [Arc<Member>],
     key: impl Fn(&'a Member) -> K,
 ) -> Option<usize> {
-    let mut keys: Vec<(K, usize)> = joiners.iter().enumerate().map(|(place, m)| (key(m), place)).collect();
+    let mut keys: Vec<(K, usize)> =
+        joiners.iter().enumerate().map(|(position, m)| (key(m), position)).collect();
     keys.sort_unstable();
     let among_joiners = keys.windows(2).filter(|pair| pair[0].0 == pair[1].0).map(|pair| pair[1].1);
     let with_kept = kept.iter().filter_map(|m| {
         let key = key(m);
         let at = keys.partition_point(|(other, _)| *other < key);
-        keys.get(at).filter(|(other, _)| *other == key).map(|(_, place)| *place)
+        keys.get(at).filter(|(other, _)| *other == key).map(|(_, position)| *position)
     });
     among_joiners.chain(with_kept).min()
 }

@@ -74,14 +74,15 @@ impl RequestTable {
         record: &'r Member,
     ) -> impl Iterator<Item = (usize, &'r str, &'a RoleRequest)> {
         let requests = self.of(&record.id).by_wish.iter();
-        requests
-            .filter_map(|(place, request)| Some((*place, record.roles.get(*place)?.role.as_str(), request)))
+        requests.filter_map(|(position, request)| {
+            Some((*position, record.roles.get(*position)?.role.as_str(), request))
+        })
     }
 }
 
 /// The decoded row of one job.
 #[derive(PartialEq, Eq, Debug)]
-pub(crate) struct Job {
+pub(crate) struct StoredJob {
     pub(crate) role: String,
     pub(crate) class: Class,
     /// The job's state, or `None` if this build can't read it.
@@ -92,7 +93,7 @@ pub(crate) struct Job {
 
 /// The decoded job rows of one page of the role table. They precede the page's other rows.
 pub(super) struct Jobs {
-    list: Vec<Job>,
+    list: Vec<StoredJob>,
     schedules: usize,
     newest_revision: Option<Token>,
 }
@@ -101,9 +102,10 @@ impl Jobs {
     fn decode(rows: &[Role], has_fields: bool) -> Self {
         let decode = |row: &Role| {
             let (role, class, mark) = v2::read_job_row(&row.name, has_fields);
-            Job { role: role.to_owned(), class, mark, since: row.since }
+            StoredJob { role: role.to_owned(), class, mark, since: row.since }
         };
-        let list: Vec<Job> = rows.iter().take_while(|row| v2::is_job_row(&row.name)).map(decode).collect();
+        let list: Vec<StoredJob> =
+            rows.iter().take_while(|row| v2::is_job_row(&row.name)).map(decode).collect();
         let progress = list.iter().filter_map(|job| job.mark.as_ref()?.progress.as_ref());
         Self {
             schedules: list.iter().filter(|job| job.class == Class::Schedule).count(),
@@ -156,7 +158,7 @@ impl View {
     pub(crate) fn scheduled_roles(&self) -> BTreeSet<&str> {
         let wishes = self
             .records_having(Having::Roles)
-            .flat_map(|m| m.roles.iter().enumerate().filter(|(place, _)| m.is_scheduled_at(*place)));
+            .flat_map(|m| m.roles.iter().enumerate().filter(|(position, _)| m.is_scheduled_at(*position)));
         wishes.map(|(_, wish)| wish.role.as_str()).collect()
     }
 
@@ -167,9 +169,9 @@ impl View {
     //= docs/protocol.md#ro-12
     pub fn role_address(&self, role: &str) -> Option<&str> {
         let owner = self.owner_record(role)?;
-        let (place, shard) = owner.cover(role)?;
+        let (position, shard) = owner.cover(role)?;
         let turn = (shard.unwrap_or(0), self.turn_token(self.role(role)?));
-        let addresses = &self.index.requests.of(&owner.id).by_wish.get(&place)?.addresses;
+        let addresses = &self.index.requests.of(&owner.id).by_wish.get(&position)?.addresses;
         addresses.iter().find(|(_, turns)| turns.contains(&turn)).map(|(address, _)| address.as_str())
     }
 
@@ -189,25 +191,25 @@ impl View {
     }
 
     /// Returns the jobs with stored state, sorted by name.
-    pub(crate) fn remembered_jobs(&self) -> impl Iterator<Item = &Job> + Clone {
+    pub(crate) fn remembered_jobs(&self) -> impl Iterator<Item = &StoredJob> + Clone {
         self.job_pages().flat_map(|jobs| &jobs.list)
     }
 
     /// The role and the versions of each crontab.
     pub(crate) fn crontabs(&self) -> impl Iterator<Item = (&str, &Versions)> {
-        let is_before = |job: &Job| job.role.as_str() < CRONTAB_PREFIX;
+        let is_before = |job: &StoredJob| job.role.as_str() < CRONTAB_PREFIX;
         let jobs = self.job_pages().flat_map(move |jobs| &jobs.list[jobs.list.partition_point(is_before)..]);
         jobs.take_while(|job| job.role.starts_with(CRONTAB_PREFIX))
             .filter_map(|job| Some((job.role.as_str(), job.mark.as_ref()?.versions.as_deref()?)))
     }
 
-    pub(crate) fn remembered_job(&self, role: &str) -> Option<&Job> {
+    pub(crate) fn remembered_job(&self, role: &str) -> Option<&StoredJob> {
         Some(self.job_with_row(role)?.0)
     }
 
     /// Returns the number of job rows, including the row of [schedule settings](Self::terms).
     pub(crate) fn job_count(&self) -> usize {
-        self.roles.marks()
+        self.roles.job_row_count()
     }
 
     pub(crate) fn schedule_count(&self) -> usize {
@@ -220,7 +222,7 @@ impl View {
     }
 
     /// Returns the jobs that are missing or different in `other`.
-    pub(crate) fn jobs_unlike<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Job> {
+    pub(crate) fn jobs_unlike<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a StoredJob> {
         // Shared pages can be skipped only if both views' wire versions decode them the same way.
         let is_read_alike = self.has(Feature::Memos) == other.has(Feature::Memos);
         let all = (!is_read_alike).then(|| self.job_pages()).into_iter().flatten();
@@ -231,9 +233,9 @@ impl View {
 
     /// Whether `other` has the same job rows.
     pub(crate) fn has_same_marks(&self, other: &Self) -> bool {
-        let is_mark = |row: &&Role| v2::is_job_row(&row.name);
+        let is_job_row = |row: &&Role| v2::is_job_row(&row.name);
         let (own, theirs) = (self.roles.apart_from(&other.roles), other.roles.apart_from(&self.roles));
-        own.take_while(is_mark).eq(theirs.take_while(is_mark))
+        own.take_while(is_job_row).eq(theirs.take_while(is_job_row))
     }
 
     /// As [`View::role_mark`], without a copy.
@@ -289,7 +291,7 @@ impl View {
     /// Returns the encoded schedules and crontabs, for a snapshot.
     pub(crate) fn schedule_rows(&self) -> impl Iterator<Item = &str> {
         let jobs = self.remembered_jobs().zip(self.roles.iter());
-        let is_crontab = |job: &Job| job.mark.as_ref().is_some_and(|mark| mark.versions.is_some());
+        let is_crontab = |job: &StoredJob| job.mark.as_ref().is_some_and(|mark| mark.versions.is_some());
         jobs.filter(move |(job, _)| job.class == Class::Schedule || is_crontab(job))
             .map(|(_, row)| row.name.as_str())
     }
@@ -301,8 +303,8 @@ impl View {
             let (role, class, mark) = v2::read_job_row(&row.name, false);
             Some(Role { name: v2::job_row(role, class, &mark?, false), ..row.clone() })
         };
-        let marks = self.roles.iter().take(self.job_count()).filter_map(plain);
-        self.roles = Arc::new(marks.chain(self.each_role().cloned()).collect());
+        let job_rows = self.roles.iter().take(self.job_count()).filter_map(plain);
+        self.roles = Arc::new(job_rows.chain(self.each_role().cloned()).collect());
     }
 
     /// The rows that hold the state of jobs. Only for the simulator, which recomputes digests.
@@ -321,8 +323,8 @@ impl View {
         pages.take_while(|jobs| !jobs.list.is_empty())
     }
 
-    fn job_with_row(&self, role: &str) -> Option<(&Job, &Role)> {
-        let (pages, is_before) = (self.roles.pages(), |job: &Job| job.role.as_str() < role);
+    fn job_with_row(&self, role: &str) -> Option<(&StoredJob, &Role)> {
+        let (pages, is_before) = (self.roles.pages(), |job: &StoredJob| job.role.as_str() < role);
         let before = pages.partition_point(|(_, page)| self.jobs_in(page).list.last().is_some_and(is_before));
         let page = &pages.get(before)?.1;
         let jobs = &self.jobs_in(page).list;

@@ -115,13 +115,13 @@ mod tests {
         let view = view_with(|_| {});
         let whole = edit(&view, 1, give_up).updated.remove(0);
         let good = view.shorten_record(&whole);
-        for place in 0..good.extensions[0].1.len() {
+        for position in 0..good.extensions[0].1.len() {
             for byte in [0, 1, 127, 250, 251, 252, 253, 255] {
                 let mut bad = Member::clone(&good);
-                bad.extensions[0].1[place] = byte;
+                bad.extensions[0].1[position] = byte;
                 let made = view.expand_record(&bad.clone().into());
                 assert!(made.is_none_or(|it| it.roles == whole.roles && it.extensions == whole.extensions));
-                bad.extensions[0].1.truncate(place);
+                bad.extensions[0].1.truncate(position);
                 assert_eq!(view.expand_record(&bad.into()), None);
             }
         }

@@ -44,13 +44,13 @@ impl Index {
     ) -> Self {
         let mut holders = vec![None; seeds.len()].into_boxed_slice();
         let mut office = Vec::new();
-        for (place, record) in members.having(Having::Seat) {
-            let place = place as u32;
+        for (position, record) in members.having(Having::Seat) {
+            let position = position as u32;
             let seat = record.seat.as_ref().and_then(|name| seeds.seat(name));
             if let Some(slot @ None) = seat.map(|seat| &mut holders[seat]) {
-                *slot = Some(place);
+                *slot = Some(position);
                 let at = if record.id == *coordinator { 0 } else { office.len() };
-                office.insert(at, place);
+                office.insert(at, position);
             }
         }
         Self {
@@ -68,13 +68,14 @@ impl Index {
             return Arc::clone(&self.by_short);
         }
         let mut by_short = Vec::with_capacity(members.len());
-        by_short.extend(self.by_short.iter().filter_map(|(short, place)| {
-            let gone_before = gone.binary_search(&(*place as usize)).err()?;
-            Some((*short, place - gone_before as u32))
+        by_short.extend(self.by_short.iter().filter_map(|(short, position)| {
+            let gone_before = gone.binary_search(&(*position as usize)).err()?;
+            Some((*short, position - gone_before as u32))
         }));
         if kept < members.len() {
-            by_short
-                .extend((kept..members.len()).map(|place| (members[place].member.id.short(), place as u32)));
+            by_short.extend(
+                (kept..members.len()).map(|position| (members[position].member.id.short(), position as u32)),
+            );
             // The stable sort makes use of the part that is sorted already.
             by_short.sort();
         }
@@ -86,12 +87,12 @@ impl Index {
         #[cfg(test)]
         crate::testing::LOOK_UPS.with(|count| count.update(|count| count + 1));
         let at = self.by_short.partition_point(|(other, _)| *other < short);
-        self.by_short.get(at).filter(|(other, _)| *other == short).map(|(_, place)| *place as usize)
+        self.by_short.get(at).filter(|(other, _)| *other == short).map(|(_, position)| *position as usize)
     }
 
     /// Returns the position of each seat's voter, in the order of the seed list.
     pub(super) fn holders(&self) -> impl Iterator<Item = Option<usize>> {
-        self.holders.iter().map(|place| place.map(|place| place as usize))
+        self.holders.iter().map(|position| position.map(|position| position as usize))
     }
 
     /// The wire versions that all members speak.
@@ -101,7 +102,7 @@ impl Index {
 
     /// Returns the voters' positions in succession order.
     pub(super) fn office(&self) -> impl Iterator<Item = usize> {
-        self.office.iter().map(|place| *place as usize)
+        self.office.iter().map(|position| *position as usize)
     }
 }
 

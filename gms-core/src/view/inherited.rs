@@ -33,7 +33,7 @@ impl Summary {
     /// Returns the lowest wire version at which these seeds may bootstrap. A lower one would lose
     /// the schedules' pauses and durability.
     //= docs/protocol.md#wr-7
-    pub(crate) fn founding_floor<'a>(seeds: impl Iterator<Item = &'a Member> + Clone) -> WireVersion {
+    pub(crate) fn bootstrap_floor<'a>(seeds: impl Iterator<Item = &'a Member> + Clone) -> WireVersion {
         let Some(last) = Self::newest(seeds.clone()).filter(|last| last.has_schedules) else {
             return WireVersion::COMMON;
         };

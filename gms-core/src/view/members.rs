@@ -68,7 +68,7 @@ impl Keys {
 }
 
 /// The summary of one page of records.
-pub(super) struct Contents {
+pub(super) struct MemberPageSummary {
     has: [bool; Having::ALL.len()],
     wire: Option<WireVersions>,
     keys: Keys,
@@ -77,11 +77,11 @@ pub(super) struct Contents {
 impl Row for ViewMember {
     const PAGE_MAX: usize = 32;
 
-    type Summary = Contents;
+    type Summary = MemberPageSummary;
 
-    fn summarize(rows: &[Self]) -> Contents {
+    fn summarize(rows: &[Self]) -> MemberPageSummary {
         let records = || rows.iter().map(|row| &*row.member);
-        Contents {
+        MemberPageSummary {
             has: Having::ALL.map(|what| records().any(|record| what.holds_for(record))),
             wire: records().map(|record| record.wire).reduce(WireVersions::and),
             keys: Keys::of(records()),
@@ -99,7 +99,7 @@ impl Members {
     /// Returns the records with the property `what`, and their indexes.
     pub(super) fn having(&self, what: Having) -> impl Iterator<Item = (usize, &Member)> + Clone {
         let rows = self.iter_where(move |page| page.has[what as usize]);
-        rows.map(|(place, row)| (place, &*row.member)).filter(move |(_, record)| what.holds_for(record))
+        rows.map(|(position, row)| (position, &*row.member)).filter(move |(_, record)| what.holds_for(record))
     }
 
     /// Returns a superset of the records that share a name or address with one of `others`.
@@ -118,9 +118,9 @@ impl Members {
         self.rewritten(|first, rows| {
             let here;
             (here, edits) = edits.split_at(edits.partition_point(|(at, _)| *at < first + rows.len()));
-            let rows = (first..).zip(rows).filter_map(|(place, row)| {
+            let rows = (first..).zip(rows).filter_map(|(position, row)| {
                 let record =
-                    here.iter().find(|(at, _)| *at == place).map_or(Some(&row.member), |edit| edit.1);
+                    here.iter().find(|(at, _)| *at == position).map_or(Some(&row.member), |edit| edit.1);
                 Some(ViewMember { member: Arc::clone(record?), joined_in: row.joined_in })
             });
             (!here.is_empty()).then(|| rows.collect())
@@ -147,22 +147,22 @@ mod tests {
             let new: Vec<_> =
                 plain.iter().map(|it| Arc::new(Member { version: 1, ..(*it.member).clone() })).collect();
             let mut edits = Vec::new();
-            for (place, record) in new.iter().enumerate() {
-                edits.extend((rng.u8(..16) == 0).then(|| (place, rng.bool().then_some(record))));
+            for (position, record) in new.iter().enumerate() {
+                edits.extend((rng.u8(..16) == 0).then(|| (position, rng.bool().then_some(record))));
             }
-            for (place, record) in edits.iter().rev() {
+            for (position, record) in edits.iter().rev() {
                 match record {
-                    Some(record) => plain[*place].member = Arc::clone(record),
-                    None => drop(plain.remove(*place)),
+                    Some(record) => plain[*position].member = Arc::clone(record),
+                    None => drop(plain.remove(*position)),
                 }
             }
             let joiners: Vec<_> = (0..rng.u8(..10)).map(|_| row(rng.u8(..250))).collect();
             plain.extend(joiners.clone());
             pages = pages.edited(&edits).with(joiners);
             assert_eq!(pages.as_slice(), plain);
-            assert!((0..pages.len()).all(|place| pages[place] == plain[place]));
-            let seated = (0..plain.len()).filter(|place| plain[*place].member.seat.is_some());
-            assert!(pages.having(Having::Seat).map(|(place, _)| place).eq(seated));
+            assert!((0..pages.len()).all(|position| pages[position] == plain[position]));
+            let seated = (0..plain.len()).filter(|position| plain[*position].member.seat.is_some());
+            assert!(pages.having(Having::Seat).map(|(position, _)| position).eq(seated));
             assert!(
                 plain.iter().all(|it| pages.resembling([&*it.member].into_iter()).contains(&&*it.member))
             );

@@ -54,9 +54,11 @@ impl<T: Row> Pages<T> {
     }
 
     /// Returns the rows from this index on.
-    pub(super) fn iter_from(&self, place: usize) -> impl Iterator<Item = &T> + Clone {
-        let before = self.pages.partition_point(|(first, page)| first + page.rows.len() <= place);
-        self.pages[before..].iter().flat_map(move |(first, page)| &page.rows[place.saturating_sub(*first)..])
+    pub(super) fn iter_from(&self, position: usize) -> impl Iterator<Item = &T> + Clone {
+        let before = self.pages.partition_point(|(first, page)| first + page.rows.len() <= position);
+        self.pages[before..]
+            .iter()
+            .flat_map(move |(first, page)| &page.rows[position.saturating_sub(*first)..])
     }
 
     /// Returns the rows, with their indexes, of the pages whose summary satisfies `fits`.
@@ -144,9 +146,9 @@ impl<T: Row> Page<T> {
 impl<T: Row> Index<usize> for Pages<T> {
     type Output = T;
 
-    fn index(&self, place: usize) -> &T {
-        let (first, page) = &self.pages[self.pages.partition_point(|(first, _)| *first <= place) - 1];
-        &page.rows[place - first]
+    fn index(&self, position: usize) -> &T {
+        let (first, page) = &self.pages[self.pages.partition_point(|(first, _)| *first <= position) - 1];
+        &page.rows[position - first]
     }
 }
 

@@ -24,7 +24,7 @@ use crate::wire::v3::JOB_ROW_BYTES_MAX;
 pub(super) type Rows = Pages<Role>;
 
 /// The summary of one page of rows.
-pub(super) struct Contents {
+pub(super) struct RolePageSummary {
     /// Sorted, without duplicates.
     owners: Vec<MemberId>,
     has_blocked_role: bool,
@@ -38,13 +38,13 @@ pub(super) struct Contents {
 impl Row for Role {
     const PAGE_MAX: usize = 64;
 
-    type Summary = Contents;
+    type Summary = RolePageSummary;
 
-    fn summarize(rows: &[Self]) -> Contents {
+    fn summarize(rows: &[Self]) -> RolePageSummary {
         let mut owners: Vec<_> = rows.iter().filter_map(Self::member).collect();
         owners.sort_unstable();
         owners.dedup();
-        Contents {
+        RolePageSummary {
             owners,
             has_blocked_role: rows.iter().any(|row| row.owner == Owner::Blocked && !is_job_row(&row.name)),
             #[cfg(any(test, feature = "runtime"))]
@@ -55,7 +55,7 @@ impl Row for Role {
     }
 }
 
-impl Contents {
+impl RolePageSummary {
     fn has_owner(&self, id: &MemberId) -> bool {
         self.owners.binary_search(id).is_ok()
     }
@@ -63,12 +63,12 @@ impl Contents {
 
 impl Rows {
     pub(super) fn named(&self, name: &str) -> Option<&Role> {
-        let place = self.partition_point(|row| row.name.as_str() < name);
-        (place < self.len()).then(|| &self[place]).filter(|row| row.name == name)
+        let position = self.partition_point(|row| row.name.as_str() < name);
+        (position < self.len()).then(|| &self[position]).filter(|row| row.name == name)
     }
 
     /// How many rows hold the state of jobs.
-    pub(super) fn marks(&self) -> usize {
+    pub(super) fn job_row_count(&self) -> usize {
         self.partition_point(|row| is_job_row(&row.name))
     }
 
@@ -139,13 +139,13 @@ impl Rows {
     fn is_within_limits(&self) -> bool {
         // The row with the cluster's schedule settings does not count towards the limit.
         let terms = usize::from(self.iter().next().is_some_and(|row| is_terms_row(&row.name)));
-        (self.marks() - terms).max(self.len() - self.marks()) <= ROLES_MAX
+        (self.job_row_count() - terms).max(self.len() - self.job_row_count()) <= ROLES_MAX
     }
 }
 
 impl View {
     /// Returns the roles in the pages whose summary satisfies `fit`.
-    fn roles_where(&self, fit: impl Fn(&Contents) -> bool + Clone) -> impl Iterator<Item = &Role> {
+    fn roles_where(&self, fit: impl Fn(&RolePageSummary) -> bool + Clone) -> impl Iterator<Item = &Role> {
         self.roles.iter_where(fit).map(|(_, row)| row).filter(|row| !is_job_row(&row.name))
     }
 
@@ -184,7 +184,7 @@ fn fits(row: &Role, view: &View) -> bool {
 /// The `names` that no member asks for, either alone or as part of a group.
 fn unwanted<'a>(names: impl Iterator<Item = &'a str>, view: &View) -> BTreeSet<&'a str> {
     // Members can't request job rows, so those need no search.
-    let (marks, mut names): (BTreeSet<_>, BTreeSet<_>) = names.partition(|name| is_job_row(name));
+    let (job_rows, mut names): (BTreeSet<_>, BTreeSet<_>) = names.partition(|name| is_job_row(name));
     let is_named = |record: &Member, name: &str| {
         [false, true].into_iter().any(|is_group| record.wish_place((is_group, name)).is_some())
     };
@@ -198,17 +198,17 @@ fn unwanted<'a>(names: impl Iterator<Item = &'a str>, view: &View) -> BTreeSet<&
             names.retain(|name| !is_named(record, name) && !is_covered(name));
             continue;
         }
-        for wish in record.roles.iter().map(|wish| wish.role.as_str()) {
-            let shards = shard_names(wish);
+        for request in record.roles.iter().map(|request| request.role.as_str()) {
+            let shards = shard_names(request);
             let near = names.range::<str, _>((Included(&*shards.start), Excluded(&*shards.end))).copied();
             let covered: Vec<_> =
-                near.filter(|name| shard_of(name).is_some_and(|(group, _)| group == wish)).collect();
-            for name in covered.into_iter().chain([wish]) {
+                near.filter(|name| shard_of(name).is_some_and(|(group, _)| group == request)).collect();
+            for name in covered.into_iter().chain([request]) {
                 names.remove(name);
             }
         }
     }
-    names.extend(marks);
+    names.extend(job_rows);
     names
 }
 

@@ -87,16 +87,16 @@ impl View {
     /// The roles, in the order of their names. In a large table the first call copies them, which
     /// [`View::role`] does not.
     pub fn roles(&self) -> &[Role] {
-        &self.roles.as_slice()[self.roles.marks()..]
+        &self.roles.as_slice()[self.roles.job_row_count()..]
     }
 
     /// As [`View::roles`], without the copy.
     pub(crate) fn each_role(&self) -> impl Iterator<Item = &Role> + Clone {
-        self.roles.iter_from(self.roles.marks())
+        self.roles.iter_from(self.roles.job_row_count())
     }
 
     pub(crate) fn role_count(&self) -> usize {
-        self.roles.len() - self.roles.marks()
+        self.roles.len() - self.roles.job_row_count()
     }
 
     /// Returns the role with this name, if a member requests it or may still be working on it.

@@ -21,17 +21,17 @@ use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::view::Crashed;
 
-use super::{Join, refusal};
+use super::{Join, rejection};
 
 /// Shortest time between two tries to reach a joiner.
 const TRY_AGAIN_MIN: Duration = Duration::from_millis(10);
 /// The least time that a joiner gets to respond. On a busy machine a handshake may outlast a short
 /// member timeout, and a late rejection does no harm.
-const ASKED_FOR_MIN: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
 /// What the queue should do with a joiner after an input.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Progress {
+pub(super) enum QueueAction {
     /// Keep it queued.
     Waits,
     /// Drop it silently: another process has its address, or it has joined another cluster.
@@ -42,7 +42,7 @@ pub(super) enum Progress {
 
 /// A running probe, with the member id that it asks for.
 #[derive(Clone, Copy, Debug)]
-struct Probe {
+struct JoinerProbe {
     id: ProbeId,
     started: Timestamp,
     target: MemberId,
@@ -59,7 +59,7 @@ struct Connected {
 
 /// A queued joiner and the state of its tests.
 #[derive(Debug)]
-pub(super) struct Candidate {
+pub(super) struct QueuedJoiner {
     pub(super) member: Arc<Member>,
     /// The connection of its newest join.
     pub(super) reply: ReplyHandle,
@@ -74,7 +74,7 @@ pub(super) struct Candidate {
     request: RequestId,
     heard_at: Option<Timestamp>,
     connected: Option<Connected>,
-    probe: Option<Probe>,
+    probe: Option<JoinerProbe>,
     /// The current member at the joiner's address, presumably its old incarnation.
     old: Option<MemberId>,
     due: Timestamp,
@@ -82,7 +82,7 @@ pub(super) struct Candidate {
     name_due: Timestamp,
 }
 
-impl Candidate {
+impl QueuedJoiner {
     pub(super) fn new(now: Timestamp, join: &Join<'_>) -> Self {
         Self {
             member: Arc::new(with_canonical_addresses(join.member.clone())),
@@ -112,16 +112,16 @@ impl Candidate {
 
     /// Rejects the joiner once the member with the same name turns out to be alive or silent.
     //= docs/protocol.md#vw-11
-    pub(super) fn look_at_name(&mut self, facts: &Facts) -> Progress {
+    pub(super) fn recheck_name(&mut self, facts: &Facts) -> QueueAction {
         if facts.now < self.name_due {
-            return Progress::Waits;
+            return QueueAction::Waits;
         }
-        self.plan_look_at_name(facts);
-        refusal::of_name(facts, &self.member, self.arrived).map_or(Progress::Waits, Progress::Refused)
+        self.schedule_name_recheck(facts);
+        rejection::of_name(facts, &self.member, self.arrived).map_or(QueueAction::Waits, QueueAction::Refused)
     }
 
-    fn plan_look_at_name(&mut self, facts: &Facts) {
-        let is_held = refusal::namesake(facts, &self.member).is_some();
+    fn schedule_name_recheck(&mut self, facts: &Facts) {
+        let is_held = rejection::namesake(facts, &self.member).is_some();
         self.name_due = if is_held { try_again(facts) } else { Timestamp::FAR_FUTURE };
     }
 
@@ -175,7 +175,7 @@ impl Candidate {
     ) {
         self.reply = reply;
         if !self.is_reached {
-            self.ask(facts, out);
+            self.send_tests(facts, out);
         } else if self.heard_at.is_some() && self.connected.is_some() && !self.is_proved(facts) {
             // The old incarnation has been heard since the probe, so the proof no longer holds.
             self.start_over(facts, rng, out);
@@ -184,9 +184,9 @@ impl Candidate {
 
     /// Starts the tests, or restarts them if a different member now has the joiner's address.
     pub(super) fn follow_view(&mut self, facts: &Facts, rng: &mut Rng, out: &mut Outbox) {
-        self.plan_look_at_name(facts);
-        let holder = facts.view.records().find(|m| refusal::share_address(m, &self.member));
-        let old = holder.map(|m| m.id);
+        self.schedule_name_recheck(facts);
+        let occupant = facts.view.records().find(|m| rejection::share_address(m, &self.member));
+        let old = occupant.map(|m| m.id);
         let is_new = self.request == RequestId::default();
         if is_new || (old.is_some() && old != self.old) {
             self.old = old;
@@ -195,7 +195,7 @@ impl Candidate {
             }
         }
         let staying = facts.view.records().filter(|m| self.old != Some(m.id));
-        self.is_blocked = refusal::clashes(staying, &self.member);
+        self.is_blocked = rejection::clashes(staying, &self.member);
     }
 
     /// Discards the results and runs both tests again.
@@ -205,7 +205,7 @@ impl Candidate {
         self.heard_at = None;
         self.connected = None;
         self.asked_since = facts.now;
-        self.ask(facts, out);
+        self.send_tests(facts, out);
     }
 
     /// Cancels the running probe.
@@ -222,48 +222,48 @@ impl Candidate {
                 // The connection is still to be made.
                 (self.is_reached, self.due) = (true, facts.now);
             }
-            self.rest_if_proved(facts);
+            self.schedule_retest(facts);
         }
     }
 
-    pub(super) fn handle_probe_done(&mut self, facts: &Facts, outcome: ProbeOutcome) -> Progress {
-        let Some(probe) = self.probe.take() else { return Progress::Waits };
+    pub(super) fn handle_probe_done(&mut self, facts: &Facts, outcome: ProbeOutcome) -> QueueAction {
+        let Some(probe) = self.probe.take() else { return QueueAction::Waits };
         let asked_for_joiner = probe.target == self.member.id;
         match outcome {
-            ProbeOutcome::Ok | ProbeOutcome::Sick if !asked_for_joiner => return self.refuse_address(),
-            ProbeOutcome::Other(id) if id != self.member.id => return Progress::Vanished,
+            ProbeOutcome::Ok | ProbeOutcome::Sick if !asked_for_joiner => return self.reject_address(),
+            ProbeOutcome::Other(id) if id != self.member.id => return QueueAction::Vanished,
             // It has got into another cluster meanwhile.
-            ProbeOutcome::Elsewhere => return Progress::Vanished,
+            ProbeOutcome::Elsewhere => return QueueAction::Vanished,
             ProbeOutcome::Ok | ProbeOutcome::Joining | ProbeOutcome::Other(_) => {
-                let Probe { started, target, .. } = probe;
+                let JoinerProbe { started, target, .. } = probe;
                 self.connected = Some(Connected { started, at: facts.now, target });
-                self.rest_if_proved(facts);
+                self.schedule_retest(facts);
             }
             _ => {}
         }
-        Progress::Waits
+        QueueAction::Waits
     }
 
     /// Retries unanswered tests until the deadline, and repeats tests whose results have expired.
-    pub(super) fn handle_timeout(&mut self, facts: &Facts, rng: &mut Rng, out: &mut Outbox) -> Progress {
+    pub(super) fn handle_timeout(&mut self, facts: &Facts, rng: &mut Rng, out: &mut Outbox) -> QueueAction {
         if facts.now < self.due {
-            return Progress::Waits;
+            return QueueAction::Waits;
         }
         if self.is_proved(facts) {
             self.start_over(facts, rng, out);
         } else if facts.now >= self.given_up_at(facts) {
             let endpoint = self.member.endpoint;
             let deaf = if self.heard_at.is_none() { endpoint.addr } else { endpoint.check_addr };
-            return Progress::Refused(JoinRefusal::Unreachable(deaf.to_string()));
+            return QueueAction::Refused(JoinRefusal::Unreachable(deaf.to_string()));
         } else {
-            self.ask(facts, out);
+            self.send_tests(facts, out);
         }
-        Progress::Waits
+        QueueAction::Waits
     }
 
     /// Sends the tests that the joiner has not passed yet.
     //= docs/protocol.md#vw-12
-    fn ask(&mut self, facts: &Facts, out: &mut Outbox) {
+    fn send_tests(&mut self, facts: &Facts, out: &mut Outbox) {
         let timing = facts.timing();
         let id = self.member.id;
         if self.heard_at.is_none() {
@@ -288,24 +288,24 @@ impl Candidate {
             // Early timeouts are short, so a lost packet costs little. They grow for a slow joiner.
             let span = timing.check_timeout.max(facts.now.since(self.asked_since));
             let probe = out.start_probe(CheckTarget { address, request }, span);
-            self.probe = Some(Probe { id: probe, started: facts.now, target });
+            self.probe = Some(JoinerProbe { id: probe, started: facts.now, target });
         }
         self.due = try_again(facts).min(self.given_up_at(facts));
     }
 
     fn given_up_at(&self, facts: &Facts) -> Timestamp {
-        self.asked_since + facts.timing().member_timeout.max(ASKED_FOR_MIN)
+        self.asked_since + facts.timing().member_timeout.max(RESPONSE_TIMEOUT_MIN)
     }
 
     /// Schedules a retest one member timeout after success: the joiner may die in the queue.
-    fn rest_if_proved(&mut self, facts: &Facts) {
+    fn schedule_retest(&mut self, facts: &Facts) {
         if self.is_proved(facts) {
             self.due = facts.now + facts.timing().member_timeout;
         }
     }
 
-    fn refuse_address(&self) -> Progress {
-        Progress::Refused(JoinRefusal::AddressInUse(self.member.endpoint.addr.to_string()))
+    fn reject_address(&self) -> QueueAction {
+        QueueAction::Refused(JoinRefusal::AddressInUse(self.member.endpoint.addr.to_string()))
     }
 }
 

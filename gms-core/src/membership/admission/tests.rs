@@ -655,7 +655,7 @@ fn an_old_build_joins_only_during_the_rest() {
     let old = Member { wire: WireVersions { oldest: WireVersion(1), newest: WireVersion(1) }, ..member(9) };
     let mut facts = Facts::of(view_of(3), 0);
     facts.rest_for(Duration::from_secs(1));
-    assert_eq!(refusal::of_joiner(facts.at(999), &old, at(999)), None);
-    let late = refusal::of_joiner(facts.at(1_000), &old, at(999));
+    assert_eq!(rejection::of_joiner(facts.at(999), &old, at(999)), None);
+    let late = rejection::of_joiner(facts.at(1_000), &old, at(999));
     assert!(matches!(late, Some(JoinRefusal::WireVersion { .. })), "{late:?}");
 }

@@ -89,7 +89,7 @@ fn a_view_that_is_high_enough_ends_it() {
 fn neighbours_are_asked_for_large_views() {
     let (mut facts, mut catch_up, mut out) =
         (Facts::of(large_view(9, 3, 1), 5), CatchUp::default(), Outbox::default());
-    let far = ViewId(facts.view.id().0 + CHANGES_PER_ANSWER as u64 + 1);
+    let far = ViewId(facts.view.id().0 + CHANGES_PER_RESPONSE as u64 + 1);
     catch_up.note(facts.at(100), far, Some(id(0)));
     for (now, to) in [(120, 6), (320, 0), (520, 7), (720, 8), (920, 0), (1_120, 1)] {
         catch_up.handle_timeout(facts.at(now), &mut out);

@@ -20,9 +20,9 @@ fn silent(n: u8) -> FenceTarget {
 }
 
 /// m0 of seven, 1250 ms after the final checks of `suspects` began, has asked for their fences.
-fn asking(suspects: &[u8]) -> (Facts, FenceRequests, Outbox) {
+fn asking(suspects: &[u8]) -> (Facts, RemovalVoteRequests, Outbox) {
     let mut facts = Facts::of(view(), 0);
-    let mut fencing = FenceRequests::default();
+    let mut fencing = RemovalVoteRequests::default();
     let mut out = Outbox::default();
     let silents: Vec<FenceTarget> = suspects.iter().map(|n| silent(*n)).collect();
     fencing.sync(facts.at(3_250), &silents, &mut out);
@@ -35,7 +35,7 @@ fn fence(view: &View, suspects: &[u8], age: u64) -> FrameBody {
     FrameBody::Fence { base: view.id(), base_digest: view.digest(), members }
 }
 
-fn state(fencing: &FenceRequests, facts: &Facts) -> FenceState {
+fn state(fencing: &RemovalVoteRequests, facts: &Facts) -> RemovalVoteState {
     fencing.state(facts, &id(SUSPECT))
 }
 
@@ -47,7 +47,7 @@ fn holders_are_asked_for_all_fences_at_once() {
 }
 
 /// m0 of seven, where m4 is dead, m3 sick and both to be removed, and the others of `heard` were heard.
-fn asking_beside_a_sick_one(heard: &[u8]) -> (Facts, FenceRequests, Outbox) {
+fn asking_beside_a_sick_one(heard: &[u8]) -> (Facts, RemovalVoteRequests, Outbox) {
     let mut facts = Facts::of(view(), 0);
     for other in heard {
         facts.hears(3_200, *other, 1);
@@ -55,7 +55,7 @@ fn asking_beside_a_sick_one(heard: &[u8]) -> (Facts, FenceRequests, Outbox) {
     let mut sick = crate::testing::head(3, 0, &facts.view, 1);
     sick.flags.sick = true;
     facts.contacts.handle_datagram(3, &sick, crate::message::Answers::Nothing, at(3_200));
-    let (mut fencing, mut out) = (FenceRequests::default(), Outbox::default());
+    let (mut fencing, mut out) = (RemovalVoteRequests::default(), Outbox::default());
     fencing.sync(facts.at(3_250), &[silent(3), silent(SUSPECT)], &mut out);
     (facts, fencing, out)
 }
@@ -70,11 +70,11 @@ fn a_sick_member_votes_on_the_others() {
     let mut expected = to_each(&[0, 1, 2], &both);
     expected.extend(to_each(&[3], &asked));
     assert_eq!(frames(&mut out), expected);
-    assert_eq!(state(&fencing, &facts), FenceState::Pending(at(3_300)));
+    assert_eq!(state(&fencing, &facts), RemovalVoteState::Pending(at(3_300)));
     for granter in [0, 1, 3] {
         fencing.handle_fenced(id(granter), &id(SUSPECT), CHECK);
     }
-    assert_eq!(state(&fencing, &facts), FenceState::Ready);
+    assert_eq!(state(&fencing, &facts), RemovalVoteState::Ready);
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn hopeless_fences_are_not_asked_for() {
     // Against m3, m0 and m1 have two of five seats. Against m4 the sick m3 makes it three.
     let sensible = |facts: &mut Facts, now| {
         let facts = facts.at(now);
-        [3, SUSPECT].map(|n| FenceRequests::default().can_suffice(facts, &id(n)))
+        [3, SUSPECT].map(|n| RemovalVoteRequests::default().can_suffice(facts, &id(n)))
     };
     let (mut facts, fencing, _) = asking_beside_a_sick_one(&[1]);
     assert_eq!(sensible(&mut facts, 1_249), [true, true], "nobody is known to be silent yet");
@@ -116,10 +116,10 @@ fn a_removal_needs_a_majority_without_the_suspect() {
     for granter in [0, 1, SUSPECT, 5] {
         fencing.handle_fenced(id(granter), &id(SUSPECT), CHECK);
         fencing.handle_fenced(id(granter), &id(SUSPECT), CHECK);
-        assert_ne!(state(&fencing, &facts), FenceState::Ready);
+        assert_ne!(state(&fencing, &facts), RemovalVoteState::Ready);
     }
     fencing.handle_fenced(id(2), &id(SUSPECT), CHECK);
-    assert_eq!(state(&fencing, &facts), FenceState::Ready);
+    assert_eq!(state(&fencing, &facts), RemovalVoteState::Ready);
     assert_eq!(fencing.granted_by(&id(SUSPECT)), [id(0), id(1), id(SUSPECT), id(5), id(2)]);
 }
 
@@ -130,24 +130,28 @@ fn a_grant_for_another_check_is_none() {
     for granter in 0..4 {
         fencing.handle_fenced(id(granter), &id(SUSPECT), CheckId(8));
     }
-    assert_ne!(state(&fencing, &facts), FenceState::Ready);
+    assert_ne!(state(&fencing, &facts), RemovalVoteState::Ready);
 }
 
 #[test]
 //= docs/protocol.md#vw-1
 fn fences_on_their_way_are_waited_for() {
     let (mut facts, mut fencing, _) = asking(&[SUSPECT]);
-    let mut not_yet = |fencing: &mut FenceRequests, from, left| {
+    let mut not_yet = |fencing: &mut RemovalVoteRequests, from, left| {
         let left = Duration::from_millis(left);
         fencing.handle_not_yet(facts.at(3_260), id(from), (&id(SUSPECT), CHECK), left);
         state(fencing, &facts)
     };
-    assert_eq!(not_yet(&mut fencing, 1, 41), FenceState::Pending(at(3_300)), "three others can still grant");
-    assert_eq!(not_yet(&mut fencing, 0, 40), FenceState::Pending(at(3_300)), "it will grant in time");
-    assert_eq!(not_yet(&mut fencing, 0, 41), FenceState::Open, "the rest is no majority");
+    assert_eq!(
+        not_yet(&mut fencing, 1, 41),
+        RemovalVoteState::Pending(at(3_300)),
+        "three others can still grant"
+    );
+    assert_eq!(not_yet(&mut fencing, 0, 40), RemovalVoteState::Pending(at(3_300)), "it will grant in time");
+    assert_eq!(not_yet(&mut fencing, 0, 41), RemovalVoteState::Open, "the rest is no majority");
     let (mut other, fencing, _) = asking(&[SUSPECT]);
     other.at(3_300);
-    assert_eq!(state(&fencing, &other), FenceState::Open, "that was too long");
+    assert_eq!(state(&fencing, &other), RemovalVoteState::Open, "that was too long");
     facts.at(3_300);
 }
 
@@ -158,7 +162,7 @@ fn an_unwanted_fence_makes_a_view_due() {
     assert!(!fencing.is_lift_due());
     fencing.sync(facts.at(3_260), &[silent(3)], &mut out);
     assert!(fencing.is_lift_due());
-    assert_eq!(state(&fencing, &facts), FenceState::Open);
+    assert_eq!(state(&fencing, &facts), RemovalVoteState::Open);
     fencing.reset();
     assert!(fencing.is_idle());
 }
@@ -169,8 +173,8 @@ fn holders_alone_fence_other_members() {
     let (facts, mut fencing, mut out) = asking(&[6]);
     assert_eq!(frames(&mut out), to_each(&[0, 1, 2, 3, 4], &fence(&facts.view, &[6], 1_250)));
     for granter in [1, 2, 3] {
-        assert_ne!(fencing.state(&facts, &id(6)), FenceState::Ready);
+        assert_ne!(fencing.state(&facts, &id(6)), RemovalVoteState::Ready);
         fencing.handle_fenced(id(granter), &id(6), CHECK);
     }
-    assert_eq!(fencing.state(&facts, &id(6)), FenceState::Ready);
+    assert_eq!(fencing.state(&facts, &id(6)), RemovalVoteState::Ready);
 }

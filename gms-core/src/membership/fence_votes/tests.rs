@@ -10,7 +10,7 @@ const SUSPECT: u8 = 2;
 
 struct Fixture {
     facts: Facts,
-    fences: FenceVotes,
+    fences: RemovalVotes,
     out: Outbox,
 }
 
@@ -20,7 +20,7 @@ fn at(millis: u64) -> Timestamp {
 
 /// T is 1 s in these tests, R 1.25 s.
 fn test() -> Fixture {
-    Fixture { facts: Facts::of(view_of(4), ME), fences: FenceVotes::default(), out: Outbox::default() }
+    Fixture { facts: Facts::of(view_of(4), ME), fences: RemovalVotes::default(), out: Outbox::default() }
 }
 
 impl Fixture {

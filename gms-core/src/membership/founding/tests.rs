@@ -21,7 +21,7 @@ fn at(millis: u64) -> Timestamp {
 /// A free process that sits in one of the seats m0, m1 and m2.
 struct Fixture {
     joiner: Joiner,
-    founding: Founding,
+    founding: Bootstrap,
     rng: Rng,
     out: Outbox,
 }
@@ -38,7 +38,7 @@ impl Fixture {
                 clock: WallClock::new(5_000_000, at(0)),
                 seeds: SeedTable::new(&member(me), "test", &seeds_of(3), None),
             },
-            founding: Founding::default(),
+            founding: Bootstrap::default(),
             rng: Rng::with_seed(1),
             out: Outbox::default(),
         }
@@ -280,9 +280,9 @@ fn companions_that_clash_do_not_come_in_together() {
 
 #[test]
 fn one_seat_has_one_companion() {
-    let mut founding = Founding::default();
+    let mut founding = Bootstrap::default();
     let join =
-        |founding: &mut Founding, member: &Member| founding.handle_join(member, &TimingOverrides::default());
+        |founding: &mut Bootstrap, member: &Member| founding.handle_join(member, &TimingOverrides::default());
     join(&mut founding, &seated(1));
     join(&mut founding, &Member { seat: Some(seed(1)), ..member(11) });
     join(&mut founding, &member(5));
@@ -300,7 +300,7 @@ fn a_founder_whose_companion_lacks_a_channel_comes_last() {
         test.founding.handle_join(&seated(1), &TimingOverrides::default());
         let founded = (1_000..9_000).find(|now| {
             let info = answer(stranger(1), 1, *now);
-            test.joiner.seeds.note_question(info.asked);
+            test.joiner.seeds.note_request(info.asked);
             test.joiner.seeds.note_channel(&info, channel);
             assert!(test.joiner.seeds.record(at(*now), &info));
             test.advance(*now).is_some()

@@ -52,7 +52,7 @@ impl Fixture {
     /// The process at this seat answers a question of this moment.
     fn answers(&mut self, now: u64, seat: usize, info: ClusterInfo) {
         let answer = answer(info, seat, now);
-        self.joining.joiner.seeds.note_question(answer.asked);
+        self.joining.joiner.seeds.note_request(answer.asked);
         self.joining.joiner.seeds.note_channel(&answer, Channel::Stream);
         self.joining.handle_cluster_info(at(now), &answer, Channel::Datagram, &mut self.out);
     }
@@ -182,7 +182,7 @@ fn a_free_process_says_what_it_knows() {
         ClusterInfo { token, unix_us, lease_left, ..info }
     );
     let named = answer(ClusterInfo { token: Token(80), ..stranger(0) }, 0, START);
-    joining.joiner.seeds.note_question(named.asked);
+    joining.joiner.seeds.note_request(named.asked);
     joining.handle_cluster_info(at(START), &named, Channel::Stream, &mut Outbox::default());
     let past = joining.joiner.past();
     assert_eq!((past.token, past.seeds, past.leases_end), (Token(80), Some(seeds_of(3)), at(5_000)));

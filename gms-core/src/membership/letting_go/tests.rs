@@ -202,7 +202,7 @@ fn only_seats_with_streams_can_found_anew() {
         is_wedged(&test.facts, &test.seeds, &silent)
     };
     let info = answer(ClusterInfo { seeds: seeds_of(5), ..stranger(11) }, 1, 10_000);
-    test.seeds.note_question(info.asked);
+    test.seeds.note_request(info.asked);
     test.seeds.note_channel(&info, Channel::Datagram);
     assert!(test.seeds.record(test.facts.now, &info));
     assert!(!is_wedged_without(&test, &[1, 3, 4]), "the new process answers by datagram alone");

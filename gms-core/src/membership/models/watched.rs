@@ -19,8 +19,8 @@ use crate::contacts::Contacts;
 use crate::facts::Facts;
 use crate::health::isolation::{self, Pending};
 use crate::membership::acceptor::Acceptor;
-use crate::membership::fence_requests::{FenceRequests, FenceState};
-use crate::membership::fence_votes::FenceVotes;
+use crate::membership::fence_requests::{RemovalVoteRequests, RemovalVoteState};
+use crate::membership::fence_votes::RemovalVotes;
 use crate::membership::proposer::ROUND_ZERO;
 use crate::message::{Answers, CheckId, FenceTarget, Flags, FrameBody, Head};
 use crate::outbox::{Action, Outbox};
@@ -46,7 +46,7 @@ pub(super) struct Peer {
     /// Its view, as a place in the setting's list.
     pub(super) view: usize,
     contacts: Contacts,
-    fences: FenceVotes,
+    fences: RemovalVotes,
     acceptor: Acceptor,
     /// The victim's datagram to it, and its datagram to the victim.
     from_victim: Option<Flight>,
@@ -62,7 +62,7 @@ pub(super) struct Peer {
 pub(super) struct World {
     pub(super) tick: u64,
     peers: Vec<Arc<Peer>>,
-    fencing: FenceRequests,
+    fencing: RemovalVoteRequests,
     /// Number of datagrams that the others have sent to the victim.
     answered: usize,
     /// When each change was decided.
@@ -105,7 +105,7 @@ impl World {
             Arc::new(Peer {
                 view: 0,
                 contacts,
-                fences: FenceVotes::default(),
+                fences: RemovalVotes::default(),
                 acceptor: Acceptor::default(),
                 from_victim: None,
                 to_victim: None,
@@ -116,7 +116,7 @@ impl World {
         let mut world = Self {
             tick: setting.silence + 1,
             peers: (0..setting.members).map(peer).collect(),
-            fencing: FenceRequests::default(),
+            fencing: RemovalVoteRequests::default(),
             answered: 0,
             decided: vec![None; setting.changes.len()],
             code: 0,
@@ -313,7 +313,7 @@ impl World {
         let me = member(numbered(setting.proposer));
         let facts =
             Facts::with_contacts(at(self.tick), &me, &setting.views[peer.view], peer.contacts.clone());
-        self.fencing.state(&facts, &id(numbered(setting.victim))) == FenceState::Ready
+        self.fencing.state(&facts, &id(numbered(setting.victim))) == RemovalVoteState::Ready
     }
 
     /// Whether the victim takes itself to be in contact with a majority.

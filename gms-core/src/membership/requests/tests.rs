@@ -226,7 +226,7 @@ fn all_removals_of_a_change_fit_one_frame() {
         queue.add(&facts, ChangeRequest::Remove(Expelled { member: stranger.id, reason, by }));
     }
     let removals: Vec<Expelled> = queue.removals().cloned().collect();
-    assert_eq!(removals.len(), LONG_ONES_MAX);
+    assert_eq!(removals.len(), PER_KIND_MAX);
     let is_cut = |e: &Expelled| e.reason == "ü".repeat(256) && e.by == "m".repeat(64);
     assert!(removals.iter().all(is_cut), "cut at a letter");
     let change = Change { expelled: removals, ..Change::empty(&view_of(2), id(0)) };

@@ -9,13 +9,13 @@ use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 
 use super::SeedTable;
-use super::questions::SEATS_ASKED_MAX;
+use super::polling::SEATS_ASKED_MAX;
 use super::seed::Seed;
 
 impl SeedTable {
     /// Sets the configured list, to be polled whenever the list in use is not near it.
     //= docs/protocol.md#st-16
-    pub(crate) fn keep_asking(&mut self, configured: &SeedList) {
+    pub(crate) fn keep_polling(&mut self, configured: &SeedList) {
         self.configured = Some(configured.clone());
         self.outsiders = self.outsiders_among(&[]);
     }
@@ -39,16 +39,16 @@ impl SeedTable {
         self.seeds.len()..self.seeds.len() + self.outsiders.len()
     }
 
-    pub(super) fn ask_outsiders(&mut self, now: Timestamp, out: &mut Outbox) {
+    pub(super) fn poll_outsiders(&mut self, now: Timestamp, out: &mut Outbox) {
         self.outsider_numbers().for_each(|number| self.ask_seat(now, number, out));
     }
 
     /// The seeds of the list, and then the outsiders.
-    pub(super) fn asked(&self) -> impl Iterator<Item = &Seed> {
+    pub(super) fn polled(&self) -> impl Iterator<Item = &Seed> {
         self.seeds.iter().chain(&self.outsiders)
     }
 
-    pub(super) fn asked_mut(&mut self) -> impl Iterator<Item = &mut Seed> {
+    pub(super) fn polled_mut(&mut self) -> impl Iterator<Item = &mut Seed> {
         self.seeds.iter_mut().chain(&mut self.outsiders)
     }
 }

@@ -13,7 +13,7 @@ use crate::seeds::SeedName;
 use crate::time::Timestamp;
 
 use super::KNOWN_FOR;
-use super::questions::Answered;
+use super::polling::Answered;
 
 /// A discovery response from a compatible process, and when it arrived.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Heard {
 
 /// The last process that responded at a seed's address, compatible or not.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Speaker {
+pub(super) struct Responder {
     pub(super) asked: Timestamp,
     pub(super) id: MemberId,
     pub(super) cluster: Option<ClusterId>,
@@ -43,7 +43,7 @@ pub(super) struct Seed {
     pub(super) answer: SeedAnswer,
     /// When `answer` was last set, by a response or by a failure such as "connection refused".
     pub(super) answered_at: Timestamp,
-    pub(super) speaker: Option<Speaker>,
+    pub(super) responder: Option<Responder>,
     /// The member that has this seed's vote in our view, and when we learned that.
     pub(super) holder: Option<(MemberId, Timestamp)>,
     pub(super) heard: Option<Heard>,
@@ -53,8 +53,8 @@ pub(super) struct Seed {
     /// Whether it last responded from a working cluster with our name but other seeds. Silence
     /// does not clear this, because that cluster may continue behind a partition.
     pub(super) is_rival: bool,
-    /// Whether the application was told that a process with other settings answers there.
-    pub(super) is_told: bool,
+    /// Whether a configuration mismatch at this seed was reported to the application.
+    pub(super) is_reported: bool,
 }
 
 impl Seed {
@@ -67,13 +67,13 @@ impl Seed {
             led_elsewhere: None,
             answer,
             answered_at: Timestamp::ZERO,
-            speaker: None,
+            responder: None,
             holder: None,
             heard: None,
             answered: Answered::default(),
             misfit: None,
             is_rival: false,
-            is_told: false,
+            is_reported: false,
         }
     }
 
@@ -95,7 +95,7 @@ impl Seed {
     }
 
     /// Returns the status to show to operators.
-    pub(super) fn told(&self, now: Timestamp) -> SeedAnswer {
+    pub(super) fn status(&self, now: Timestamp) -> SeedAnswer {
         let misfit = self.misfit.filter(|(at, _)| now.since(*at) <= KNOWN_FOR);
         match misfit {
             Some((_, misfit)) => SeedAnswer::Misfit(misfit),
@@ -107,7 +107,7 @@ impl Seed {
 
     /// Returns the last result, or `NoAnswer` if it has expired.
     pub(super) fn answer(&self, now: Timestamp) -> SeedAnswer {
-        let is_news = now.since(self.answered_at) <= KNOWN_FOR || self.addr.is_none();
-        if is_news { self.answer.clone() } else { SeedAnswer::NoAnswer }
+        let is_new = now.since(self.answered_at) <= KNOWN_FOR || self.addr.is_none();
+        if is_new { self.answer.clone() } else { SeedAnswer::NoAnswer }
     }
 }

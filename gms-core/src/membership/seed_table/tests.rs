@@ -11,7 +11,7 @@ use crate::testing::{
 };
 use crate::view::ViewId;
 
-use super::questions::{ANSWER_EXTRA, PADDING_MAX};
+use super::polling::{PADDING_MAX, RESPONSE_EXTRA};
 use super::*;
 
 const OTHER: ClusterId = ClusterId::from_bytes([0xdd; 16]);
@@ -42,7 +42,7 @@ fn list(names: &str) -> SeedList {
 
 /// A question to this seat comes back to who asked it.
 fn leads_back(table: &mut SeedTable, now: u64, seat: usize) {
-    table.note_question(asked(at(now), seat));
+    table.note_request(asked(at(now), seat));
     table.handle_own_question(asked(at(now), seat));
 }
 
@@ -92,7 +92,7 @@ fn answers_to_questions_never_asked_change_nothing() {
     }
     assert!(table.answers(at(1_001))[1..].iter().all(|(_, answer)| *answer == SeedAnswer::NoAnswer));
     assert!(table.record(at(1_001), &other));
-    assert!(table.take_misfit(1).is_some());
+    assert!(table.take_mismatch(1).is_some());
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn an_answer_is_never_longer_than_its_question() {
             assert!(table.may_answer((&cluster_name, &seeds), *padding), "{} bytes", seeds.bytes());
             let answer = bytes(u64::MAX, &longest_answer(&table, *asked));
             // The shortest question that is answered.
-            *padding = Zeros(ANSWER_EXTRA);
+            *padding = Zeros(RESPONSE_EXTRA);
             assert!(table.may_answer((&cluster_name, &seeds), *padding));
             assert!(answer <= bytes(0, &question), "{answer} > {}", bytes(0, &question));
         }
@@ -230,8 +230,8 @@ fn an_answer_is_never_longer_than_its_question() {
 //= docs/protocol.md#wr-4
 fn a_short_question_gets_no_answer() {
     let (table, seeds) = (table(0), seeds_of(3));
-    assert!(!table.may_answer(("test", &seeds), Zeros(ANSWER_EXTRA - 1)));
-    assert!(table.may_answer(("test", &seeds), Zeros(ANSWER_EXTRA)));
+    assert!(!table.may_answer(("test", &seeds), Zeros(RESPONSE_EXTRA - 1)));
+    assert!(table.may_answer(("test", &seeds), Zeros(RESPONSE_EXTRA)));
 }
 
 /// After a change of the list, survivors know the new one and restarted processes the one before. They refused each other.
@@ -334,11 +334,11 @@ fn one_seed_may_have_two_names() {
 fn a_refused_connection_is_an_answer_too() {
     let mut table = table(0);
     table.hear(at(1_000), &answer(stranger(1), 1, 1_000));
-    assert!(!table.all_answered());
+    assert!(!table.all_responded());
     table.record_failure(at(1_001), 2, SendFailure::TimedOut);
-    assert!(!table.all_answered(), "that says nothing");
+    assert!(!table.all_responded(), "that says nothing");
     table.record_failure(at(1_001), 2, SendFailure::Refused);
-    assert!(table.all_answered());
+    assert!(table.all_responded());
     assert_eq!(table.answers(at(6_001))[2].1, SeedAnswer::Refused);
     assert_eq!(table.answers(at(6_002))[2].1, SeedAnswer::NoAnswer, "it has said nothing for long");
     table.record_failure(at(1_001), 1, SendFailure::Refused);
@@ -365,13 +365,13 @@ fn a_process_with_other_settings_is_told_of_once() {
     table.hear(at(1_000), &answer(other.clone(), 1, 999));
     let misfit = (seed(1), SeedAnswer::OtherCluster("other".into()));
     assert_eq!(
-        [table.take_misfit(1), table.take_misfit(1), table.take_misfit(2)],
+        [table.take_mismatch(1), table.take_mismatch(1), table.take_mismatch(2)],
         [Some(misfit), None, None]
     );
     table.hear(at(2_000), &answer(stranger(1), 1, 1_999));
-    assert_eq!(table.take_misfit(1), None, "it was started anew");
+    assert_eq!(table.take_mismatch(1), None, "it was started anew");
     table.hear(at(3_000), &answer(other, 1, 2_999));
-    assert!(table.take_misfit(1).is_some());
+    assert!(table.take_mismatch(1).is_some());
 }
 
 #[test]

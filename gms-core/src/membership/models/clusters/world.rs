@@ -10,7 +10,7 @@ use super::process::{Process, Service};
 use super::setting::{Flaw, Setting, at};
 use crate::config::TimingOverrides;
 use crate::member::{ClusterId, Member, MemberId};
-use crate::membership::founding::Founding;
+use crate::membership::founding::Bootstrap;
 use crate::membership::joiner::Joiner;
 use crate::membership::letting_go;
 use crate::membership::seed_table::{SeedTable, asked};
@@ -207,7 +207,7 @@ impl World {
     /// enough.
     pub(super) fn found(&mut self, setting: &Setting, who: usize, with: u8) -> bool {
         let process = Arc::clone(&self.processes[who]);
-        let mut founding = Founding::default();
+        let mut founding = Bootstrap::default();
         // It has already waited for others to found, for the longest possible time. Now they ask
         // it.
         let earlier = self.tick - 2 * setting.spans.0 - 1;

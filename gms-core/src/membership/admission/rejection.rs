@@ -19,7 +19,7 @@ use std::time::Duration;
 
 /// Runs the checks that any member can make: cluster name, record, seed list and timing.
 //= docs/protocol.md#vw-11
-pub(super) fn of_stranger(facts: &Facts, join: &Join<'_>) -> Option<JoinRefusal> {
+pub(super) fn of_request(facts: &Facts, join: &Join<'_>) -> Option<JoinRefusal> {
     if join.cluster_name != facts.view.cluster_name() {
         return Some(JoinRefusal::ClusterName(facts.view.cluster_name().to_owned()));
     }
@@ -48,10 +48,10 @@ pub(super) fn of_joiner(facts: &Facts, joiner: &Member, since: Timestamp) -> Opt
     if !joiner.wire.contain(cluster) && !may_lower_version(facts, joiner) {
         return Some(JoinRefusal::WireVersion { joiner: joiner.wire, cluster });
     }
-    let mut holders = facts.view.records().filter(|m| share_address(m, joiner));
-    let holder = holders.next();
+    let mut occupants = facts.view.records().filter(|m| share_address(m, joiner));
+    let occupant = occupants.next();
     // A shared address may be a restart, but not of two members, and not of this process.
-    if holders.next().is_some() || holder.is_some_and(|m| facts.is_me(&m.id)) {
+    if occupants.next().is_some() || occupant.is_some_and(|m| facts.is_me(&m.id)) {
         return Some(JoinRefusal::AddressInUse(joiner.endpoint.addr.to_string()));
     }
     of_name(facts, joiner, since)

@@ -24,17 +24,17 @@ use super::{Occupant, SeedTable};
 
 /// The most bytes by which a response exceeds its request, not counting names and padding.
 //= docs/protocol.md#wr-4
-pub(super) const ANSWER_EXTRA: usize = 132;
+pub(super) const RESPONSE_EXTRA: usize = 132;
 /// The size to which a request's names are padded, so that it matches the longest response.
 pub(super) const PADDING_MAX: usize = 1_080;
 /// How many requests to remember: T's worth, if every seed is polled each T/20.
-const QUESTIONS_MAX: usize = SEEDS_MAX * 20;
+const REQUESTS_MAX: usize = SEEDS_MAX * 20;
 /// One in this many rounds uses streams as well as datagrams.
 const ROUNDS_PER_STREAM: u32 = 4;
 
 /// The polling state.
 #[derive(Clone, Debug)]
-pub(super) struct Questions {
+pub(super) struct Polling {
     /// The recent requests. A response must match one of them.
     asked: VecDeque<Asked>,
     /// When all seeds are asked next, if there is a reason to.
@@ -45,7 +45,7 @@ pub(super) struct Questions {
     ask_back_from: [Timestamp; SEEDS_MAX],
 }
 
-impl Questions {
+impl Polling {
     pub(super) const fn new() -> Self {
         Self {
             asked: VecDeque::new(),
@@ -59,17 +59,17 @@ impl Questions {
 impl SeedTable {
     /// Resets the back-off, and schedules the next round for `at`.
     pub(crate) const fn ask_anew(&mut self, at: Timestamp) {
-        (self.questions.next_at, self.questions.rounds) = (at, 0);
+        (self.polling.next_at, self.polling.rounds) = (at, 0);
     }
 
     /// Returns when the next round is due.
     pub(crate) const fn next_round_at(&self) -> Timestamp {
-        self.questions.next_at
+        self.polling.next_at
     }
 
     /// Returns the number of rounds since the back-off was reset.
     pub(crate) const fn rounds(&self) -> u32 {
-        self.questions.rounds
+        self.polling.rounds
     }
 
     /// Polls every other seed. Returns the frames sent on streams, each with its seed's index.
@@ -80,15 +80,15 @@ impl SeedTable {
         out: &mut Outbox,
     ) -> Vec<(FrameToken, usize)> {
         // Datagrams may be blocked, and a refused connection shows at once that a seed is down.
-        let on_streams = self.questions.rounds % ROUNDS_PER_STREAM == 1;
-        self.questions.rounds = self.questions.rounds.saturating_add(1);
-        self.questions.next_at = next_at;
+        let on_streams = self.polling.rounds % ROUNDS_PER_STREAM == 1;
+        self.polling.rounds = self.polling.rounds.saturating_add(1);
+        self.polling.next_at = next_at;
         let mut sent = Vec::new();
         let own = self.own_seat();
         for seat in (0..self.outsider_numbers().end).filter(|seat| Some(*seat) != own) {
             self.ask_seat(now, seat, out);
             if on_streams {
-                sent.extend(self.ask_on_stream(asked(now, seat), out).map(|token| (token, seat)));
+                sent.extend(self.poll_on_stream(asked(now, seat), out).map(|token| (token, seat)));
             }
         }
         sent
@@ -98,8 +98,8 @@ impl SeedTable {
     //= docs/protocol.md#st-6
     pub(crate) fn look_around(&mut self, facts: &Facts, out: &mut Outbox) {
         if !facts.isolated {
-            self.questions.rounds = 0;
-        } else if facts.now >= self.questions.next_at {
+            self.polling.rounds = 0;
+        } else if facts.now >= self.polling.next_at {
             let timing = facts.timing();
             // Overloaded seeds isolate all members at once. In a large cluster, poll slowly so
             // that they can recover.
@@ -111,7 +111,7 @@ impl SeedTable {
 
     /// When to call [`SeedTable::look_around`].
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<Timestamp> {
-        facts.isolated.then_some(self.questions.next_at)
+        facts.isolated.then_some(self.polling.next_at)
     }
 
     /// Polls a seed's address after a non-member sent a request from it. The voter there may have
@@ -130,11 +130,11 @@ impl SeedTable {
         }
         let Some(seat) = self.seat_at(from) else { return };
         // Two members that ask each other back without a limit would never end.
-        if facts.now >= self.questions.ask_back_from[seat] {
-            self.questions.ask_back_from[seat] = facts.now + facts.timing().ask_interval();
+        if facts.now >= self.polling.ask_back_from[seat] {
+            self.polling.ask_back_from[seat] = facts.now + facts.timing().ask_interval();
             self.ask_seat(facts.now, seat, out);
             if on_stream {
-                self.ask_on_stream(asked(facts.now, seat), out);
+                self.poll_on_stream(asked(facts.now, seat), out);
             }
         }
     }
@@ -144,12 +144,12 @@ impl SeedTable {
     pub(crate) fn ask_vacant_seats(&mut self, facts: &Facts, out: &mut Outbox) {
         // A member reacts to a rival (a second cluster with our name) as its response arrives.
         // Keeping the flag would only make the status stale.
-        self.asked_mut().for_each(|seed| seed.is_rival = false);
+        self.polled_mut().for_each(|seed| seed.is_rival = false);
         if !facts.view.is_holder(&facts.me.id) {
             return;
         }
         if facts.now < facts.rest_ends {
-            self.ask_outsiders(facts.now, out);
+            self.poll_outsiders(facts.now, out);
         }
         // If our own seed name now leads elsewhere, a process there may be waiting for our seat.
         //= docs/protocol.md#st-6
@@ -159,7 +159,7 @@ impl SeedTable {
         }
         for (seat, _) in facts.view.holders().enumerate().filter(|(_, holder)| holder.is_none()) {
             self.ask_seat(facts.now, seat, out);
-            if let Some((seed, answer)) = self.take_misfit(seat) {
+            if let Some((seed, answer)) = self.take_mismatch(seat) {
                 out.event(Event::SeedMisfit { seed, answer });
             }
         }
@@ -167,9 +167,9 @@ impl SeedTable {
 
     /// Asks who is at one seat by datagram.
     pub(crate) fn ask_seat(&mut self, now: Timestamp, seat: usize, out: &mut Outbox) {
-        let Some(addr) = self.asked().nth(seat).and_then(|seed| seed.addr) else { return };
+        let Some(addr) = self.polled().nth(seat).and_then(|seed| seed.addr) else { return };
         let asked = asked(now, seat);
-        self.note_question(asked);
+        self.note_request(asked);
         let body = DatagramBody::FindCoordinator {
             cluster_name: self.cluster_name.clone(),
             asker: self.me,
@@ -182,9 +182,9 @@ impl SeedTable {
 
     /// Builds a request to a fellow member, as a datagram and as a frame. It needs little padding,
     /// because the response has the same cluster name and seed list.
-    pub(crate) fn questions_to_member(&self, asked: Asked) -> (DatagramBody, FrameBody) {
+    pub(crate) fn requests_to_member(&self, asked: Asked) -> (DatagramBody, FrameBody) {
         let (name, asker, list) = (&self.cluster_name, self.me, &self.list);
-        let padding = Zeros(ANSWER_EXTRA);
+        let padding = Zeros(RESPONSE_EXTRA);
         (
             DatagramBody::FindCoordinator {
                 cluster_name: name.clone(),
@@ -198,17 +198,17 @@ impl SeedTable {
     }
 
     /// Remembers a request, evicting the oldest if necessary.
-    pub(crate) fn note_question(&mut self, asked: Asked) {
-        if self.questions.asked.len() == QUESTIONS_MAX {
-            self.questions.asked.pop_front();
+    pub(crate) fn note_request(&mut self, asked: Asked) {
+        if self.polling.asked.len() == REQUESTS_MAX {
+            self.polling.asked.pop_front();
         }
-        self.questions.asked.push_back(asked);
+        self.polling.asked.push_back(asked);
     }
 
-    /// Takes an answer as if its question had been asked, and answered on both channels.
+    /// Records `info` as if it had been requested, and had arrived on both channels.
     #[cfg(test)]
     pub(crate) fn hear(&mut self, now: Timestamp, info: &ClusterInfo) {
-        self.note_question(info.asked);
+        self.note_request(info.asked);
         self.note_channel(info, Channel::Datagram);
         self.note_channel(info, Channel::Stream);
         let _ = self.record(now, info);
@@ -217,14 +217,14 @@ impl SeedTable {
     /// Whether we recently sent this request. A forger would have to guess its time to 16 ns.
     //= docs/protocol.md#wr-9
     pub(super) fn has_asked(&self, asked: Asked) -> bool {
-        self.questions.asked.contains(&asked)
+        self.polling.asked.contains(&asked)
     }
 
     /// Whether a datagram request is padded to at least the size of our response.
     //= docs/protocol.md#wr-4
     pub(crate) fn may_answer(&self, asked_by: (&str, &SeedList), padding: Zeros) -> bool {
-        let question = asked_by.0.len() + asked_by.1.bytes() + padding.0;
-        question >= self.cluster_name.len() + self.list.bytes() + ANSWER_EXTRA
+        let request = asked_by.0.len() + asked_by.1.bytes() + padding.0;
+        request >= self.cluster_name.len() + self.list.bytes() + RESPONSE_EXTRA
     }
 }
 
@@ -241,14 +241,14 @@ pub(super) type Answered = [Option<(MemberId, Timestamp)>; 2];
 impl SeedTable {
     /// Records that `channel` works. Unlike its content, this counts even for a reordered response.
     pub(crate) fn note_channel(&mut self, info: &ClusterInfo, channel: Channel) {
-        let is_answer = self.has_asked(info.asked) && time_of(info.asked) >= self.numbered_at;
-        if is_answer && let Some(seed) = self.seeds.get_mut(seat_of(info.asked)) {
+        let is_response = self.has_asked(info.asked) && time_of(info.asked) >= self.numbered_at;
+        if is_response && let Some(seed) = self.seeds.get_mut(seat_of(info.asked)) {
             seed.answered[channel as usize] = Some((info.sender, time_of(info.asked)));
         }
     }
 
     /// Whether `occupant` has responded on `channel` to a request sent within T/2.
-    pub(crate) fn answers_on(
+    pub(crate) fn responds_on(
         &self,
         now: Timestamp,
         timing: &Timing,
@@ -262,15 +262,15 @@ impl SeedTable {
 
     /// Whether `occupant` has recently responded on both channels.
     //= docs/protocol.md#st-5
-    pub(crate) fn answers_on_both(&self, now: Timestamp, timing: &Timing, occupant: &Occupant<'_>) -> bool {
+    pub(crate) fn responds_on_both(&self, now: Timestamp, timing: &Timing, occupant: &Occupant<'_>) -> bool {
         [Channel::Datagram, Channel::Stream]
             .into_iter()
-            .all(|channel| self.answers_on(now, timing, occupant, channel))
+            .all(|channel| self.responds_on(now, timing, occupant, channel))
     }
 
     /// Repeats a request on a stream.
-    pub(crate) fn ask_on_stream(&self, asked: Asked, out: &mut Outbox) -> Option<FrameToken> {
-        let to = self.asked().nth(seat_of(asked))?.addr?;
+    pub(crate) fn poll_on_stream(&self, asked: Asked, out: &mut Outbox) -> Option<FrameToken> {
+        let to = self.polled().nth(seat_of(asked))?.addr?;
         let (cluster_name, asker, seeds) = (self.cluster_name.clone(), self.me, self.list.clone());
         Some(out.frame_to(
             to,
