@@ -1,11 +1,15 @@
-//! Messages to bytes and back.
+//! Encodes and decodes the messages that members exchange.
 //!
-//! A datagram or frame is a head of fixed layout (`codec/head.rs`) and a body in bincode's standard configuration,
-//! whose first byte is the message's kind. Decoding is total: any bytes in, a message or an error out. Exactly one
-//! sequence of bytes stands for a message: what decodes encodes to the same bytes.
+//! A *datagram* is a small message that may be lost, such as a heartbeat. A *frame* is a message
+//! for a reliable stream, such as a new membership view. Each has a header (`codec/head.rs`) and a
+//! body in bincode's standard configuration, whose first byte is the message's kind. A *note* is an
+//! auxiliary message with an extensible body. A *check* is a direct liveness probe, and has only a
+//! version byte for a header.
 //!
-//! bincode leaves some of that to its users, so it is made sure of here: trailing bytes and longer forms of a number
-//! are refused, lists grow only as their elements arrive (`wire/decode.rs`), and a limit is always set.
+//! Input is untrusted, so decoding must never panic or allocate without bound. Each message also
+//! has exactly one encoding. bincode leaves some of that to its users. So this module rejects
+//! trailing bytes and overlong integers, always sets a limit, and grows lists only as their
+//! elements arrive (`wire/decode.rs`).
 
 mod head;
 mod note;
@@ -28,15 +32,17 @@ use head::{Family, Reader};
 
 pub use crate::wire::decode::DecodeError;
 
-/// Largest question or answer of a check.
+/// Maximum size of a check request or response, in bytes.
 pub const CHECK_BYTES_MAX: usize = 64;
-/// Largest datagram that a `Coordinator` answer makes: nine seeds with long names, IPv6 addresses, numbers of full length.
+/// Maximum size of a `Coordinator` response: nine seeds with long names, IPv6 addresses and
+/// full-width integers.
 pub const COORDINATOR_BYTES_MAX: usize = 1128;
 
 /// The kind byte of [`DatagramBody::Heartbeat`], which is read and written by hand.
 const HEARTBEAT_KIND: u8 = 0;
-/// bincode claims a number's full width from its limit where one byte is on the wire, so that a limit of eight times
-/// the largest message never refuses a good one. The same factor bounds the memory that lists may take.
+/// The ratio of the decoder's limit to the largest message. bincode charges an integer's full width
+/// against its limit, even if it takes one byte on the wire. So this factor never rejects a valid
+/// message. It also bounds the memory of lists.
 const CLAIM_FACTOR: usize = 8;
 
 type Config<const LIMIT: usize> = Configuration<LittleEndian, Varint, Limit<LIMIT>>;
@@ -55,7 +61,7 @@ pub enum EncodeError {
     },
 }
 
-/// Appends a datagram's bytes to `out`. Does not allocate where `out` has room.
+/// Appends an encoded datagram to `out`. Does not allocate if `out` has room.
 ///
 /// # Errors
 ///
@@ -70,11 +76,11 @@ pub fn encode_datagram(datagram: &Datagram, out: &mut Vec<u8>) -> Result<(), Enc
     append(&datagram.body, out, start, DATAGRAM_BYTES_MAX, datagram.body.name())
 }
 
-/// The datagram that `bytes` stand for. Does not allocate for a heartbeat.
+/// Decodes a datagram. Does not allocate for a heartbeat.
 ///
 /// # Errors
 ///
-/// [`DecodeError`]: the bytes are no datagram.
+/// Fails if `bytes` is not a valid datagram.
 //= docs/protocol.md#wr-2
 pub fn decode_datagram(bytes: &[u8]) -> Result<Datagram, DecodeError> {
     if bytes.len() > DATAGRAM_BYTES_MAX {
@@ -100,11 +106,11 @@ pub fn encode_frame(frame: &Frame, out: &mut Vec<u8>) -> Result<(), EncodeError>
     append(&frame.body, out, start, FRAME_BYTES_MAX, frame.body.name())
 }
 
-/// The frame that `bytes`, without the length, stand for.
+/// Decodes a frame, given without its length prefix.
 ///
 /// # Errors
 ///
-/// [`DecodeError`]: the bytes are no frame.
+/// Fails if `bytes` is not a valid frame.
 //= docs/protocol.md#wr-2
 pub fn decode_frame(bytes: &[u8]) -> Result<Frame, DecodeError> {
     if bytes.len() > FRAME_BYTES_MAX {
@@ -143,11 +149,11 @@ fn decode_note(bytes: &[u8]) -> Result<Note, DecodeError> {
     Ok(Note { head, body: note::read(reader)? })
 }
 
-/// The message that `bytes` stand for, whichever channel brought them. The head's flags tell its family.
+/// Decodes a datagram, frame or note, depending on the header's flags.
 ///
 /// # Errors
 ///
-/// [`DecodeError`]: the bytes are no message.
+/// Fails if `bytes` is not a valid message.
 #[doc(hidden)]
 pub fn decode_message(bytes: &[u8]) -> Result<Message, DecodeError> {
     match head::family(bytes) {
@@ -157,30 +163,30 @@ pub fn decode_message(bytes: &[u8]) -> Result<Message, DecodeError> {
     }
 }
 
-/// The bytes of a check's question.
+/// Encodes a check request.
 pub fn encode_check_request(request: &CheckRequest) -> Vec<u8> {
     encode_check(request)
 }
 
-/// The check's question that `bytes` stand for.
+/// Decodes a check request.
 ///
 /// # Errors
 ///
-/// [`DecodeError`]: the bytes are no question.
+/// Fails if `bytes` is not a valid request.
 pub fn decode_check_request(bytes: &[u8]) -> Result<CheckRequest, DecodeError> {
     decode_check(bytes)
 }
 
-/// The bytes of a check's answer; never more than those of a question.
+/// Encodes a check response, which is never longer than a request.
 pub fn encode_check_answer(answer: &CheckAnswer) -> Vec<u8> {
     encode_check(answer)
 }
 
-/// The check's answer that `bytes` stand for.
+/// Decodes a check response.
 ///
 /// # Errors
 ///
-/// [`DecodeError`]: the bytes are no answer.
+/// Fails if `bytes` is not a valid response.
 pub fn decode_check_answer(bytes: &[u8]) -> Result<CheckAnswer, DecodeError> {
     decode_check(bytes)
 }
@@ -204,7 +210,7 @@ fn decode_check<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> Result<T, Deco
     decode_rest::<_, { CHECK_BYTES_MAX * CLAIM_FACTOR }>(reader.rest())
 }
 
-/// The kind byte, where it is one of so many `kinds`.
+/// Peeks at the kind byte, and fails unless it is below `kinds`.
 fn known_kind(reader: &Reader<'_>, kinds: usize) -> Result<u8, DecodeError> {
     match reader.rest().first() {
         None => Err(DecodeError::Truncated),
@@ -239,7 +245,7 @@ fn read_heartbeat(reader: &mut Reader<'_>) -> Result<Answers, DecodeError> {
     }
 }
 
-/// Appends `message` where the whole from `start` stays within `limit`.
+/// Appends `message`. If `out[start..]` would exceed `limit`, truncates `out` to `start` and fails.
 fn append<T: Serialize>(
     message: &T,
     out: &mut Vec<u8>,
@@ -256,7 +262,8 @@ fn append<T: Serialize>(
     Ok(())
 }
 
-/// Decodes all of `bytes` with bincode; `LIMIT` bounds what it claims, and the memory of lists.
+/// Decodes all of `bytes`, and encodes the result again to verify that the input was canonical.
+/// `LIMIT` is both bincode's limit and the memory budget for lists.
 fn decode_rest<T: DeserializeOwned + Serialize, const LIMIT: usize>(bytes: &[u8]) -> Result<T, DecodeError> {
     let config: Config<LIMIT> = bincode::config::standard().with_limit::<LIMIT>();
     let (message, consumed) = decode::<T, _>(bytes, config, LIMIT)?;
@@ -290,7 +297,8 @@ impl Writer for Appender<'_> {
     }
 }
 
-/// Compares what is written with bytes at hand, so that a message's only form is checked without a second buffer.
+/// A writer that compares its output with the input, to check for canonical encoding without a
+/// second buffer.
 struct Matcher<'a> {
     rest: &'a [u8],
 }

@@ -1,6 +1,9 @@
-//! Versions of the wire format. They let members of different builds form one cluster while it is upgraded.
+//! Versions of the wire format. They let members of different builds form one cluster while it is
+//! upgraded.
 //!
-//! The version in use follows from the view: it is the newest that all members speak.
+//! Each member advertises a range of versions in its *record*, its entry in the membership view.
+//! The cluster uses the newest version that all members support. Processes that share no view yet,
+//! such as a joiner and its contact, use [`WireVersion::COMMON`].
 
 pub(crate) mod decode;
 pub(crate) mod v2;
@@ -35,24 +38,27 @@ impl WireVersion {
     }
 }
 
-/// What not every version has. A rule asks for a feature, and never for a version.
+/// A capability that only newer versions have. Protocol code tests features, never version numbers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Feature {
-    /// Watch connections begin with a handshake, and the reason `Disconnected` proves a death.
+    /// Watch connections (idle TCP connections that close on a crash) start with a handshake, so
+    /// the reason `Disconnected` proves a death.
     ProofOfDeath,
-    /// A frame can come in a datagram.
+    /// A frame, which normally travels on a stream, can arrive in a datagram.
     FramesInDatagrams,
-    /// Every proposer tells a client's turn from a member's own.
+    /// Every member that proposes views distinguishes roles held by external clients from roles
+    /// held by members.
     Clients,
     /// Records carry weights, addresses, candidates and updates for jobs.
     Requests,
     /// Views remember jobs and their schedules.
     Jobs,
-    /// A record can have many wishes, and long requests.
+    /// A record can request many roles, and its request extension can be long.
     LargeRecords,
-    /// Members exchange notes, and either channel stands in for the other.
+    /// Members exchange notes (auxiliary messages). Datagrams and streams are fallbacks for each
+    /// other.
     Notes,
-    /// Seeds keep memos, from which a new cluster restores its schedules.
+    /// Seeds store snapshots, from which a new cluster restores its schedules.
     Memos,
     /// Every proposer follows the versions of crontabs, and spreads scheduled jobs.
     Crontabs,
@@ -62,7 +68,7 @@ pub(crate) enum Feature {
     Stops,
     /// A message of any length can go in datagrams.
     Segments,
-    /// Any member takes a client's word that its turn has stopped.
+    /// Any member accepts a client's report that it has stopped working in a role.
     HoldersWord,
     /// Members expect fewer heartbeats from those that are far away in the ring.
     DistantMembers,

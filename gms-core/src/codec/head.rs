@@ -1,12 +1,19 @@
-//! The head's layout, and numbers as bincode writes them, by hand: this is the path of every heartbeat.
+//! Encodes and decodes the header of every message. The code is hand-written for speed, because
+//! every heartbeat passes through it. Sizes are in bytes, and brackets mark optional fields:
 //!
 //! ```text
 //! version 1 | flags 1 | cluster 8 | sender 8 | recipient 8 | view n | [accepted 8] | number n | [echo number n, age n]
 //! ```
 //!
-//! `n` is a number of variable length: one byte up to 250, else 251, 252 or 253 and 2, 4 or 8 bytes, little endian.
-//! Bits of the flags: 0 isolated, 1 sick, 2 paused, 3 leaving, 4 accepted is present, 5 echo is present, 6 stream
-//! channel, 7 note.
+//! `n` is a varint as bincode writes it: one byte up to 250, else 251, 252 or 253 followed by 2, 4
+//! or 8 little-endian bytes.
+//!
+//! `view` is the id of the sender's membership view, and `accepted` identifies a proposal that it
+//! has accepted for the next one. `number` is a sequence number. The echo is an ack: it names a
+//! message from the recipient, and how long ago that arrived.
+//!
+//! Flag bits 0 to 3 give the sender's state: isolated, sick (hung), paused, leaving. Bits 4 and 5
+//! announce `accepted` and the echo. Bit 6 marks a frame, and bit 7 a note (see [`Family`]).
 
 use crate::codec::DecodeError;
 use crate::member::{ClusterTag, ShortId};
@@ -23,7 +30,7 @@ const HAS_ECHO: u8 = 1 << 5;
 const STREAM: u8 = 1 << 6;
 const NOTE: u8 = 1 << 7;
 
-/// A field that the build after this one adds to every head, for tests.
+/// An extra header byte, with which tests imitate a future wire version.
 const NEXT_FIELD: u8 = 42;
 
 /// Largest number of one byte.
@@ -32,7 +39,8 @@ const TWO_BYTES: u8 = 251;
 const FOUR_BYTES: u8 = 252;
 const EIGHT_BYTES: u8 = 253;
 
-/// Which family a message belongs to.
+/// The class of a message: an unreliable datagram, a frame for a reliable stream, or a note (an
+/// auxiliary message that receivers may ignore).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Family {
     Datagram,
@@ -40,7 +48,7 @@ pub(super) enum Family {
     Note,
 }
 
-/// The family that the head at the front of `bytes` claims. [`read`] refuses a head that is cut short.
+/// Peeks at the family in the header's flags. It leaves rejecting a truncated header to [`read`].
 pub(super) fn family(bytes: &[u8]) -> Family {
     match bytes.get(1) {
         Some(bits) if bits & STREAM != 0 => Family::Frame,
@@ -49,7 +57,7 @@ pub(super) fn family(bytes: &[u8]) -> Family {
     }
 }
 
-/// Appends a head.
+/// Appends a header.
 pub(super) fn write(out: &mut Vec<u8>, head: &Head, family: Family) {
     let mut fixed = [0; 26];
     fixed[0] = head.wire.0;
@@ -70,7 +78,7 @@ pub(super) fn write(out: &mut Vec<u8>, head: &Head, family: Family) {
     planted!(NextBuild => out.extend((head.wire > WireVersion(4)).then_some(NEXT_FIELD)));
 }
 
-/// Reads a head of `family`.
+/// Reads a header, and fails unless it belongs to `family`.
 pub(super) fn read(reader: &mut Reader<'_>, family: Family) -> Result<Head, DecodeError> {
     let wire = reader.version()?;
     let [bits] = reader.array()?;
@@ -139,7 +147,7 @@ pub(super) fn write_number(out: &mut Vec<u8>, value: u64) {
     out.extend_from_slice(&form[..used]);
 }
 
-/// Reads fields from the front of bytes at hand.
+/// A cursor that reads fields from a byte slice.
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
 }
@@ -149,7 +157,7 @@ impl<'a> Reader<'a> {
         Self { rest: bytes }
     }
 
-    /// What was not read yet.
+    /// Returns the unread bytes.
     pub(super) const fn rest(&self) -> &'a [u8] {
         self.rest
     }
@@ -168,12 +176,12 @@ impl<'a> Reader<'a> {
         Ok(*array)
     }
 
-    /// A number that fits 32 bits.
+    /// Reads a varint that must fit into 32 bits.
     pub(super) fn number_of_32_bits(&mut self) -> Result<u32, DecodeError> {
         u32::try_from(self.number()?).map_err(|_| DecodeError::Malformed)
     }
 
-    /// A number; any form but its shortest is refused.
+    /// Reads a varint, and rejects any but its shortest encoding.
     pub(super) fn number(&mut self) -> Result<u64, DecodeError> {
         let [first] = self.array()?;
         let (value, smallest) = match first {

@@ -1,4 +1,11 @@
-//! The body of a note: a tag of one byte, the tag's numbers, and opaque bytes up to the end.
+//! Encodes and decodes the body of a note, an auxiliary message between members.
+//!
+//! Notes carry, for example, snapshots of the job schedules (memos) and fragments of large messages
+//! (pieces and segments). [`NoteBody`] describes each kind.
+//!
+//! A body is a one-byte tag, the varints that this tag requires, and opaque bytes up to the end. An
+//! unknown tag decodes to `Unknown`, which members ignore. So a new kind of note needs no new wire
+//! version.
 
 use super::head::{Reader, write_number};
 use crate::message::NoteBody;
@@ -74,6 +81,8 @@ pub(super) fn read(mut reader: Reader<'_>) -> Result<NoteBody, DecodeError> {
     })
 }
 
+/// Encodes turns (terms of ownership of a role) whose work has stopped. Each is a fencing token, a
+/// secret and a NUL-terminated role name.
 fn stopped_bytes(turns: &[StoppedTurn]) -> Vec<u8> {
     let bytes =
         |it: &StoppedTurn| [&it.token.0.to_be_bytes()[..], &it.secret.0, it.role.as_bytes(), &[0]].concat();
@@ -93,6 +102,7 @@ fn read_stopped(mut unread: &[u8]) -> Option<Vec<StoppedTurn>> {
     Some(turns)
 }
 
+/// Narrows an integer, and rejects one that is out of range.
 fn small<T: TryFrom<u64>>(number: u64) -> Result<T, DecodeError> {
     T::try_from(number).map_err(|_| DecodeError::Malformed)
 }

@@ -1,9 +1,11 @@
-//! A layer between serde and bincode that takes memory only as bytes arrive.
+//! A layer between serde and bincode that stops a short, hostile message from allocating much
+//! memory.
 //!
-//! serde reserves up to 1 MiB for each list whose length is announced, however few bytes follow; bincode allocates a
-//! string's announced length before it looks for its bytes. Here lists announce no length and grow element by
-//! element, strings are borrowed from the input before they are copied, and the memory of all elements together is
-//! bounded, since an element of two bytes on the wire may take fifty in memory.
+//! serde reserves up to 1 MiB for each list whose length is announced, however few bytes follow;
+//! bincode allocates a string's announced length before it looks for its bytes. Here lists announce
+//! no length and grow element by element, strings are borrowed from the input before they are
+//! copied, and the memory of all elements together is bounded, since an element of two bytes on the
+//! wire may take fifty in memory.
 
 use std::cell::Cell;
 use std::fmt;
@@ -15,7 +17,7 @@ use serde::de::{
     DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, SeqAccess, VariantAccess, Visitor,
 };
 
-/// Why bytes are no message. Nothing of them was used.
+/// The reason why a message could not be decoded. No part of the message was used.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, thiserror::Error, strum::IntoStaticStr,
 )]
@@ -58,8 +60,8 @@ impl DecodeError {
     }
 }
 
-/// Decodes a message from the front of `bytes`, with at most `memory` bytes for elements of lists; also says how many
-/// bytes it consumed.
+/// Decodes a message from the front of `bytes`, and returns it with the number of bytes consumed.
+/// List elements may take at most `memory` bytes in total.
 pub(crate) fn decode<T: DeserializeOwned, C: Config>(
     bytes: &[u8],
     config: C,
@@ -75,16 +77,18 @@ pub(crate) fn decode<T: DeserializeOwned, C: Config>(
     })
 }
 
-/// Most memory for a value inside a record or a row: a candidate, an update or a job's state.
+/// Memory limit for a small value that is embedded in a message, such as a job's state or an update
+/// to it.
 const VALUE_BYTES_MAX: usize = 1_024;
-/// The same for a memo.
+/// Memory limit for a snapshot of all schedules.
 const LARGE_BYTES_MAX: usize = 8 << 20;
 
 pub(crate) fn value_bytes<T: Serialize>(value: &T) -> Vec<u8> {
     bincode::serde::encode_to_vec(value, standard()).expect("these values have no field that bincode refuses")
 }
 
-/// The value at the start of `bytes`, and what later builds have appended.
+/// Decodes the value at the start of `bytes`. Also returns the rest, which newer builds may have
+/// appended.
 pub(super) fn read_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
     let (value, used) = decode(bytes, standard().with_limit::<VALUE_BYTES_MAX>(), VALUE_BYTES_MAX).ok()?;
     Some((value, &bytes[used..]))
@@ -95,12 +99,14 @@ pub(crate) fn read_large_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     Some(decode(bytes, standard().with_limit::<LARGE_BYTES_MAX>(), LARGE_BYTES_MAX).ok()?.0)
 }
 
-/// Any of serde's actors, with the budget that it passes on to those that it creates.
+/// Wraps a serde deserializer, visitor, seed or accessor, and passes the memory budget on to nested
+/// ones.
 struct Bounded<'b, X> {
     inner: X,
     /// Bytes that elements of lists may still take; `None` once overdrawn.
     budget: &'b Cell<Option<usize>>,
-    /// Whether this is the visitor of a list, or its elements: fields of structs lie within what holds the struct.
+    /// Whether this visits a list. Only list elements are charged, because a struct's fields are
+    /// part of its own size.
     is_list: bool,
 }
 
@@ -151,7 +157,7 @@ impl<'de, X: Deserializer<'de>> Deserializer<'de> for Bounded<'_, X> {
         deserialize_identifier => deserialize_identifier()
     }
 
-    // No message has these: bincode refuses them.
+    // No message uses these types, and bincode rejects `deserialize_any`.
     serde::forward_to_deserialize_any! {
         i8 i16 i64 f32 f64 char byte_buf unit unit_struct map ignored_any
     }
@@ -174,7 +180,7 @@ macro_rules! forward_visitor {
     )*};
 }
 
-/// What no message has is not forwarded.
+/// Forwards only the types that messages use.
 impl<'de, X: Visitor<'de>> Visitor<'de> for Bounded<'_, X> {
     type Value = X::Value;
 

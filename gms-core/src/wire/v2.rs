@@ -1,7 +1,17 @@
-//! How version 2 carries role requests, job state and the stored seed list in the types of version 1.
+//! Packs the data of wire version 2 into the types of version 1.
 //!
-//! Those types are public and can't gain fields. So requests are an extension of a member's record, and a
-//! job's state is the name of a hidden row in the role table. `message/v2.rs` does the like for messages.
+//! Those types are public and can't gain fields, so the new data goes into two existing places.
+//!
+//! The first is a member's *record*, its entry in the membership view. A record lists the roles
+//! that the member wants to own (its *wishes*), and has *extensions*, which are numbered byte
+//! strings. Extension 1 holds one byte of flags per wish, followed by attributes: a weight, an
+//! address, a candidate (a description of a would-be owner) or a job update. Each attribute has the
+//! layout `wish index (2), tag (1), length (2), value`.
+//!
+//! The second is the view's role table. A job's state ([`RoleMark`]) is encoded in the name of a
+//! hidden row: `NUL, role, NUL, class letter, state`.
+//!
+//! `message/v2.rs` does the same for messages.
 
 use crate::model::job::{Class, JobUpdate, RoleMark, Terms};
 use crate::model::options::{is_address, is_schedule};
@@ -15,12 +25,12 @@ use super::{WireVersion, WireVersions, v3};
 pub const EXTENSION_BYTES_MAX: usize = 64;
 /// Room for an address and an update for every role of a view, and two candidates for every wish.
 const REQUESTS_BYTES_MAX: usize = 2 << 20;
-/// Room for a job's name and its largest state, at two bytes for each.
+/// Maximum size of a job's row name. Each byte of state can take two bytes as UTF-8.
 pub(crate) const JOB_ROW_BYTES_MAX: usize = 768;
 
-/// The extension with a byte of flags for each wish, and then notes. Readers skip flags and notes that they don't know.
+/// The extension with the role requests. Readers skip flags and attributes that they don't know.
 const REQUESTS: u8 = 1;
-/// The extension with the stamp of the stored seed list.
+/// The extension with the stamp (version) of the seed list that the member has stored.
 const STORED_STAMP: u8 = 2;
 
 const FLAG_CLIENT: u8 = 1;
@@ -31,7 +41,7 @@ const NOTE_WEIGHT: u8 = 1;
 const NOTE_ADDRESS: u8 = 2;
 const NOTE_CANDIDATE: u8 = 3;
 const NOTE_UPDATE: u8 = 4;
-/// The index in a note that belongs to no wish.
+/// The wish index of an attribute that belongs to no wish.
 const NO_WISH: usize = 0xFFFF;
 
 type Extension = (u8, Vec<u8>);
@@ -40,13 +50,14 @@ pub(crate) fn find(extensions: &[Extension], wanted: u8) -> Option<&[u8]> {
     extensions.iter().find(|(number, _)| *number == wanted).map(|(_, bytes)| &bytes[..])
 }
 
-/// The size limit of an extension. Old builds refuse large ones, so a member that has one must not offer version 1.
+/// Returns the size limit of an extension. Old builds reject large ones, so a member that has one
+/// must not offer version 1.
 pub(crate) fn extension_bytes_max(spoken: WireVersions, number: u8) -> usize {
     let may_be_large = number == REQUESTS && spoken.oldest >= WireVersion::V2;
     if may_be_large { REQUESTS_BYTES_MAX } else { EXTENSION_BYTES_MAX }
 }
 
-/// Whether a build of version 1 would refuse a record for its size.
+/// Returns whether a build of version 1 would reject the record as too large.
 pub(crate) fn is_large(extensions: &[Extension], wishes: usize) -> bool {
     wishes > WISHES_MAX || extensions.iter().any(|(_, bytes)| bytes.len() > EXTENSION_BYTES_MAX)
 }
@@ -62,11 +73,13 @@ pub(crate) fn read_stored_stamp(extensions: &[Extension]) -> Option<Token> {
 
 pub(crate) fn write_stored_stamp(extensions: &mut Vec<Extension>, stamp: Token) {
     extensions.retain(|(number, _)| *number != STORED_STAMP);
-    // Requests are rewritten at the end. Another order would look like a new record.
+    // Insert at the front, because `write_requests` appends. A changed order would look like a
+    // changed record.
     extensions.insert(0, (STORED_STAMP, stamp.0.to_be_bytes().to_vec()));
 }
 
-/// The kind of the wish at `place`.
+/// Reads whether the wish at this index comes from an external client, and whether it is for a
+/// lock.
 pub(crate) fn read_kind(extensions: &[Extension], place: usize) -> Kind {
     // If the flags are cut short, it is safe to assume a client.
     let flags =
@@ -84,7 +97,7 @@ pub(crate) fn has_any_requests(extensions: &[Extension]) -> bool {
     find(extensions, REQUESTS).is_some()
 }
 
-/// The requests of a record with this number of wishes.
+/// Decodes the role requests of a record that has this many `wishes`.
 //= docs/protocol.md#wr-10
 pub(crate) fn read_requests(extensions: &[Extension], wishes: usize) -> Requests {
     let bytes = find(extensions, REQUESTS).unwrap_or_default();
@@ -105,7 +118,7 @@ pub(crate) fn read_requests(extensions: &[Extension], wishes: usize) -> Requests
     requests
 }
 
-/// The index of a note's wish, the note's number and its value.
+/// Consumes one attribute, and returns its wish index, tag and value.
 fn next_note<'a>(unread: &mut &'a [u8]) -> Option<(usize, u8, &'a [u8])> {
     let ([place @ .., number, high, low], rest) = unread.split_first_chunk::<5>()?;
     let (value, rest) = rest.split_at_checked(u16::from_be_bytes([*high, *low]).into())?;
@@ -125,6 +138,8 @@ fn read_note(request: &mut RoleRequest, number: u8, value: &[u8]) {
     }
 }
 
+/// Decodes an advertised address, and the terms of ownership (shard and fencing token) that it
+/// applies to.
 fn read_address(value: &[u8]) -> Option<(String, Vec<(u16, Token)>)> {
     let (length, rest) = value.split_first()?;
     let (address, turns) = rest.split_at_checked(usize::from(*length))?;
@@ -158,7 +173,7 @@ pub(crate) fn has_requests(extensions: &[Extension], kinds: &[Kind], requests: &
     find(extensions, REQUESTS) == request_bytes(kinds, requests).as_deref()
 }
 
-/// The extension, unless all wishes are bare jobs.
+/// Encodes the request extension. Returns `None` if there are no flags or attributes.
 fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u8>> {
     let flag = |is_set: bool, flag: u8| u8::from(is_set) * flag;
     let mut bytes: Vec<u8> =
@@ -195,14 +210,14 @@ fn write_note(bytes: &mut Vec<u8>, place: usize, number: u8, value: &[u8]) {
     bytes.extend([&short(place)[..], &[number], &short(value.len()), value].concat());
 }
 
-/// Whether a row of the role table holds a job's state. No role has a control character in its name, and
-/// this one sorts first.
+/// Returns whether a row of the role table holds a job's state. NUL is the marker because role
+/// names have no control characters, and it sorts first.
 //= docs/protocol.md#wr-10
 pub(crate) fn is_job_row(name: &str) -> bool {
     name.starts_with('\0')
 }
 
-/// The name of the row with a job's state, with or without the fields of version 3.
+/// Encodes a job's state as a row name. `has_fields` adds the fields of version 3.
 pub(crate) fn job_row(role: &str, class: Class, mark: &RoleMark, has_fields: bool) -> String {
     let mut bytes = value_bytes(&v3::plain_mark(mark));
     if has_fields {
@@ -211,12 +226,13 @@ pub(crate) fn job_row(role: &str, class: Class, mark: &RoleMark, has_fields: boo
     row(role, class, bytes)
 }
 
-/// The name of the row with the terms. No job has an empty name, so it comes first.
+/// Encodes the cluster-wide [`Terms`] (whether schedules are durable) as a row name. Its role is
+/// empty, so it sorts before all jobs.
 pub(crate) fn terms_row(terms: Terms) -> String {
     row("", Class::Terms, value_bytes(&terms))
 }
 
-/// Names are text, so each byte becomes the character with that number.
+/// Builds a row name. Names are text, so each byte becomes the character with that code point.
 fn row(role: &str, class: Class, bytes: Vec<u8>) -> String {
     let class = match class {
         Class::Job => 'j',
@@ -242,10 +258,11 @@ fn read_row(row: &str) -> (&str, Class, Vec<u8>) {
     (role, class, rest.map(|c| u8::try_from(c).ok()).collect::<Option<_>>().unwrap_or_default())
 }
 
-/// The job's name, its class, and its state if this build can read that.
+/// Decodes a row name into the job's name, its class and, if this build can read it, its state.
 pub(crate) fn read_job_row(row: &str, has_fields: bool) -> (&str, Class, Option<RoleMark>) {
     let (role, class, bytes) = read_row(row);
-    let mark = read_value::<RoleMark>(&bytes).filter(|_| class != Class::Terms).map(|(mut mark, fields)| {
+    let decoded = if class == Class::Terms { None } else { read_value::<RoleMark>(&bytes) };
+    let mark = decoded.map(|(mut mark, fields)| {
         mark.progress = mark.progress.map(|progress| progress.renewed(progress.version));
         if has_fields {
             v3::read_mark_fields(&mut mark, fields);

@@ -1,7 +1,15 @@
-//! What version 3 adds to job state and records.
+//! Encodes what wire version 3 adds to job state and to members' records.
 //!
-//! A value keeps the bytes of version 2, whose readers ignore what follows. Then come *fields*: a tag, a length and
-//! a value each. A build passes those of a job that it doesn't know on untouched, so a new one needs no new version.
+//! A job's replicated state ([`RoleMark`]) travels in the membership view, and builds of different
+//! ages must all read it. So a value starts with its version 2 encoding, whose readers ignore
+//! trailing bytes. Then come optional *fields*, each with a one-byte tag, a one-byte length and a
+//! value. Job updates and candidates (would-be owners of a role) grow in the same way.
+//!
+//! An older build may propose the next view, and so rewrite the state. It copies unknown fields
+//! unchanged, so a new field needs no new version. But that field must stay correct when the older
+//! build changes the data around it.
+//!
+//! A *record* is a member's entry in the view. It grows by numbered [`Extension`]s.
 
 mod ends;
 
@@ -15,7 +23,7 @@ use crate::model::secret::TurnKey;
 
 use super::decode::{read_value, value_bytes};
 
-/// Room for a job's row with all its fields.
+/// Maximum size of a job's encoded state, with all fields, in the view's role table.
 pub(crate) const JOB_ROW_BYTES_MAX: usize = 1_536;
 
 const REVISION: u8 = 1;
@@ -31,7 +39,8 @@ const RUNNING: u8 = 10;
 const LAST: u8 = 11;
 const RAN_ON: u8 = 12;
 const PASSED: u8 = 13;
-/// It names notices by their numbers, because release 0.1.3 changes the queue and passes this on.
+/// The end of the period that each queued notification covers. It is keyed by the notification's
+/// number, because release 0.1.3 changes the queue but copies this field unchanged.
 const NOTICE_SPANS: u8 = 14;
 const HAD_STANDBY: u8 = 20;
 
@@ -51,14 +60,15 @@ pub(crate) trait Extension: Serialize + DeserializeOwned {
     const NUMBER: u8;
 }
 
-/// The number of the extension that sums a member's memo up.
+/// The extension that summarizes a member's stored snapshot of the schedules.
 pub(crate) const MEMO_SUMMARY: u8 = 3;
-/// The number of the extension that says what a member has synced.
+/// The extension that reports what a member has synced to disk.
 pub(crate) const STORAGE: u8 = 4;
-/// The number of the extension that says who can command a member.
+/// The extension that reports who may send commands to a member.
 pub(crate) const ACCESS: u8 = 6;
 
-/// How wrong a member's wall clock is. The decoder takes no `i64`.
+/// The offset of a member's wall clock, as sign and magnitude because the decoder does not support
+/// `i64`.
 #[derive(Serialize, serde::Deserialize)]
 pub(crate) struct ClockError {
     pub(crate) is_behind: bool,
@@ -80,11 +90,12 @@ pub(crate) fn read_extension<T: Extension>(extensions: &[(u8, Vec<u8>)]) -> Opti
 
 pub(crate) fn write_extension<T: Extension>(extensions: &mut Vec<(u8, Vec<u8>)>, value: Option<&T>) {
     let place = extensions.iter().position(|(number, _)| *number == T::NUMBER);
-    // Requests stay at the end. Another order would look like a new record.
+    // Insert at the front, so that the role requests stay last. A changed order would look like a
+    // changed record.
     extensions.splice(place.map_or(0..0, |at| at..at + 1), value.map(|it| (T::NUMBER, value_bytes(it))));
 }
 
-/// What version 2 lacks of a run.
+/// The fields of a [`Run`] that version 2 does not encode.
 type Details = (bool, u32, u32, u64, u64);
 
 const fn details(run: Run) -> Details {
@@ -101,7 +112,7 @@ fn write_field(bytes: &mut Vec<u8>, tag: u8, value: Option<impl Serialize>) {
     bytes.extend(value);
 }
 
-/// Each field's tag, and all its bytes.
+/// Iterates over the fields. Yields each tag with the whole field, including tag and length.
 fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     std::iter::from_fn(move || {
         let [tag, length] = *bytes.first_chunk()?;
@@ -115,7 +126,7 @@ fn value_of<T: DeserializeOwned>(field: &[u8]) -> Option<T> {
     Some(read_value(&field[2..])?.0)
 }
 
-/// The state as version 2 can say it.
+/// Returns the job state with newer enum variants replaced by ones that version 2 knows.
 pub(super) fn plain_mark(mark: &RoleMark) -> RoleMark {
     let mut plain = mark.clone();
     plain.cause = mark.cause.map(|cause| if cause == Cause::Spread { Cause::Released } else { cause });
@@ -126,6 +137,7 @@ pub(super) fn plain_mark(mark: &RoleMark) -> RoleMark {
     plain
 }
 
+/// Appends the fields of a job's state, including the unknown ones that it was read with.
 //= docs/protocol.md#wr-20
 pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
     if let Some(it) = &mark.progress {
@@ -156,6 +168,7 @@ pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
     bytes.extend(&mark.unknown);
 }
 
+/// Applies the fields in `bytes` to a job state that was decoded as version 2.
 pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
     mark.progress.iter_mut().for_each(|progress| progress.has_orders = true);
     for (tag, field) in fields(bytes) {
@@ -183,7 +196,7 @@ fn read_crontab_field(mark: &mut RoleMark, tag: u8, field: &[u8]) -> Option<()> 
         _ => {
             let was_spread: bool;
             (mark.is_spreading, was_spread) = value_of(field)?;
-            // An older proposer changes the cause, and keeps the field.
+            // An older build may have changed the cause and copied this field, which is then stale.
             if was_spread && mark.cause == Some(Cause::Released) {
                 mark.cause = Some(Cause::Spread);
             }

@@ -1,7 +1,11 @@
-//! What version 4 adds: a record's wishes and extensions as patches of an earlier record.
+//! Delta encoding of member records, added in wire version 4.
 //!
-//! A patch copies and inserts, like VCDIFF (RFC 3284). It knows nothing of what the bytes mean, so it also serves
-//! the fields of later builds.
+//! A member's *record* is its entry in the membership view. It lists the roles that the member
+//! requests (`wishes`), and has numbered byte strings (`extensions`). With many roles it is large
+//! but changes little, so a message can carry just the difference from an earlier version.
+//!
+//! A patch copies and inserts bytes, like VCDIFF (RFC 3284). It does not interpret them, so it also
+//! works for fields that later builds add.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +15,8 @@ use super::{WireVersion, WireVersions};
 
 /// The number of the extension that holds a [`Delta`].
 pub(crate) const DELTA: u8 = 9;
-/// Marks a record that holds a delta. No build takes a record without a version, so a delta can't get into a view.
+/// An empty version range, which marks a record that holds a delta. Every build rejects such a
+/// record, so an unexpanded delta can't get into a view.
 pub(crate) const NO_VERSIONS: WireVersions = WireVersions { oldest: WireVersion::V4, newest: WireVersion(0) };
 
 /// The shortest match that a patch looks for.
@@ -23,10 +28,12 @@ pub(crate) struct Delta {
     /// The version of the earlier record.
     pub(crate) base: u32,
     pub(crate) wire: WireVersions,
-    /// Of what the patches make. A view's digest covers only the version of a record, and would hide a wrong base.
+    /// The checksum of the patched data. A view's digest covers only a record's version, so it
+    /// would not reveal a wrong base.
     pub(crate) checksum: [u8; 8],
     pub(crate) wishes: Patch,
-    /// Each is a patch of the base's extension with that number, or of nothing.
+    /// Each patch applies to the base's extension with that number, or to empty input if there is
+    /// none.
     pub(crate) extensions: Vec<(u8, Patch)>,
 }
 
@@ -39,7 +46,7 @@ pub(crate) fn checksum(wishes: &[u8], extensions: &[(u8, Vec<u8>)]) -> [u8; 8] {
     *hasher.finalize().as_bytes().first_chunk().expect("a hash has 32 bytes")
 }
 
-/// The steps that make new bytes of old ones.
+/// The instructions that turn the old bytes into the new ones.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Patch(Vec<Step>);
 
@@ -52,7 +59,8 @@ struct Step {
 }
 
 impl Patch {
-    /// Takes the first match that it finds, so the patch is short but not always the shortest.
+    /// Computes a patch from `old` to `new`. Matching is greedy, so the patch is not always the
+    /// shortest.
     pub(crate) fn between(old: &[u8], new: &[u8]) -> Self {
         let front = common_prefix(old, new);
         let back = common_suffix(&old[front..], &new[front..]);
@@ -63,11 +71,12 @@ impl Patch {
         }
         let mut patch = Self::default();
         patch.push(&[], 0, front);
-        // The last copy ended at these places.
+        // The offsets at which the last copy ended.
         let (mut old_end, mut new_end) = (front, front);
         let mut at = front;
         while let Some(block) = new[at..].first_chunk::<BLOCK>() {
-            // Most edits keep the length, and many blocks look alike. So the place in line with the last copy comes first.
+            // Most edits keep the length, and many blocks look alike. So first try the offset that
+            // lines up with the last copy.
             let in_line = old_end + (at - new_end);
             let is_in_line = old.get(in_line..).is_some_and(|rest| rest.starts_with(block));
             let Some(found) = (if is_in_line { Some(in_line) } else { blocks.get(block).copied() }) else {
@@ -91,7 +100,8 @@ impl Patch {
         }
     }
 
-    /// The new bytes, whose number it takes from `room`. `None` if they need more, or lie outside of `old`.
+    /// Applies the patch, and subtracts the result's length from `room`. Returns `None` if the
+    /// result exceeds `room`, or a copy lies outside `old`.
     pub(crate) fn apply(&self, old: &[u8], room: &mut usize) -> Option<Vec<u8>> {
         let mut parts = Vec::new();
         for Step { insert, offset, length } in &self.0 {

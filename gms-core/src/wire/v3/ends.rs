@@ -1,7 +1,10 @@
-//! The fields about the ends of runs: an operator's stop, the newer outcomes, and durations.
+//! Encodes how a job's runs ended: an operator's stop request, the outcomes `Killed` and
+//! `Cancelled`, and durations.
 //!
-//! An older proposer passes them on while the runs change, so each value names its run. They follow the fields that
-//! hold those runs.
+//! These are optional tag-length-value fields of a job's replicated state ([`Progress`]) and of
+//! updates to it ([`Entry`]). An older build does not know them, and copies them unchanged even as
+//! it records new runs. So each value in the state names its run, and the reader ignores values
+//! whose run is gone. These fields must come after those that hold the runs.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,10 +18,10 @@ pub(super) const TOOK: u8 = 42;
 const UPDATE_OUTCOME: u8 = 40;
 const UPDATE_TOOK: u8 = 41;
 
-/// A slot and an attempt.
+/// Identifies a run by its scheduled time in milliseconds and its attempt number.
 type Key = (u64, u32);
 
-/// An outcome that is written as `Interrupted` in its usual place.
+/// An outcome that older builds don't know. The base encoding has `Interrupted` instead.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 enum Newer {
     Killed(i32),
@@ -35,6 +38,7 @@ impl Newer {
     }
 }
 
+/// Replaces the stand-in `Interrupted` with the real outcome, if there is one.
 const fn restore(outcome: &mut Outcome, newer: Option<Newer>) {
     match (*outcome, newer) {
         (Outcome::Interrupted, Some(Newer::Killed(code))) => *outcome = Outcome::Killed(code),
@@ -94,6 +98,7 @@ fn runs(it: &mut Progress) -> impl Iterator<Item = &mut Run> {
     it.last.iter_mut().chain(&mut it.earlier).map(|(run, _)| run).chain(&mut it.running)
 }
 
+/// Iterates over the outcomes of finished runs and of queued notifications.
 fn outcomes(it: &mut Progress) -> impl Iterator<Item = (Key, &mut Outcome)> {
     let notices = it.notices.iter_mut().flatten().map(|it| ((it.slot_ms, it.attempt), &mut it.outcome));
     it.last.iter_mut().chain(&mut it.earlier).map(|(run, outcome)| (key(run), outcome)).chain(notices)
