@@ -1,4 +1,11 @@
-//! How many incoming connections there may be, overall and from one address, and which makes room for another.
+//! Limits incoming connections, in total and per IP address.
+//!
+//! With a plain limit, a flood of silent connections would lock real members out. So at the limit,
+//! a new connection evicts the oldest *fresh* one, which has not yet delivered a whole frame
+//! (message). A real peer sends its first frame within a round trip, and is safe from then on.
+//!
+//! A connection that has authenticated with the cluster key or a certificate is *trusted*. It
+//! counts only towards a larger total, which the file descriptor limit caps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -7,7 +14,8 @@ use gms_core::config::MEMBERS_MAX;
 
 use crate::socket::incoming_max;
 
-/// Connections that have proved the key: frames, a watch and a check from each member, and one that is being replaced.
+/// Extra room for authenticated connections. Each member may have four: for frames, for crash
+/// detection, for a liveness check, and one that is being replaced.
 const TRUSTED_MAX: usize = 4 * MEMBERS_MAX;
 
 /// What happens to a new connection.
@@ -24,33 +32,31 @@ pub enum Verdict {
 #[derive(Debug, Default)]
 struct Source {
     connections: usize,
-    /// Connections that have not yet brought a whole frame. Serial numbers grow, so the first is the oldest.
+    /// Connections that have not delivered a whole frame. Serial numbers grow, so the first is the
+    /// oldest.
     fresh: BTreeSet<usize>,
 }
 
-/// The incoming connections by address.
-///
-/// A flood of connections that say nothing pushes out its own oldest and leaves alone those that carried a frame:
-/// a peer that does have something to say is never locked out, as its first words come within a round trip.
-/// The limits are for strangers: a connection that has proved the key only counts towards the total.
+/// Counts incoming connections by source address, and picks the one to evict.
 //= docs/protocol.md#wr-4
 #[derive(Debug)]
 pub struct Admission {
     max: usize,
     per_source_max: usize,
-    /// Of strangers and trusted connections together.
+    /// The limit on unauthenticated and trusted connections together.
     total_max: usize,
-    /// Whether the limit of open files has cut `total_max`, and the log does not say so yet.
+    /// Whether the file descriptor limit lowered `total_max`, and the warning has yet to be logged.
     lacks_descriptors: bool,
     trusted: BTreeSet<usize>,
-    /// Those of strangers.
+    /// The number of unauthenticated connections.
     connections: usize,
     fresh: BTreeSet<usize>,
     sources: BTreeMap<IpAddr, Source>,
 }
 
 impl Admission {
-    /// Creates an empty table for at most `max` unauthenticated connections, `per_source_max` per address.
+    /// Creates an empty table for at most `max` unauthenticated connections, `per_source_max` per
+    /// address.
     pub fn new(max: usize, per_source_max: usize) -> Self {
         let wanted = max.saturating_add(TRUSTED_MAX);
         let total_max = incoming_max(wanted);
@@ -66,7 +72,7 @@ impl Admission {
         }
     }
 
-    /// Says what to do with another connection from `ip`. Changes nothing.
+    /// Decides what to do with a new connection from `ip`, without registering it.
     pub fn ask(&self, ip: IpAddr) -> Verdict {
         let replace =
             |fresh: &BTreeSet<usize>| fresh.first().map_or(Verdict::Refuse, |s| Verdict::Replace(*s));
@@ -90,7 +96,7 @@ impl Admission {
         }
     }
 
-    /// The connection has proved the key or a certificate, so it frees a stranger's place.
+    /// Records that the connection has authenticated, so it counts only towards the total.
     pub fn trust(&mut self, ip: IpAddr, serial: usize) {
         self.leave(ip, serial);
         self.trusted.insert(serial);

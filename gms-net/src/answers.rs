@@ -1,10 +1,14 @@
-//! How many answers strangers get.
+//! Rate-limits responses to unauthenticated peers.
+//!
+//! A datagram's source address can be forged, so unlimited responses would let an attacker reflect
+//! traffic at a third host. The limiter counts in fixed windows of one second.
 
 use std::time::Duration;
 
 use gms_core::Timestamp;
 
-/// A rate limit on answers, shared by all unknown peers. A peer that gets no answer asks again.
+/// A rate limiter for responses. A real peer that gets no response retries.
+#[doc(alias = "RateLimiter")]
 #[derive(Debug)]
 pub struct Answers {
     per_second: u32,

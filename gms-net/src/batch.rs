@@ -11,7 +11,8 @@ use crate::socket::send_past_errors;
 #[cfg(target_os = "linux")]
 mod linux;
 
-/// Most datagrams in one system call. Each needs a buffer, and more would save at most 3 % of the calls.
+/// Maximum number of datagrams per system call. Each needs a buffer, and more would save at most 3
+/// % of the calls.
 pub const BATCH: usize = 32;
 
 /// Reads the datagrams of one socket, which must not block.
@@ -40,7 +41,8 @@ impl Reader {
         }
     }
 
-    /// Reads the next batch. Returns whether to read again before waiting for the socket's next event.
+    /// Reads the next batch. Returns whether to read again before waiting for the socket's next
+    /// event.
     ///
     /// # Errors
     ///
@@ -73,19 +75,20 @@ impl Reader {
     /// The source and bytes of each datagram in the last batch.
     pub fn datagrams(&mut self) -> impl Iterator<Item = (SocketAddr, &mut [u8])> {
         let slots = self.arrived.iter().zip(self.buffer.chunks_exact_mut(self.slot_bytes));
-        // Nobody could answer a datagram without a source.
+        // Skip datagrams without a source address, because we could not respond to them.
         slots.filter_map(|(&(from, length), slot)| Some((from?, &mut slot[..length])))
     }
 
-    /// How many datagrams the kernel has reported as lost since the last call. It reports them with later datagrams.
+    /// How many datagrams the kernel has reported as lost since the last call. It reports them with
+    /// later datagrams.
     #[cfg(target_os = "linux")]
     pub fn take_overflows(&mut self) -> usize {
         std::mem::take(&mut self.kernel.overflows)
     }
 }
 
-/// Sends `count` datagrams in order, and skips each that the kernel refuses. `datagram` gives the destination and bytes
-/// for an index. Returns how many datagrams and bytes the kernel took.
+/// Sends `count` datagrams in order, and skips those that the kernel rejects. `datagram` gives the
+/// destination and bytes for an index. Returns how many datagrams and bytes were sent.
 pub fn send<'a>(
     socket: &impl AsFd,
     count: usize,
@@ -107,7 +110,7 @@ fn send_some<'a>(
     socket: BorrowedFd<'_>,
     mut datagrams: impl ExactSizeIterator<Item = (SocketAddr, &'a [u8])>,
 ) -> io::Result<usize> {
-    // A single datagram is cheaper without headers.
+    // For a single datagram, `sendto` is cheaper than building `sendmmsg` headers.
     #[cfg(target_os = "linux")]
     if datagrams.len() > 1 {
         return linux::send(socket, datagrams);

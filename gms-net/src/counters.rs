@@ -1,4 +1,6 @@
-//! Counters that the loop and the callers share.
+//! Atomic traffic counters, updated by a transport's event loop and by the threads that call it.
+//!
+//! A frame is a message on a stream, and a check is a liveness probe on its own connection.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -21,7 +23,7 @@ impl Counter {
     }
 }
 
-/// [`TransportStats`] while they are being counted.
+/// The live counters behind [`TransportStats`].
 #[derive(Debug, Default)]
 pub struct Counters {
     /// Datagrams handed to the kernel.
@@ -32,7 +34,7 @@ pub struct Counters {
     pub datagram_bytes_sent: Counter,
     /// Bytes of datagrams read.
     pub datagram_bytes_received: Counter,
-    /// Datagrams that were not taken.
+    /// Datagrams that could not be sent.
     pub datagrams_unsent: Counter,
     /// Datagrams read and thrown away.
     pub datagrams_dropped: Counter,

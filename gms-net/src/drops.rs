@@ -1,4 +1,4 @@
-//! What a transport threw away, by cause: counted, and told in the log once in a while.
+//! Counts the traffic that a transport drops, by reason, and logs a rate-limited summary.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,9 +8,10 @@ use std::time::Duration;
 use gms_core::transport::{DropReason, Dropped};
 use gms_core::{Timestamp, clock};
 
-/// Least time between two lines in the log: strangers decide how often there is a reason.
+/// Minimum time between log lines, so that a hostile peer can't flood the log.
 const SAID_EVERY: Duration = Duration::from_secs(60);
-/// Fewer are no news. When a member restarts, each other one sends it a datagram or two that it can't open.
+/// The number of drops that justifies a log line. A few are normal: after a restart, each peer
+/// sends a datagram or two that this member can't decrypt.
 const WORTH_SAYING: u64 = 1000;
 
 /// Counters of dropped traffic, by reason.
@@ -21,7 +22,7 @@ pub struct Drops {
     said: Mutex<Said>,
 }
 
-/// What was told last.
+/// The time and the counts of the last log line.
 #[derive(Debug, Default)]
 struct Said {
     at: Option<Timestamp>,
@@ -32,7 +33,7 @@ impl Drops {
     /// Counts one drop, and occasionally logs a summary.
     pub fn add(&self, reason: DropReason) {
         self.counts[reason as usize].fetch_add(1, Ordering::Relaxed);
-        // The clock is read once in a while only: a flood costs as little as it can.
+        // Read the clock only once per batch of drops, to keep a flood cheap.
         if (self.unsaid.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(WORTH_SAYING)
             && let Some(news) = self.news(clock::now())
         {
@@ -49,7 +50,7 @@ impl Drops {
         dropped
     }
 
-    /// What was dropped since the last line in the log, if it is time for another one.
+    /// Summarizes the drops since the last log line. Returns `None` if it is too early for another.
     fn news(&self, now: Timestamp) -> Option<String> {
         let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
         if said.at.is_some_and(|at| now.since(at) < SAID_EVERY) {

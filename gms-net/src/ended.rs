@@ -1,14 +1,17 @@
-//! The end of a transport's thread, for callers that await it and for those that can't.
+//! Signals that a transport's thread has ended. Async callers await the signal, and `Drop` blocks
+//! on it.
 
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 
-/// How long [`Ended::block`] waits for the thread to let go of its sockets. A turn takes milliseconds.
+/// How long [`Ended::block`] waits for the thread to close its sockets. One iteration of its loop
+/// takes milliseconds.
 pub const DROP_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Whether the thread has let go of everything.
+/// A latch that is set once the thread has released its resources.
+#[doc(alias = "latch")]
 #[derive(Debug, Default)]
 pub struct Ended {
     is_set: Mutex<bool>,

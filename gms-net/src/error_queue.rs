@@ -1,7 +1,8 @@
-//! Linux: which datagrams found nobody, read from the socket's error queue (`IP_RECVERR`).
+//! Reads ICMP "port unreachable" errors from a UDP socket's error queue (`IP_RECVERR`, Linux only).
 //!
-//! A kernel whose port is closed answers a datagram with an ICMP error. A socket that is not connected hears of it only
-//! through this queue, together with the address to which the datagram went.
+//! A host sends this error for a datagram to a closed port, which is an early hint that the peer
+//! has crashed. An unconnected socket gets the error, and the datagram's destination, only through
+//! this queue.
 
 use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, SocketAddrV4, SocketAddrV6};
@@ -10,7 +11,7 @@ use std::os::fd::{AsFd, AsRawFd};
 use nix::libc::{sock_extended_err, sockaddr_in, sockaddr_in6};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, setsockopt, sockopt};
 
-/// What ICMP and ICMPv6 call "port unreachable", as the kernel translates it. Others tell of the way, not of the process.
+/// The errno for "port unreachable". Other ICMP errors describe the route, not the process.
 const CONNECTION_REFUSED: u32 = nix::libc::ECONNREFUSED.unsigned_abs();
 
 /// Reads the error queue.
@@ -20,7 +21,8 @@ pub struct ErrorReader {
 }
 
 impl ErrorReader {
-    /// Asks the kernel to keep errors of `socket`, which is one of IPv6 or not. Without them deaths are found by other signs.
+    /// Enables the error queue of `socket`. A failure is only logged, because crashes are also
+    /// detected in other ways.
     pub fn new(socket: &impl AsFd, is_v6: bool) -> Self {
         // A dual-stack socket needs both: IPv4 travels mapped, and its errors are those of IPv4.
         let v4 = setsockopt(socket, sockopt::Ipv4RecvErr, &true);
@@ -31,13 +33,14 @@ impl ErrorReader {
         Self { control: nix::cmsg_space!(sock_extended_err, sockaddr_in, sockaddr_in6, u32) }
     }
 
-    /// Takes one error off the queue: where the datagram went, if nobody listens there.
+    /// Takes one error off the queue. Returns the datagram's destination if the error is "port
+    /// unreachable".
     ///
     /// # Errors
     ///
-    /// `WouldBlock` once the queue is empty, else what the system says.
+    /// `WouldBlock` if the queue is empty, or the operating system's error.
     pub fn read(&mut self, socket: &impl AsRawFd) -> io::Result<Option<SocketAddr>> {
-        // The datagram itself comes along; its address is enough.
+        // The kernel also returns the original payload, which we don't need.
         let mut payload = [0_u8; 1];
         let mut slices = [IoSliceMut::new(&mut payload)];
         let (fd, flags) = (socket.as_raw_fd(), MsgFlags::MSG_ERRQUEUE);
@@ -50,11 +53,11 @@ impl ErrorReader {
                 refused |= error.ee_errno == CONNECTION_REFUSED;
             }
         }
-        Ok(message.address.filter(|_| refused).and_then(socket_addr))
+        Ok(if refused { message.address.and_then(socket_addr) } else { None })
     }
 }
 
-/// The address in the system's form, if it is one of IPv4 or IPv6.
+/// Converts an IPv4 or IPv6 address from the kernel's format. Returns `None` for other families.
 #[inline] // Saves a copy of 128 bytes for each datagram.
 pub fn socket_addr(addr: SockaddrStorage) -> Option<SocketAddr> {
     if let Some(v4) = addr.as_sockaddr_in() {

@@ -1,13 +1,16 @@
-//! What an error of the system says about a peer, and what it does not say.
+//! Classifies socket errors by what they reveal about the peer.
+//!
+//! The failure detector treats "connection refused" as evidence of a crash. A local problem, such
+//! as running out of file descriptors, must never count against a peer.
 
 use std::io;
 
-/// What an error of the system says about the far side of a connection.
+/// The class of a socket error.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
     /// The connection was refused (`ECONNREFUSED`).
     Refused,
-    /// The connection was there and is gone.
+    /// An established connection was reset or closed.
     Broken,
     /// The kernel gave up waiting.
     TimedOut,
@@ -18,7 +21,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Errors that nobody has listed count as local: they say nothing about the peer.
+    /// Classifies `error`. Unknown errors count as local.
     //= docs/protocol.md#fd-21
     pub fn of(error: &io::Error) -> Self {
         match error.kind() {

@@ -1,20 +1,24 @@
-//! Length framing on a stream: four bytes of length, big-endian, then that many bytes. Pure.
+//! Splits a byte stream into frames (messages), without doing any I/O. Each frame has a four-byte,
+//! big-endian length prefix.
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Bytes of the length before each frame.
+/// Size of a frame's header, the length prefix.
+#[doc(alias = "HEADER_BYTES")]
 pub const HEAD_BYTES: usize = 4;
 
-/// Frames below this are copied out of the read buffer instead of sharing it. Sharing saves the copy, but a
-/// waiting frame then keeps the whole buffer alive; up to here the copy costs less than the read that brought it
-/// (about 3 µs), and what the inbox counts is what it holds.
+/// Smaller frames are copied out of the read buffer. Sharing the buffer would keep all of it alive,
+/// and the receive queue would undercount its memory. Up to this size, a copy costs less than the
+/// read (about 3 µs).
 const COPY_BELOW_BYTES: usize = 32 << 10;
 
-/// A length that no frame has: zero, or above the bound.
+/// The length prefix is zero or exceeds the limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BadLength;
 
-/// The length that goes before a frame; `None` if the frame is empty or longer than `max`.
+/// Returns the header (length prefix) for `frame`, or `None` if the frame is empty or longer than
+/// `max`.
+#[doc(alias = "header")]
 pub fn head(frame: &[u8], max: usize) -> Option<[u8; HEAD_BYTES]> {
     if frame.is_empty() || frame.len() > max {
         return None;
@@ -22,9 +26,9 @@ pub fn head(frame: &[u8], max: usize) -> Option<[u8; HEAD_BYTES]> {
     u32::try_from(frame.len()).ok().map(u32::to_be_bytes)
 }
 
-/// Collects what was read and gives out whole frames.
+/// Buffers received bytes and yields whole frames.
 ///
-/// Memory follows the bytes that arrived, never the length that the peer announced.
+/// The buffer grows with the bytes that arrive, never with the length that the peer announces.
 //= docs/protocol.md#wr-1
 #[derive(Debug)]
 pub struct Assembler {
@@ -38,7 +42,7 @@ impl Assembler {
         Self { buffer: BytesMut::new(), frame_bytes_max }
     }
 
-    /// Whether nothing is held, neither a whole frame nor a part of one.
+    /// Returns whether the buffer is empty.
     pub fn is_empty(&self) -> bool {
         self.buffer.is_empty()
     }
@@ -53,19 +57,19 @@ impl Assembler {
         self.buffer.capacity()
     }
 
-    /// Whether what is held begins with this byte.
+    /// Returns whether the buffer starts with `byte`.
     pub fn starts_with(&self, byte: u8) -> bool {
         self.buffer.first() == Some(&byte)
     }
 
-    /// Takes out the first byte, which is no part of a frame.
+    /// Consumes one unframed byte, such as the one that states a connection's purpose.
     pub fn take_byte(&mut self) -> Option<u8> {
         let byte = *self.buffer.first()?;
         self.buffer.advance(1);
         Some(byte)
     }
 
-    /// Frames have at most `frame_bytes_max` bytes from here on.
+    /// Sets the size limit for the following frames.
     pub fn set_frame_bytes_max(&mut self, frame_bytes_max: usize) {
         self.frame_bytes_max = frame_bytes_max;
     }
@@ -75,11 +79,11 @@ impl Assembler {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// The next whole frame, if it is there.
+    /// Takes the next frame, if it is complete.
     ///
     /// # Errors
     ///
-    /// [`BadLength`]; the stream is lost then, and the same error comes again.
+    /// [`BadLength`]. The stream is then unusable, and further calls return the same error.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, BadLength> {
         let Some(length) = self.announced()? else { return Ok(None) };
         if self.buffer.len() - HEAD_BYTES < length {
@@ -91,7 +95,8 @@ impl Assembler {
             self.buffer.advance(length);
             copy
         } else {
-            // What follows gets memory of its own: else a few bytes would keep that of the whole frame.
+            // Move the remainder to a new buffer. Otherwise a few bytes would keep the large
+            // allocation alive.
             let rest = BytesMut::from(&self.buffer[length..]);
             let mut frame = std::mem::replace(&mut self.buffer, rest);
             frame.truncate(length);

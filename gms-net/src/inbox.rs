@@ -1,4 +1,10 @@
-//! What has arrived and waits for the reader: filled once a turn by the loop, emptied in one go.
+//! The bounded receive queue between a transport's event loop and its *reader*, the protocol code
+//! that calls `Transport::receive`.
+//!
+//! The loop appends a batch per iteration, and the reader takes everything at once. Datagrams,
+//! frames (stream messages) and checks (liveness probes) have separate quotas. When a quota is used
+//! up, the loop drops datagrams or pauses connections. The reader must then wake the loop after it
+//! has emptied the queue.
 
 use std::mem;
 use std::sync::{Mutex, PoisonError};
@@ -20,12 +26,13 @@ pub struct Room {
 }
 
 impl Room {
-    /// Whether another frame may be delivered. A frame may exceed the bytes that are left, once.
+    /// Returns whether another frame may be delivered. The last frame may overshoot the byte quota.
     pub fn for_frame(&self) -> bool {
         self.frames > 0 && self.frame_bytes > 0
     }
 
-    /// Whether another check may be delivered. Apart from frames, so that many of these don't hold up a check.
+    /// Returns whether another check may be delivered. Checks have their own quota, so that a
+    /// backlog of frames can't delay them.
     pub fn for_check(&self) -> bool {
         self.checks > 0
     }
@@ -54,7 +61,7 @@ impl Room {
 struct Inner {
     items: Vec<Incoming>,
     room: Room,
-    /// Connections wait until there is room.
+    /// Whether the loop has paused connections, and must be woken when there is room.
     loop_waits: bool,
     end: Option<TransportError>,
 }
@@ -75,17 +82,19 @@ impl Inbox {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Inner> {
-        // Every change under the lock is complete when a panic could strike, so the state is sound.
+        // No panic can leave an update half done, so poisoning is harmless.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The room at the moment; it only grows until the loop delivers.
+    /// Returns the free capacity, which can only grow until the next delivery.
     pub fn room(&self) -> Room {
         self.lock().room
     }
 
-    /// Hands over what a turn brought. `waits` says that connections are held back; returns whether there is room for
-    /// them already, else [`receive`](Self::receive) will say when there is.
+    /// Moves `arrived` into the queue. Pass `waits` if connections are paused for lack of room.
+    ///
+    /// Returns whether they can resume now. If not, [`receive`](Self::receive) reports when they
+    /// can.
     pub fn deliver(&self, arrived: &mut Vec<Incoming>, waits: bool) -> bool {
         if arrived.is_empty() && !waits {
             return false;
@@ -105,15 +114,15 @@ impl Inbox {
         resume
     }
 
-    /// Waits for arrivals and appends them all; returns whether the loop wants to be woken because it waited for
-    /// room.
+    /// Waits for messages, and appends all of them to `into`. Returns whether the caller must wake
+    /// the loop.
     ///
     /// # Errors
     ///
-    /// What [`end`](Self::end) was given.
+    /// The error that was passed to [`end`](Self::end).
     pub async fn receive(&self, into: &mut Vec<Incoming>) -> Result<bool, TransportError> {
         loop {
-            // Made before looking, so that a delivery in between is not missed.
+            // Register before checking the queue, so that a delivery in between is not missed.
             let arrived = self.arrived.notified();
             if let Some(result) = self.take(into) {
                 return result;
@@ -136,7 +145,7 @@ impl Inbox {
         Some(Ok(mem::take(&mut inner.loop_waits)))
     }
 
-    /// Nothing more will come: what waits is thrown away, every reader gets `error`. The first error stays.
+    /// Closes the queue and discards its contents. Readers get the `error` of the first call.
     pub fn end(&self, error: TransportError) {
         let mut inner = self.lock();
         inner.items = Vec::new();

@@ -1,10 +1,14 @@
-//! What the transports over sockets share, and nothing that only one of them needs.
+//! Building blocks shared by the transports `gms-udp` and `gms-quic`, which don't depend on each
+//! other. This crate is internal to them, and changes as they need.
 //!
-//! `gms-udp` and `gms-quic` do not know each other. Both hand arrivals to one reader ([`inbox`]), count ([`counters`]), say when they have ended ([`ended`]),
-//! bound what strangers may take ([`admission`], [`answers`]), count what they drop by cause ([`drops`]), cut streams into frames ([`frames`]), open datagram sockets
-//! ([`socket`]), read what errors say about a peer ([`fault`], and on Linux [`error_queue`]), and recognise each other's
-//! members ([`strangers`]). Both prove deaths in the same way ([`watch`]). Not meant for others:
-//! it changes as these two need it.
+//! For I/O, [`socket`] opens UDP sockets, [`frames`] splits streams into messages, [`inbox`] queues
+//! them for the protocol, and [`ended`] signals shutdown.
+//!
+//! Against floods, [`admission`] limits connections and [`answers`] limits responses. [`counters`]
+//! and [`drops`] keep statistics. [`strangers`] recognizes a peer that uses the other transport.
+//!
+//! To detect crashes, [`watch`] holds a TCP connection that closes when the peer dies. [`fault`]
+//! and, on Linux, [`error_queue`] interpret socket errors.
 
 pub mod admission;
 pub mod answers;
@@ -22,7 +26,9 @@ pub mod socket;
 pub mod strangers;
 pub mod watch;
 
-/// Bytes of a check's question and of its answer, without the length.
+/// Maximum size of the request or response of a check (a liveness probe), without the length
+/// prefix.
 ///
-/// A question is ids and a view number, about 60 bytes; this leaves room and is too little to be worth sending.
+/// A request has about 60 bytes of ids and a view number. The limit leaves room to grow, but too
+/// little to abuse.
 pub const CHECK_BYTES_MAX: usize = 256;

@@ -1,4 +1,5 @@
-//! The datagram socket: dual stack, with buffers that survive a pause.
+//! Socket helpers for both transports: dual-stack binding, buffers that outlast a pause of the
+//! process, and retries for transient errors.
 
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
@@ -6,24 +7,28 @@ use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
 
-/// Bytes asked for the receive buffer of datagrams. The kernel charges about 832 bytes for a heartbeat and its
-/// default holds 256 of them: in a view of 128 that is two heartbeat intervals, and a longer pause loses the rest.
-/// This holds about 10 000 (the kernel doubles it), and is cut to `net.core.rmem_max` where that is smaller.
+/// Requested size of the UDP receive buffer. Linux caps it at `net.core.rmem_max`.
+///
+/// The kernel charges about 832 bytes per heartbeat, so its default holds 256. With 128 members, a
+/// pause of over two heartbeat intervals would lose some. This size, which the kernel doubles,
+/// holds about 10 000.
 pub const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 
-/// Bytes asked for the send buffer of datagrams. Packets to a host that vanished wait in it for address resolution,
-/// up to 208 KiB a neighbour; with a small buffer a few lost hosts would stop the heartbeats to everyone else.
+/// Requested size of the UDP send buffer. Packets to a vanished host wait in it for address
+/// resolution, up to 208 KiB per host. With a small buffer, a few lost hosts would block all
+/// heartbeats.
 pub const SEND_BUFFER_BYTES: usize = 4 << 20;
 
-/// How often in a row the kernel may tell that earlier datagrams were refused before one counts as unsent. Each telling is of
-/// another one, and whoever reads the error queue meanwhile makes the kernel tell of the next in it: this is what a queue of
-/// [`RECEIVE_BUFFER_BYTES`] holds.
+/// Maximum retries of one send after `ECONNREFUSED`. Each such error belongs to an earlier
+/// datagram, and a concurrent read of the error queue makes the next one pending. A queue of
+/// [`RECEIVE_BUFFER_BYTES`] holds this many.
 const REFUSALS_OF_OTHERS: usize = 10_000;
 
-/// The same for other errors, which may also mean that this datagram has no way to go.
+/// Maximum retries after other errors. It is low because they may concern this datagram, which may
+/// have no route.
 const ERRORS_OF_OTHERS: usize = 4;
 
-/// Opens a datagram socket at `addr`, not blocking; `[::]` takes IPv4 too.
+/// Binds a non-blocking UDP socket to `addr`. `[::]` also accepts IPv4.
 ///
 /// # Errors
 ///
@@ -31,7 +36,7 @@ const ERRORS_OF_OTHERS: usize = 4;
 pub fn bind_udp(addr: SocketAddr, receive_buffer: usize, send_buffer: usize) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, None)?;
     prepare(&socket, addr)?;
-    // A smaller buffer is no reason not to start: the kernel cuts what is above its own bound without an error.
+    // Smaller buffers still work. The kernel caps the sizes silently, so read the result back.
     let _ = socket.set_recv_buffer_size(receive_buffer);
     let _ = socket.set_send_buffer_size(send_buffer);
     let held = socket.recv_buffer_size().unwrap_or(0);
@@ -46,7 +51,7 @@ pub fn bind_udp(addr: SocketAddr, receive_buffer: usize, send_buffer: usize) -> 
     Ok(socket)
 }
 
-/// Makes a socket for `addr` not blocking, and dual-stack if that is `[::]`.
+/// Makes `socket` non-blocking, and dual-stack if `addr` is `[::]`.
 ///
 /// # Errors
 ///
@@ -68,12 +73,12 @@ pub fn local_addr(socket: &Socket) -> io::Result<SocketAddr> {
     socket.local_addr()?.as_socket().ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
 }
 
-/// Whether IPv4 travels mapped over a datagram socket that is bound to `bound`.
+/// Returns whether the socket is dual-stack, and so needs IPv4-mapped addresses.
 pub fn is_mapped(socket: &Socket, bound: SocketAddr) -> bool {
     bound.ip() == Ipv6Addr::UNSPECIFIED && !socket.only_v6().unwrap_or(true)
 }
 
-/// The form of `to` that the datagram socket takes: on a dual-stack socket IPv4 addresses are mapped.
+/// Converts an IPv4 destination to its IPv4-mapped form if the socket is dual-stack (`mapped`).
 pub fn for_socket(to: SocketAddr, mapped: bool) -> SocketAddr {
     match to {
         SocketAddr::V4(v4) if mapped => SocketAddrV6::new(v4.ip().to_ipv6_mapped(), v4.port(), 0, 0).into(),
@@ -81,8 +86,8 @@ pub fn for_socket(to: SocketAddr, mapped: bool) -> SocketAddr {
     }
 }
 
-/// Connections that may come in when the configuration asks for `asked`: at most half of the descriptors that the
-/// process may have, so that strangers can't take those that its own checks need.
+/// Caps a limit on incoming connections at half of the process's file descriptors. A flood then
+/// can't take the descriptors that outgoing liveness checks need.
 pub fn incoming_max(asked: usize) -> usize {
     #[cfg(target_os = "linux")]
     if let Ok((soft, _)) = nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE) {
@@ -92,13 +97,13 @@ pub fn incoming_max(asked: usize) -> usize {
     asked
 }
 
-/// How often an address in use is tried again, and how long after the last try: teardown of a killed process takes a few
-/// milliseconds, more on a loaded machine.
+/// Retries for an address in use. A killed process releases its port within milliseconds, or later
+/// on a loaded machine.
 const BIND_TRIES: u32 = 10;
 const BIND_AGAIN_AFTER: Duration = Duration::from_millis(25);
 
-/// Calls `bind`, and retries for 250 ms while the address is in use. Needs tokio's timer. A killed process
-/// holds its port briefly, so an immediate restart would otherwise fail.
+/// Calls `bind`, and retries for 250 ms while the address is in use. Needs tokio's timer. A killed
+/// process holds its port briefly, so an immediate restart would otherwise fail.
 ///
 /// # Errors
 ///
@@ -116,12 +121,13 @@ pub async fn patiently<T, E>(
     bind()
 }
 
-/// Sends one datagram by `send`, again where the kernel tells of earlier ones instead of sending this one: a socket that is not
-/// connected is never refused for what it sends, only told of what it sent.
+/// Calls `send`, and retries if it fails with an error left by an earlier datagram.
+///
+/// The kernel reports a pending ICMP error on the next send, and does not send that datagram.
 ///
 /// # Errors
 ///
-/// What `send` says: `WouldBlock` at once, anything else when it is said over and over.
+/// Returns `WouldBlock` at once, and any other error once the retries are used up.
 pub fn send_past_errors<T>(mut send: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     let (mut refusals, mut errors) = (0, 0);
     loop {

@@ -1,36 +1,38 @@
-//! How members over UDP and members over QUIC recognise each other, so that a joiner that was started with the wrong one
-//! is told instead of waiting in vain.
+//! Recognizes a peer that uses the other transport: QUIC instead of UDP, or the reverse.
 //!
-//! Both use what is the same in every version of QUIC (RFC 8999). A member over UDP answers the first packet of a QUIC
-//! handshake with a Version Negotiation packet, as any server does that does not speak the client's version; and a member
-//! over QUIC answers a datagram of the other format with one, too, which the other recognises. Neither answer is
-//! longer than what it answers, and both go where that came from.
+//! A misconfigured joiner should get an error instead of waiting in vain. So each transport
+//! responds to the other's packets with a Version Negotiation packet, which is the same in all
+//! versions of QUIC (RFC 8999). A QUIC client reads it as a version mismatch, and the UDP transport
+//! recognizes it with [`is_from_quic`].
+//!
+//! A response goes to the packet's source and is never longer than the packet, so it can't amplify
+//! an attack.
 
 use gms_core::wire::{WireVersion, WireVersions};
 
-/// First bit of a packet with a long header, and the one that is set in all packets of QUIC version 1.
+/// QUIC's long header bit. `FIXED` is the bit that is set in every packet of version 1.
 const LONG: u8 = 0x80;
 const FIXED: u8 = 0x40;
 /// The one version of QUIC that members speak.
 const VERSION_1: [u8; 4] = [0, 0, 0, 1];
-/// A version reserved to be spoken by nobody.
+/// A reserved version that no implementation supports.
 const VERSION_OF_NOBODY: [u8; 4] = [0x0a, 0x0a, 0x0a, 0x0a];
-/// The least that a client's first packet has.
+/// Minimum size of a client's Initial packet.
 const INITIAL_BYTES_MIN: usize = 1200;
-/// The most that an id of a connection has in version 1.
+/// Maximum size of a connection id in version 1.
 const ID_BYTES_MAX: usize = 20;
-/// First byte of a datagram over UDP: the format's version. In a packet of QUIC version 1 it can't be that, since a bit
-/// is missing.
+/// First byte of a plaintext datagram of the UDP transport: its wire version. It lacks QUIC's fixed
+/// bit.
 pub const DATAGRAM_LEAD: u8 = 1;
-/// First byte of a datagram over UDP that is sealed with a cluster key. The same bit is missing.
+/// First byte of a datagram that is encrypted with a cluster key. It also lacks the fixed bit.
 pub const SEALED_DATAGRAM_LEAD: u8 = 0x21;
-/// First byte of a TCP connection to a member over QUIC. If it is another one, this is the whole answer: members over UDP begin
-/// with letters of their own.
+/// First byte of a TCP connection between QUIC members. UDP members start with other letters, and
+/// get only this byte in response.
 pub const LEAD_QUIC: u8 = b'Q';
-/// The least that a datagram has, which is its head.
+/// Minimum size of a UDP member's datagram: its header.
 const DATAGRAM_BYTES_MIN: usize = 28;
 
-/// The answer to the first packet of a QUIC handshake; nothing for anything else.
+/// Returns the response to the first packet of a QUIC handshake, or `None` for any other packet.
 //= docs/protocol.md#wr-4
 pub fn answer_to_quic(packet: &[u8]) -> Option<Vec<u8>> {
     let (first, rest) = packet.split_first()?;
@@ -49,18 +51,19 @@ pub fn answer_to_quic(packet: &[u8]) -> Option<Vec<u8>> {
     Some(answer)
 }
 
+/// Splits a length-prefixed connection id off the front of `bytes`.
 fn id(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = bytes.split_first()?;
     let length = usize::from(*length);
     (length <= ID_BYTES_MAX && length <= rest.len()).then(|| rest.split_at(length))
 }
 
-/// Whether a packet begins like a member's datagram without a key: with a wire version.
+/// Returns whether `packet` starts with a wire version, as a member's plaintext datagram does.
 pub fn is_plain_datagram(packet: &[u8]) -> bool {
     packet.first().is_some_and(|first| WireVersions::of_this_build().contain(WireVersion(*first)))
 }
 
-/// The answer to a datagram of a member over UDP; nothing for anything else.
+/// Returns the response to a UDP member's datagram, or `None` for any other packet.
 //= docs/protocol.md#wr-4
 pub fn answer_to_udp(packet: &[u8]) -> Option<[u8; 11]> {
     let is_one = (is_plain_datagram(packet) || packet.first() == Some(&SEALED_DATAGRAM_LEAD))
@@ -69,7 +72,7 @@ pub fn answer_to_udp(packet: &[u8]) -> Option<[u8; 11]> {
     is_one.then_some([LONG | FIXED, 0, 0, 0, 0, 0, 0, a, b, c, d])
 }
 
-/// Whether a datagram is the answer of somebody who speaks QUIC.
+/// Returns whether `datagram` is a QUIC Version Negotiation packet.
 pub fn is_from_quic(datagram: &[u8]) -> bool {
     matches!(datagram, [first, 0, 0, 0, 0, ..] if first & LONG != 0)
 }

@@ -1,11 +1,17 @@
-//! Both ends of a TCP connection that can prove a death.
+//! Both ends of a *watch*: an idle TCP connection whose closing proves that a process has died.
+//!
+//! The kernel closes a dead process's sockets at once, so peers can take over its work without a
+//! timeout. But a proxy can close a connection too, and a restarted process can reuse the port. So
+//! a handshake confirms the member's id (its incarnation), and that both ends see the same source
+//! address. Sizes are in bytes:
 //!
 //! ```text
 //! watcher   incarnation (16), zeros (3)                   ─▶  watched
 //!           ◀─ status (1), source address (16) and port (2) as seen there
 //! ```
 //!
-//! After that, a living process says goodbye or resets. Only its kernel sends a bare FIN.
+//! After the handshake, a live process ends the connection only with a goodbye message or a reset.
+//! So a bare FIN must come from its kernel, after the process has died.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::panic::AssertUnwindSafe;
@@ -18,10 +24,10 @@ use gms_core::transport::{NoProof, WatchEnd, WatchReport};
 use rustix::io::Errno;
 use socket2::{Domain, Socket, TcpKeepalive, Type};
 
-/// The question or the answer. Both have one size, so a stranger gets no more than it sent.
+/// A handshake request or response. Both have the same size, which prevents amplification.
 pub type Handshake = [u8; 19];
 
-/// How often the watcher's kernel asks whether the other end still has the connection.
+/// The interval of the watcher's TCP keepalive probes.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
 const HELD: u8 = 0;
@@ -36,15 +42,17 @@ const NOT_SHARED: u8 = 2;
 pub fn connect(to: SocketAddr) -> io::Result<TcpStream> {
     let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
     socket.set_nonblocking(true)?;
-    // Nobody repeats a lost reset. Without this, the watcher would hold a dead connection for good.
+    // A lost reset is not retransmitted. Without keepalives, the watcher would hold a dead
+    // connection forever.
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
-    // The port must not keep a server from starting.
+    // Our ephemeral port must not prevent a server from binding to it.
     socket.set_reuse_address(true)?;
     // `connect` shares source ports between destinations, so a proxy on this host could get the
     // same one and pass for direct. It never picks a port that `bind` has taken.
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     socket.bind(&SocketAddr::new(any, 0).into())?;
-    // A FIN would keep that port for a minute in TIME_WAIT, and each `bind` on the host searches past all of those.
+    // A FIN would keep that port for a minute in TIME_WAIT, and each `bind` on the host searches
+    // past all of those.
     socket.set_linger(Some(Duration::ZERO))?;
     match rustix::net::connect(&socket, &to) {
         Ok(()) | Err(Errno::INPROGRESS) => Ok(socket.into()),
@@ -52,14 +60,15 @@ pub fn connect(to: SocketAddr) -> io::Result<TcpStream> {
     }
 }
 
-/// The watcher's question to `member`.
+/// Builds the handshake request for watching `member`.
+#[doc(alias = "request")]
 pub fn question(member: MemberId) -> Handshake {
     let mut question = Handshake::default();
     question[..16].copy_from_slice(member.as_bytes());
     question
 }
 
-/// Checks the answer that arrived on the watcher's `socket`.
+/// Verifies the handshake response that arrived on the watcher's `socket`.
 ///
 /// # Errors
 ///
@@ -74,7 +83,7 @@ pub fn check_answer(socket: &Socket, answer: &[u8]) -> Result<(), NoProof> {
     }
 }
 
-/// What it means that the watcher read end of file, and no byte of a goodbye.
+/// Decides whether end of file proves a death. Call it only if no byte of a goodbye was read.
 //= docs/protocol.md#fd-34
 pub fn end_of_file(socket: &Socket) -> WatchReport {
     // A reset also reads as end of file once its error was consumed. But only FIN leaves the
@@ -98,7 +107,8 @@ fn encode_answer(status: u8, source: SocketAddr) -> Handshake {
 
 type ShareFn = dyn Fn(&Socket) -> io::Result<()> + Send + Sync;
 
-/// Passes accepted watch connections to other processes. The default passes them to nobody.
+/// A callback that passes accepted watch connections to other processes, such as a member's jobs.
+/// The FIN then waits until those have exited too. The default does nothing.
 // The builders that hold it are unwind safe, which is part of their API.
 #[derive(Clone, Default)]
 pub struct Sharing(Option<Arc<AssertUnwindSafe<Box<ShareFn>>>>);
@@ -120,7 +130,7 @@ impl fmt::Debug for Sharing {
     }
 }
 
-/// The watched side: answers handshakes in the name of one incarnation at a time.
+/// The watched side, which responds to handshakes for one member id at a time.
 #[derive(Debug)]
 pub struct Responder {
     member: Mutex<Option<MemberId>>,
@@ -133,7 +143,7 @@ impl Responder {
         Self { member: Mutex::new(None), sharing }
     }
 
-    /// Answers in the name of `member` from here on.
+    /// Sets the member id that handshakes must name from now on.
     pub fn identify(&self, member: MemberId) {
         *self.member.lock().unwrap_or_else(PoisonError::into_inner) = Some(member);
     }

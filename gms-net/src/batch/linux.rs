@@ -1,4 +1,7 @@
-//! The system calls for batches. Only nix has `recvmmsg`, and only rustix has a `sendmmsg` that needs no heap.
+//! Receives and sends batches of datagrams on Linux, and counts receive buffer overflows.
+//!
+//! It uses two crates, because only nix has `recvmmsg`, and only rustix has a `sendmmsg` that does
+//! not allocate.
 
 use std::cell::RefCell;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -17,20 +20,22 @@ use super::BATCH;
 use crate::error_queue::socket_addr;
 
 thread_local! {
-    /// The id of the receiver that last read on this thread, and its headers. They can't move between threads as it does.
+    /// Cached `recvmmsg` headers, and the id of the receiver that last used them. They are
+    /// thread-local because a receiver must be `Send`, and they are not.
     ///
-    /// The kernel shrinks a header's room for the address and for control messages to what it wrote, and nix does not
-    /// restore that. So headers fit only the socket that has used them.
+    /// The kernel shrinks a header's room for the address and for control messages to what it
+    /// wrote, and nix does not restore that. So headers fit only the socket that has used them.
     static HEADERS: RefCell<Option<(u64, MultiHeaders<SockaddrStorage>)>> = const { RefCell::new(None) };
 }
 
-/// Reads datagrams together with the count of those that did not fit into the receive buffer (`SO_RXQ_OVFL`).
+/// Reads datagrams together with the count of those that did not fit into the receive buffer
+/// (`SO_RXQ_OVFL`).
 #[derive(Debug)]
 pub(super) struct Receiver {
     id: u64,
-    /// The kernel's count as last seen. It wraps.
+    /// The last value of the kernel's drop counter, which wraps around.
     seen: u32,
-    /// By how much that count has grown.
+    /// Drops that the caller has not collected yet.
     pub(super) overflows: usize,
 }
 
@@ -43,7 +48,8 @@ impl Receiver {
         Self { id: IDS.fetch_add(1, Ordering::Relaxed), seen: 0, overflows: 0 }
     }
 
-    /// Reads a datagram into each slot while there are any, and appends their sources and lengths to `arrived`.
+    /// Reads a datagram into each slot while there are any, and appends their sources and lengths
+    /// to `arrived`.
     pub(super) fn read<'a>(
         &mut self,
         socket: BorrowedFd<'_>,
@@ -65,8 +71,9 @@ impl Receiver {
                     Err(_) => lacks_room = true,
                 }
             }
-            // No datagram has a count until the first loss, and each has one after it. So this happens once, and the
-            // next datagram makes up for it.
+            // A control message did not fit into the shrunken headers, so allocate new ones. This
+            // happens once: the kernel attaches the counter to every datagram after the first drop.
+            // The counter is cumulative, so the next datagram makes up for the missed value.
             if lacks_room {
                 *kept = None;
             }
