@@ -1,4 +1,13 @@
-//! One connection: what it is for, how far it has come, and what moves it on. Knows nothing of other connections.
+//! The state machine of one non-blocking TCP connection.
+//!
+//! A connection has one purpose ([`Role`]). It carries *frames* (length-prefixed messages), or one
+//! *check* (a liveness probe and its response), or it is a *watch*, which stays idle and reveals a
+//! crash by closing. The event loop calls [`Connection::drive`] when the socket is ready. That
+//! reads, decrypts, delivers whole messages to the inbox, and writes what is queued.
+//!
+//! Deadlines stop a slow peer from tying up resources. But when the inbox is full, the connection
+//! is *held*: we stop reading and suspend its read deadline, because the delay is not the peer's
+//! fault.
 
 mod watch;
 
@@ -22,7 +31,7 @@ use crate::shared::Shared;
 use crate::socket;
 use crate::turn::Turn;
 
-/// The way out: what is written leaves sealed.
+/// A writer that encrypts into the stream, if the connection uses a key.
 struct Sealed<'a> {
     crypto: &'a mut StreamCrypto,
     stream: &'a TcpStream,
@@ -42,14 +51,14 @@ impl Write for Sealed<'_> {
     }
 }
 
-/// Where a connection stands after it was driven.
+/// The result of driving a connection that stays open.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Progress {
-    /// Waits for the kernel.
+    /// It waits for the socket to become ready.
     Waits,
-    /// Has more to do, the turn's budget is spent.
+    /// It has more to do, but this iteration's byte budget is spent.
     Again,
-    /// Is not read from until the reader has caught up.
+    /// Reading is paused until the inbox has room.
     Held,
 }
 
@@ -58,34 +67,36 @@ pub(crate) enum Progress {
 pub(crate) struct Connection {
     serial: usize,
     stream: TcpStream,
-    /// The other side, canonical.
+    /// The peer's address, with IPv4-mapped addresses converted to IPv4.
     pub(crate) peer: SocketAddr,
-    /// Whether the other side made it.
+    /// Whether the peer opened the connection.
     pub(crate) incoming: bool,
     pub(crate) role: Role,
     /// Not yet established.
     pub(crate) connecting: bool,
     crypto: StreamCrypto,
-    /// What the other side wrote, opened.
+    /// Received plaintext that has not been delivered yet.
     reader: Assembler,
     pub(crate) outbox: Outbox,
-    /// When the present stage must be over; means nothing for an established connection for frames.
+    /// The deadline of the current stage. An established frame connection ignores it.
     pub(crate) due: Timestamp,
     active_at: Timestamp,
-    /// Since when a frame, or the first frame of an incoming connection, is awaited.
+    /// When we started to wait for the rest of a frame, or for an incoming connection's first
+    /// frame.
     frame_awaited_since: Option<Timestamp>,
-    /// It carried a whole frame or a handshake for this member, or was made by this side.
+    /// Whether it is outgoing, or has delivered a whole frame or a valid watch handshake. New
+    /// connections can't evict it then.
     pub(crate) proven: bool,
-    /// Not read from because the reader is behind; its time to speak does not run.
+    /// Whether reading and its deadline are paused because the inbox is full.
     pub(crate) held: bool,
-    /// Stands in the queue of those that are to be driven.
+    /// Whether it is in the queue of ready connections.
     pub(crate) queued: bool,
     /// Its entry in the table of timers.
     pub(crate) timer: Option<Timestamp>,
 }
 
 impl Connection {
-    /// A connection that was accepted, if its role is [`Role::Fresh`], or is being made by this side.
+    /// Creates a connection. [`Role::Fresh`] makes it incoming, and any other value outgoing.
     pub(crate) fn new(
         serial: usize,
         stream: TcpStream,
@@ -122,33 +133,33 @@ impl Connection {
         }
     }
 
-    /// The stream, to be registered.
+    /// Returns the stream, for registration with the poller.
     pub(crate) fn stream_mut(&mut self) -> &mut TcpStream {
         &mut self.stream
     }
 
-    /// Whether the other side made it, and has proved the key.
+    /// Returns whether it is incoming and has authenticated with the cluster key.
     pub(crate) fn is_trusted(&self) -> bool {
         self.incoming && self.crypto.is_authentic()
     }
 
-    /// Bytes that wait for the rest of their frame, or for the reader.
+    /// Returns the number of bytes that were read but not yet delivered.
     pub(crate) fn buffered(&self) -> usize {
         self.reader.len() + self.crypto.pending()
     }
 
-    /// Memory that these take.
+    /// Returns the memory that the read buffers use.
     pub(crate) fn memory(&self) -> usize {
         self.reader.capacity() + self.crypto.pending()
     }
 
-    /// Which of several connections that buffer too much is closed first: one that has never brought a whole frame, and the one that has
-    /// taken longest over its present one.
+    /// Returns the sort key for eviction when memory is short. The lowest goes first: unproven
+    /// connections, and then the one that has spent longest on its current frame.
     pub(crate) fn merit(&self) -> (bool, Timestamp) {
         (self.proven, self.frame_awaited_since.unwrap_or(self.active_at))
     }
 
-    /// Counts its end.
+    /// Updates the counters for a connection that has closed.
     pub(crate) fn count_end(&self, end: &End, counters: &Counters) {
         if matches!(self.role, Role::Probe { .. } | Role::Watch { .. }) {
             return;
@@ -158,7 +169,9 @@ impl Connection {
         }
         let is_frames = matches!(self.role, Role::Frames);
         let is_awaited = !is_frames || self.frame_awaited_since.is_some();
-        if let Some(reason) = end.drop_reason(is_awaited).filter(|_| self.incoming) {
+        if self.incoming
+            && let Some(reason) = end.drop_reason(is_awaited)
+        {
             counters.dropped.add(reason);
         }
         // A part of a frame, or a frame that could not be delivered, is lost with it.
@@ -167,8 +180,10 @@ impl Connection {
         }
     }
 
-    /// Does what can be done without waiting: reads before it writes, so that a connection which the peer has
-    /// closed is noticed before a frame is entrusted to it.
+    /// Does all I/O that is possible without blocking. Returns `Err` if the connection must close.
+    ///
+    /// It reads first, so that it never writes a frame to a connection that the peer is known to
+    /// have closed.
     pub(crate) fn drive(&mut self, turn: &mut Turn, shared: &Shared) -> Result<Progress, End> {
         if self.connecting && !self.finish_connecting(turn.now)? {
             return Ok(Progress::Waits);
@@ -222,10 +237,10 @@ impl Connection {
         }
     }
 
-    /// Whether what it might bring can be delivered.
+    /// Returns whether the inbox has room for this connection's next message.
     fn has_room(&self, room: &Room) -> bool {
         match self.role {
-            // It brings a greeting, and without that nothing can be sent.
+            // Always read the encryption handshake, because sending depends on it.
             _ if self.crypto.is_awaiting_answer() => true,
             Role::Fresh | Role::Check(CheckStage::Reading) => room.for_check(),
             Role::Frames => room.for_frame(),
@@ -237,7 +252,7 @@ impl Connection {
         }
     }
 
-    /// The first byte tells what an incoming connection is for.
+    /// Reads the first byte of an incoming connection, which states its purpose.
     fn begin(&mut self, now: Timestamp) -> Result<(), End> {
         let Some(lead) = self.reader.take_byte() else { return Ok(()) };
         match lead {
@@ -254,7 +269,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Delivers what is whole, as far as there is room.
+    /// Processes the complete messages in the buffer, while the inbox has room.
     fn hand_over(&mut self, turn: &mut Turn, shared: &Shared) -> Result<(), End> {
         match &self.role {
             Role::Fresh => Ok(()),
@@ -327,7 +342,7 @@ impl Connection {
         Ok(written)
     }
 
-    /// When to look at it again if nothing happens.
+    /// Returns when [`Self::expire`] must next be called.
     pub(crate) fn deadline(&self, limits: &Limits) -> Timestamp {
         self.own_deadline(limits).min(self.outbox.deadline())
     }
@@ -338,7 +353,8 @@ impl Connection {
             Role::Fresh | Role::Check(CheckStage::Reading) if self.held => never,
             Role::Fresh | Role::Greeting | Role::Check(_) | Role::Probe { .. } => self.due,
             Role::Frames | Role::Watch { .. } if self.connecting => self.due,
-            // Nothing is written until the answer comes, so the kernel would never find out that the other host is gone.
+            // We write nothing until the handshake response arrives, so the kernel would never
+            // notice a vanished host.
             Role::Frames if self.crypto.is_awaiting_answer() => self.due,
             Role::Watch { handshake: Some(_), .. } => self.due,
             Role::Watch { .. } | Role::Watched { .. } => never,
@@ -352,30 +368,31 @@ impl Connection {
         }
     }
 
-    /// Takes back what is late; says whether the connection is over with it.
+    /// Fails the overdue frames. Returns a reason if the connection must close too.
     pub(crate) fn expire(&mut self, now: Timestamp, limits: &Limits) -> Option<End> {
         self.outbox.withdraw_late(now);
         if self.outbox.is_stuck(now) || self.own_deadline(limits) <= now {
             return Some(End::TimedOut);
         }
-        // Nobody waits for it any more: the next frame gets a fresh attempt instead of the kernel's slow repetition.
+        // Abandon a connection attempt that no frame waits for. The next frame then gets a new one,
+        // instead of the kernel's slow SYN retries.
         let useless = self.connecting && matches!(self.role, Role::Frames) && self.outbox.is_empty();
         useless.then_some(End::Finished)
     }
 
-    /// Tells the other side that another key is needed, as far as that goes without waiting.
+    /// Notifies the peer that its key was rejected, without blocking.
     pub(crate) fn refuse(&mut self) {
-        // Where it does not get through the other side tries again.
+        // If this is lost, the peer retries.
         let _ = self.stream.write(&[REFUSAL]);
     }
 
-    /// Whether it is protected by one of these keys, or not protected where these allow that. One that has not settled that yet still
-    /// has the old keys, and has to begin anew.
+    /// Returns whether `keys` allow this connection's key, or its lack of one. Returns `false`
+    /// before a key is chosen, because the connection would choose from the old keys.
     pub(crate) fn is_accepted_by(&self, keys: &KeyRing) -> bool {
         self.crypto.protection().is_some_and(|protection| keys.accepts(protection))
     }
 
-    /// The reader has caught up: its time to speak runs anew.
+    /// Resumes a held connection, and restarts its read deadline.
     pub(crate) fn release(&mut self, now: Timestamp, limits: &Limits) {
         self.held = false;
         self.frame_awaited_since = self.frame_awaited_since.map(|_| now);

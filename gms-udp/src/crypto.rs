@@ -1,4 +1,7 @@
-//! What protects the traffic of a cluster with a key. Pure: bytes go in and come out, and random numbers are arguments.
+//! Authenticated encryption (AES-256-GCM) of datagrams and streams under the shared cluster key.
+//!
+//! The submodules own no sockets and take their randomness as arguments, so tests can drive them
+//! directly.
 
 pub(crate) mod datagrams;
 pub(crate) mod stream;
@@ -6,7 +9,7 @@ mod window;
 
 use ring::aead::Nonce;
 
-/// Bytes that prove that a message is whole and comes from a holder of the key.
+/// Size of the authentication tag.
 const TAG_BYTES: usize = 16;
 
 /// The nonce of message number `count` under its key.
@@ -16,7 +19,7 @@ fn nonce(count: u64) -> Nonce {
     Nonce::assume_unique_for_key(bytes)
 }
 
-/// Random bytes of the system.
+/// Returns random bytes from the operating system.
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).expect("the system gave random bytes when the transport was bound");

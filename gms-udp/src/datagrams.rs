@@ -1,4 +1,8 @@
-//! Reading and sending datagrams: in batches, to the last one that the kernel has, without ever waiting.
+//! Receives and sends UDP datagrams in batches, without blocking.
+//!
+//! The event loop reads, timestamps and decrypts (opens) datagrams, and delivers them to the inbox.
+//! It responds by itself only to set up encryption, or to a peer that uses QUIC by mistake. Callers
+//! encrypt (seal) and send on their own thread.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,9 +25,10 @@ use crate::shared::{Sealed, Shared};
 use crate::socket;
 use crate::turn::Turn;
 
-/// One byte more than a datagram may have tells one that is too large from one that just fits.
+/// The extra byte distinguishes an oversized datagram from one that just fits.
 const BUFFER_BYTES: usize = WIRE_BYTES_MAX + 1;
-/// Messages share allocations of this size. One for each is slow, above all if another thread frees it.
+/// Messages share allocations of this size. One allocation per message is slow, especially if
+/// another thread frees it.
 const CHUNK_BYTES: usize = 4096;
 
 /// The receiving half of the datagram socket.
@@ -48,7 +53,8 @@ impl DatagramReader {
         }
     }
 
-    /// Reads until nothing is left or the turn's share is read; says whether more may be there.
+    /// Reads until the socket is empty or this iteration's quota is used. Returns whether more may
+    /// be waiting.
     pub(crate) fn read(&mut self, turn: &mut Turn, shared: &Shared) -> bool {
         let socket = shared.udp.read().unwrap_or_else(PoisonError::into_inner);
         let Some(socket) = socket.as_ref() else { return false };
@@ -68,12 +74,12 @@ impl DatagramReader {
                 Err(e) => match e.kind() {
                     io::ErrorKind::WouldBlock => return false,
                     io::ErrorKind::Interrupted
-                    // What became of an earlier datagram says nothing about the next.
+                    // These are ICMP errors for datagrams that we sent earlier, so keep reading.
                     | io::ErrorKind::ConnectionRefused
                     | io::ErrorKind::ConnectionReset
                     | io::ErrorKind::HostUnreachable
                     | io::ErrorKind::NetworkUnreachable => {}
-                    // The next arrival is announced by an event of its own.
+                    // It is safe to stop, because the next datagram raises a new event.
                     _ => {
                         tracing::debug!(error = %e, "reading datagrams failed");
                         return false;
@@ -84,7 +90,8 @@ impl DatagramReader {
         true
     }
 
-    /// Reads which datagrams found nobody; says whether more may be there.
+    /// Delivers ICMP "port unreachable" errors, which hint at a crash. Returns whether more may be
+    /// waiting.
     //= docs/protocol.md#fd-30
     #[cfg(target_os = "linux")]
     pub(crate) fn read_errors(&mut self, turn: &mut Turn, shared: &Shared) -> bool {
@@ -103,19 +110,19 @@ impl DatagramReader {
         true
     }
 
-    /// Other systems don't say it.
+    /// Does nothing, because only Linux has an error queue.
     #[cfg(not(target_os = "linux"))]
     pub(crate) const fn read_errors(&mut self, _turn: &mut Turn, _shared: &Shared) -> bool {
         false
     }
 }
 
-/// Turns the bytes of a datagram into an arrival, an answer or a drop.
+/// Decrypts each received datagram, and then delivers it, responds to it or drops it.
 #[derive(Debug)]
 struct Opener {
     /// The unused rest of the current chunk.
     chunk: BytesMut,
-    /// To processes that speak QUIC.
+    /// The rate limiter for responses to QUIC peers.
     answers: Answers,
 }
 
@@ -143,7 +150,7 @@ impl Opener {
         if let Some(answer) = strangers::answer_to_quic(received) {
             drop(DropReason::OtherTransport);
             if self.answers.take(received_at) {
-                // Whoever asked asks again if it does not get through.
+                // If this is lost, the peer retries.
                 let _ = socket.send_to(&answer, from);
             }
             return;
@@ -183,7 +190,8 @@ impl Opener {
     }
 }
 
-/// Hands `outgoing` to the kernel, counts what it does not take, and empties it. `None` when the socket is closed.
+/// Sends and clears `outgoing`, and counts the datagrams that fail. Returns `None` if the socket is
+/// closed.
 //= docs/protocol.md#fd-6
 pub(crate) fn send(shared: &Shared, outgoing: &mut Vec<Outgoing>) -> Option<()> {
     let socket = shared.udp.read().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,9 @@
-//! How a connection ends, and what whoever waits for it is told.
+//! The reasons why a TCP connection closes, and the result that each gives a waiting caller.
+//!
+//! The caller may be sending a frame (a message), probing a peer's liveness, or watching an idle
+//! connection for a crash. The failure detector treats `Refused` as evidence that the process is
+//! gone. So only `ECONNREFUSED` during the connect gives that result. A rejected key or a local
+//! error never does.
 
 use std::io;
 
@@ -15,25 +20,25 @@ use crate::keys::Protection;
 pub(crate) enum End {
     /// The peer closed it.
     Eof,
-    /// The system says so.
+    /// A socket call failed.
     Failed(io::Error),
-    /// Both its ends are here, on one port.
+    /// The socket connected to itself.
     ToItself,
-    /// The peer sent what no peer sends.
+    /// The peer violated the protocol.
     Malformed,
-    /// The peer uses another key, or none, and is to be told so.
+    /// The peer's key is unknown or missing, and we must notify it.
     OtherKey(Protection),
-    /// The peer says that this side uses another key, or another transport.
+    /// The peer rejected us for a configuration mismatch: another key or transport.
     Refused(Misfit),
-    /// Too slow, too long silent, or the time set for it is up.
+    /// A deadline or the idle timeout expired.
     TimedOut,
-    /// It made room for others, because there was too much of this.
+    /// It was evicted because this limit was reached.
     Displaced(DropReason),
     /// It served its purpose.
     Finished,
-    /// The peer closes in order.
+    /// The peer announced a graceful close.
     Goodbye,
-    /// The probe's answer.
+    /// A probe got this response.
     Answered(Bytes),
 }
 
@@ -54,8 +59,8 @@ impl From<StreamFault> for End {
 }
 
 impl End {
-    /// Why a peer's connection that ended so was dropped, if it was. `is_awaited` says whether the peer still had something to say:
-    /// one that nobody needs any more times out, too.
+    /// Returns the drop counter to increment for an incoming connection, if any. `is_awaited` means
+    /// that the peer still owed us data. Otherwise a timeout is just an idle close.
     pub(crate) fn drop_reason(&self, is_awaited: bool) -> Option<DropReason> {
         match self {
             Self::Displaced(reason) => Some(*reason),
@@ -66,12 +71,12 @@ impl End {
         }
     }
 
-    /// What a probe whose connection ended so reports.
+    /// Returns the result of a probe. `connecting` means that the connection was never established.
     //= docs/protocol.md#fd-21
     pub(crate) fn probe_reply(self, connecting: bool) -> ProbeReply {
         match self {
             Self::Answered(answer) => ProbeReply::Answer(answer),
-            // Somebody lives there, who can't say whether it is the one in question.
+            // A process listens there, but we can't verify that it is the probed member.
             Self::Malformed | Self::Refused(_) | Self::OtherKey(_) => ProbeReply::Garbage,
             Self::TimedOut => ProbeReply::TimedOut,
             Self::Eof => ProbeReply::Reset,
@@ -86,7 +91,7 @@ impl End {
         }
     }
 
-    /// What whoever holds a watch connection that ended so is told.
+    /// Returns the result of a watch.
     //= docs/protocol.md#fd-29
     pub(crate) fn watch_end(&self, connecting: bool) -> WatchEnd {
         match self {
@@ -103,7 +108,7 @@ impl End {
         }
     }
 
-    /// What a frame whose connection ended so reports.
+    /// Returns the error for a frame that was not sent.
     pub(crate) fn send_failure(&self, connecting: bool) -> SendFailure {
         match self {
             Self::TimedOut => SendFailure::TimedOut,

@@ -1,4 +1,4 @@
-//! Why a transport could not be opened.
+//! The errors of opening a transport, which binds a UDP socket and a TCP listener to the same port.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use thiserror::Error;
 pub enum Protocol {
     /// The socket for datagrams.
     Udp,
-    /// The listener for frames and checks.
+    /// The listener for reliable messages and liveness checks.
     Tcp,
 }
 

@@ -1,8 +1,12 @@
-//! The loop: it owns the listener and all connections and reads all that arrives. It begins on a thread of its own, and
-//! moves to that of a member.
+//! The mio event loop, which owns the listener and all connections, and does all reading.
 //!
-//! Each turn waits for events, a command or a deadline, does a bounded amount of each kind of work, and hands what
-//! arrived to the reader in one go. It never waits for a peer, a caller or the reader.
+//! Each iteration waits for a socket event, a command or a deadline. It then does a bounded amount
+//! of each kind of work, so that bulk traffic can't delay heartbeats. Finally it delivers all
+//! received messages to the inbox, where the protocol reads them. It never blocks on a peer, a
+//! caller or a full inbox.
+//!
+//! The loop starts on its own thread. When a cluster member starts on this transport, the loop
+//! moves to that member's thread (`event_loop/task.rs`).
 
 use std::io;
 use std::sync::Arc;
@@ -30,7 +34,7 @@ mod task;
 const WAKER: Token = Token(0);
 const UDP: Token = Token(1);
 const LISTENER: Token = Token(2);
-/// Connections have the tokens from here on.
+/// The first token for connections.
 const FIRST_CONNECTION: usize = 3;
 
 /// The state of the loop. Dropping it closes the transport.
@@ -44,15 +48,15 @@ pub(crate) struct EventLoop {
     streams: Streams,
     commands: Vec<Command>,
     turn: Turn,
-    /// Events come once: what was not worked off is remembered.
+    /// Events are edge-triggered, so these flags remember the sources that are not drained yet.
     datagrams_left: bool,
     errors_left: bool,
     accepts_left: bool,
-    /// Accepting rests until then.
+    /// When to resume accepting after an error.
     accept_again_at: Option<Timestamp>,
-    /// Connections that were held back can go on.
+    /// Whether connections that were paused by a full inbox can resume.
     resumes: bool,
-    /// Dropped last, also when the loop panics: only then is everything closed.
+    /// Must be the last field: it signals the end after all others are dropped, even in a panic.
     _ending: Ending,
 }
 
@@ -101,7 +105,8 @@ impl EventLoop {
         Arc::clone(&self.shared)
     }
 
-    /// Runs until the transport is closed, or a member wants the loop. Returns it in that case.
+    /// Runs until the transport closes. Returns the loop early if a member wants to run it on its
+    /// own thread.
     pub(crate) fn run(mut self) -> Option<Self> {
         while !self.shared.is_closing() {
             if self.shared.is_wanted() {
@@ -142,7 +147,7 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Whether the last turn left something undone, here or among the kernel's events.
+    /// Returns whether the last iteration left work undone, or may have left events in the kernel.
     fn has_work(&self) -> bool {
         self.resumes
             || self.datagrams_left
@@ -152,13 +157,13 @@ impl EventLoop {
             || self.events.iter().count() == EVENTS_PER_TURN
     }
 
-    /// Until when nothing needs to be done unless an event comes.
+    /// Returns when the next timer is due.
     fn deadline(&self) -> Timestamp {
         let accept_again_at = self.accept_again_at.unwrap_or(Timestamp::FAR_FUTURE);
         self.streams.deadline().min(accept_again_at).min(self.shared.misfits().due())
     }
 
-    /// One round of bounded work; says whether connections that were held back can go on.
+    /// Does one iteration's work. Returns whether paused connections can resume.
     fn take_turn(&mut self) -> bool {
         self.read_datagrams();
         self.turn.budget = STREAM_BYTES_PER_TURN;
@@ -173,7 +178,7 @@ impl EventLoop {
         }
         self.accept(now);
         self.streams.drive_ready(&mut self.turn);
-        // After reading: what arrived in time is not late.
+        // Check deadlines after reading, so that data which arrived in time does not time out.
         self.streams.handle_timeout(now);
         for (at, misfit) in self.shared.misfits().take_untold(now) {
             if self.turn.room.datagrams > 0 {
@@ -183,7 +188,7 @@ impl EventLoop {
         self.shared.inbox.deliver(&mut self.turn.arrived, self.streams.has_held())
     }
 
-    /// The first part of a turn.
+    /// Reads datagrams and ICMP errors, as the first part of an iteration.
     fn read_datagrams(&mut self) {
         self.turn.room = self.shared.inbox.room();
         if self.datagrams_left {
@@ -215,8 +220,8 @@ impl EventLoop {
                     io::ErrorKind::Interrupted
                     | io::ErrorKind::ConnectionAborted
                     | io::ErrorKind::ConnectionReset => {}
-                    // Out of descriptors or memory: the connection stays with the kernel, and asking again at once
-                    // would spin.
+                    // We are out of descriptors or memory. The connection stays in the backlog, so
+                    // an immediate retry would spin.
                     _ => {
                         tracing::warn!(error = %e, "accepting connections rests for a moment");
                         self.accept_again_at = Some(now + ACCEPT_PAUSE);
@@ -237,7 +242,7 @@ impl Drop for EventLoop {
     }
 }
 
-/// Tells everyone that the loop is over, when it is.
+/// A guard that signals the end of the loop to all callers when it is dropped.
 #[derive(Debug)]
 struct Ending(Arc<Shared>);
 
@@ -250,7 +255,7 @@ impl Drop for Ending {
             TransportError::Closed
         };
         shared.inbox.end(error);
-        // Whoever waits for one of these hears that it was not queued.
+        // Dropping the commands wakes their callers with a failure.
         drop(shared.close_commands());
         shared.close_udp();
         shared.ended.set();

@@ -1,7 +1,9 @@
-//! What somebody on the network can do who does not have the key: the code behind the fuzz targets `sealed` and `connection`.
+//! The fuzz targets `sealed` and `connection`, which test the encryption against a network attacker
+//! without the key.
 //!
-//! An input is a list of steps. Honest ends send messages. Everything else the attacker does: he keeps what is sent, and hands on
-//! what he likes, as often as he likes, changed or whole, to whom he likes.
+//! The input is a list of steps, in which two honest ends send messages. The attacker records them,
+//! and may drop, replay, corrupt or redirect them. In a step's first byte, bit 0 selects the end,
+//! bits 1 and 2 the action, and the rest mostly a length.
 
 use std::collections::BTreeSet;
 use std::io::IoSlice;
@@ -16,16 +18,17 @@ use crate::crypto::datagrams::{DatagramCrypto, Opened, Salt};
 use crate::crypto::stream::StreamCrypto;
 use crate::keys::testing::ring;
 
-/// Challenges that an end sends in a second. Time stands still here.
+/// The limit on challenges per second. The clock never advances here.
 const CHALLENGES: u32 = 64;
 /// Datagrams that the attacker keeps.
 const KEPT_MAX: usize = 256;
 
-/// Datagrams between two ends with one key.
+/// Fuzzes encrypted datagrams between two ends that share a key.
 ///
 /// # Panics
 ///
-/// An end takes a message that nobody sent, or takes one twice, or answers with more than it got.
+/// Panics if an end accepts a forged or replayed message, or responds with more bytes than it
+/// received.
 pub fn sealed(input: &[u8]) {
     let mut steps = Steps(input);
     let mut ends = [end(), end()];
@@ -69,11 +72,11 @@ pub fn sealed(input: &[u8]) {
     }
 }
 
-/// A connection between two ends with one key, and the attacker in between.
+/// Fuzzes an encrypted connection, with the attacker in the middle.
 ///
 /// # Panics
 ///
-/// An end reads what the other did not write, or keeps more than a record.
+/// Panics if an end reads bytes that the other did not write, or buffers more than one record.
 pub fn connection(input: &[u8]) {
     let mut steps = Steps(input);
     let keys = || ring(&[1]);
@@ -100,7 +103,8 @@ pub fn connection(input: &[u8]) {
         let mut bytes: Vec<u8> = wire[from].drain(..length).collect();
         let result = ends[to].read(&mut bytes, &mut heard[to]);
         while let Some(byte) = heard[to].take_byte() {
-            // The greeting names the purpose in clear. It counts with the first record, which does not open if it was changed.
+            // The first byte, the connection's purpose, travels in plaintext. Tampering with it
+            // only shows when the first record fails to decrypt.
             let is_purpose = read[to] == 0 && to == 1;
             assert!(is_purpose || wrote[from].get(read[to]) == Some(&byte), "read what nobody wrote");
             read[to] += 1;
@@ -109,7 +113,7 @@ pub fn connection(input: &[u8]) {
             return;
         }
         assert!(ends[to].pending() < 33 << 10, "an end keeps more than a record");
-        // An error says that the attacker's wire is full, which it never is.
+        // Writing to a `Vec` can't fail.
         ends[to].flush(&mut wire[to]).expect("memory takes everything");
     }
 }
@@ -124,7 +128,7 @@ fn end() -> DatagramCrypto {
     DatagramCrypto::new(ring(&[1]), draw, CHALLENGES)
 }
 
-/// The input, read from its front.
+/// A cursor over the fuzzer's input.
 struct Steps<'a>(&'a [u8]);
 
 impl<'a> Steps<'a> {

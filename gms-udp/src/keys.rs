@@ -1,4 +1,7 @@
-//! Cluster keys: who has one may speak to the members, and nobody else can read or change what they say.
+//! Cluster keys: the shared secrets that encrypt and authenticate traffic between members.
+//!
+//! Traffic keys are derived from a cluster key with HKDF. A member can hold several cluster keys in
+//! a [`KeyRing`], so operators can rotate them without downtime.
 
 mod file;
 
@@ -15,23 +18,23 @@ use zeroize::{Zeroize as _, Zeroizing};
 
 pub use file::{KeyError, KeyFault};
 
-/// What the text of a key begins with.
+/// The prefix of a key's text form.
 const PREFIX: &str = "gms-key-1:";
-/// The line for members without a key.
+/// The line in a key file that allows unencrypted traffic.
 const INSECURE: &str = "insecure";
 const SECRET_BYTES: usize = 32;
 
 /// A secret that all members of a cluster share.
 ///
-/// [`Display`](fmt::Display) and [`Debug`] show its fingerprint only. Its text is wiped after use. What stays in memory is what the
-/// transport needs in order to derive the keys of its peers.
+/// [`Display`](fmt::Display) and [`Debug`] show only its fingerprint. Its text is wiped after use,
+/// and only the state for deriving traffic keys stays in memory.
 #[derive(Clone)]
 pub struct Key {
     prk: Prk,
     fingerprint: Fingerprint,
 }
 
-/// A short name of a key, which says nothing of the key itself. It travels in clear.
+/// A short identifier of a key. It does not reveal the key, and is sent in plaintext.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Fingerprint(pub u16);
 
@@ -42,11 +45,11 @@ impl fmt::Display for Fingerprint {
 }
 
 impl Key {
-    /// The text of a new key, as a line of a key file.
+    /// Generates a key, and returns it as a line for a key file.
     ///
     /// # Errors
     ///
-    /// The system gives no random bytes.
+    /// Fails if the operating system provides no random bytes.
     pub fn generate() -> std::io::Result<Zeroizing<String>> {
         let mut secret = Zeroizing::new([0; SECRET_BYTES]);
         getrandom::fill(&mut *secret).map_err(std::io::Error::other)?;
@@ -66,7 +69,7 @@ impl Key {
         self.fingerprint
     }
 
-    /// The key of one purpose between two ends. Other labels give keys that have nothing in common.
+    /// Derives a traffic key. Different `info` labels give independent keys.
     //= docs/protocol.md#wr-3
     pub(crate) fn derive(&self, info: &[&[u8]]) -> LessSafeKey {
         LessSafeKey::new(UnboundKey::from(expand(&self.prk, info, &AES_256_GCM)))
@@ -98,7 +101,7 @@ impl fmt::Display for Key {
     }
 }
 
-/// The text is no key.
+/// The text is not a valid key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 #[error("not a key: write a line that `gms keygen` printed")]
 pub struct NotAKey;
@@ -117,7 +120,7 @@ impl FromStr for Key {
     }
 }
 
-/// What protects a message, or what a member is asked to accept.
+/// How a message is protected: with a particular key, or not at all.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Protection {
     /// No protection: anyone can read or forge the message.
@@ -137,21 +140,22 @@ impl fmt::Display for Protection {
 
 /// The keys of a member, in the order of its key file. The first one encrypts, all of them decrypt.
 ///
-/// One of them may be `insecure`, which means no key. So a running cluster gets its first key in the same way in which it changes keys.
+/// One of them may be `insecure`, which means no key. So a running cluster gets its first key in
+/// the same way in which it changes keys.
 #[derive(Clone, Debug)]
 pub struct KeyRing {
     entries: Vec<Option<Key>>,
 }
 
 impl Default for KeyRing {
-    /// No key: everything is sent in clear, and anyone is heard.
+    /// Returns a ring without keys, which sends plaintext and accepts it from anyone.
     fn default() -> Self {
         Self { entries: vec![None] }
     }
 }
 
 impl KeyRing {
-    /// What protects messages sent and accepted, in order.
+    /// Lists the ring's entries in order. The first is used for sending.
     pub fn protections(&self) -> Vec<Protection> {
         let protection = |entry: &Option<Key>| match entry {
             None => Protection::Insecure,
@@ -165,7 +169,7 @@ impl KeyRing {
         self.entries.first().and_then(Option::as_ref)
     }
 
-    /// The key of this name.
+    /// Returns the key with this fingerprint.
     pub(crate) fn find(&self, fingerprint: Fingerprint) -> Option<&Key> {
         self.entries.iter().flatten().find(|key| key.fingerprint == fingerprint)
     }
@@ -175,12 +179,12 @@ impl KeyRing {
         self.entries.iter().any(Option::is_some)
     }
 
-    /// Whether it has this key, or lets members speak without one.
+    /// Returns whether the ring accepts messages with this protection.
     pub(crate) fn accepts(&self, protection: Protection) -> bool {
         self.protections().contains(&protection)
     }
 
-    /// Whether members may speak without a key.
+    /// Returns whether the ring accepts plaintext.
     pub(crate) fn accepts_insecure(&self) -> bool {
         self.entries.iter().any(Option::is_none)
     }
@@ -192,19 +196,19 @@ impl From<Key> for KeyRing {
     }
 }
 
-/// Shared by all who seal and open.
+/// The key ring, shared by the datagram socket and all connections.
 pub(crate) type SharedRing = Arc<KeyRing>;
 
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod testing {
     use super::*;
 
-    /// A key of this number, always the same.
+    /// Returns the fixed test key number `n`.
     pub(crate) fn key(n: u8) -> Key {
         Key::new(&[n; SECRET_BYTES])
     }
 
-    /// A key file of these numbers; 0 stands for `insecure`.
+    /// Returns a ring of these test keys. 0 stands for `insecure`.
     pub(crate) fn ring(keys: &[u8]) -> SharedRing {
         Arc::new(KeyRing { entries: keys.iter().map(|n| (*n > 0).then(|| key(*n))).collect() })
     }

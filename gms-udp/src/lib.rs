@@ -1,16 +1,20 @@
 //! Transport for [`gms_core`] over plain UDP and TCP, on mio.
 //!
-//! One port number serves both: datagrams go over UDP, frames and checks over TCP, where the first byte of a
-//! connection tells what it is for (`F` frames, `C` one check, `W` a watch). Frames and checks are length-framed: four
-//! bytes, big-endian, then that many bytes. On a watch nothing follows but `G`, the goodbye of a transport that is
-//! closed in order: a process that dies says none. The transport moves bytes and holds no rule of the protocol; a check is
-//! handed to the reader and answered by nobody else.
+//! The transport only moves bytes, and leaves all protocol decisions to the core. Datagrams, such
+//! as heartbeats, go over UDP. TCP uses the same port number, and a connection's first byte states
+//! its purpose.
 //!
-//! One loop reads everything, stamps it, and hands it over in batches; datagrams are sent from the caller's thread. A
-//! member runs that loop on its own thread. Until then, a thread named `gms-udp` does. Nothing waits for a peer, and what a peer can take is bounded by [`Limits`].
+//! `F` carries *frames*, which are reliable messages. `C` carries one *check*, a liveness probe
+//! that the core itself must respond to. Both use a four-byte, big-endian length prefix. `W` opens
+//! a *watch*, an idle connection that reveals a crash by closing, and `P` opens one with a
+//! handshake. A graceful shutdown first sends `G` (goodbye) on each watch.
 //!
-//! Without a key nothing is encrypted or authenticated: whoever reaches the port is heard. With one ([`UdpBuilder::keys`]), only those
-//! who have it can read, write or change anything.
+//! One event loop reads and timestamps all messages, and delivers them in batches. It runs on a
+//! thread named `gms-udp` until a member moves it to its own. Callers send datagrams from their own
+//! threads. Nothing blocks on a peer, and [`Limits`] bounds the resources that peers can use.
+//!
+//! Without a key, traffic is neither encrypted nor authenticated, and anyone who reaches the port
+//! can join. With one ([`UdpBuilder::keys`]), only its holders can read, write or change messages.
 //!
 //! ```
 //! use gms_core::transport::{Outgoing, Transport};

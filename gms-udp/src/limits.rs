@@ -1,106 +1,120 @@
-//! Every bound that keeps a peer, known or not, from taking more than its share.
+//! Limits on the time, memory and connections that peers can use.
+//!
+//! A *frame* is a message over TCP, and a *check* is a liveness probe on its own connection.
+//! Received messages wait in the inbox for the *reader*, the protocol code that calls
+//! `Transport::receive`.
 
 use std::time::Duration;
 
 pub use gms_net::CHECK_BYTES_MAX;
 use gms_net::inbox::Room;
 
-/// Datagrams read in one turn of the loop before it looks at anything else.
+/// Datagrams read per iteration of the event loop.
 ///
-/// At 0.3 µs each a turn then spends about 0.1 ms on them; more would delay checks, fewer would wake the reader for
-/// less than a view's worth of heartbeats.
+/// At 0.3 µs each, they take about 0.1 ms. More would delay checks, and fewer would wake the reader
+/// several times for one round of heartbeats.
 pub(crate) const DATAGRAMS_PER_TURN: usize = 256;
 
-/// Turns on a member's thread before the protocol gets its own. They read 2 s of the heartbeats that a seed gets from a
-/// thousand members, so a seed that was held up does not take those for silent. A flood delays the protocol by 2 ms.
+/// Iterations before the loop yields to the protocol on a shared thread. They cover 2 s of
+/// heartbeats from a thousand members, so a member that was delayed does not mistake them for
+/// silent. A flood delays the protocol by 2 ms.
 #[cfg(unix)]
 pub(crate) const TURNS_IN_A_ROW: usize = 8;
 
-/// Errors read in one turn: a whole view of 128 that is gone takes two.
+/// ICMP errors read per iteration. Losing 128 members at once takes two iterations.
 #[cfg(target_os = "linux")]
 pub(crate) const ERRORS_PER_TURN: usize = 64;
 
-/// Bytes moved over all connections in one turn: about 0.3 ms of copying, so that heartbeats are stamped on time
-/// while whole views go by.
+/// Bytes moved over all connections per iteration. Copying them takes about 0.3 ms, so large frames
+/// hardly delay the timestamps of heartbeats.
 pub(crate) const STREAM_BYTES_PER_TURN: usize = 1 << 20;
 
-/// Bytes asked from one connection at a time, the size of the scratch buffer. Larger reads gain nothing measurable.
+/// Size of one read from a connection. Larger reads gain nothing measurable.
 pub(crate) const READ_BYTES: usize = 64 << 10;
 
-/// Connections accepted in one turn: about 10 µs each.
+/// Connections accepted per iteration, at about 10 µs each.
 pub(crate) const ACCEPTS_PER_TURN: usize = 64;
 
 /// Events taken from the kernel at a time.
 pub(crate) const EVENTS_PER_TURN: usize = 256;
 
-/// How long accepting rests when the system has no descriptor or memory for another connection. Long enough not to
-/// spin, short against any check.
+/// The pause in accepting when descriptors or memory run out. It avoids spinning, and is much
+/// shorter than a check's timeout.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Calls that wait for the loop's next turn, and the bytes that they carry. A member queues all frames of a view
-/// before that turn; each belongs to a caller that waits for it.
+/// Maximum number of commands queued for the loop, each with a waiting caller. A member queues a
+/// new membership view for all peers at once.
 pub(crate) const COMMANDS_MAX: usize = 8192;
-/// See [`COMMANDS_MAX`]; as much as a member has on its way at most.
+/// Maximum bytes in queued commands, which is the most that a member has in flight.
 pub(crate) const COMMAND_BYTES_MAX: usize = 256 << 20;
 
-/// Connections made by this process that are open at once: frames to and checks of every member of the largest
-/// views, twice.
+/// Maximum number of outgoing connections: twice what frames and checks to every member of the
+/// largest cluster need.
 pub(crate) const OUTGOING_MAX: usize = 4096;
 
-/// Bounds on connections and queues. The defaults are right for almost everybody.
+/// Limits on connections and queues. The defaults suit almost all clusters.
+///
+/// The *reader* is the caller of `Transport::receive`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Incoming connections that have not proved the key. Default 1024. Together with those that have, they never
-    /// take more than half of the descriptors that the process may open.
+    /// Maximum number of unauthenticated incoming connections. Default 1024. Together with
+    /// authenticated ones, they never take more than half of the process's file descriptors.
     ///
-    /// At the bound the oldest connection that has not yet brought a whole frame makes room; where there is
-    /// none, the new one is closed. Too small: members of large views without a key are turned away.
+    /// At the limit, a new connection evicts the oldest one that has not delivered a whole frame,
+    /// or else is closed. Without a key, too low a limit rejects members of large clusters.
     pub incoming: usize,
-    /// Incoming connections at once from one address, same rule. Default 256: a view of 128 members that all live
-    /// on one host, each with a connection for frames and one for a check. Too large: one host can take all of
-    /// [`incoming`](Self::incoming).
+    /// The same limit for one IP address. Default 256, enough for 128 members on one host with two
+    /// connections each. If it is too high, one host can use up [`incoming`](Self::incoming).
     pub incoming_per_source: usize,
-    /// Handshake timeout: the time for a new connection to state its purpose and send any check request. It
-    /// also limits sending a check's answer. Default 5 s, the default member timeout.
+    /// Handshake timeout: the time for a new connection to state its purpose and send any check
+    /// request. It also limits sending a check's response. Default 5 s, the default member timeout.
+    #[doc(alias = "handshake_timeout")]
     pub first_words: Duration,
-    /// Time from the first byte of a frame to its last. Default 10 s: the largest frame at 0.4 MB/s.
+    /// Time from the first byte of a frame to its last. Default 10 s: the largest frame at 0.4
+    /// MB/s.
     pub half_frame: Duration,
-    /// Time for a check's question to be answered by the reader. Default 30 s: longer than the final check of
-    /// every profile; an answer after that is of no use to anyone.
+    /// Time for the reader to respond to a check. Default 30 s, which is longer than the prober
+    /// waits in any timing profile.
     pub unanswered_check: Duration,
-    /// Time for a connection for frames to be established. Default 3 s: two lost packets are made up for, and
-    /// after that a fresh attempt comes sooner than the kernel's next repetition.
+    /// Connect timeout for frame connections. Default 3 s, which allows for two lost packets. After
+    /// that, a new attempt is faster than the kernel's next retransmission.
     pub connect: Duration,
-    /// Idle timeout of a connection for frames. Default 60 s. The accepting side waits 1.5 times as long, so
-    /// that the side that might write closes first and no frame is lost.
+    /// Idle timeout of a connection for frames. Default 60 s. The accepting side waits 1.5 times as
+    /// long, so that the side that might write closes first and no frame is lost.
     pub idle: Duration,
-    /// Memory for what all connections together have read, but not delivered, because the rest of a frame is missing or the reader is behind.
-    /// Default 64 MiB: at least 8 of the largest frames, or what each of 1024 connections reads at a time. Beyond, the connection that has brought
-    /// least for longest is closed. Too small: views that arrive from many members at once are sent again.
+    /// Memory for partial and undelivered frames on all connections. Default 64 MiB: at least 8 of
+    /// the largest frames, or one read on each of 1024 connections.
+    ///
+    /// Above it, the transport closes the slowest connections, starting with those that never
+    /// delivered a frame. Too low a limit forces resends when many members send large frames at
+    /// once.
     pub buffered_bytes: usize,
-    /// Answers in one second to processes that have not shown a key. Default 4096: one to each member of the largest
-    /// views after a restart. Beyond, they get none and ask again. No answer is longer than what it answers.
+    /// Responses per second to unauthenticated peers. Default 4096, enough for every member of the
+    /// largest cluster after a restart. Peers over the limit retry. No response is longer than its
+    /// request.
     pub answers_per_second: u32,
     /// Frames queued on one connection. Default 1024.
     pub queue_frames: usize,
-    /// Bytes queued on one connection. Default 16 MiB: four of the largest frames. One frame always fits.
+    /// Bytes queued on one connection. Default 16 MiB: four of the largest frames. One frame always
+    /// fits.
     pub queue_bytes: usize,
-    /// Datagrams that wait for the reader. Default 16 384, at most 20 MB: what a second of a view of a thousand
-    /// brings. Beyond, the newest are dropped: the oldest tell more about who lives and cost less to keep.
+    /// Datagrams that wait for the reader. Default 16 384 (at most 20 MB), a second's traffic among
+    /// a thousand members. At the limit, new ones are dropped: the old ones say more about who is
+    /// alive, and are cheaper to keep.
     pub inbox_datagrams: usize,
-    /// Checks that wait for the reader. Default 1024, as many as there are incoming connections. Beyond,
-    /// connections that might bring one are not read from.
+    /// Checks that wait for the reader. Default 1024, one per incoming connection. At the limit,
+    /// reading pauses on connections that might carry a check.
     pub inbox_checks: usize,
-    /// Frames that wait for the reader. Default 4096. Beyond, connections for frames are not read from.
+    /// Frames that wait for the reader. Default 4096. At the limit, reading frames pauses.
     pub inbox_frames: usize,
-    /// Bytes of frames that wait for the reader. Default 32 MiB. Beyond, connections for frames are not read
-    /// from.
+    /// Bytes of frames that wait for the reader. Default 32 MiB. At the limit, reading frames
+    /// pauses.
     pub inbox_bytes: usize,
 }
 
 impl Limits {
-    /// What may wait for the reader.
+    /// Returns the capacity of the inbox.
     pub(crate) fn room(&self) -> Room {
         Room {
             datagrams: self.inbox_datagrams,

@@ -1,4 +1,8 @@
-//! Who can't be talked to, and telling the reader of them.
+//! Tracks peers with a configuration mismatch ([`Misfit`]), such as another key or transport.
+//!
+//! The event loop reports them to the protocol, so that a failed join can name its cause. If a peer
+//! rejects our TCP connection, our next message to it also fails with that cause. A mismatched
+//! datagram is only reported, because its source address may be forged.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -8,30 +12,30 @@ use std::time::Duration;
 use gms_core::Timestamp;
 use gms_core::transport::{Misfit, SendFailure};
 
-/// Addresses kept at once: more than there are seeds.
+/// Maximum number of tracked addresses, which is more than a cluster has seeds.
 const MISFITS_MAX: usize = 64;
-/// Least time between two times at which the reader is told: strangers decide how much there is to tell.
+/// Minimum time between reports, so that a hostile peer can't flood the protocol.
 const TOLD_EVERY: Duration = Duration::from_millis(200);
 
-/// Why processes can't be talked to, by address.
+/// Configuration mismatches, by peer address.
 #[derive(Debug, Default)]
 pub(crate) struct Misfits {
-    /// As a process itself said on a connection. Each explains why the next frame to it fails.
+    /// Rejections that peers sent on our connections. Each fails the next message to that peer.
     refusals: BTreeMap<SocketAddr, Misfit>,
-    /// What the reader was not told yet. Of datagrams, which anybody can forge, there is nothing else.
+    /// Mismatches that have yet to be reported to the protocol.
     untold: BTreeMap<SocketAddr, Misfit>,
     told_at: Timestamp,
 }
 
 impl Misfits {
-    /// A datagram from this address can't be understood.
+    /// Records a mismatch in unauthenticated traffic from this address.
     pub(crate) fn note_datagram(&mut self, from: SocketAddr, misfit: Misfit) {
         if self.untold.len() < MISFITS_MAX {
             self.untold.insert(from, misfit);
         }
     }
 
-    /// This address refused a connection's first words.
+    /// Records that this address rejected our handshake.
     pub(crate) fn note_refusal(&mut self, addr: SocketAddr, misfit: Misfit) {
         for known in [&mut self.refusals, &mut self.untold] {
             if known.len() >= MISFITS_MAX {
@@ -41,18 +45,19 @@ impl Misfits {
         }
     }
 
-    /// Whether this address refused what was sent there before. The sender can't know: the refusal comes after the frame left.
+    /// Takes the rejection of an earlier message to `addr`, if any. A rejection can arrive after
+    /// that send has already returned success.
     pub(crate) fn take_refusal(&mut self, addr: SocketAddr) -> Option<SendFailure> {
-        // Once: another process may be there the next time.
+        // Use it only once, because another process may be at that address next time.
         self.refusals.remove(&addr).map(SendFailure::Misfit)
     }
 
-    /// When there is something to tell.
+    /// Returns when the next report is due.
     pub(crate) fn due(&self) -> Timestamp {
         if self.untold.is_empty() { Timestamp::FAR_FUTURE } else { self.told_at + TOLD_EVERY }
     }
 
-    /// What the reader is to be told now.
+    /// Takes the mismatches to report, or none if no report is due.
     pub(crate) fn take_untold(&mut self, now: Timestamp) -> BTreeMap<SocketAddr, Misfit> {
         if now < self.due() {
             return BTreeMap::new();

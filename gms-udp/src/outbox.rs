@@ -1,4 +1,8 @@
-//! Frames that wait to be written on one connection.
+//! The bounded send queue of one TCP connection.
+//!
+//! It writes frames (length-prefixed messages) without blocking, and reports each result to the
+//! sender. A frame that expires or is cancelled can be withdrawn until its first byte is written.
+//! After that, it must be finished or the connection closed.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, Write};
@@ -11,19 +15,20 @@ use tokio::sync::oneshot;
 use crate::frames::{self, HEAD_BYTES};
 use crate::limits::Limits;
 
-/// A frame on its way out. Whoever waits for it hears of its fate exactly once.
+/// A queued frame. Its sender gets exactly one result.
 #[derive(Debug)]
 pub(crate) struct Queued {
     head: [u8; HEAD_BYTES],
     bytes: Bytes,
     deadline: Timestamp,
     done: Option<oneshot::Sender<Result<(), SendFailure>>>,
-    /// It was on a connection that broke before its first byte.
+    /// Whether it was already moved here from a broken connection. A frame gets one retry.
     pub(crate) retried: bool,
 }
 
 impl Queued {
-    /// A frame whose fate `done` hears; `None` if it is empty or longer than `max`.
+    /// Creates a frame whose result goes to `done`. Returns `None` if it is empty or longer than
+    /// `max`.
     pub(crate) fn new(
         bytes: Bytes,
         max: usize,
@@ -39,10 +44,10 @@ impl Queued {
         self.bytes.len()
     }
 
-    /// Reports its fate.
+    /// Reports the result to the sender.
     pub(crate) fn settle(self, result: Result<(), SendFailure>) {
         if let Some(done) = self.done {
-            // Whoever asked may have stopped waiting.
+            // The caller may have stopped waiting.
             let _ = done.send(result);
         }
     }
@@ -52,14 +57,14 @@ impl Queued {
     }
 }
 
-/// What [`Outbox::write`] came to.
+/// The reason why [`Outbox::write`] stopped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Written {
     /// Nothing is left.
     All,
     /// The kernel takes no more for the moment.
     Blocked,
-    /// The turn's budget is spent.
+    /// The byte budget of this event loop iteration is spent.
     BudgetSpent,
 }
 
@@ -68,21 +73,21 @@ pub(crate) enum Written {
 pub(crate) struct Outbox {
     /// The byte that says what the connection is for, until it is written.
     lead: Option<u8>,
-    /// The lead goes out alone, no frame will follow.
+    /// Whether to write `lead` without waiting for a frame.
     alone: bool,
     queue: VecDeque<Queued>,
-    /// Bytes of the first frame, its length included, that the kernel has.
+    /// How many bytes of the first frame were written, including its length prefix.
     begun: usize,
     bytes: usize,
 }
 
 impl Outbox {
-    /// An outbox whose connection begins with `lead`.
+    /// Creates an outbox that writes `lead` before its first frame.
     pub(crate) fn with_lead(lead: u8) -> Self {
         Self { lead: Some(lead), ..Self::default() }
     }
 
-    /// An outbox of which nothing but `lead` ever goes out.
+    /// Creates an outbox that writes only `lead`.
     pub(crate) fn with_lead_alone(lead: u8) -> Self {
         Self { lead: Some(lead), alone: true, ..Self::default() }
     }
@@ -91,7 +96,8 @@ impl Outbox {
         self.queue.is_empty()
     }
 
-    /// Queues a frame, or gives it back when the queue is full. One frame always fits an empty queue.
+    /// Queues a frame, or gives it back when the queue is full. One frame always fits an empty
+    /// queue.
     pub(crate) fn push(&mut self, frame: Queued, limits: &Limits) -> Result<(), Queued> {
         let fits = self.queue.len() < limits.queue_frames && self.bytes + frame.len() <= limits.queue_bytes;
         if !fits && !self.queue.is_empty() {
@@ -107,12 +113,12 @@ impl Outbox {
         self.queue.iter().map(|f| f.deadline).min().unwrap_or(Timestamp::FAR_FUTURE)
     }
 
-    /// Whether the first frame's bytes are partly with the kernel and its time is up.
+    /// Returns whether a partly written frame has missed its deadline.
     pub(crate) fn is_stuck(&self, now: Timestamp) -> bool {
         self.begun > 0 && self.queue.front().is_some_and(|f| f.deadline <= now)
     }
 
-    /// Takes out the frames whose time is up; one that has begun stays, half a frame can't be taken back.
+    /// Fails and removes the expired frames, except one that is partly written.
     pub(crate) fn withdraw_late(&mut self, now: Timestamp) {
         let mut kept = VecDeque::with_capacity(self.queue.len());
         for (i, frame) in self.queue.drain(..).enumerate() {
@@ -126,8 +132,8 @@ impl Outbox {
         self.queue = kept;
     }
 
-    /// Writes until all is out, the kernel takes no more, or `budget` is spent. `on_sent` is called for each frame
-    /// that is out, before its owner hears of it.
+    /// Writes until the queue is empty, the socket would block, or `budget` is spent. Calls
+    /// `on_sent` for each finished frame, before its sender gets the result.
     pub(crate) fn write(
         &mut self,
         mut to: impl Write,
@@ -170,7 +176,7 @@ impl Outbox {
         }
     }
 
-    /// Takes out everything: the frame that had begun, if any, and those that had not.
+    /// Empties the queue. Returns the partly written frame, if any, and the unwritten ones.
     pub(crate) fn take_apart(&mut self) -> (Option<Queued>, Vec<Queued>) {
         let begun = if self.begun > 0 { self.pop() } else { None };
         self.begun = 0;

@@ -1,4 +1,8 @@
-//! What a connection is for, and the bytes that say so.
+//! The purposes of a TCP connection, and the first (lead) byte that announces each.
+//!
+//! A connection carries *frames* (length-prefixed messages), or one *check* (a liveness probe and
+//! its response). Or it is a *watch*, which stays idle until the peer's kernel closes it after a
+//! crash.
 
 use gms_core::MemberId;
 use gms_core::transport::{NoProof, ProbeReply, WatchReport};
@@ -7,36 +11,38 @@ use tokio::sync::oneshot;
 
 /// First byte of a connection that carries frames.
 pub(crate) const LEAD_FRAMES: u8 = b'F';
-/// First byte of a connection that asks one question.
+/// First byte of a check.
 pub(crate) const LEAD_CHECK: u8 = b'C';
 
-/// First byte of a connection that is only held, so that its end tells of the other process's death.
+/// First byte of a watch without a handshake. Its closing only hints at a crash.
 pub(crate) const LEAD_WATCH: u8 = b'W';
-/// The same with a handshake, so that its end can be proof.
+/// First byte of a watch whose handshake identifies the peer, so that its closing can prove a
+/// crash.
 pub(crate) const LEAD_PROOF: u8 = b'P';
-/// What an orderly close says on it.
+/// Sent on a watch before a graceful close.
 pub(crate) const GOODBYE: u8 = b'G';
 
 /// What a connection is for.
 #[derive(Debug)]
 pub(crate) enum Role {
-    /// Accepted, has not said what it wants.
+    /// Incoming, and the first byte has not arrived yet.
     Fresh,
     /// Carries frames both ways.
     Frames,
-    /// Accepted, a check.
+    /// An incoming check.
     Check(CheckStage),
-    /// Made by this side for one question.
+    /// An outgoing check.
     Probe { id: u64, done: Option<oneshot::Sender<ProbeReply>> },
-    /// Made by this side, held until it ends. It has a `handshake` until the answer is there.
+    /// An outgoing watch. `handshake` is cleared when the response arrives.
     Watch { id: u64, handshake: Option<Handshake>, done: Option<oneshot::Sender<WatchReport>> },
-    /// Accepted, a watch connection whose question is not whole yet.
+    /// An incoming watch whose handshake request is still incomplete.
     Greeting,
-    /// Accepted, held by the other side.
+    /// An established incoming watch. The guard resets it on drop, so that closing does not prove a
+    /// crash.
     Watched { _guard: Option<ResetOnDrop> },
 }
 
-/// A watcher's handshake that has no answer yet.
+/// A watcher's handshake that waits for its response.
 #[derive(Debug)]
 pub(crate) struct Handshake {
     pub(crate) member: MemberId,
@@ -44,7 +50,7 @@ pub(crate) struct Handshake {
 }
 
 impl Role {
-    /// What a connection made for it begins with.
+    /// Returns the first byte of a connection with this purpose.
     pub(crate) const fn lead(&self) -> u8 {
         match self {
             Self::Frames => LEAD_FRAMES,
@@ -55,13 +61,13 @@ impl Role {
     }
 }
 
-/// How far an incoming check has come.
+/// The progress of an incoming check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum CheckStage {
-    /// The question is not whole yet.
+    /// The request is still incomplete.
     Reading,
-    /// The reader has the question.
+    /// The request was delivered to the protocol, which must respond.
     Asked,
-    /// The answer is being written.
+    /// The response is being written.
     Answering,
 }

@@ -1,4 +1,7 @@
-//! What the loop and the callers share: the queues between them, the datagram socket, the end.
+//! The state that the event loop shares with the threads that call the transport.
+//!
+//! Only the loop touches TCP connections, so callers queue a [`Command`] and wake it. Received
+//! messages come back through the inbox. Callers send datagrams directly on the UDP socket.
 
 use std::mem;
 use std::net::SocketAddr;
@@ -26,12 +29,12 @@ use crate::misfits::Misfits;
 use crate::outbox::Queued;
 use crate::role::Handshake;
 
-/// Something that a caller wants from the loop.
+/// A caller's request to the event loop.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// Write a frame.
+    /// Send a frame, a message over TCP.
     SendFrame { to: Destination, frame: Queued },
-    /// Make a fresh connection and ask.
+    /// Send a liveness check on a new connection.
     StartProbe {
         id: u64,
         address: SocketAddr,
@@ -39,16 +42,16 @@ pub(crate) enum Command {
         deadline: Timestamp,
         done: oneshot::Sender<ProbeReply>,
     },
-    /// Make a connection and hold it until it ends.
+    /// Open a watch, an idle connection that closes if the peer crashes.
     StartWatch {
         id: u64,
         address: SocketAddr,
         handshake: Option<Handshake>,
         done: oneshot::Sender<WatchReport>,
     },
-    /// Nobody waits for that probe or watch any more.
+    /// Cancel a probe or watch.
     Stop { id: u64 },
-    /// Answer a check.
+    /// Respond to a peer's liveness check.
     AnswerCheck { handle: CheckHandle, answer: Bytes },
     /// Use these keys, and close the connections that they do not accept.
     SetKeys(SharedRing),
@@ -74,7 +77,8 @@ struct Commands {
     closed: bool,
 }
 
-/// One batch of datagrams as it goes on the wire. The transport keeps it for its memory.
+/// A reusable buffer for one batch of encoded datagrams, with the destination and byte range of
+/// each.
 #[derive(Debug, Default)]
 pub(crate) struct Sealed {
     pub(crate) bytes: Vec<u8>,
@@ -88,14 +92,16 @@ pub(crate) struct Shared {
     pub(crate) inbox: Inbox,
     pub(crate) limits: Limits,
     pub(crate) responder: Responder,
-    /// Callers send on it themselves: a hop to another thread costs 70 µs, a send 1 µs. Empty once closed.
+    /// The UDP socket, or `None` once closed. Callers send directly, because a send costs 1 µs and
+    /// a hop to another thread 70 µs.
     pub(crate) udp: RwLock<Option<UdpSocket>>,
-    /// IPv4 travels mapped over the datagram socket.
+    /// Whether the UDP socket is dual-stack, and needs IPv4-mapped addresses.
     pub(crate) mapped: bool,
     pub(crate) sealed: Mutex<Sealed>,
     commands: Mutex<Commands>,
     waker: Waker,
     closing: AtomicBool,
+    /// Whether a member has asked to run the loop on its own thread.
     wanted: AtomicBool,
     pub(crate) ended: Ended,
     ids: AtomicU64,
@@ -138,13 +144,14 @@ impl Shared {
         }
     }
 
-    /// Seals and opens datagrams.
+    /// Locks the encryption state for datagrams.
     pub(crate) fn datagram_crypto(&self) -> MutexGuard<'_, DatagramCrypto> {
-        // Every change under the lock is complete when a panic could strike, so the state is sound.
+        // No panic can leave an update half done, so poisoning is harmless.
         self.datagram_crypto.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Why a frame to this address failed: where somebody refuses to talk, that is the reason.
+    /// Replaces a generic send failure with the peer's rejection of our key or transport, if there
+    /// was one.
     pub(crate) fn why_failed(&self, addr: SocketAddr, failure: SendFailure) -> SendFailure {
         if !matches!(failure, SendFailure::Refused | SendFailure::Broken | SendFailure::TimedOut) {
             return failure;
@@ -152,14 +159,14 @@ impl Shared {
         self.misfits().take_refusal(addr).unwrap_or(failure)
     }
 
-    /// Tells the operator of a process that uses another key than this one.
+    /// Records and logs that `peer` uses a different key.
     pub(crate) fn note_other_key(&self, now: Timestamp, peer: SocketAddr, theirs: Protection) {
         self.misfits().note_datagram(peer, Misfit::Key);
         let has_key = self.datagram_crypto().keys().has_key();
         self.reports.other_key(now, peer, theirs, has_key);
     }
 
-    /// Who can't be talked to.
+    /// Locks the table of peers with a configuration mismatch.
     pub(crate) fn misfits(&self) -> MutexGuard<'_, Misfits> {
         self.misfits.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -168,15 +175,17 @@ impl Shared {
         self.commands.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A number that no other probe or watch of this transport has.
+    /// Returns a unique id for a probe or watch.
     pub(crate) fn draw_id(&self) -> u64 {
         self.ids.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Queues a command and wakes the loop; gives it back when the queue is full or the loop has ended.
+    /// Queues a command and wakes the loop; gives it back when the queue is full or the loop has
+    /// ended.
     pub(crate) fn push(&self, command: Command) -> Result<(), Command> {
         let mut commands = self.commands();
-        // A stop is always taken: there is at most one for each start, and starts are bounded. Keys change when a person says so.
+        // Two commands bypass the limit. There is at most one stop per start, and starts are
+        // bounded. Only an operator changes keys.
         let bounded = !matches!(command, Command::Stop { .. } | Command::SetKeys(_));
         let full = commands.queue.len() >= COMMANDS_MAX || commands.bytes >= COMMAND_BYTES_MAX;
         if commands.closed || (bounded && full) {
@@ -186,7 +195,7 @@ impl Shared {
         commands.queue.push(command);
         let first = commands.queue.len() == 1;
         drop(commands);
-        // Later ones are seen in the same turn as the first.
+        // One wake-up is enough, because the loop takes the whole queue.
         if first {
             self.wake();
         }
@@ -201,7 +210,7 @@ impl Shared {
         mem::swap(&mut commands.queue, into);
     }
 
-    /// Takes no more commands; returns those that were queued.
+    /// Closes the command queue, and returns its contents.
     pub(crate) fn close_commands(&self) -> Vec<Command> {
         let mut commands = self.commands();
         commands.closed = true;
@@ -223,7 +232,7 @@ impl Shared {
         self.closing.load(Ordering::Acquire)
     }
 
-    /// Asks the loop's thread to give the loop up.
+    /// Asks the transport's thread to exit and return the loop, so that a member can run it.
     #[cfg(unix)]
     pub(crate) fn ask_for_loop(&self) {
         self.wanted.store(true, Ordering::Release);
@@ -240,7 +249,7 @@ impl Shared {
     }
 }
 
-/// Least time between two warnings: strangers decide how often there is a reason.
+/// Minimum time between warnings, so that a hostile peer can't flood the log.
 const SAID_EVERY: Duration = Duration::from_secs(10);
 
 /// When the last warning was logged.
@@ -248,7 +257,8 @@ const SAID_EVERY: Duration = Duration::from_secs(10);
 pub(crate) struct Reports(Mutex<Option<Timestamp>>);
 
 impl Reports {
-    /// Warns that whoever is at `peer` uses another key than this member, which has keys if `has_key`.
+    /// Logs a rate-limited warning that `peer` uses a different key. `has_key` is whether this
+    /// member has any.
     pub(crate) fn other_key(&self, now: Timestamp, peer: SocketAddr, theirs: Protection, has_key: bool) {
         let mut said_at = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if said_at.is_none_or(|at| now.since(at) >= SAID_EVERY) {

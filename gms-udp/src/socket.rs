@@ -1,4 +1,5 @@
-//! Opening the two sockets: one port number for both, and what a connection is told.
+//! Binds the UDP socket and the TCP listener to one port number, and sets the options of TCP
+//! connections.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,18 +12,21 @@ use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 
 use crate::error::{BindError, Protocol};
 
-/// Connections that the kernel may accept ahead of the loop: a burst of one from each member of a large view.
+/// Connections that the kernel may accept ahead of the loop: a burst of one from each member of a
+/// large view.
 const BACKLOG: i32 = 1024;
 
-/// How often another port is drawn when port 0 was asked for and the drawn one is taken over the other protocol.
-/// Even with half of all ports taken, all tries fail once in four thousand million.
+/// Attempts to find a port that is free for both protocols, if the caller asked for port 0. Even
+/// with half of all ports taken, they all fail only once in four billion.
 const PORT_TRIES: u32 = 32;
 
-/// How long sent bytes may stay unacknowledged before a connection is given up. Without it a connection that went
-/// through a partition retries ever more rarely, for up to 15 minutes, while a fresh one would work at once.
+/// How long sent bytes may stay unacknowledged before a connection is given up. Without it a
+/// connection that went through a partition retries ever more rarely, for up to 15 minutes, while a
+/// fresh one would work at once.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(5);
 
-/// How long a watch of this process may be silent before its kernel asks. It costs two small packets.
+/// Idle time before a TCP keepalive probe on a watch, the connection that a peer holds to detect
+/// our crash. A probe costs two small packets.
 const WATCH_ASKED_AFTER: Duration = Duration::from_secs(60);
 
 /// Both sockets, bound to one port.
@@ -54,7 +58,7 @@ pub(crate) fn bind(
                 let (udp, tcp) = (UdpSocket::from_std(udp.into()), TcpListener::from_std(tcp.into()));
                 return Ok(Sockets { udp, tcp, addr: bound, mapped });
             }
-            // The socket is kept so that the next try draws another port.
+            // Keep the socket open, so that the next attempt gets another port.
             Err(e) if e.kind() == io::ErrorKind::AddrInUse && addr.port() == 0 => failed.push(udp),
             Err(e) => return Err(BindError::from_io(bound, Protocol::Tcp, &e)),
         }
@@ -65,8 +69,8 @@ pub(crate) fn bind(
 fn bind_tcp(addr: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
     prepare(&socket, addr)?;
-    // A restart must not wait for connections of the last run that linger in TIME_WAIT. (On Windows the option
-    // means something else: it would let a second process take the port.)
+    // A restart must not wait for connections of the last run that linger in TIME_WAIT. (On Windows
+    // the option means something else: it would let a second process take the port.)
     #[cfg(not(windows))]
     socket.set_reuse_address(true)?;
     socket.bind(&addr.into())?;
@@ -74,13 +78,13 @@ fn bind_tcp(addr: SocketAddr) -> io::Result<Socket> {
     Ok(socket)
 }
 
-/// Sends at once what is written. Not needed for correctness, so a failure is not reported.
+/// Disables Nagle's algorithm. Correctness does not depend on that, so errors are ignored.
 pub(crate) fn set_prompt(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
 }
 
-/// Gives a connection up when the peer acknowledges nothing for a while, where the system can do that. Not for
-/// probes: theirs is the deadline that the caller sets.
+/// Sets `TCP_USER_TIMEOUT` where it exists. Outgoing liveness probes don't use it, because their
+/// caller sets the deadline.
 pub(crate) fn bound_silence(stream: &TcpStream) {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     let _ = SockRef::from(stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX));
@@ -88,14 +92,15 @@ pub(crate) fn bound_silence(stream: &TcpStream) {
     let _ = (SockRef::from(stream), UNACKNOWLEDGED_MAX);
 }
 
-/// Lets the kernel ask now and then whether the other host is still there, where nothing else would tell: a watch of a
-/// host that vanished would be held for ever.
+/// Enables TCP keepalive. Without it, an idle connection from a vanished host would stay open
+/// forever.
 pub(crate) fn notice_lost_host(stream: &TcpStream) {
     let keepalive = TcpKeepalive::new().with_time(WATCH_ASKED_AFTER);
     let _ = SockRef::from(stream).set_tcp_keepalive(&keepalive);
 }
 
-/// Whether the connection's two ends are one: dialling a port of one's own range can hit the very port it dials from.
+/// Returns whether the socket connected to itself. That can happen when it dials a local port in
+/// the ephemeral range.
 pub(crate) fn is_to_itself(stream: &TcpStream) -> bool {
     matches!((stream.local_addr(), stream.peer_addr()), (Ok(local), Ok(peer)) if local == peer)
 }

@@ -1,4 +1,12 @@
-//! The table of connections: which frame goes where, which connection is driven next, what follows when one ends.
+//! The event loop's table of TCP connections.
+//!
+//! Frames (reliable messages) to one address share a pooled connection. Each probe (a liveness
+//! check) and each watch (an idle connection that reveals a crash by closing) has its own. The
+//! table drives ready connections round-robin, runs their timers, and evicts some when there are
+//! too many or they buffer too much.
+//!
+//! A peer may close a pooled connection just as we queue a frame on it. So unwritten frames get one
+//! retry on a new connection.
 
 mod dial;
 
@@ -28,32 +36,34 @@ use crate::shared::{Command, Shared};
 use crate::socket;
 use crate::turn::Turn;
 
-/// All connections, by serial number. A number is never used twice, so a handle or an event of a connection that is
-/// gone reaches no other.
+/// All connections, by serial number. Numbers are never reused, so a stale handle or event can't
+/// reach another connection.
 #[derive(Debug)]
 pub(crate) struct Streams {
     registry: Registry,
     shared: Arc<Shared>,
-    /// Those of new connections.
+    /// The cluster keys for new connections.
     keys: SharedRing,
     connections: BTreeMap<usize, Connection>,
     /// Connections for frames made by this side, by the address dialled.
     pool: BTreeMap<SocketAddr, usize>,
-    /// Connections of probes and watches, by the number under which somebody waits for their end.
+    /// The serial number of each probe or watch, by its caller's id.
     waited_for: BTreeMap<u64, usize>,
     outgoing: usize,
-    /// Memory that all connections together take for what they have read.
+    /// The total memory of all read buffers.
     memory: usize,
     admission: Admission,
     /// At most one entry for each connection, never later than its deadline.
     timers: BTreeSet<(Timestamp, usize)>,
     ready: VecDeque<usize>,
+    /// Connections whose reading is paused because the inbox is full.
     held: Vec<usize>,
     next_serial: usize,
 }
 
 impl Streams {
-    /// An empty table; serial numbers, which are also the tokens of events, start at `first_serial`.
+    /// An empty table; serial numbers, which are also the tokens of events, start at
+    /// `first_serial`.
     pub(crate) fn new(
         registry: Registry,
         shared: Arc<Shared>,
@@ -79,7 +89,7 @@ impl Streams {
         }
     }
 
-    /// Does what a caller asked for.
+    /// Executes a caller's command.
     pub(crate) fn handle_command(&mut self, now: Timestamp, command: Command) {
         match command {
             Command::SendFrame { to: Destination::Address(addr), frame } => {
@@ -116,7 +126,7 @@ impl Streams {
         }
     }
 
-    /// Takes in a connection that was accepted, or closes it.
+    /// Admits an accepted connection, or closes it if there is no room.
     pub(crate) fn handle_accepted(&mut self, now: Timestamp, stream: TcpStream, peer: SocketAddr) {
         self.shared.counters.connections_accepted.add(1);
         let peer = canonical(peer);
@@ -141,7 +151,7 @@ impl Streams {
         }
     }
 
-    /// Something happened on a connection.
+    /// Queues a connection to be driven.
     pub(crate) fn mark_ready(&mut self, serial: usize) {
         if let Some(connection) = self.connections.get_mut(&serial)
             && !connection.queued
@@ -151,7 +161,7 @@ impl Streams {
         }
     }
 
-    /// Drives what is ready, as far as the turn's budget goes.
+    /// Drives each ready connection once, until this iteration's byte budget is spent.
     pub(crate) fn drive_ready(&mut self, turn: &mut Turn) {
         for _ in 0..self.ready.len() {
             if turn.budget == 0 {
@@ -163,7 +173,7 @@ impl Streams {
         }
     }
 
-    /// Ends or moves on what is late at `now`.
+    /// Handles the timers that are due at `now`.
     pub(crate) fn handle_timeout(&mut self, now: Timestamp) {
         while let Some(&(at, serial)) = self.timers.first()
             && at <= now
@@ -178,7 +188,7 @@ impl Streams {
         }
     }
 
-    /// The reader has room again.
+    /// Resumes the paused connections, once the inbox has room again.
     pub(crate) fn release_held(&mut self, now: Timestamp) {
         for serial in mem::take(&mut self.held) {
             if let Some(connection) = self.connections.get_mut(&serial) {
@@ -189,7 +199,7 @@ impl Streams {
         }
     }
 
-    /// Whether connections wait for the reader.
+    /// Returns whether any connection waits for room in the inbox.
     pub(crate) fn has_held(&self) -> bool {
         !self.held.is_empty()
     }
@@ -204,7 +214,8 @@ impl Streams {
         self.timers.first().map_or(Timestamp::FAR_FUTURE, |(at, _)| *at)
     }
 
-    /// Ends everything: frames that had begun are broken, the others were never sent.
+    /// Closes all connections. Partly written frames fail with `Broken`, and the others with
+    /// `NotQueued`.
     pub(crate) fn close(&mut self) {
         for (_, mut connection) in mem::take(&mut self.connections) {
             connection.say_goodbye();
@@ -318,8 +329,8 @@ impl Streams {
         Ok(())
     }
 
-    /// Sees to it that the connection's deadline is not missed. A later deadline waits for the earlier alarm, which
-    /// then finds nothing to do: deadlines move with every byte, and mostly later.
+    /// Ensures that a timer fires no later than the connection's deadline. An earlier timer is left
+    /// alone, because nearly every read postpones the deadline.
     fn arm(&mut self, serial: usize) {
         let Some(connection) = self.connections.get_mut(&serial) else { return };
         let deadline = connection.deadline(&self.shared.limits);
@@ -332,7 +343,7 @@ impl Streams {
         self.timers.insert((deadline, serial));
     }
 
-    /// Closes a connection and tells everyone who waits for it.
+    /// Closes a connection, and reports the result to its waiting callers.
     fn finish(&mut self, now: Timestamp, serial: usize, end: End) {
         let Some(mut connection) = self.connections.remove(&serial) else { return };
         self.memory -= connection.memory();
@@ -359,7 +370,7 @@ impl Streams {
             Role::Probe { id, done } => {
                 self.waited_for.remove(id);
                 if let Some(done) = done.take() {
-                    // Whoever asked may have stopped waiting.
+                    // The caller may have stopped waiting.
                     let _ = done.send(end.probe_reply(connection.connecting));
                 }
             }
@@ -367,8 +378,8 @@ impl Streams {
         }
     }
 
-    /// Frames of which no byte left get one more chance: the connection may have been closed by the peer while it
-    /// lay idle, and that says nothing about a fresh one.
+    /// Fails or retries the frames of a closed connection. Unwritten frames get one retry, because
+    /// the peer may only have closed an idle connection.
     fn finish_frames(&mut self, now: Timestamp, serial: usize, mut connection: Connection, end: &End) {
         let peer = connection.peer;
         if self.pool.get(&peer) == Some(&serial) {
@@ -393,7 +404,7 @@ impl Streams {
 }
 
 impl Streams {
-    /// Keys that were removed protect nothing any more.
+    /// Replaces the keys, and closes the connections that they no longer allow.
     fn set_keys(&mut self, now: Timestamp, keys: SharedRing) {
         let is_old = |connection: &Connection| !connection.is_accepted_by(&keys);
         let old: Vec<usize> = self
@@ -411,7 +422,7 @@ impl Streams {
         }
     }
 
-    /// Tells whoever has another key than the other end, here or there.
+    /// Records a key or transport mismatch, and notifies the peer if we are the side that rejects.
     fn tell_of_keys(&self, now: Timestamp, connection: &mut Connection, end: &End) {
         match end {
             End::OtherKey(theirs) => {

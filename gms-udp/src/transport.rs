@@ -1,4 +1,8 @@
-//! What the application holds: the transport, and how it is opened.
+//! The public API: [`UdpTransport`], its builder, and the handle for rotating keys.
+//!
+//! Most methods queue a command for the event loop and await its result. A *frame* is a message
+//! over TCP, a *probe* or *check* is a liveness request, and a *watch* is an idle connection that
+//! closes when the peer crashes.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -35,7 +39,8 @@ use crate::socket::{self, RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES};
 pub struct UdpTransport {
     shared: Arc<Shared>,
     endpoint: Endpoint,
-    /// Returns the loop when a member takes it.
+    /// The loop's initial thread. Joining it yields the loop, for a member to run on its own
+    /// thread.
     thread: Mutex<Option<JoinHandle<Option<EventLoop>>>>,
     #[cfg(unix)]
     spare_sockets: Vec<std::os::fd::OwnedFd>,
@@ -221,7 +226,7 @@ impl UdpTransport {
     ) -> impl Future<Output = WatchReport> {
         let (done, end) = oneshot::channel();
         let id = self.shared.draw_id();
-        // A command that is refused drops its senders, which ends the watch.
+        // A rejected command drops its senders, which ends the watch.
         let running =
             self.shared.push(Command::StartWatch { id, address, handshake, done }).ok().map(|()| id);
         let guard = StopGuard { shared: &self.shared, running };
@@ -253,7 +258,7 @@ impl Keys {
     pub fn replace(&self, keys: KeyRing) {
         let keys = Arc::new(keys);
         self.0.datagram_crypto().set_keys(Arc::clone(&keys));
-        // Refused only when the loop is over, and all connections with it.
+        // This fails only if the loop has ended, which closed all connections.
         let _ = self.0.push(Command::SetKeys(keys));
     }
 
@@ -289,7 +294,8 @@ impl Transport for UdpTransport {
         datagrams::send(&self.shared, batch).ok_or_else(|| self.shared.inbox.why_ended())
     }
 
-    /// See [`Transport::send_frame`]. Dropping the future takes the frame back if none of it was written yet.
+    /// See [`Transport::send_frame`]. Dropping the future takes the frame back if none of it was
+    /// written yet.
     async fn send_frame(&self, to: Destination, frame: Bytes, deadline: Duration) -> Result<(), SendFailure> {
         let (done, fate) = oneshot::channel();
         let frame = Queued::new(frame, FRAME_BYTES_MAX, clock::now() + deadline, Some(done))
@@ -314,7 +320,7 @@ impl Transport for UdpTransport {
         reply
     }
 
-    /// See [`Transport::watch`]. The connection carries nothing: what tells is its end.
+    /// See [`Transport::watch`]. The connection stays idle, and only its closing matters.
     async fn watch(&self, address: SocketAddr) -> WatchEnd {
         self.start_watch(address, None).await.end
     }
@@ -360,12 +366,12 @@ impl Transport for UdpTransport {
 impl Drop for UdpTransport {
     fn drop(&mut self) {
         self.shared.ask_to_close();
-        // So that the port is free when the drop is over.
+        // Wait, so that the port is free when `drop` returns.
         self.shared.ended.block();
     }
 }
 
-/// Closes the connection of a probe or watch when nobody waits for it any more.
+/// Closes the connection of a probe or watch if the caller drops its future.
 struct StopGuard<'a> {
     shared: &'a Shared,
     running: Option<u64>,
@@ -374,7 +380,7 @@ struct StopGuard<'a> {
 impl Drop for StopGuard<'_> {
     fn drop(&mut self) {
         if let Some(id) = self.running {
-            // Refused only when the loop is over, and the connection with it.
+            // This fails only if the loop has ended, which closed the connection.
             let _ = self.shared.push(Command::Stop { id });
         }
     }

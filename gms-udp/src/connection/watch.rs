@@ -1,4 +1,9 @@
-//! Both ends of a watch connection: the handshake, the goodbye, and what the end proves.
+//! Both ends of a *watch*: an idle TCP connection whose closing reveals a crash.
+//!
+//! The watcher names the member that it expects, and the watched side confirms. After that
+//! handshake, the only valid data is a goodbye byte, sent on a graceful close. A live process
+//! otherwise resets the connection, so a bare FIN proves that it has died. [`gms_net::watch`] has
+//! the details.
 
 use std::io::IoSlice;
 
@@ -17,14 +22,14 @@ use crate::shared::Shared;
 use crate::socket;
 
 impl Connection {
-    /// Queues the question or the answer.
+    /// Queues a handshake request or response.
     pub(crate) fn send_handshake(&mut self, bytes: &Handshake, limits: &Limits) {
         let frame = Queued::new(Bytes::copy_from_slice(bytes), CHECK_BYTES_MAX, Timestamp::FAR_FUTURE, None);
         // An empty queue takes any frame.
         let _ = self.outbox.push(frame.expect("a handshake is shorter than a check"), limits);
     }
 
-    /// Answers the watcher's question once it is whole.
+    /// Responds to the watcher's request once it is complete.
     pub(super) fn answer_watcher(&mut self, shared: &Shared) -> Result<(), End> {
         let Some(question) = self.reader.next_frame()? else { return Ok(()) };
         if question.len() != size_of::<Handshake>() {
@@ -36,14 +41,16 @@ impl Connection {
         self.expect_silence()
     }
 
+    /// Makes this the watched end. `guard` is present if the handshake named this member.
     pub(super) fn be_watched(&mut self, guard: Option<ResetOnDrop>) {
-        // Otherwise strangers could displace the connection, and so slow takeovers down.
+        // Protect it from eviction. Otherwise a flood of connections could remove the watch, and so
+        // delay a failover.
         self.proven = guard.is_some();
         self.role = Role::Watched { _guard: guard };
         socket::notice_lost_host(&self.stream);
     }
 
-    /// Reads the answer if one is awaited, and then a goodbye.
+    /// Reads the handshake response if it is outstanding, and then a goodbye.
     pub(super) fn read_as_watcher(&mut self) -> Result<(), End> {
         if let Role::Watch { handshake: awaited @ Some(_), .. } = &mut self.role {
             let Some(answer) = self.reader.next_frame()? else { return Ok(()) };
@@ -59,11 +66,11 @@ impl Connection {
         if self.reader.is_empty() { Ok(()) } else { Err(End::Malformed) }
     }
 
-    /// Tells the watcher how the connection ended.
+    /// Reports how the connection ended to the caller that started the watch.
     //= docs/protocol.md#fd-34
     pub(crate) fn report_watch(&mut self, end: &End) {
         let report = match end {
-            // Bytes that are left over may be part of a sealed goodbye.
+            // Leftover bytes may be part of an encrypted goodbye, so they rule out a proof.
             End::Eof if self.buffered() == 0 => watch::end_of_file(&SockRef::from(&self.stream)),
             _ => WatchReport::unproved(end.watch_end(self.connecting), NoProof::Reset),
         };
@@ -75,11 +82,11 @@ impl Connection {
         }
     }
 
-    /// Tells the other side that this one closes in order, as far as that goes without waiting.
+    /// Notifies the watcher of a graceful close, without blocking.
     //= docs/protocol.md#fd-29
     pub(crate) fn say_goodbye(&mut self) {
         if matches!(self.role, Role::Watched { .. }) {
-            // Where it does not get through the other side takes a second look.
+            // If this is lost, the watcher rechecks this member.
             let _ = self.crypto.write(&[IoSlice::new(&[GOODBYE])], &self.stream);
         }
     }

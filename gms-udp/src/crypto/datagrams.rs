@@ -1,4 +1,9 @@
-//! Sealed datagrams, and how two transports learn each other's salt.
+//! Encrypts (seals) and decrypts (opens) datagrams, and rejects replays.
+//!
+//! All members share one cluster key, yet a recorded datagram must be useless at another member or
+//! after a restart. So each transport picks a random salt at startup and whenever its keys change.
+//! A datagram's key is derived from the cluster key and both salts, and its nonce is a counter. A
+//! sender learns the receiver's salt from a challenge:
 //!
 //! ```text
 //! A                                                    B
@@ -7,8 +12,7 @@
 //! │ the same message, sealed for B's salt        ────▶ │ opened; B has learnt A's salt, too
 //! ```
 //!
-//! Each transport draws a salt when it starts and when its keys change. A datagram's key follows from the cluster key and both
-//! salts, and its nonce is a counter. So whatever was recorded before, or is meant for somebody else, does not open.
+//! A window of recent counters per sender rejects replays under the current salt.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -24,70 +28,73 @@ use super::window::Window;
 use super::{TAG_BYTES, nonce};
 use crate::keys::{Fingerprint, Key, KeyRing, Protection, SharedRing};
 
-/// First byte of a sealed datagram. Plain ones begin with their format's version, which stays below.
+/// First byte of a sealed datagram. Plaintext ones start with their wire version, which is always
+/// lower.
 pub(crate) const LEAD_SEALED: u8 = gms_net::strangers::SEALED_DATAGRAM_LEAD;
 /// First byte of a challenge.
 const LEAD_CHALLENGE: u8 = LEAD_SEALED + 1;
-/// Lead, fingerprint, sender's salt, counter.
+/// Size of the header: type byte, key fingerprint, sender's salt and counter.
 const HEAD_BYTES: usize = 1 + 2 + 8 + 4;
-/// By how much a sealed datagram is longer. The largest one then just fits into the smallest packet that every IPv6 network carries:
-/// 1200 + 31 + 48 bytes of headers are 1279 of 1280.
+/// The overhead of sealing. The largest datagram just fits IPv6's minimum MTU of 1280 bytes: 1200 +
+/// 31 + 48 bytes of IP and UDP headers make 1279.
 pub(crate) const SEAL_BYTES: usize = HEAD_BYTES + TAG_BYTES;
 /// The largest datagram on the wire.
 pub(crate) const WIRE_BYTES_MAX: usize = DATAGRAM_BYTES_MAX + SEAL_BYTES;
-/// Lead, salt, counter of the datagram that it answers, and proof: less than the shortest sealed datagram.
+/// Size of a challenge: type byte, salt, the counter of the challenged datagram, and tag.
 const CHALLENGE_BYTES: usize = 1 + 8 + 4 + TAG_BYTES;
 const _: () = assert!(CHALLENGE_BYTES <= SEAL_BYTES, "no answer is longer than what it answers");
 
-/// Addresses and senders remembered: a view of a thousand several times over.
+/// Maximum number of tracked addresses, and of senders. It is ample for a thousand members.
 const PEERS_MAX: usize = 4096;
 
-/// Its hash is fast and seeded, but not cryptographic. [`PEERS_MAX`] bounds what collisions can cost.
+/// Its hash is fast and seeded, but not cryptographic. [`PEERS_MAX`] bounds what collisions can
+/// cost.
 type Table<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
-/// Makes the keys of one run of a transport differ from those of all others. Of a million runs under one cluster key, two draw the same
-/// salt with a probability of 1 to 37 million. These two would use the same key and nonce for different datagrams.
+/// A random value that makes the keys of each run of a transport unique. A collision would reuse
+/// keys and nonces. Among a million runs under one cluster key, its probability is 1 in 37 million.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Salt(pub(crate) [u8; 8]);
 
 impl Salt {
-    /// Nobody has it. Datagrams to a peer whose salt is unknown are sealed for this one.
+    /// The placeholder for a peer whose salt is not known yet.
     const UNKNOWN: Self = Self([0; 8]);
 }
 
-/// What is known of an address.
+/// The state kept for each peer address.
 #[derive(Debug)]
 struct Peer {
-    /// The salt of who is there, and the key for datagrams to it.
+    /// The peer's salt, from which `sealer` is derived.
     salt: Salt,
     sealer: Option<LessSafeKey>,
-    /// Number of the first datagram that was sealed with this key.
+    /// The counter of the first datagram that `sealer` sealed.
     sealed_since: u32,
-    /// The last message sent there and its number, until a challenge had it sent again.
+    /// The last message sent and its counter, kept for one resend after a challenge.
     last: Option<(u32, Bytes)>,
-    /// What protected the last message from there.
+    /// The key, if any, of the last message from this address.
     heard: Option<Protection>,
-    /// Those that may still be sent there, once there was one.
+    /// The rate limiter for challenges to this address, created on first use.
     challenges: Option<Answers>,
 }
 
-/// Somebody whose datagrams open.
+/// The decryption key and replay window of an authenticated sender.
 #[derive(Debug)]
 struct Sender {
     opener: LessSafeKey,
     window: Window,
 }
 
-/// What became of a datagram that was read.
+/// The result of opening a datagram.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum Opened<'a> {
-    /// It brings this message.
+    /// The plaintext to deliver.
     Message(&'a [u8]),
-    /// It can't be opened. Its sender is told how, by these bytes.
+    /// Decryption failed. Send this challenge back.
     Challenge(Vec<u8>),
-    /// It is authentic, but its sender does not know this transport's salt yet. These bytes tell it.
+    /// The datagram is authentic, but its sender does not know our salt yet. Send this challenge
+    /// back.
     Introduction(Vec<u8>),
-    /// It was a challenge. These bytes go to this address.
+    /// The datagram was a challenge. Send this resealed message to this address.
     Reply(SocketAddr, Vec<u8>),
     /// It is dropped.
     Dropped(Cause),
@@ -98,11 +105,11 @@ pub(crate) enum Opened<'a> {
 pub(crate) enum Cause {
     /// Its sender uses a key that this transport does not have, or none.
     OtherKey(Protection),
-    /// It came before.
+    /// It is a duplicate, or too old.
     Replayed,
     /// It is damaged, forged, or not meant for this transport.
     Forged,
-    /// The same, and its sender would have been told how to seal, but others were in the same second.
+    /// Decryption failed, and the rate limit allows no challenge.
     Unanswered,
 }
 
@@ -112,19 +119,19 @@ pub(crate) struct DatagramCrypto {
     keys: SharedRing,
     draw: fn() -> Salt,
     salt: Salt,
-    /// Number of the last datagram that was sealed with this salt.
+    /// The counter of the last datagram that was sealed with this salt.
     sealed: u32,
     peers: Table<SocketAddr, Peer>,
-    /// By fingerprint and salt, as they stand in a datagram's head. Never forgotten while the salt lasts: what they sent
-    /// could be replayed.
+    /// Keyed by fingerprint and salt, as in the header. Entries stay until our salt changes,
+    /// because removing one would allow replays.
     senders: Table<[u8; 10], Sender>,
     challenges_per_second: u32,
-    /// Those to addresses with which this transport never talked.
+    /// The rate limiter that all unknown addresses share.
     challenges_to_strangers: Answers,
 }
 
 impl DatagramCrypto {
-    /// With a salt of its own, which `draw` gives.
+    /// Creates the state with a new salt from the given generator.
     pub(crate) fn new(keys: SharedRing, draw: fn() -> Salt, challenges_per_second: u32) -> Self {
         Self {
             keys,
@@ -138,18 +145,18 @@ impl DatagramCrypto {
         }
     }
 
-    /// Uses other keys from here on, and another salt: so a key that is removed and comes back opens nothing old.
+    /// Replaces the keys. Also changes the salt, so that restoring a removed key allows no replays.
     pub(crate) fn set_keys(&mut self, keys: SharedRing) {
         self.keys = keys;
         self.change_salt();
     }
 
-    /// What protects messages from and to this transport.
+    /// Returns the current cluster keys.
     pub(crate) fn keys(&self) -> &KeyRing {
         &self.keys
     }
 
-    /// What protected the last message from each address.
+    /// Returns the key, if any, that each address used last.
     pub(crate) fn heard(&self) -> Vec<(SocketAddr, Protection)> {
         #[expect(clippy::disallowed_methods, reason = "sorted below")]
         let mut heard: Vec<_> =
@@ -194,7 +201,7 @@ impl DatagramCrypto {
         peer.last = may_repeat.then(|| (self.sealed, message.clone()));
     }
 
-    /// Takes a datagram as it was read.
+    /// Processes a received datagram, and decrypts it in place if it is sealed.
     pub(crate) fn open<'a>(&mut self, now: Timestamp, from: SocketAddr, bytes: &'a mut [u8]) -> Opened<'a> {
         match bytes {
             [LEAD_SEALED, ..] if bytes.len() >= SEAL_BYTES => self.open_sealed(now, from, bytes),
@@ -205,12 +212,13 @@ impl DatagramCrypto {
 
     fn take_plain<'a>(&mut self, from: SocketAddr, bytes: &'a [u8]) -> Opened<'a> {
         if !self.keys.accepts_insecure() {
-            // An operator who hears of a member without a key looks for one: noise is none.
+            // Don't report random noise as a member without a key: the operator would search for it
+            // in vain.
             let is_of_member = is_plain_datagram(bytes);
             let insecure = Cause::OtherKey(Protection::Insecure);
             return Opened::Dropped(if is_of_member { insecure } else { Cause::Forged });
         }
-        // Without any key there is nothing to tell apart.
+        // Tracking the peers' keys is only useful if we have one.
         if self.keys.has_key() {
             self.make_room(from);
             self.peers.entry(from).or_insert(Peer::UNKNOWN).heard = Some(Protection::Insecure);
@@ -228,14 +236,15 @@ impl DatagramCrypto {
         let (theirs, count) = (Salt([s0, s1, s2, s3, s4, s5, s6, s7]), u32::from_be_bytes([c0, c1, c2, c3]));
         let Some(key) = self.keys.find(fingerprint) else {
             if let Some(peer) = self.peers.get_mut(&from) {
-                // Whatever it used before: nothing is known now.
+                // The peer no longer uses the key that we recorded.
                 peer.heard = None;
             }
             return Opened::Dropped(Cause::OtherKey(Protection::Key(fingerprint)));
         };
         let sender = [a, b, s0, s1, s2, s3, s4, s5, s6, s7];
-        // This transport's own, because a seed's name led here. It opens as it was sealed, without a challenge: else anybody could send
-        // datagrams back, and have this transport seal for itself what is meant for others.
+        // We receive our own datagram if a seed's host name resolves to us. Open it without a
+        // challenge. Otherwise an attacker could reflect datagrams, and make us reseal for
+        // ourselves what was meant for others.
         let is_own = theirs == self.salt;
         let ours = if is_own { Salt::UNKNOWN } else { self.salt };
         let mut known = self.senders.get_mut(&sender);
@@ -261,7 +270,8 @@ impl DatagramCrypto {
             }
         } else if let Some(opener) = fresh {
             if self.senders.len() >= PEERS_MAX {
-                // Forgetting a window would let old datagrams in again. A new salt makes all of them useless.
+                // Forgetting a window would let old datagrams in again. A new salt makes all of
+                // them useless.
                 self.change_salt();
                 return self.challenge(now, from, (fingerprint, theirs, count));
             }
@@ -286,7 +296,7 @@ impl DatagramCrypto {
         opener.open_in_place(nonce(count.into()), Aad::empty(), &mut sealed).is_ok()
     }
 
-    /// Who spoke is at this address, so that an answer needs no challenge.
+    /// Records an authenticated sender's salt, so that our response needs no challenge.
     fn learn(&mut self, from: SocketAddr, salt: Salt, heard: Protection) {
         self.make_room(from);
         let peer = self.peers.entry(from).or_insert(Peer::UNKNOWN);
@@ -296,8 +306,8 @@ impl DatagramCrypto {
         }
     }
 
-    /// Tells the sender of a datagram that does not open with which salt it must be sealed. Whoever does not know a
-    /// fingerprint gets no answer, and has to try 65 536 of them to use up the challenges of a second.
+    /// Builds the challenge that gives a sender our salt. An unknown fingerprint gets none, so a
+    /// blind attacker must try 65 536 of them to exhaust the rate limit.
     //= docs/protocol.md#wr-4
     fn challenge(
         &mut self,
@@ -306,7 +316,7 @@ impl DatagramCrypto {
         (fingerprint, theirs, count): (Fingerprint, Salt, u32),
     ) -> Opened<'static> {
         let Some(key) = self.keys.find(fingerprint) else { return Opened::Dropped(Cause::Forged) };
-        // Each address has its own, so that a flood from one holds up no other.
+        // Each known address has its own limiter, so that a flood from one delays no other.
         let left = match self.peers.get_mut(&from) {
             Some(peer) => peer.challenges.get_or_insert_with(|| Answers::new(self.challenges_per_second)),
             None => &mut self.challenges_to_strangers,
@@ -324,7 +334,8 @@ impl DatagramCrypto {
         Opened::Challenge(challenge)
     }
 
-    /// Learns a peer's salt, and seals the last message to it again. Once: two processes at one address must not keep it going for ever.
+    /// Learns a peer's salt from its challenge, and reseals the last message to it. A message is
+    /// resent only once, or two processes at one address could cause an endless exchange.
     fn answer_challenge(&mut self, from: SocketAddr, bytes: &mut [u8]) -> Opened<'static> {
         let forged = Opened::Dropped(Cause::Forged);
         let Ok(challenge) = <&mut [u8; CHALLENGE_BYTES]>::try_from(bytes) else { return forged };
@@ -332,20 +343,25 @@ impl DatagramCrypto {
         let theirs = Salt([*s0, *s1, *s2, *s3, *s4, *s5, *s6, *s7]);
         let count = u32::from_be_bytes([*c0, *c1, *c2, *c3]);
         let is_plausible = count <= self.sealed && theirs != self.salt;
-        let Some(key) = self.keys.first().filter(|_| is_plausible) else { return forged };
+        if !is_plausible {
+            return forged;
+        }
+        let Some(key) = self.keys.first() else { return forged };
         let proven =
             challenge_key(key, self.salt, theirs).open_in_place(nonce(count.into()), Aad::empty(), proof);
         if proven.is_err() {
             return forged;
         }
-        // By its number first: a host may answer from another address than was asked.
+        // Find the peer by the counter first, because a host may respond from another of its
+        // addresses.
         let is_last = |peer: &Peer| peer.last.as_ref().is_some_and(|(last, _)| *last == count);
         let mut likely_first = self.peers.get_key_value(&from).into_iter().chain(&self.peers);
         let asked = likely_first.find_map(|(addr, peer)| is_last(peer).then_some(*addr));
         let to = asked.unwrap_or(from);
         let Some(peer) = self.peers.get_mut(&to) else { return Opened::Dropped(Cause::Replayed) };
         if peer.sealer.is_some() {
-            // The datagram was sealed for a salt that was given up since, or for the right one and was damaged on its way.
+            // Ignore the challenge if we have switched salts since that datagram, or if its salt
+            // was right and it was damaged in transit.
             if count < peer.sealed_since || theirs == peer.salt {
                 return Opened::Dropped(Cause::Replayed);
             }
@@ -357,16 +373,16 @@ impl DatagramCrypto {
         Opened::Reply(to, again)
     }
 
-    /// Everybody has to learn the new salt: their next datagram is answered with a challenge.
+    /// Picks a new salt. Each peer learns it from the challenge to its next datagram.
     fn change_salt(&mut self) {
         (self.salt, self.sealed) = ((self.draw)(), 0);
         self.senders.clear();
-        // The addresses stay: see `challenge`.
+        // Keep the addresses, so that each still gets its own rate limit in `challenge`.
         #[expect(clippy::disallowed_methods, reason = "the order does not matter")]
         self.peers.values_mut().for_each(|peer| *peer = Peer::UNKNOWN);
     }
 
-    /// Forgets all addresses where there are too many. That costs a challenge for each one that is still in use.
+    /// Clears the address table if it is full. That costs one challenge for each active peer.
     fn make_room(&mut self, addr: SocketAddr) {
         if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&addr) {
             self.peers.clear();

@@ -1,13 +1,17 @@
-//! Sealed connections: what goes over one looks the same to its two ends as without a key.
+//! Encrypts (seals) a TCP connection with the cluster key, transparently to the code above.
+//!
+//! The dialler's greeting has the byte that states the connection's purpose, and the fingerprint
+//! (short id) of its key. Without a key, all bytes pass through unchanged.
 //!
 //! ```text
-//! dialler  S, purpose, fingerprint, 16 random bytes ─▶  who accepted
+//! dialler  S, purpose, fingerprint, 16 random bytes ─▶  acceptor
 //!          ◀─ S, 16 random bytes                        or R: another key is needed
 //!          records, each: length (2 bytes), sealed bytes, tag
 //! ```
 //!
-//! Each direction has a key that follows from the cluster key, the purpose and both random values. So a connection that was recorded
-//! proves nothing on another one.
+//! Each direction has its own key, derived from the cluster key, the purpose and both random
+//! values. So a recorded connection can't be replayed. The greeting itself is not authenticated: a
+//! peer proves that it has the key with its first valid record.
 
 use std::io::{self, IoSlice, Write};
 
@@ -22,7 +26,8 @@ use crate::limits::READ_BYTES;
 
 /// First byte of a sealed connection, and of the answer.
 const LEAD_SEALED: u8 = b'S';
-/// All that somebody hears who has another key, or none. No plain connection is answered so.
+/// The whole response to a peer with a wrong or missing key. No plaintext response starts with this
+/// byte.
 pub(crate) const REFUSAL: u8 = b'R';
 const RANDOM_BYTES: usize = 16;
 const GREETING_BYTES: usize = 1 + 1 + 2 + RANDOM_BYTES;
@@ -32,29 +37,31 @@ const _: () = assert!(ANSWER_BYTES <= GREETING_BYTES, "no answer is longer than 
 const LENGTH_BYTES: usize = 2;
 /// Bytes that a record adds.
 const EXTRA_BYTES: usize = LENGTH_BYTES + TAG_BYTES;
-/// Most plain bytes in a record that is read. A stranger can make this side keep as many.
+/// Maximum plaintext in a received record. An unauthenticated peer can make us buffer this much.
 const RECORD_BYTES_MAX: usize = 32 << 10;
-/// Most plain bytes in a record that is written. Two records just fill a read of the other end, so few arrive in parts.
+/// Maximum plaintext in a sent record. Two records exactly fill the peer's read buffer, so few
+/// arrive in parts.
 const RECORD_BYTES: usize = READ_BYTES / 2 - EXTRA_BYTES;
 const _: () = assert!(RECORD_BYTES <= RECORD_BYTES_MAX, "the other end takes what is written");
-/// Records written at a time. With one, frames take a tenth more time. With more than two, they are no faster.
+/// Records written at a time. With one, frames take a tenth more time. With more than two, they are
+/// no faster.
 const RECORDS_PER_WRITE: usize = 2;
 
-/// Drawn anew by each end of each connection.
+/// The random value that each end picks for each connection.
 pub(crate) type Random = [u8; RANDOM_BYTES];
 
 /// Why a connection can't go on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum StreamFault {
-    /// The other end demands another key, or another transport.
+    /// The peer rejected us, because it uses another key or transport.
     Refused(Misfit),
-    /// The other end uses a key that this one does not have, or none. It is to be told with [`REFUSAL`].
+    /// The peer's key is unknown or missing. The caller must send it [`REFUSAL`].
     OtherKey(Protection),
     /// It is damaged or forged.
     Forged,
 }
 
-/// What the first byte of an answer says, if it is a refusal.
+/// Returns the configuration mismatch that a response's first byte reports, if any.
 fn refusal(first: Option<&u8>) -> Option<Misfit> {
     match *first? {
         REFUSAL => Some(Misfit::Key),
@@ -63,16 +70,16 @@ fn refusal(first: Option<&u8>) -> Option<Misfit> {
     }
 }
 
-/// One direction.
+/// The cipher state of one direction.
 #[derive(Debug)]
 struct Half {
     key: LessSafeKey,
-    /// Records so far.
+    /// The number of records so far, which is the next nonce.
     count: u64,
 }
 
 impl Half {
-    /// Appends the next record, with as much as fits of what follows the first `skip` bytes.
+    /// Appends one record to `to`, with as much of `bytes` after the first `skip` as fits.
     fn seal(&mut self, bytes: &[IoSlice<'_>], mut skip: usize, to: &mut Vec<u8>) {
         let start = to.len() + LENGTH_BYTES;
         to.extend_from_slice(&[0; LENGTH_BYTES]);
@@ -89,7 +96,7 @@ impl Half {
         self.count += 1;
     }
 
-    /// Opens the next record, which is whole.
+    /// Decrypts one complete record into `to`.
     fn open(&mut self, record: &mut [u8], to: &mut Assembler) -> Result<(), StreamFault> {
         let sealed = &mut record[LENGTH_BYTES..];
         let opened = self.key.open_in_place(nonce(self.count), Aad::empty(), sealed);
@@ -99,7 +106,7 @@ impl Half {
     }
 }
 
-/// Both directions, and what the cluster key is called.
+/// The cipher states for sending and receiving, and the cluster key's fingerprint.
 #[derive(Debug)]
 struct Channel {
     fingerprint: Fingerprint,
@@ -109,15 +116,15 @@ struct Channel {
 
 #[derive(Debug)]
 enum State {
-    /// Everything passes as it is.
+    /// The connection is not encrypted.
     Plain,
-    /// The same; nothing has come back yet.
+    /// Outgoing and not encrypted. The peer's first byte may still be a rejection.
     PlainDialled,
-    /// The other end has not said yet what it wants.
+    /// Incoming, and waiting for the greeting.
     Accepted(SharedRing, Random),
-    /// This end has not said yet what it wants.
+    /// Outgoing, before the greeting is sent.
     Dialled(SharedRing, Random),
-    /// The answer is awaited.
+    /// Outgoing, and waiting for the response to the greeting.
     Greeted(Key, u8, Random),
     /// Both ends have their keys.
     Sealed(Box<Channel>),
@@ -129,17 +136,17 @@ pub(crate) struct StreamCrypto {
     state: State,
     /// A greeting or a record of which only a part was read.
     incoming: Vec<u8>,
-    /// Ready for the kernel.
+    /// Bytes that wait to be written to the socket.
     outgoing: Vec<u8>,
 }
 
 impl StreamCrypto {
-    /// For a connection that this side makes.
+    /// Creates the state of an outgoing connection.
     pub(crate) fn dialled(keys: SharedRing, random: Random) -> Self {
         Self::new(if keys.first().is_some() { State::Dialled(keys, random) } else { State::PlainDialled })
     }
 
-    /// For a connection that was accepted.
+    /// Creates the state of an incoming connection.
     pub(crate) fn accepted(keys: SharedRing, random: Random) -> Self {
         Self::new(State::Accepted(keys, random))
     }
@@ -148,7 +155,7 @@ impl StreamCrypto {
         Self { state, incoming: Vec::new(), outgoing: Vec::new() }
     }
 
-    /// What protects it, once that is settled.
+    /// Returns the connection's protection, or `None` if that is not decided yet.
     pub(crate) fn protection(&self) -> Option<Protection> {
         match &self.state {
             State::Plain | State::PlainDialled => Some(Protection::Insecure),
@@ -158,7 +165,8 @@ impl StreamCrypto {
         }
     }
 
-    /// Whether the other end has proved the key. A greeting alone does not, because anybody can copy one.
+    /// Whether the other end has proved the key. A greeting alone does not, because anybody can
+    /// copy one.
     pub(crate) fn is_authentic(&self) -> bool {
         matches!(&self.state, State::Sealed(channel) if channel.back.count > 0)
     }
@@ -173,7 +181,7 @@ impl StreamCrypto {
         matches!(self.state, State::Greeted(..))
     }
 
-    /// Takes what was read, and gives out what the other end wrote. Records are opened where they stand.
+    /// Decrypts received bytes in place, and appends the plaintext to `to`.
     //= docs/protocol.md#wr-3
     pub(crate) fn read(&mut self, mut bytes: &mut [u8], to: &mut Assembler) -> Result<(), StreamFault> {
         if matches!(self.state, State::PlainDialled) {
@@ -188,7 +196,7 @@ impl StreamCrypto {
                     to.extend(bytes);
                     return Ok(());
                 }
-                // No member speaks before it is greeted.
+                // A real member sends nothing before our greeting.
                 State::Dialled(..) => return Err(StreamFault::Forged),
                 State::Accepted(..) => self.read_greeting(bytes, to)?,
                 State::Greeted(..) => self.read_answer(bytes)?,
@@ -269,7 +277,7 @@ impl StreamCrypto {
         Ok(rest)
     }
 
-    /// Takes plain bytes as far as there is room, and hands them to the kernel sealed.
+    /// Encrypts and writes a prefix of `bytes`, and returns that prefix's length.
     pub(crate) fn write(&mut self, bytes: &[IoSlice<'_>], mut to: impl Write) -> io::Result<usize> {
         if let State::Plain | State::PlainDialled = self.state {
             return to.write_vectored(bytes);
@@ -278,13 +286,13 @@ impl StreamCrypto {
         let taken = self.seal(bytes);
         match self.send(&mut to) {
             _ if taken == 0 => Err(io::ErrorKind::WouldBlock.into()),
-            // The bytes are taken, and go out with the next flush.
+            // `WouldBlock` is no failure here: the bytes are buffered for the next flush.
             Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
             _ => Ok(taken),
         }
     }
 
-    /// Hands to the kernel what waits for it, and gives the memory back.
+    /// Writes the buffered output, and frees the buffer.
     pub(crate) fn flush(&mut self, to: impl Write) -> io::Result<()> {
         self.send(to)?;
         self.outgoing = Vec::new();
@@ -303,7 +311,8 @@ impl StreamCrypto {
         Ok(())
     }
 
-    /// Seals as much as is written at a time; nothing while the answer is awaited.
+    /// Encrypts enough for one write, and returns the number of bytes consumed. That is 0 while the
+    /// handshake waits for the peer.
     fn seal(&mut self, bytes: &[IoSlice<'_>]) -> usize {
         match &mut self.state {
             State::Dialled(keys, random) => {
@@ -337,7 +346,7 @@ fn keep<'a>(kept: &mut Vec<u8>, length: usize, bytes: &'a mut [u8]) -> &'a mut [
     rest
 }
 
-/// Bytes of the record that begins here, with those of its length.
+/// Returns the size of the record at the start of `bytes`, including its length prefix.
 fn record_length(bytes: &[u8]) -> Result<Option<usize>, StreamFault> {
     let Some(length) = bytes.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
     let length = usize::from(u16::from_be_bytes(*length));
@@ -347,7 +356,7 @@ fn record_length(bytes: &[u8]) -> Result<Option<usize>, StreamFault> {
     Ok(Some(LENGTH_BYTES + length))
 }
 
-/// The two directions: towards who accepted, and towards who dialled.
+/// Derives the cipher states towards the acceptor and towards the dialler, in that order.
 fn halves(key: &Key, purpose: u8, dialler: &Random, acceptor: &Random) -> (Half, Half) {
     let half = |towards: &[u8]| {
         let key = key.derive(&[b"gms stream", towards, &[purpose], dialler, acceptor]);

@@ -1,10 +1,14 @@
-//! Which datagrams of one sender were taken already.
+//! The anti-replay window for one sender's datagrams.
+//!
+//! A sender uses one counter for all its peers, so a receiver sees gaps of any size. The usual
+//! bitmap would cover too few datagrams. This window stores the highest counters that it has
+//! accepted, and rejects those and anything below them all.
 
-/// How many datagrams may arrive between one and another that was sent after it. Networks hardly ever reorder more.
+/// The window's size, which limits how many datagrams may overtake another. Networks rarely reorder
+/// more.
 const WIDTH: usize = 64;
 
-/// The largest numbers that were taken, in order. Numbers begin at 1 and may leave gaps of any size: a sender counts over all its
-/// peers.
+/// The highest accepted counters, in ascending order. Counters start at 1.
 #[derive(Clone, Debug)]
 pub(crate) struct Window([u32; WIDTH]);
 
@@ -15,7 +19,7 @@ impl Default for Window {
 }
 
 impl Window {
-    /// Takes a number; `false` if it was taken before, or may have been.
+    /// Accepts a counter. Returns `false` if it is a duplicate, or too old to be sure.
     pub(crate) fn take(&mut self, number: u32) -> bool {
         // Nearly all come in order.
         let found = if number > self.0[WIDTH - 1] { Err(WIDTH) } else { self.0.binary_search(&number) };

@@ -1,4 +1,8 @@
-//! The loop as a task on a member's thread, so that a packet wakes only that one.
+//! Runs the mio event loop as a tokio task on the thread that runs the membership protocol.
+//!
+//! A packet then wakes one thread instead of two. Tokio waits on mio's poller, the UDP socket and a
+//! timer, and the loop itself polls without blocking. The task yields after a few iterations, so
+//! that a flood can't starve the protocol.
 
 use std::future::poll_fn;
 use std::io;
@@ -34,7 +38,7 @@ impl EventLoop {
     }
 
     async fn turn_when_ready(&mut self) -> io::Result<()> {
-        // The queue of events is readable whenever one of its sockets is ready.
+        // The poller's descriptor is readable whenever one of its sockets is ready.
         let queue = register(self.poll.as_raw_fd(), Interest::READABLE)?;
         let udp = register(self.take_udp_from_queue()?, DATAGRAM_OR_ERROR)?;
         let (mut alarm, mut alarm_at) = (pin!(sleep(Duration::ZERO)), Timestamp::FAR_FUTURE);
@@ -42,16 +46,19 @@ impl EventLoop {
         while !self.shared.is_closing() {
             if needs_turn && self.work_off()? {
                 tokio::task::yield_now().await;
-                // While work never ends, nobody looks at the event that announces errors.
+                // Under constant load we never reach the `select!` that notices ICMP errors, so
+                // assume that there are some.
                 self.errors_left = true;
                 continue;
             }
             let (deadline, now) = (self.deadline(), clock::now());
             if alarm_at <= now {
-                // Tokio's timers stand still while the machine sleeps, so this one may not have rung.
+                // Tokio's timers pause while the machine is suspended, so this one may not have
+                // fired.
                 alarm_at = Timestamp::FAR_FUTURE;
             }
-            // Most turns put the deadline off. An alarm that comes too early costs less than setting it each time.
+            // Most iterations postpone the deadline. An early wake-up costs less than resetting the
+            // timer each time.
             if deadline < alarm_at {
                 alarm.as_mut().reset(Instant::now() + deadline.since(now));
                 alarm_at = deadline;
@@ -59,7 +66,8 @@ impl EventLoop {
             needs_turn = true;
             tokio::select! {
                 biased;
-                // Cleared before the next turn, so that an event during it is not lost.
+                // Clear readiness before the next iteration, so that an event during it is not
+                // lost.
                 ready = poll_fn(|context| queue.poll_read_ready(context)) => ready?.clear_ready(),
                 () = &mut alarm, if alarm_at < Timestamp::FAR_FUTURE => alarm_at = Timestamp::FAR_FUTURE,
                 ready = udp.ready(DATAGRAM_OR_ERROR) => {
@@ -75,7 +83,8 @@ impl EventLoop {
         Ok(())
     }
 
-    /// The runtime polls the datagram socket itself, so that a heartbeat passes one queue of events instead of two.
+    /// Deregisters the UDP socket from mio. Tokio polls it directly, so a heartbeat passes one
+    /// poller instead of two.
     fn take_udp_from_queue(&self) -> io::Result<RawFd> {
         let mut socket = self.shared.udp.write().unwrap_or_else(PoisonError::into_inner);
         let socket = socket.as_mut().expect("only the end of the loop closes the socket");
@@ -83,10 +92,11 @@ impl EventLoop {
         Ok(socket.as_raw_fd())
     }
 
-    /// Takes turns without waiting. Returns whether work is left.
+    /// Runs a bounded number of iterations without blocking. Returns whether work is left.
     fn work_off(&mut self) -> io::Result<bool> {
         for _ in 0..TURNS_IN_A_ROW {
-            // A datagram that came before a frame, or before the end of a connection, is read before it.
+            // Always read datagrams first, so that later data or a close on a TCP connection can't
+            // overtake them.
             self.datagrams_left = true;
             self.wait_and_turn(Some(Duration::ZERO))?;
             if !self.has_work() {

@@ -1,4 +1,5 @@
-//! Reading a file of keys: one a line, comments after `#`.
+//! Reads the file of cluster keys, which has one key per line and comments after `#`. Errors never
+//! quote a key.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -9,9 +10,9 @@ use zeroize::Zeroizing;
 
 use super::{INSECURE, Key, KeyRing, PREFIX};
 
-/// Most keys: a rotation needs two.
+/// Maximum number of keys. A rotation needs only two.
 const KEYS_MAX: usize = 16;
-/// The bit of a file's mode that lets everybody read it. A group may be meant to, as that of a service is.
+/// The world-readable mode bit. Group access is allowed, because a service's group may need it.
 #[cfg(unix)]
 const READABLE_BY_OTHERS: u32 = 0o004;
 
@@ -32,16 +33,17 @@ pub enum KeyFault {
     /// The file can't be read. The text is the operating system's error.
     #[error("can't be read ({0}): name a readable file, such as `gms keygen` makes")]
     Unreadable(String),
-    /// Somebody gave the key itself.
+    /// The key itself was passed instead of a path.
     #[error("this is the key itself: save it in a file that only you can read, and pass the file's name")]
     IsKey,
-    /// A folder, a pipe, or something else that is no file.
+    /// The path is not a regular file, but a directory or pipe, for example.
     #[error("not a plain file: name one that `gms keygen` made")]
     NotPlain,
     /// The file is too large to be a key file.
     #[error("larger than 64 KiB: name a file with one key a line")]
     TooLarge,
-    /// A line is neither a key nor a comment. The line itself is not shown: it may be a damaged key.
+    /// A line is neither a key nor a comment. The line itself is not shown: it may be a damaged
+    /// key.
     #[error("line {0} is no key: write one that `gms keygen` printed, or begin a comment with #")]
     Line(usize),
     /// The file has no line with a key.
@@ -50,14 +52,14 @@ pub enum KeyFault {
     /// More keys than a rotation needs.
     #[error("more than 16 keys: remove those that no member uses any more")]
     TooMany,
-    /// Two lines are the same key, or are called the same.
+    /// This line has the same key or fingerprint as an earlier one.
     #[error("line {0} has the fingerprint of a line above: remove one of them")]
     Twice(usize),
 }
 
 impl KeyRing {
-    /// Reads a key file, and warns in the log if others can. Each line holds a key that `gms keygen` printed, or `insecure`, or a comment
-    /// after `#`.
+    /// Reads a key file, and logs a warning if it is world-readable. Each line holds a key from
+    /// `gms keygen`, the word `insecure`, or a comment after `#`.
     ///
     /// # Errors
     ///
@@ -65,7 +67,7 @@ impl KeyRing {
     pub fn read(file: impl AsRef<Path>) -> Result<Self, KeyError> {
         let file = file.as_ref();
         if is_key(&file.to_string_lossy()) {
-            // The error may end up in a log.
+            // Hide the key, because the error may end up in a log.
             return Err(KeyError { file: format!("{PREFIX}…").into(), fault: KeyFault::IsKey });
         }
         let ring = read(file).and_then(|text| parse(&text));
@@ -81,7 +83,7 @@ impl KeyRing {
     }
 }
 
-/// Whether this is a key, with or without the words before it.
+/// Returns whether `text` is a key, with or without its prefix.
 fn is_key(text: &str) -> bool {
     text.contains(PREFIX) || format!("{PREFIX}{text}").parse::<Key>().is_ok()
 }
@@ -121,7 +123,7 @@ fn parse(text: &str) -> Result<KeyRing, KeyFault> {
     }
 }
 
-/// The file's mode, if others than its owner can read it.
+/// Returns the file's mode if it is world-readable.
 #[cfg(unix)]
 fn mode_open_to_others(path: &Path) -> Option<u32> {
     use std::os::unix::fs::PermissionsExt as _;
@@ -129,7 +131,7 @@ fn mode_open_to_others(path: &Path) -> Option<u32> {
     (mode & READABLE_BY_OTHERS != 0).then_some(mode)
 }
 
-/// Nothing: the system keeps no such mode.
+/// Returns `None`, because this system has no Unix file modes.
 #[cfg(not(unix))]
 fn mode_open_to_others(_path: &Path) -> Option<u32> {
     None

@@ -1,4 +1,7 @@
-//! Connections that this side makes: for frames, for one question, or only to be held.
+//! Opens outgoing TCP connections without blocking.
+//!
+//! A connection carries frames (reliable messages), a probe (one liveness request and its
+//! response), or a watch (it stays idle, and closes if the peer crashes).
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,6 +25,7 @@ use crate::role::{Handshake, Role};
 use crate::socket;
 
 impl Streams {
+    /// Sends a liveness request on a new connection. The result goes to `done`.
     pub(super) fn start_probe(
         &mut self,
         now: Timestamp,
@@ -33,7 +37,7 @@ impl Streams {
     ) {
         let question = Queued::new(question, CHECK_BYTES_MAX, Timestamp::FAR_FUTURE, None);
         let dialled = self.dial(now, to, Role::Probe { id, done: None }, deadline);
-        // Nobody may wait any more: sending to them is allowed to fail.
+        // Sending on `done` may fail, because the caller may have stopped waiting.
         let (Some(question), Ok(&serial)) = (question, dialled.as_ref()) else {
             let end = dialled.err().unwrap_or(End::Finished);
             let _ = done.send(end.probe_reply(true));
@@ -48,6 +52,7 @@ impl Streams {
         self.arm(serial);
     }
 
+    /// Opens a watch. When it ends, the reason goes to `done`.
     //= docs/protocol.md#fd-29
     pub(super) fn start_watch(
         &mut self,
@@ -71,12 +76,13 @@ impl Streams {
                 }
             }
             Err(end) => {
-                // Whoever asked may have stopped waiting.
+                // The caller may have stopped waiting.
                 let _ = done.send(end.watch_end(true).into());
             }
         }
     }
 
+    /// Starts to connect, with the deadline `due`. Returns the connection's serial number.
     pub(super) fn dial(
         &mut self,
         now: Timestamp,
