@@ -1,4 +1,9 @@
-//! Connections that peers make.
+//! Accepts incoming QUIC connections.
+//!
+//! Each must pass admission control (`gate.rs`) and finish its handshake in time. Its ALPN protocol
+//! then selects the handler. A *check* carries one liveness request and its response. A *link*
+//! stays open and carries all other messages. Until a connection has authenticated or delivered a
+//! message, a newer one may evict it.
 
 use std::sync::Arc;
 
@@ -52,6 +57,7 @@ pub(crate) async fn accept(shared: Arc<Shared>, endpoint: Endpoint) {
     }
 }
 
+/// Completes the handshake, and serves the connection until it closes. `cut` signals eviction.
 async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<Notify>) {
     let from = canonical(incoming.remote_address());
     let tls = shared.tls();

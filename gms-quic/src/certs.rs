@@ -1,4 +1,4 @@
-//! Making certificates: a CA, and members that it vouches for.
+//! Generates a CA, and the member certificates that it signs. `gms certs` uses this module.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use time::OffsetDateTime;
 
 use crate::naming::certificate_name;
 
-/// How far back validity begins, so that machines whose clocks are a little behind accept what was just made.
+/// New certificates are backdated this much, so that machines with slow clocks accept them.
 const BACKDATED: Duration = Duration::from_secs(3600);
 
 /// A certificate and its private key, as PEM.
@@ -29,7 +29,7 @@ impl std::fmt::Debug for Pem {
     }
 }
 
-/// Why no certificate was made.
+/// An error in generating a certificate.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum CertsError {
     /// The CA's certificate or key can't be used.
@@ -48,7 +48,8 @@ pub struct Validity {
 }
 
 impl Validity {
-    /// Valid until `time` from now, at most through the year 9999. Backdated an hour for clock skew.
+    /// Valid until `time` from now, at most through the year 9999. Backdated an hour for clock
+    /// skew.
     pub fn for_next(time: Duration) -> Self {
         let now = OffsetDateTime::now_utc();
         Self { from: now - BACKDATED, until: later(now, time) }
@@ -67,7 +68,7 @@ impl Validity {
     }
 }
 
-/// Dates end where years have four digits, in certificates too.
+/// Adds `by` to `date`. Saturates at the year 9999, the last that a certificate can hold.
 fn later(date: OffsetDateTime, by: Duration) -> OffsetDateTime {
     date.saturating_add(by.try_into().unwrap_or(time::Duration::MAX))
 }
@@ -90,7 +91,8 @@ pub fn authority(name: &str, validity: Validity) -> Result<Pem, CertsError> {
     Ok(Pem { cert: cert.pem(), key: key.serialize_pem() })
 }
 
-/// A member of `cluster` that `ca` vouches for. It bears [`certificate_name`], and `name` for people to read.
+/// Issues a certificate for a member of `cluster`, signed by `ca`. Its DNS name is
+/// [`certificate_name`], and its common name, which is only for display, is `name`.
 ///
 /// # Errors
 ///
@@ -99,8 +101,8 @@ pub fn member(ca: &Pem, cluster: &str, name: &str, validity: Validity) -> Result
     member_with_hosts(ca, cluster, name, &[], validity)
 }
 
-/// Issues a member's certificate, like [`member`], that also names these hosts and IP addresses. The member's
-/// other servers, such as its HTTP interface, can then use it too.
+/// Issues a member's certificate, like [`member`], that also names these hosts and IP addresses.
+/// The member's other servers, such as its HTTP interface, can then use it too.
 ///
 /// # Errors
 ///
@@ -118,7 +120,7 @@ pub fn member_with_hosts(
     let names = std::iter::once(certificate_name(cluster)).chain(hosts.iter().cloned());
     let mut params = params(name, validity, names.collect())?;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    // A member is client and server by turns.
+    // A member acts as both client and server.
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;

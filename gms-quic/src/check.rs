@@ -1,6 +1,11 @@
-//! Checks, made by this member and by others. Each has its own connection, and its sender its own socket.
+//! Both sides of a *check*: the direct liveness probe that precedes a member's removal.
 //!
-//! docs/decisions/0022-checks-over-quic.md says why a stream or the shared socket would not do.
+//! A check must distinguish a dead process from a slow one. So it opens a new QUIC connection on
+//! its own connected UDP socket, where an ICMP "port unreachable" can only concern this peer.
+//! Kernels rate-limit ICMP, though. If the peer's TCP port is known to be reachable, the check
+//! looks for "connection refused" there instead.
+//!
+//! docs/decisions/0022-checks-over-quic.md explains why a stream or the shared socket would not do.
 
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
@@ -23,10 +28,11 @@ use crate::shared::Shared;
 use crate::socket::CheckSocket;
 use crate::tcp;
 
-/// How long TCP may take to refuse a check before QUIC begins.
+/// How long to wait for TCP's "connection refused" before starting the QUIC handshake.
 const HEAD_START: Duration = Duration::from_millis(1);
 
-/// Asks the process at `to`. Must run within the transport's runtime.
+/// Sends a check request to `to`, and waits for the result. Must run within the transport's
+/// runtime.
 pub(crate) async fn probe(
     shared: Arc<Shared>,
     to: SocketAddr,
@@ -40,9 +46,9 @@ pub(crate) async fn probe(
     let socket = Arc::new(socket);
     let has_tcp = shared.peers().has_open_tcp(to);
     let told = Arc::clone(&socket).told();
-    // Kernels refuse each TCP connection, but only some datagrams.
+    // A closed port refuses every TCP connection, but only some datagrams get an ICMP error.
     let mut fault = pin!(async move { if has_tcp { tcp::fault(to).await } else { told.await } });
-    // A refusal comes soon, and saves the work of a handshake.
+    // "Connection refused" arrives quickly, and saves the cost of a handshake.
     if has_tcp && let Ok(fault) = timeout(HEAD_START, &mut fault).await {
         return fault_reply(fault, true);
     }
@@ -57,6 +63,7 @@ fn open(socket: Arc<CheckSocket>) -> std::io::Result<Endpoint> {
     Endpoint::new_with_abstract_socket(config, None, socket, Arc::new(TokioRuntime))
 }
 
+/// Connects and exchanges the request and response, unless `fault` yields a socket error first.
 async fn ask(
     shared: &Shared,
     endpoint: &Endpoint,
@@ -103,7 +110,8 @@ async fn exchange(connection: &Connection, question: &[u8]) -> ProbeReply {
     }
 }
 
-/// What an error of the socket means, before somebody answered or after.
+/// Maps a socket error to the check's result. "Connection refused" counts only before the handshake
+/// has completed.
 //= docs/protocol.md#fd-21
 fn fault_reply(fault: Fault, connecting: bool) -> ProbeReply {
     match fault {
@@ -115,7 +123,8 @@ fn fault_reply(fault: Fault, connecting: bool) -> ProbeReply {
     }
 }
 
-/// Hands a peer's check to the reader, and sends the reader's answer. Nothing else answers checks.
+/// Delivers a peer's check to the protocol, and sends its response. The transport never responds by
+/// itself, because a hung member must not look alive.
 //= docs/protocol.md#fd-22
 //= docs/protocol.md#wr-6
 pub(crate) async fn serve(shared: &Shared, connection: &Connection) {
@@ -156,7 +165,7 @@ pub(crate) async fn serve(shared: &Shared, connection: &Connection) {
     }
 }
 
-/// Sends the answer, and waits until the other side has it and closes the connection.
+/// Sends the response, and waits for the peer to close the connection.
 async fn send_answer(mut stream: SendStream, connection: &Connection, answer: &[u8]) {
     if stream.write_all(answer).await.is_ok() && stream.finish().is_ok() {
         connection.closed().await;

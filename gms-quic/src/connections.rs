@@ -1,4 +1,10 @@
-//! The connections that stay open: made when there is something to send, and what goes over them.
+//! Sends messages over *links*, the long-lived QUIC connections to peers, and dials those on
+//! demand.
+//!
+//! Datagrams and frames (reliable messages) wait in [`Peers`] until their link is up. The hard case
+//! is a burst of joins: every pair of members needs a handshake, and doing all at once would delay
+//! heartbeats. So the member with the higher address waits briefly for the other to dial. Dials for
+//! routine heartbeat rounds also share a single permit, and so run one at a time.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -24,7 +30,7 @@ use crate::streams;
 use crate::tcp;
 use crate::tls::Tls;
 
-/// Sends all of `batch`; `None` once closed.
+/// Sends or queues all datagrams in `batch`. Returns `None` if the transport is closing.
 //= docs/protocol.md#fd-6
 pub(crate) fn send(shared: &Arc<Shared>, batch: &mut Vec<Outgoing>) -> Option<()> {
     if shared.life.is_closing() {
@@ -84,7 +90,7 @@ fn offer(shared: &Arc<Shared>, peers: &mut Peers, now: Timestamp, to: SocketAddr
     match peers.offer(now, to, item) {
         Offered::Linked(link, Item::Datagram { bytes, .. }) => return send_datagram(shared, &link, bytes),
         Offered::Linked(link, Item::Frame(frame)) => queue(shared, &link, frame),
-        // It may have stopped waiting.
+        // The caller may have stopped waiting.
         Offered::Linked(link, Item::Watcher(watcher)) => drop(watcher.send(Ok(link))),
         Offered::Waits => {}
         Offered::Dials(attempt) => {
@@ -123,9 +129,8 @@ fn queue(shared: &Arc<Shared>, link: &Arc<Link>, frame: Queued) {
     }
 }
 
-/// Waits until `attempt` has the turn, needs none, or is given up.
-///
-/// When many members join at once, each pair needs a handshake. All at once, those would hold up views and heartbeats.
+/// Waits for the permit that paces handshakes. Returns `None` if the attempt is urgent and needs no
+/// permit, or if it waited too long and was abandoned.
 //= docs/protocol.md#wr-6
 async fn take_turn<'a>(
     shared: &'a Shared,
@@ -153,8 +158,8 @@ async fn take_turn<'a>(
 
 /// Makes a connection to `to` and serves it until it ends. Does nothing if the peer was faster.
 async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
-    // In a new view all members have something to send to each other at the same time. Of each two,
-    // the one with the lower address makes the connection.
+    // After a membership change, both members of a pair want to send at once. Let the one with the
+    // lower address dial.
     if shared.own.is_some_and(|own| own > to) {
         let _ = timeout(shared.limits.dial_wait, attempt.hurry.notified()).await;
     }
@@ -162,7 +167,8 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     if !shared.peers().is_dialling(to, &attempt) {
         return;
     }
-    // The turn lasts for the handshake, so that busy hosts slow down. But a lost peer must not keep it.
+    // Hold the permit during the handshake, so that busy hosts dial more slowly. But release it
+    // after a while, or an unreachable peer would block the queue.
     let pass_turn = async {
         sleep(shared.limits.dial_wait * TURN_DIAL_WAITS).await;
         drop(turn);
@@ -201,10 +207,11 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     }
 }
 
-/// Uses a connection until it ends. `tls` was in use when its handshake began.
+/// Serves a connection until it closes. `tls` is the configuration with which its handshake
+/// started.
 pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>, tls: Arc<Tls>) {
     register(shared, &link);
-    // A reload during the handshake has not seen this connection. Any later one does.
+    // A certificate reload during the handshake missed this connection. Later reloads will find it.
     shared.review(&link, &tls);
     tokio::spawn(tcp::try_out(Arc::clone(shared), Arc::clone(&link)));
     let error = streams::read(shared, &link).await;
@@ -215,7 +222,7 @@ pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>, tls: Arc<Tls>) 
 
 /// Adds a new connection, and sends what waited for it.
 fn register(shared: &Arc<Shared>, link: &Arc<Link>) {
-    // Nobody may find the connection before what waited is queued, so the lock is held until then.
+    // Hold the lock until the waiting messages are queued, so that newer ones can't overtake them.
     let mut peers = shared.peers();
     let (waiting, used) = peers.link(clock::now(), link, shared.limits.connect);
     for bytes in waiting.datagrams {
@@ -227,12 +234,12 @@ fn register(shared: &Arc<Shared>, link: &Arc<Link>) {
     drop(peers);
     shared.linked.notify_waiters();
     for watcher in waiting.watchers {
-        // It may have stopped waiting.
+        // The caller may have stopped waiting.
         let _ = watcher.send(Ok(Arc::clone(&used)));
     }
 }
 
-/// Removes a connection that has ended. Frames not yet begun get one more connection.
+/// Removes a closed connection. Its unwritten frames get one retry on another.
 fn unregister(shared: &Arc<Shared>, link: &Link) {
     let mut peers = shared.peers();
     peers.unlink(link);

@@ -1,4 +1,4 @@
-//! Dates as certificates have them: seconds since 1970.
+//! Reads and formats Unix timestamps, for the validity periods of certificates.
 
 use rustls::pki_types::UnixTime;
 use time::OffsetDateTime;
@@ -8,7 +8,7 @@ pub(crate) fn now() -> u64 {
     UnixTime::now().as_secs()
 }
 
-/// A time as people and programs write it (RFC 3339), in UTC.
+/// Formats a Unix timestamp as RFC 3339, in UTC.
 pub(crate) fn stamp(seconds: u64) -> String {
     let at =
         i64::try_from(seconds).ok().and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok());

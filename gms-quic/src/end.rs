@@ -1,20 +1,24 @@
-//! How a connection ends, and what whoever waits for it is told.
+//! The reasons why a QUIC connection closes, and the result that each gives a waiting caller.
+//!
+//! The caller may be sending a message, running a *check* (a liveness probe), or *watching* the
+//! peer's long-lived connection for a crash. Application close codes keep a graceful shutdown or a
+//! replaced connection from looking like a crash.
 
 use gms_core::transport::{ProbeReply, SendFailure, WatchEnd};
 use quinn::{ConnectionError, VarInt};
 
 use crate::report;
 
-/// What a connection is closed with.
+/// The application error code that is sent when closing a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum CloseCode {
-    /// This process closes in order: nobody died.
+    /// This process is shutting down gracefully.
     Goodbye,
-    /// Another connection between the same two has taken its place.
+    /// Another connection between the same members replaces this one.
     Replaced,
-    /// It has served its purpose: a check is answered, or nobody waits for it.
+    /// The check is complete or was cancelled.
     Finished,
-    /// It made room for another, or brought what no peer brings.
+    /// The connection was evicted, or the peer violated the protocol.
     Cut,
 }
 
@@ -36,14 +40,14 @@ impl CloseCode {
     }
 }
 
-/// How a connection that was kept ended.
+/// How a link, a long-lived connection, ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LinkEnd {
-    /// The other side said goodbye.
+    /// The peer shut down gracefully.
     Goodbye,
-    /// Another has taken its place.
+    /// Another connection replaces it.
     Replaced,
-    /// Anything else: nobody said why.
+    /// It ended for any other reason, possibly a crash.
     Broken,
 }
 
@@ -57,7 +61,7 @@ impl LinkEnd {
         }
     }
 
-    /// What whoever watches is told; nothing where the next connection goes on.
+    /// Returns the result of a watch, or `None` if the watch continues on the next connection.
     //= docs/protocol.md#fd-29
     pub(crate) const fn watch_end(self) -> Option<WatchEnd> {
         match self {
@@ -68,7 +72,7 @@ impl LinkEnd {
     }
 }
 
-/// What a frame reports whose connection could not be made.
+/// Returns the send error for a failed connection attempt.
 pub(crate) fn dial_failure(error: &ConnectionError) -> SendFailure {
     if let Some((misfit, _)) = report::misfit(error) {
         return SendFailure::Misfit(misfit);
@@ -80,13 +84,13 @@ pub(crate) fn dial_failure(error: &ConnectionError) -> SendFailure {
     }
 }
 
-/// What a check reports whose connection ended so. Only the network's word that nobody listens is a refusal, and that
-/// never comes this way.
+/// Returns the result of a check whose connection failed. That is never `Refused`, which is
+/// evidence of a crash and can only come from a socket error.
 //= docs/protocol.md#fd-21
 pub(crate) fn probe_reply(error: &ConnectionError) -> ProbeReply {
     match error {
         ConnectionError::TimedOut => ProbeReply::TimedOut,
-        // Somebody answers there who is no member of this cluster, or none at all.
+        // A process listens there, but it is not a member of this cluster.
         ConnectionError::VersionMismatch | ConnectionError::TransportError(_) => ProbeReply::Garbage,
         ConnectionError::LocallyClosed | ConnectionError::CidsExhausted => ProbeReply::LocalFault,
         ConnectionError::ConnectionClosed(_)

@@ -1,4 +1,5 @@
-//! Why a transport could not be opened.
+//! The errors of opening a QUIC transport: binding its port, starting its thread and loading its
+//! certificates.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,7 @@
-//! Linux: what the network says of datagrams that found nobody, from the shared socket's error queue.
+//! Reads ICMP "port unreachable" errors from the endpoint's UDP socket (Linux only).
+//!
+//! quinn ignores them, but they are an early hint that a peer has crashed. Each one fails a pending
+//! connection attempt to that address, and is reported to the failure detector.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,7 +15,7 @@ use tokio::net::UdpSocket;
 
 use crate::shared::Shared;
 
-/// Errors read before other tasks get their turn: a whole view of 128 that is gone takes two.
+/// Errors read before yielding to other tasks. Losing 128 members at once takes two batches.
 const ERRORS_PER_TURN: usize = 64;
 
 /// Reads the queue for as long as the transport is open.
@@ -33,7 +36,7 @@ pub(crate) async fn read(shared: Arc<Shared>, io: Arc<UdpSocket>) {
     }
 }
 
-/// Passes on that a datagram to `to` found nobody.
+/// Reports that the port at `to` is closed.
 fn report(shared: &Shared, to: SocketAddr) {
     shared.peers().refuse(to);
     if shared.inbox.room().datagrams > 0 {

@@ -1,4 +1,8 @@
-//! The transport's thread: quinn's tasks and ours, on a runtime of their own.
+//! Starts and stops the transport's thread.
+//!
+//! It runs quinn and the transport's background tasks on a private tokio runtime, so a busy
+//! application can't delay them. On shutdown it sends each peer a goodbye, so that the close does
+//! not look like a crash.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -22,16 +26,19 @@ use crate::tcp;
 use crate::timers::QuietRuntime;
 use crate::tls::{Keys, Tls};
 
-/// What the thread is started with.
+/// The sockets and settings with which the thread starts.
 pub(crate) struct Opening {
     pub(crate) socket: std::net::UdpSocket,
-    /// On the TCP port of the same number, if that was free.
+    /// The TCP listener on the same port number, if that was free. Peers use it to detect a crash.
     pub(crate) listener: Option<TcpListener>,
+    /// Whether `socket` is dual-stack, and needs IPv4-mapped addresses.
     pub(crate) mapped: bool,
+    /// The address that peers use for this transport, if known.
     pub(crate) own: Option<SocketAddr>,
     pub(crate) keys: Keys,
     pub(crate) tls: Tls,
     pub(crate) limits: Limits,
+    /// Passes accepted TCP connections to the other processes of this member.
     pub(crate) sharing: Sharing,
 }
 
@@ -77,13 +84,14 @@ fn run(runtime: &Runtime, shared: &Shared) {
         shared.life.say_goodbye();
         if let Some(endpoint) = endpoint {
             endpoint.close(CloseCode::Goodbye.code(), b"goodbye");
-            // What matters is sent in the meantime; nobody needs the rest of the time that closing takes.
+            // Wait long enough to send the goodbyes, but not for QUIC's whole draining period.
             let _ = timeout(CLOSE_MAX, endpoint.wait_idle()).await;
         }
     });
 }
 
-/// Warns of certificates in use that expire soon, or have expired. After a renewal, it looks at the peers' again.
+/// Warns of certificates that expire soon or have expired. After each reload, it also rechecks the
+/// peers whose certificates had expired.
 async fn warn_of_expiry(shared: Arc<Shared>) {
     loop {
         let mut reminders = Reminders::new(shared.tls().in_use.clone());
@@ -101,7 +109,7 @@ async fn warn_of_expiry(shared: Arc<Shared>) {
     }
 }
 
-/// Tells everyone that the thread is over, when it is.
+/// A guard that signals the end of the thread when it is dropped, even in a panic.
 struct Ending(Arc<Shared>);
 
 impl Drop for Ending {

@@ -1,4 +1,7 @@
-//! When certificates are valid, and when to warn that one in use expires soon, or has expired.
+//! Checks the validity period of certificates, and schedules expiry warnings.
+//!
+//! Warnings start when a tenth of a certificate's lifetime is left, but at most a week ahead. They
+//! repeat daily, and at once when it expires.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,16 +13,16 @@ use crate::dates;
 use crate::tls_error::{TlsError, TlsFault, TlsPart};
 
 const DAY: u64 = 24 * 60 * 60;
-/// The longest time between the first warning and the end, in seconds.
+/// How long before expiry the warnings start at the earliest, in seconds.
 const AHEAD_MAX: u64 = 7 * DAY;
-/// For certificates of short life, the first warning comes when a tenth of their time is left.
+/// For short-lived certificates, warnings start when a tenth of the lifetime is left.
 const AHEAD_PART: u64 = 10;
 /// How often a warning is repeated.
 const SAID_EVERY: u64 = DAY;
-/// How often to look at the clock: the machine may sleep, and its clock may be set.
+/// Maximum time between checks, because the machine may be suspended or its clock may be set.
 const LOOK_EVERY: u64 = 60 * 60;
 
-/// When the warnings begin for a certificate with these dates.
+/// Returns when warnings start for a certificate with this validity period.
 pub(crate) const fn ending_from(not_before: u64, not_after: u64) -> u64 {
     let ahead = not_after.saturating_sub(not_before) / AHEAD_PART;
     not_after.saturating_sub(if ahead < AHEAD_MAX { ahead } else { AHEAD_MAX })
@@ -52,7 +55,7 @@ impl CertificateInfo {
     ) -> Result<Self, TlsError> {
         let (_, read) = X509Certificate::from_der(certificate)
             .map_err(|error| TlsFault::Damaged(error.to_string()).of(part, file))?;
-        // Before 1970 is as long ago as 1970.
+        // Clamp dates before 1970 to zero.
         let seconds = |time: i64| u64::try_from(time).unwrap_or(0);
         Ok(Self {
             part,
@@ -64,7 +67,7 @@ impl CertificateInfo {
         })
     }
 
-    /// Why it is not valid at this moment; `None` if it is.
+    /// Returns why the certificate is invalid at `now`, or `None` if it is valid.
     pub(crate) fn fault(&self, now: u64) -> Option<TlsFault> {
         if now > self.not_after {
             Some(TlsFault::Expired { at: dates::stamp(self.not_after) })
@@ -73,7 +76,7 @@ impl CertificateInfo {
         }
     }
 
-    /// When the warnings begin.
+    /// Returns when warnings start.
     const fn ending_from(&self) -> u64 {
         ending_from(self.not_before, self.not_after)
     }
@@ -88,7 +91,7 @@ impl CertificateInfo {
         }
     }
 
-    /// Seconds until the stage changes; none once it is over.
+    /// Returns the seconds until the next stage, or `None` after expiry.
     fn changes_in(&self, now: u64) -> Option<u64> {
         let at = [self.ending_from(), self.not_after.saturating_add(1)];
         at.into_iter().filter(|at| *at > now).map(|at| at - now).min()
@@ -127,14 +130,14 @@ impl Reminders {
         Self { said: vec![None; watched.len()], watched }
     }
 
-    /// The warnings to give at this moment.
+    /// Returns the warnings that are due, and records them as logged.
     pub(crate) fn due(&mut self, now: u64) -> Vec<String> {
         let mut due = Vec::new();
         for (certificate, said) in self.watched.iter().zip(&mut self.said) {
             let stage = certificate.stage(now);
             let is_said =
                 said.is_some_and(|(before, at)| before == stage && now.saturating_sub(at) < SAID_EVERY);
-            if let Some(sentence) = certificate.sentence(stage).filter(|_| !is_said) {
+            if !is_said && let Some(sentence) = certificate.sentence(stage) {
                 due.push(sentence);
                 *said = Some((stage, now));
             }
@@ -142,7 +145,7 @@ impl Reminders {
         due
     }
 
-    /// When to look again.
+    /// Returns how long to sleep before the next check.
     pub(crate) fn pause(&self, now: u64) -> Duration {
         let changes = self.watched.iter().filter_map(|certificate| certificate.changes_in(now));
         Duration::from_secs(changes.min().unwrap_or(LOOK_EVERY).min(LOOK_EVERY))

@@ -1,4 +1,5 @@
-//! Reading the files that a user names, never more than makes sense.
+//! Reads certificate and key files with a size limit, and checks the permissions of the private
+//! key.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -7,11 +8,11 @@ use gms_text::limits;
 
 use crate::tls_error::TlsFault;
 
-/// Bits of a file's mode that let others than its owner do something with it.
+/// The mode bits for group and others.
 #[cfg(unix)]
 const OTHERS: u32 = 0o077;
 
-/// Reads plain PEM files only: whatever else has a name, such as a FIFO, may keep its reader waiting for ever.
+/// Reads a PEM file. It must be a regular file, because a FIFO or device could block forever.
 pub(crate) fn read(file: &Path) -> Result<Vec<u8>, TlsFault> {
     match gms_text::open_plain(file).and_then(|file| gms_text::bytes_from(file, limits::TLS)) {
         Ok(bytes) => Ok(gms_text::pem(&bytes).into_bytes()),
@@ -23,7 +24,7 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, TlsFault> {
     }
 }
 
-/// What to say of a private key that others than its owner can get at.
+/// Returns a warning if anyone but the owner has access to the private key.
 #[cfg(unix)]
 pub(crate) fn readable_by_others(key: &Path) -> Option<String> {
     use std::os::unix::fs::PermissionsExt as _;
@@ -37,7 +38,7 @@ pub(crate) fn readable_by_others(key: &Path) -> Option<String> {
     })
 }
 
-/// Nothing: the system keeps no such mode.
+/// Returns `None`, because this system has no Unix file modes.
 #[cfg(not(unix))]
 pub(crate) fn readable_by_others(_key: &Path) -> Option<String> {
     None

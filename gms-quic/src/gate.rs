@@ -1,4 +1,11 @@
-//! Which incoming connections are let in, and which make room for others.
+//! Admission control for incoming QUIC connections.
+//!
+//! A handshake costs CPU and memory before the peer has authenticated, and its source address may
+//! be forged. So under load, a peer must first validate its address with a QUIC Retry. Above a hard
+//! limit, new handshakes are ignored.
+//!
+//! [`Admission`] limits the number of connections. At that limit, a new one evicts the oldest that
+//! has neither authenticated nor delivered a message.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,18 +22,18 @@ pub(crate) struct Gate {
     handshakes: usize,
     handshakes_by_source: BTreeMap<IpAddr, usize>,
     admission: Admission,
-    /// Tells each connection to make room.
+    /// The eviction signal of each connection, by serial number.
     cuts: BTreeMap<usize, Arc<Notify>>,
 }
 
 /// How to reply to a peer that asks for a handshake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Reply {
-    /// The handshake may begin.
+    /// Start the handshake.
     Accept,
-    /// The peer must first show that it receives at its address. That takes no memory here.
+    /// Send a stateless Retry, so that the peer must prove its address first.
     Retry,
-    /// No reply. A real peer asks again.
+    /// Send nothing. A real peer retransmits.
     Ignore,
 }
 
@@ -51,14 +58,14 @@ impl Gate {
         if self.handshakes >= RETRY_ABOVE && !is_validated { Reply::Retry } else { Reply::Accept }
     }
 
-    /// Counts a connection in that begins its handshake, and returns what tells it to make room.
-    /// `None` if all places are taken by connections that have proven to be of use.
+    /// Registers a connection that starts its handshake, and returns its eviction signal. Returns
+    /// `None` if the table is full and no connection can be evicted.
     pub(crate) fn enter(&mut self, source: IpAddr, serial: u64) -> Option<Arc<Notify>> {
         match self.admission.ask(source) {
             Verdict::Admit => {}
             Verdict::Replace(oldest) => {
                 if let Some(cut) = self.cuts.get(&oldest) {
-                    // Several calls before it has made room count as one.
+                    // Repeated signals before the connection closes count as one.
                     cut.notify_one();
                 }
             }
@@ -72,7 +79,7 @@ impl Gate {
         Some(cut)
     }
 
-    /// A handshake is over, whether it succeeded or not.
+    /// Records the end of a handshake, successful or not.
     pub(crate) fn end_handshake(&mut self, source: IpAddr) {
         self.handshakes -= 1;
         if let Some(count) = self.handshakes_by_source.get_mut(&source) {
@@ -83,17 +90,18 @@ impl Gate {
         }
     }
 
-    /// A connection has brought a whole message: it no longer makes room for others.
+    /// Records that a connection has delivered a whole message, which protects it from eviction.
     pub(crate) fn prove(&mut self, source: IpAddr, serial: u64) {
         self.admission.prove(source, key(serial));
     }
 
-    /// A connection has shown a valid certificate: it frees a stranger's place.
+    /// Records a valid certificate, which exempts the connection from the limits on unauthenticated
+    /// peers.
     pub(crate) fn trust(&mut self, source: IpAddr, serial: u64) {
         self.admission.trust(source, key(serial));
     }
 
-    /// Counts a connection out that was counted in.
+    /// Unregisters a connection that [`Self::enter`] admitted.
     pub(crate) fn leave(&mut self, source: IpAddr, serial: u64) {
         self.cuts.remove(&key(serial));
         self.admission.leave(source, key(serial));

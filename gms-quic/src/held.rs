@@ -1,4 +1,8 @@
-//! Bytes that all connections together hold: parts of frames whose rest is missing, and frames for which the reader has no room.
+//! Accounts for the received bytes that all streams buffer.
+//!
+//! A stream buffers a message until it is complete and the inbox has room. Peers could exhaust our
+//! memory by never finishing large messages. So when the total exceeds a limit, this table picks
+//! connections to close.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,14 +12,14 @@ use gms_core::Timestamp;
 
 use crate::link::Link;
 
-/// What each stream holds.
+/// The buffered bytes, in total and per stream.
 #[derive(Debug, Default)]
 pub(crate) struct Held {
     bytes: usize,
     streams: BTreeMap<u64, Part>,
 }
 
-/// What one stream holds, and since when.
+/// How many bytes one stream buffers, since when, and on which connection.
 #[derive(Debug)]
 pub(crate) struct Part {
     pub(crate) bytes: usize,
@@ -24,21 +28,22 @@ pub(crate) struct Part {
 }
 
 impl Held {
-    /// A stream that held nothing holds this.
+    /// Adds an entry for a stream that has none.
     pub(crate) fn add(&mut self, stream: u64, part: Part) {
         self.bytes += part.bytes;
         self.streams.insert(stream, part);
     }
 
-    /// A stream holds nothing more. Returns what it held.
+    /// Removes and returns a stream's entry.
     pub(crate) fn remove(&mut self, stream: u64) -> Option<Part> {
         let part = self.streams.remove(&stream)?;
         self.bytes -= part.bytes;
         Some(part)
     }
 
-    /// Takes out the connections that must close so that the rest hold at most `max`: first those that have never brought a whole
-    /// message, and of them the one that has taken longest over its present one.
+    /// Removes and returns the connections that must close to bring the total down to `max`. Those
+    /// that never delivered a whole message go first. Ties go to the one that has been buffering
+    /// longest.
     //= docs/protocol.md#wr-4
     pub(crate) fn surplus(&mut self, max: usize) -> Vec<Arc<Link>> {
         let mut surplus = Vec::new();

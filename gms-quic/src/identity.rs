@@ -1,4 +1,7 @@
-//! Who this member is to others: nobody in particular, or the holder of a certificate.
+//! Loads a member's TLS identity: a throwaway self-signed certificate, or PEM files from a CA.
+//!
+//! The files are verified as a peer would verify them. A mistake then gives an error that names the
+//! file, instead of failed handshakes later.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,10 +24,12 @@ use crate::verify::Shown;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub enum Identity {
-    /// A certificate of no meaning, made at the start. Encrypted, but **anyone who reaches the port may join**.
+    /// A throwaway certificate, generated at startup. Traffic is encrypted, but **anyone who
+    /// reaches the port may join**.
     #[default]
     SelfSigned,
-    /// Certificates in PEM files: both sides of every connection must show one of the CA, for this cluster.
+    /// Mutual TLS from PEM files. Both sides must present a certificate for this cluster, signed by
+    /// a trusted CA.
     ///
     /// The transport rereads the files when they change.
     Files(TlsFiles),
@@ -33,31 +38,32 @@ pub enum Identity {
 /// PEM files of a member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TlsFiles {
-    /// The member's certificate, and those between it and the CA's.
+    /// The member's certificate, followed by any intermediate certificates.
     pub cert: PathBuf,
     /// The file with the member's private key.
     pub key: PathBuf,
-    /// The certificates of the CAs whose members are let in.
+    /// The certificates of the trusted CAs.
     pub ca: PathBuf,
 }
 
-/// What an [`Identity`] stands for, read and looked at.
+/// A loaded and validated [`Identity`].
 pub(crate) struct Material {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
-    /// What peers look at, and who may sign what they show; `None` where nobody looks.
+    /// The chain and trusted roots for mutual TLS, or `None` if self-signed.
     pub(crate) shown: Option<Shown>,
     pub(crate) trust: Option<Trust>,
-    /// What others can't know, as far as there is such a thing.
+    /// The input from which the keys for stateless resets and connection ids are derived.
     pub(crate) secret: Vec<u8>,
-    /// What the user is to know although it is no error.
+    /// Warnings to log.
     pub(crate) notes: Vec<String>,
     /// The certificates in use, to warn before they expire.
     pub(crate) in_use: Vec<CertificateInfo>,
 }
 
 impl Identity {
-    /// Reads the files, or makes a certificate, and sees whether peers of `cluster` would accept it.
+    /// Generates a certificate, or reads the files and verifies that peers in `cluster` would
+    /// accept them.
     pub(crate) fn load(&self, cluster: &str, provider: &Arc<CryptoProvider>) -> Result<Material, TlsError> {
         match self {
             Self::SelfSigned => self_signed(cluster),
@@ -75,7 +81,8 @@ fn self_signed(cluster: &str) -> Result<Material, TlsError> {
         key: PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()).into(),
         shown: None,
         trust: None,
-        // Nothing is secret here, but the next process at this address must know the connections of this one again.
+        // This is not secret, but it survives a restart, so the next process can reset this one's
+        // connections.
         secret: cluster.as_bytes().to_vec(),
         notes: Vec::new(),
         in_use: Vec::new(),
@@ -127,7 +134,8 @@ impl TlsFiles {
         })
     }
 
-    /// The CAs whose time it is. Those whose time it is not are left out, with a note; one at least must remain.
+    /// Loads the CAs that are valid at `now`, and adds a warning for each other one. Fails if none
+    /// is valid.
     //= docs/protocol.md#wr-6
     fn authorities(
         &self,
@@ -150,7 +158,7 @@ impl TlsFiles {
             }
         }
         if trusted.is_empty() {
-            // The one that lasted longest: of several, most likely the one that was meant.
+            // Report the CA with the latest expiry, which is most likely the intended one.
             let last = left_out.into_iter().max_by_key(|(info, _)| info.not_after);
             return Err(ca(last.map_or(TlsFault::NoCertificate, |(_, fault)| fault)));
         }
@@ -179,7 +187,8 @@ impl TlsFiles {
 fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let read = files::read(file).and_then(|pem| match PrivateKeyDer::from_pem_slice(&pem) {
         Ok(key) => Ok(key),
-        // What a pass phrase protects is not read as base64 where it is in the older form.
+        // An encrypted key in the legacy PEM format fails with `Base64Decode`, so that means
+        // `NoKey` too.
         Err(pem::Error::NoItemsFound) if is_der(&pem) => Err(TlsFault::Der("pkey")),
         Err(pem::Error::NoItemsFound | pem::Error::Base64Decode(_)) => Err(TlsFault::NoKey),
         Err(error) => Err(TlsFault::damaged(&error)),
@@ -199,7 +208,7 @@ fn certificates(part: TlsPart, file: &Path) -> Result<Vec<CertificateDer<'static
     read.map_err(|fault| fault.of(part, file))
 }
 
-/// Whether it begins with the tag of a sequence, as certificates and keys in DER do.
+/// Returns whether `bytes` starts with an ASN.1 SEQUENCE tag, as DER certificates and keys do.
 fn is_der(bytes: &[u8]) -> bool {
     bytes.first() == Some(&0x30)
 }

@@ -1,18 +1,20 @@
-//! Transport for [`gms_core`] over QUIC, on quinn: encrypted, and with certificates if so wished.
+//! An encrypted transport for [`gms_core`] over QUIC, built on quinn, with optional mutual TLS.
 //!
-//! Between two members there is one connection, whichever side made it. Heartbeats and requests travel in it as QUIC
-//! datagrams (those that do not fit a packet, on a stream of their own), frames on one stream for each direction. A
-//! check is a connection of its own, over a socket of its own, handed to the reader and answered by nobody else. The
-//! transport moves bytes and holds no rule of the protocol.
+//! Two members share one long-lived connection, their *link*. Heartbeats and other small messages
+//! travel as QUIC datagrams, or on their own stream if they don't fit a packet. *Frames*, the
+//! reliable messages, use one stream in each direction. A *check*, a liveness probe, has its own
+//! connection and socket, and the core itself must respond to it. The transport only moves bytes,
+//! and makes no protocol decisions.
 //!
-//! The TCP port of the same number carries no messages. It shows sooner than QUIC that a process has died, and may be
-//! closed.
+//! The TCP port of the same number carries no messages. It reveals a crash sooner than QUIC can,
+//! but the transport also works if a firewall blocks it.
 //!
-//! A thread named `gms-quic` runs quinn. Nothing waits for a peer, and what a peer can take is bounded by [`Limits`].
+//! A thread named `gms-quic` runs quinn. Nothing blocks on a peer, and [`Limits`] bounds the
+//! resources that peers can use.
 //!
-//! **Who is let in.** Without certificates ([`Identity::SelfSigned`]) everybody is. With [`Identity::Files`] both sides
-//! show certificates of one CA that bear the cluster's name ([`certificate_name`]). A second thread rereads those files
-//! when they change.
+//! **Authentication.** With [`Identity::SelfSigned`], anyone can connect. With [`Identity::Files`],
+//! both sides must present a certificate from a trusted CA that has the cluster's name
+//! ([`certificate_name`]). A second thread rereads those files when they change.
 //!
 //! **The code.** Modules import each other in one direction only:
 //!

@@ -1,16 +1,19 @@
-//! How the transport's thread is told to end, and how everybody hears that it did.
+//! The shutdown signals of the transport's thread.
+//!
+//! A caller requests the close. The thread then has its tasks send a goodbye on each TCP
+//! connection, so that peers don't assume a crash. Finally it sets `ended`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use gms_net::ended::Ended;
 use tokio::sync::{Notify, watch};
 
-/// Where the thread stands.
+/// The progress of the shutdown.
 #[derive(Debug)]
 pub(crate) struct Life {
     closing: AtomicBool,
     close: Notify,
-    /// Whether those who watch are to be told that this process closes in order.
+    /// Set when the TCP tasks should send their goodbyes.
     goodbye: watch::Sender<bool>,
     pub(crate) ended: Ended,
 }
@@ -40,7 +43,7 @@ impl Life {
         self.closing.load(Ordering::Acquire)
     }
 
-    /// Tells those who watch over TCP that this process closes in order.
+    /// Signals the TCP tasks to notify their peers of a graceful shutdown.
     pub(crate) fn say_goodbye(&self) {
         self.goodbye.send_replace(true);
     }

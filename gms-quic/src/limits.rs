@@ -1,4 +1,8 @@
-//! Every bound that keeps a peer, known or not, from taking more than its share.
+//! Limits on the time, memory and connections that peers can use, and the tuning of QUIC.
+//!
+//! A *frame* is a message on a stream, and a *check* is a liveness probe on its own connection.
+//! Received messages wait in the inbox for the *reader*, the protocol code that calls
+//! `Transport::receive`.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -7,117 +11,128 @@ use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
 pub use gms_net::CHECK_BYTES_MAX;
 use gms_net::inbox::Room;
 
-/// Datagrams kept for an address while a connection to it is being made. A heartbeat and what a joiner says first are
-/// one or two; older ones say less than newer ones.
+/// Datagrams queued for an address while it is being dialled. A heartbeat or a joiner's first
+/// request needs only one or two, and queued datagrams soon go stale.
 pub(crate) const WAITING_DATAGRAMS_MAX: usize = 16;
 
-/// A batch of this many datagrams is a round that every member sends, so it gets its connections in turn. By default, only
-/// seeds send larger ones, and leases depend on those.
+/// Batch sizes whose connections are dialled one at a time. Such a batch is a heartbeat round,
+/// which every member sends. By default only seeds (the voting members) send larger ones. Those
+/// must not wait, because leases depend on them.
 pub(crate) const PACED_BATCH: RangeInclusive<usize> = 17..=AUTO_RECIPIENTS_VIEW_MAX;
-/// How long the datagrams of such a round wait for their turn to get a connection. A later round asks again,
-/// unless the view has grown so large that it needs none.
+/// How long a paced dial waits for its permit before it drops its datagrams. The next round
+/// retries, unless the cluster has grown so large that this peer gets no more heartbeats.
 pub(crate) const TURN_WAIT_MAX: Duration = Duration::from_millis(2500);
-/// How many times [`Limits::dial_wait`] a handshake may hold up the next.
+/// How long a handshake may hold that permit, in multiples of [`Limits::dial_wait`].
 pub(crate) const TURN_DIAL_WAITS: u32 = 5;
 
-/// Datagrams on their way over a stream of their own at once, because they are too large for a packet.
+/// Maximum number of oversized datagrams in flight. Each uses its own stream.
 pub(crate) const LARGE_DATAGRAMS_MAX: usize = 256;
 
-/// Streams for one direction that a peer may have open: its frames, those of a broken-off predecessor, and large
-/// datagrams. Each that is allowed takes memory, used or not.
+/// Unidirectional streams that a peer may have open: its frame stream, an aborted earlier one, and
+/// oversized datagrams. Each allowed stream takes memory, even if unused.
 pub(crate) const UNI_STREAMS_MAX: u32 = 8;
-/// Streams for both directions: a connection that asks has one.
+/// Bidirectional streams that a peer may have open. Only a check uses one.
 pub(crate) const BIDI_STREAMS_MAX: u32 = 1;
 
-/// Bytes that a peer may have under way on one stream, and on all of a connection, before the reader has taken them.
+/// The flow control window of a stream, in bytes.
 pub(crate) const STREAM_WINDOW: u32 = 1 << 20;
-/// See [`STREAM_WINDOW`].
+/// The flow control window of a connection, in bytes.
 pub(crate) const CONNECTION_WINDOW: u32 = 2 << 20;
-/// The same on a connection that a peer has made and that has not brought a whole message yet. Strangers with 1024 of them take 64 MiB
-/// at most. A larger first frame takes a few round trips more.
+/// The window of an incoming connection until it delivers a whole message. It limits 1024 hostile
+/// connections to 64 MiB. A larger first frame takes a few more round trips.
 pub(crate) const FIRST_WINDOW: u32 = 64 << 10;
 /// Bytes of frames that were written and not acknowledged.
 pub(crate) const SEND_WINDOW: u64 = 2 << 20;
-/// Bytes of datagrams that wait in a connection, for its reader and for its writer.
+/// Size of each connection's send and receive buffers for datagrams.
 pub(crate) const DATAGRAM_BUFFER: usize = 256 << 10;
-/// Packets that one connection hands to the kernel at once. Each connection keeps a buffer of so many for ever. With quinn's 10
-/// frames of 4 MiB are a tenth faster over loopback, heartbeats are not.
+/// Packets per send with segmentation offload. Each connection keeps a buffer for this many.
+/// quinn's 10 would speed up 4 MiB frames by a tenth over loopback, but not heartbeats.
 pub(crate) const SEGMENTS_MAX: usize = 4;
 
-/// Handshakes under way above which strangers must show that they receive what is sent to them.
+/// With this many handshakes in progress, new peers must validate their address with a Retry.
 pub(crate) const RETRY_ABOVE: usize = 32;
-/// Handshakes under way above which further ones are not answered.
+/// With this many handshakes in progress, new ones are ignored.
 pub(crate) const HANDSHAKES_MAX: usize = 256;
-/// The same for those from one address: whoever shows that it receives there still leaves room for others.
+/// The same limit for one IP address, so that a single host leaves room for others.
 pub(crate) const HANDSHAKES_PER_SOURCE_MAX: usize = 192;
 
-/// Addresses that are remembered because nobody answered there.
+/// The number of addresses in backoff above which expired entries are pruned.
 pub(crate) const RESTING_MAX: usize = 4096;
 
-/// How long a connection that another one has replaced is still read from: what was under way on it has arrived by then.
+/// How long a replaced connection stays open, so that messages in flight can arrive.
 pub(crate) const RETIRED_FOR: Duration = Duration::from_secs(2);
 
-/// Rest after a connection could not be made, at first and at most. Short against a heartbeat interval of the default
-/// timeout, so that a healed network is noticed with the next heartbeat.
+/// The initial backoff after a failed dial.
 pub(crate) const REST_MIN: Duration = Duration::from_millis(50);
-/// See [`REST_MIN`].
+/// The maximum backoff. It is shorter than the default heartbeat interval, so the next heartbeat
+/// notices a healed network.
 pub(crate) const REST_MAX: Duration = Duration::from_millis(800);
 
-/// How long closing may take. Goodbyes go out within a millisecond; only their acknowledgement would take longer.
+/// How long closing may take. Goodbyes go out within a millisecond; only their acknowledgement
+/// would take longer.
 pub(crate) const CLOSE_MAX: Duration = Duration::from_millis(50);
 
-/// Round trip presumed before one was measured: a lost first packet is repeated after twice that, and then ever later.
+/// The initial round-trip estimate. A lost first packet is resent after twice this time, and then
+/// with backoff.
 pub(crate) const LINK_RTT: Duration = Duration::from_millis(100);
-/// The same for checks, which have less time: about 60, 180, 420 and 900 ms after the first.
+/// The initial estimate for checks, which have less time. They resend after about 60, 180, 420 and
+/// 900 ms.
 pub(crate) const CHECK_RTT: Duration = Duration::from_millis(30);
 
-/// Bounds on connections and queues. The defaults are right for almost everybody.
+/// Limits on connections and queues. The defaults suit almost all clusters.
+///
+/// The *reader* is the caller of `Transport::receive`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Maximum number of incoming connections without a valid certificate. Default 1024. At the limit, the
-    /// oldest that has delivered nothing is evicted; failing that, the new one is refused. Without
-    /// certificates, too small a limit turns away members of large views.
+    /// Maximum number of incoming connections without a valid certificate. Default 1024. At the
+    /// limit, the oldest that has delivered nothing is evicted; failing that, the new one is
+    /// refused. Without certificates, too small a limit turns away members of large views.
     pub incoming: usize,
-    /// Incoming connections at once from one IP address, same rule. Default 512. Too large: one host can take half of
+    /// The same limit for one IP address. Default 512, so one host can take half of
     /// [`incoming`](Self::incoming).
     pub incoming_per_source: usize,
     /// Time for a handshake. Default 3 s.
     pub connect: Duration,
-    /// How long a connection for which only datagrams wait is left to the other side to make, at most, where that side has the
-    /// lower address; a fiftieth of the member timeout if that is less. Default 100 ms. Too small: in a new view both sides of
-    /// each pair dial, and each keeps two connections' memory for a while.
+    /// How long to wait for a peer with a lower address to dial us, if only datagrams are queued
+    /// for it. Default 100 ms, capped at a fiftieth of the member timeout. If it is too short, both
+    /// sides dial after a membership change, and briefly hold two connections.
     ///
     /// A batch of 17 to 128 datagrams gets its connections one by one, with this pause before each.
     pub dial_wait: Duration,
     /// Time from the first byte of a frame to its last. Default 10 s.
     pub half_frame: Duration,
-    /// Handshake timeout for an incoming TCP watch connection, and the timeout for reading a check's request
-    /// and for sending its answer. Default 5 s each.
+    /// Handshake timeout for an incoming TCP connection, and the timeout for reading a check's
+    /// request and for sending its response. Default 5 s each.
+    #[doc(alias = "handshake_timeout")]
     pub first_words: Duration,
-    /// Time for a check's question to be answered by the reader. Default 30 s.
+    /// Time for the reader to respond to a check. Default 30 s.
     pub unanswered_check: Duration,
-    /// Bytes that all connections together hold, because the rest of a frame is missing or the reader is behind. Default
-    /// 64 MiB: 16 of the largest frames. Beyond, the connection that has brought least for longest is closed.
+    /// Bytes of partial and undelivered frames on all connections. Default 64 MiB, or 16 of the
+    /// largest frames. Above it, the transport closes the slowest connections, starting with those
+    /// that never delivered a message.
     pub buffered_bytes: usize,
-    /// Answers in one second to processes that speak another transport. Default 4096. None is longer than what it answers.
+    /// Responses per second to peers that use another transport. Default 4096. No response is
+    /// longer than its request.
     pub answers_per_second: u32,
     /// Frames queued on one connection. Default 1024.
     pub queue_frames: usize,
-    /// Bytes queued on one connection. Default 16 MiB: four of the largest frames. One frame always fits.
+    /// Bytes queued on one connection. Default 16 MiB: four of the largest frames. One frame always
+    /// fits.
     pub queue_bytes: usize,
-    /// Datagrams that wait for the reader. Default 16 384. Beyond, the newest are dropped.
+    /// Datagrams that wait for the reader. Default 16 384. At the limit, new ones are dropped.
     pub inbox_datagrams: usize,
     /// Checks that wait for the reader. Default 1024.
     pub inbox_checks: usize,
-    /// Frames that wait for the reader. Default 4096. Beyond, streams are not read from.
+    /// Frames that wait for the reader. Default 4096. At the limit, reading from streams pauses.
     pub inbox_frames: usize,
-    /// Bytes of frames that wait for the reader. Default 32 MiB. Beyond, streams are not read from.
+    /// Bytes of frames that wait for the reader. Default 32 MiB. At the limit, reading from streams
+    /// pauses.
     pub inbox_bytes: usize,
 }
 
 impl Limits {
-    /// What may wait for the reader.
+    /// Returns the capacity of the inbox.
     pub(crate) fn room(&self) -> Room {
         Room {
             datagrams: self.inbox_datagrams,

@@ -1,4 +1,6 @@
-//! One connection to a peer that stays open and carries everything but checks.
+//! A *link*: the long-lived QUIC connection to a peer, with its send queue and state.
+//!
+//! It carries all messages except liveness checks, which open their own connections.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
@@ -15,29 +17,31 @@ use crate::end::LinkEnd;
 use crate::outbox::Outbox;
 use crate::tcp_access::TcpAccess;
 
-/// A connection that stays open.
+/// A long-lived connection, shared by the tasks that read, write and watch it.
 #[derive(Debug)]
 pub(crate) struct Link {
-    /// Never used twice.
+    /// An id that this transport never reuses.
     pub(crate) serial: u64,
     pub(crate) connection: Connection,
-    /// The other side, canonical.
+    /// The peer's address, with IPv4-mapped addresses converted to IPv4.
     pub(crate) peer: SocketAddr,
-    /// Whether this side made it.
+    /// Whether this side opened the connection.
     pub(crate) dialled: bool,
     pub(crate) since: Timestamp,
-    /// Decides which of two connections stays. Both sides know the same number, and nobody else does.
+    /// The tie-breaker if both sides dial at once. It is derived from the TLS session, so only the
+    /// two ends know it.
     pub(crate) rank: [u8; 16],
     pub(crate) outbox: Outbox,
-    /// For TCP connections to the other side, and from there.
+    /// The passwords for the TCP connections with which both ends detect a crash.
     pub(crate) tcp: Arc<TcpAccess>,
-    /// The peer has sent a whole message over it.
+    /// Whether we dialled it, or the peer has delivered a whole message. New connections can't
+    /// evict it then.
     pub(crate) proven: AtomicBool,
     /// Another connection has replaced it. Wakes the task that closes it after a while.
     pub(crate) retired: Notify,
-    /// It must make room for another.
+    /// Signals that it is evicted to make room for another connection.
     pub(crate) cut: Arc<Notify>,
-    /// What the other side has shown.
+    /// The peer's verified certificate.
     pub(crate) certificate: Mutex<Option<Certificate>>,
     end: watch::Sender<Option<LinkEnd>>,
 }
@@ -65,7 +69,7 @@ impl Link {
         }
     }
 
-    /// The other side's certificate, and those between it and the CA's.
+    /// Returns the peer's certificate chain.
     pub(crate) fn chain(&self) -> Vec<CertificateDer<'static>> {
         self.connection
             .peer_identity()
@@ -73,7 +77,7 @@ impl Link {
             .map_or_else(Vec::new, |chain| *chain)
     }
 
-    /// Tells those who watch how it ended. Only the first call counts.
+    /// Reports the end to the callers of [`Self::ended`]. Only the first call counts.
     pub(crate) fn set_end(&self, end: LinkEnd) {
         self.end.send_if_modified(|known| {
             let is_first = known.is_none();

@@ -1,12 +1,14 @@
-//! How a cluster's name appears in TLS: in the protocol that both sides agree on, and in certificates.
+//! Derives the ALPN protocols and the certificate name from a cluster's name.
+//!
+//! Members of different clusters therefore fail the TLS handshake, even if they share a CA.
 
-/// What every connection between members names, before the cluster's name. The digit is the version of what goes over it.
+/// The ALPN prefix of long-lived connections. The digit is the version of their stream format.
 const LINK: &str = "gms1/";
-/// The same for a connection that is made to ask one question.
+/// The ALPN prefix of a check, a connection for one liveness request.
 pub(crate) const CHECK: &str = "gms1?/";
-/// What the name in a certificate ends with.
+/// The suffix of the DNS name in a certificate.
 const SUFFIX: &str = ".gms.internal";
-/// Bytes of a label of a DNS name.
+/// Maximum length of a DNS label.
 const LABEL_BYTES_MAX: usize = 63;
 
 /// The protocol (ALPN) of connections between members of `cluster`.
@@ -14,15 +16,16 @@ pub(crate) fn link_protocol(cluster: &str) -> Vec<u8> {
     format!("{LINK}{cluster}").into_bytes()
 }
 
-/// The protocol (ALPN) of a connection that asks one question.
+/// The protocol (ALPN) of a liveness check.
 pub(crate) fn check_protocol(cluster: &str) -> Vec<u8> {
     format!("{CHECK}{cluster}").into_bytes()
 }
 
-/// The DNS name that a certificate of a member of `cluster` must bear, such as `orders.gms.internal`.
+/// Returns the DNS name that the certificates of `cluster` must have, such as
+/// `orders.gms.internal`.
 ///
-/// Names that are no label of a DNS name as they stand, because of upper case, say, are replaced by a digest: case does
-/// not count there, and two clusters must never share a name.
+/// A cluster name that is not a valid lower-case DNS label is replaced by its digest. DNS ignores
+/// case, and two clusters must never share a name.
 pub fn certificate_name(cluster: &str) -> String {
     let is_label = cluster.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-');
     let edges = cluster.starts_with('-') || cluster.ends_with('-') || cluster.starts_with("x--");

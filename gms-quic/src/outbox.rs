@@ -1,4 +1,7 @@
-//! Frames that wait to be written on one connection.
+//! The bounded queue of frames (reliable messages) to send on one connection.
+//!
+//! Callers push from any thread. One writer task, started with the first frame, drains the queue
+//! and reports each result to the sender.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,20 +14,20 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::limits::Limits;
 
-/// A frame on its way out. Whoever waits for it hears of its fate exactly once.
+/// A queued frame. Its sender gets exactly one result.
 #[derive(Debug)]
 pub(crate) struct Queued {
     pub(crate) head: [u8; HEAD_BYTES],
     pub(crate) bytes: Bytes,
     pub(crate) deadline: Timestamp,
     done: oneshot::Sender<Result<(), SendFailure>>,
-    /// Whether it may be sent on another connection, if none of it was written when its own broke: it goes to an address,
-    /// and that did not happen to it before.
+    /// Whether to retry on another connection if this one closes before the frame is written. It is
+    /// false after one retry, and for replies, which are tied to their connection.
     pub(crate) may_move: bool,
 }
 
 impl Queued {
-    /// A frame whose fate `done` hears; `None` if it is empty or too long.
+    /// Creates a frame whose result goes to `done`. Returns `None` if it is empty or too long.
     pub(crate) fn new(
         bytes: Bytes,
         deadline: Timestamp,
@@ -35,13 +38,13 @@ impl Queued {
         Some(Self { head, bytes, deadline, done, may_move })
     }
 
-    /// Reports its fate.
+    /// Reports the result to the sender.
     pub(crate) fn settle(self, result: Result<(), SendFailure>) {
-        // Whoever asked may have stopped waiting.
+        // The caller may have stopped waiting.
         let _ = self.done.send(result);
     }
 
-    /// Whether nobody waits for it any more.
+    /// Returns whether the sender has stopped waiting.
     pub(crate) fn is_unwanted(&self) -> bool {
         self.done.is_closed()
     }
@@ -67,8 +70,10 @@ impl Outbox {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a frame; says whether there is nobody yet who writes. Gives the frame back when the connection is over, and
-    /// settles it when the queue is full. One frame always fits an empty queue.
+    /// Queues a frame, and returns whether the caller must start the writer task.
+    ///
+    /// A closed queue returns the frame as `Err`. A full queue fails it with `NotQueued`. One frame
+    /// always fits an empty queue.
     pub(crate) fn push(&self, frame: Queued, limits: &Limits) -> Result<bool, Queued> {
         let mut queue = self.lock();
         if queue.closed {
@@ -89,7 +94,7 @@ impl Outbox {
         Ok(needs_writer)
     }
 
-    /// Waits for the oldest frame that somebody waits for.
+    /// Waits for the next frame, and skips cancelled ones.
     pub(crate) async fn next(&self) -> Queued {
         loop {
             {
@@ -105,7 +110,7 @@ impl Outbox {
         }
     }
 
-    /// Takes no more; returns what was not begun.
+    /// Closes the queue, and returns the unwritten frames.
     pub(crate) fn close(&self) -> Vec<Queued> {
         let mut queue = self.lock();
         queue.closed = true;

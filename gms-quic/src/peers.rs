@@ -1,4 +1,12 @@
-//! The table of connections by address: at most one of them is in use for each.
+//! The connection state of each peer address: dialling, connected, or backing off after a failure.
+//!
+//! Each address has at most one active *link*, a long-lived QUIC connection. Messages queue here
+//! while it is dialled. During a backoff, datagrams are dropped, but a frame (a reliable message)
+//! or a watcher (a task that monitors the link for a crash) dials at once.
+//!
+//! If two members dial each other at the same time, both must keep the same link. They keep the one
+//! with the lower rank, a random value that both ends derive from its TLS session. In any other
+//! case, a second link means that the peer has lost the first, so the new one wins.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -17,7 +25,7 @@ use crate::link::Link;
 use crate::outbox::Queued;
 use crate::tcp_access::TcpAccess;
 
-/// What waits for a connection that is being made.
+/// The messages and watchers that wait for a dial to finish.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     pub(crate) datagrams: Vec<Bytes>,
@@ -25,29 +33,29 @@ pub(crate) struct Waiting {
     pub(crate) watchers: Vec<oneshot::Sender<Result<Arc<Link>, SendFailure>>>,
 }
 
-/// How it stands with an address.
+/// The connection state of one address.
 #[derive(Debug)]
 enum Peer {
-    /// A connection is being made.
+    /// A dial is in progress.
     Dialling { waiting: Waiting, dial: Arc<Dial>, failures: u32 },
-    /// This one is in use.
+    /// This link is active.
     Linked(Arc<Link>),
-    /// Nobody was reached; datagrams start no new try before then.
+    /// The last dial failed. Datagrams trigger no new one before `until`.
     Resting { failures: u32, until: Timestamp },
 }
 
-/// What whoever makes a connection is told meanwhile.
+/// Signals to the task that dials.
 #[derive(Debug, Default)]
 pub(crate) struct Dial {
-    /// The network says that nobody listens there.
+    /// An ICMP error reported that the peer's port is closed.
     pub(crate) refused: Notify,
-    /// There is no time to wait for the other side's connection, or it is there.
+    /// Stop waiting for the peer to dial us: a frame is queued, or the peer has connected.
     pub(crate) hurry: Notify,
-    /// It does not wait for its turn.
+    /// The dial is urgent, and bypasses the queue that paces handshakes.
     pub(crate) skips_queue: SetOnce<()>,
 }
 
-/// Something to be sent to an address.
+/// A message or watcher that needs a link.
 #[derive(Debug)]
 pub(crate) enum Item {
     Datagram { bytes: Bytes, is_urgent: bool },
@@ -56,7 +64,8 @@ pub(crate) enum Item {
 }
 
 impl Dial {
-    /// Something waits for the connection, and somebody for what comes of it: a datagram may as well be a moment later.
+    /// Speeds up the dial according to the urgency of `item`. A frame skips both delays, because
+    /// its sender waits for the result. A routine datagram skips neither.
     fn handle_item(&self, item: &Item) {
         if matches!(item, Item::Frame(_)) {
             self.hurry.notify_one();
@@ -72,16 +81,16 @@ impl Dial {
     }
 }
 
-/// What became of an [`Item`].
+/// The result of [`Peers::offer`].
 #[derive(Debug)]
 pub(crate) enum Offered {
-    /// There is a connection: it goes there.
+    /// A link exists, and the caller must send the item on it.
     Linked(Arc<Link>, Item),
-    /// It waits for a connection that is being made.
+    /// The item is queued for a dial in progress.
     Waits,
-    /// It waits for a connection that the caller must make.
+    /// The item is queued, and the caller must dial.
     Dials(Arc<Dial>),
-    /// A datagram that is not sent: too many wait, or nobody answered a moment ago.
+    /// The datagram was dropped, because the queue is full or the address is in backoff.
     Dropped,
 }
 
@@ -94,7 +103,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// Where `item` goes.
+    /// Returns the link for `item`, or queues the item until there is one.
     pub(crate) fn offer(&mut self, now: Timestamp, to: SocketAddr, item: Item) -> Offered {
         let failures = match self.by_addr.get_mut(&to) {
             Some(Peer::Linked(link)) => return Offered::Linked(Arc::clone(link), item),
@@ -110,7 +119,8 @@ impl Peers {
         };
         let dial = Arc::new(Dial::default());
         dial.handle_item(&item);
-        // Lost hosts would fill the queue, and hold up the others each time.
+        // Retries bypass pacing. Otherwise unreachable hosts would fill its queue and delay all
+        // other dials.
         if failures > 0 {
             dial.skip_queue();
         }
@@ -120,7 +130,8 @@ impl Peers {
         Offered::Dials(dial)
     }
 
-    /// A connection is there. Returns what waited for it, and the one that is in use from here on.
+    /// Registers a new link. Returns the items that waited, and the link that is now active.
+    /// Opposite dials within `overlap` count as simultaneous.
     pub(crate) fn link(
         &mut self,
         now: Timestamp,
@@ -130,11 +141,12 @@ impl Peers {
         self.links.insert(link.serial, Arc::clone(link));
         let peer = link.peer;
         match self.by_addr.get(&peer) {
-            // Both ends of it are here.
+            // Equal ranks mean that we dialled ourselves, and hold both ends of one connection.
             Some(Peer::Linked(old)) if old.rank == link.rank => return (Waiting::default(), Arc::clone(old)),
             Some(Peer::Linked(old)) => {
                 let old = Arc::clone(old);
-                // Both sides dialled at the same time: both keep the same one. Else the other side has lost the old one.
+                // After simultaneous dials, both sides keep the lower rank. Otherwise the peer has
+                // lost the old link.
                 let together = old.dialled != link.dialled && now.since(old.since) < overlap;
                 let (kept, other) =
                     if together && old.rank < link.rank { (&old, link) } else { (link, &old) };
@@ -158,7 +170,7 @@ impl Peers {
         (waiting, Arc::clone(link))
     }
 
-    /// A connection is over; another one to the same address takes its place if there is one.
+    /// Removes a closed link. Another link to the same address, if any, becomes active.
     pub(crate) fn unlink(&mut self, link: &Link) {
         self.links.remove(&link.serial);
         if !self.is_in_use(link) {
@@ -168,7 +180,7 @@ impl Peers {
             self.links.values().rev().find(|other| other.peer == link.peer && other.rank != link.rank);
         match spare.cloned() {
             Some(spare) => {
-                // Otherwise each watch over it would end at once, and never finish its handshake.
+                // Clear its recorded end, or every new watcher would see it as closed at once.
                 spare.reinstate();
                 self.set(link.peer, Peer::Linked(spare));
             }
@@ -176,7 +188,7 @@ impl Peers {
         }
     }
 
-    /// A connection could not be made. Returns what waited for it.
+    /// Starts the exponential backoff after a failed dial. Returns the items that waited.
     pub(crate) fn dial_failed(&mut self, now: Timestamp, to: SocketAddr) -> Waiting {
         let Some(Peer::Dialling { waiting, failures, .. }) = self.by_addr.get_mut(&to) else {
             return Waiting::default();
@@ -188,7 +200,8 @@ impl Peers {
         waiting
     }
 
-    /// Forgets an attempt that got no turn, unless it has become urgent. Returns what waited for it.
+    /// Abandons a dial that timed out in the pacing queue, unless it has become urgent. Returns the
+    /// items that waited.
     pub(crate) fn give_up(&mut self, to: SocketAddr, attempt: &Arc<Dial>) -> Waiting {
         if self.is_dialling(to, attempt)
             && !attempt.skips_queue.initialized()
@@ -199,7 +212,7 @@ impl Peers {
         Waiting::default()
     }
 
-    /// The network says that nobody listens there.
+    /// Fails a dial in progress, because ICMP reported that the port is closed.
     pub(crate) fn refuse(&self, to: SocketAddr) {
         if let Some(Peer::Dialling { dial, .. }) = self.by_addr.get(&to) {
             dial.refused.notify_one();
@@ -216,17 +229,18 @@ impl Peers {
         self.links.get(&serial).cloned()
     }
 
-    /// What belongs to the connection with this password.
+    /// Finds the TCP credentials of the link that has this password.
     pub(crate) fn tcp_access(&self, password: &[u8; 16]) -> Option<Arc<TcpAccess>> {
         self.links.values().find(|link| link.tcp.is_opened_by(password)).map(|link| Arc::clone(&link.tcp))
     }
 
-    /// Whether the TCP port at this address can be reached while a process listens there.
+    /// Returns whether a TCP connection to this peer has succeeded, so that no firewall is in the
+    /// way.
     pub(crate) fn has_open_tcp(&self, to: SocketAddr) -> bool {
         matches!(self.by_addr.get(&to), Some(Peer::Linked(link)) if link.tcp.is_open())
     }
 
-    /// Whether what is sent to its address goes over it.
+    /// Returns whether `link` is the active one for its address.
     pub(crate) fn is_in_use(&self, link: &Link) -> bool {
         matches!(self.by_addr.get(&link.peer), Some(Peer::Linked(used)) if used.serial == link.serial)
     }
@@ -240,7 +254,7 @@ impl Peers {
         self.links.values().for_each(|link| link.connection.close(CloseCode::Replaced.code(), b""));
     }
 
-    /// Everything that waits, and all connections.
+    /// Empties the table, and returns all waiting items and links.
     pub(crate) fn clear(&mut self) -> (Vec<Waiting>, Vec<Arc<Link>>) {
         let waiting = mem::take(&mut self.by_addr).into_values().filter_map(|peer| match peer {
             Peer::Dialling { waiting, .. } => Some(waiting),
@@ -257,7 +271,7 @@ impl Peers {
         old
     }
 
-    /// Addresses are forgotten once many rest: those that may be tried again anyway.
+    /// Prunes the expired backoff entries, if there are too many entries.
     fn forget_rested(&mut self, now: Timestamp) {
         if self.resting > RESTING_MAX {
             self.by_addr.retain(|_, peer| !matches!(peer, Peer::Resting { until, .. } if *until <= now));
@@ -279,13 +293,13 @@ impl Waiting {
         Offered::Waits
     }
 
-    /// Tells everybody who waits why nothing came of it; says how many datagrams are lost.
+    /// Fails all waiting frames and watchers. Returns the number of lost datagrams.
     pub(crate) fn fail(self, failure: SendFailure) -> usize {
         for frame in self.frames {
             frame.settle(Err(failure));
         }
         for watcher in self.watchers {
-            // It may have stopped waiting.
+            // The caller may have stopped waiting.
             let _ = watcher.send(Err(failure));
         }
         self.datagrams.len()

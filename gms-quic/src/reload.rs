@@ -1,4 +1,8 @@
-//! Reading the certificate files again: on request, and when they change.
+//! Reloads the certificate files, on request and when they change.
+//!
+//! A thread hashes the files every second. It reloads only when two polls in a row agree, so that
+//! it does not load half-written files. If the new files are invalid, the old certificates stay in
+//! use.
 
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -15,10 +19,10 @@ use crate::tls_error::TlsError;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// A digest of each file that can be read. Times of modification would miss a copy that keeps them.
+/// The digest of each readable file. Modification times would miss a copy that preserves them.
 pub(crate) type Contents = [Option<blake3::Hash>; 3];
 
-/// Call this before the files are loaded, so that a change in between is noticed later.
+/// Hashes the files. Call it before loading them, so that a change in between is noticed later.
 pub(crate) fn contents(identity: &Identity) -> Contents {
     let Identity::Files(it) = identity else { return Contents::default() };
     [&it.cert, &it.key, &it.ca].map(|file| files::read(file).ok().map(|bytes| blake3::hash(&bytes)))
@@ -32,7 +36,8 @@ pub struct Certificates {
     identity: Identity,
     cluster: String,
     idle: Duration,
-    /// What is in use. Held during a reload, so that older files never replace newer ones.
+    /// The digests of the files in use. Locked during a reload, so that older files never replace
+    /// newer ones.
     loaded: Arc<Mutex<Contents>>,
     /// Why the last reload failed. It has its own lock, because status must not wait for a disk.
     refusal: Arc<Mutex<Option<TlsError>>>,
@@ -88,7 +93,8 @@ impl Certificates {
         Some(status)
     }
 
-    /// Starts the thread that looks at the files. A disk that hangs must not hold up the transport's own.
+    /// Starts polling the files on a separate thread, so that a hung disk can't block the
+    /// transport.
     pub(crate) fn follow_files(&self) -> io::Result<()> {
         if self.identity == Identity::SelfSigned {
             return Ok(());
@@ -104,7 +110,8 @@ impl Certificates {
             let mut before = None;
             while ended.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
                 let found = contents(&this.identity);
-                // Half of a CA file can be valid, and would shut members out. So the files must have come to rest.
+                // A half-written CA file can be valid, and would lock members out. So wait until
+                // the files stop changing.
                 if before.replace(found) == Some(found) {
                     this.reload_unless_loaded(&found);
                 }
@@ -114,7 +121,8 @@ impl Certificates {
     }
 
     fn reload_unless_loaded(&self, found: &Contents) {
-        // Refused files are tried again, because a certificate may not have been valid yet.
+        // Retry rejected files even if they are unchanged, because a certificate may have become
+        // valid since.
         let refusal = lock(&self.refusal).clone();
         if refusal.is_none() && *lock(&self.loaded) == *found {
             return;

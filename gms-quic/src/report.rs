@@ -1,4 +1,7 @@
-//! What is said of connections that were not made because the two sides do not fit.
+//! Explains handshakes that failed because of a configuration mismatch ([`Misfit`]).
+//!
+//! It translates QUIC errors and TLS alerts into advice for the operator: the peer uses another
+//! transport or cluster name, or a certificate was rejected.
 
 use std::net::SocketAddr;
 use std::sync::Mutex;
@@ -9,24 +12,25 @@ use gms_core::{Timestamp, clock};
 use gms_net::counters::Counters;
 use quinn::ConnectionError;
 
-/// How often it is said at most: strangers decide how often it happens.
+/// Minimum time between warnings, so that a hostile peer can't flood the log.
 const SAID_EVERY: Duration = Duration::from_secs(1);
 
-/// When it was last said, by any transport of this process.
+/// When any transport of this process last logged a warning.
 static SAID_AT: Mutex<Option<Timestamp>> = Mutex::new(None);
 
-/// TLS alerts (RFC 8446, section 6) as QUIC shows them: 0x100 and the alert's number.
+/// QUIC reports a TLS alert (RFC 8446, section 6) as this base plus the alert's number.
 const ALERTS: u64 = 0x100;
 const BAD_CERTIFICATE: u64 = ALERTS + 42;
 const UNSUPPORTED_CERTIFICATE: u64 = ALERTS + 43;
 const CERTIFICATE_EXPIRED: u64 = ALERTS + 45;
 const UNKNOWN_CA: u64 = ALERTS + 48;
-/// A signature that does not fit, as of a CA with the same name and another key.
+/// A bad signature, for example from a CA with the same name but another key.
 const DECRYPT_ERROR: u64 = ALERTS + 51;
 const CERTIFICATE_REQUIRED: u64 = ALERTS + 116;
 const NO_COMMON_PROTOCOL: u64 = ALERTS + 120;
 
-/// What did not fit, with what to do about it; `None` where the connection failed for another reason.
+/// Returns the mismatch and advice on fixing it, or `None` if the connection failed for another
+/// reason.
 pub(crate) fn misfit(error: &ConnectionError) -> Option<(Misfit, String)> {
     let (code, theirs, reason) = match error {
         ConnectionError::VersionMismatch => {
@@ -65,7 +69,7 @@ pub(crate) fn misfit(error: &ConnectionError) -> Option<(Misfit, String)> {
     Some((Misfit::Certificate, format!("{whose}: {why} ({reason})")))
 }
 
-/// Says in the log what did not fit.
+/// Counts and logs a failed handshake, if a mismatch caused it.
 pub(crate) fn failed(counters: &Counters, peer: SocketAddr, error: &ConnectionError) {
     let Some((_, why)) = misfit(error) else { return };
     counters.frames_dropped.add(1);

@@ -1,4 +1,7 @@
-//! What one stream adds to the bytes that all connections hold.
+//! Charges one stream's buffered bytes against the transport's memory limit.
+//!
+//! The task that reads a stream updates the charge after each read. If the total exceeds the limit,
+//! it closes the connections that the shared table picks.
 
 use std::sync::Arc;
 
@@ -10,7 +13,7 @@ use crate::held::Part;
 use crate::link::Link;
 use crate::shared::Shared;
 
-/// What one stream holds. It holds nothing more once this is dropped.
+/// A guard for one stream's charge. Dropping it releases the charge.
 #[derive(Debug)]
 pub(crate) struct Share<'a> {
     shared: &'a Shared,
@@ -24,11 +27,12 @@ impl<'a> Share<'a> {
         Self { shared, link, stream: shared.draw_serial(), since: clock::now() }
     }
 
-    /// It holds so many bytes from here on. Closes connections if all together hold too many.
+    /// Sets the number of bytes that the stream buffers. Closes connections if the total is over
+    /// the limit.
     pub(crate) fn set(&mut self, bytes: usize) {
         let mut held = self.shared.held();
         let before = held.remove(self.stream);
-        // On a connection that was closed the last bytes may still be under way.
+        // A closed connection may still yield its last bytes. Don't charge those again.
         if bytes == 0 || self.link.connection.close_reason().is_some() {
             return;
         }

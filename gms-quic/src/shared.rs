@@ -1,4 +1,8 @@
-//! The state that the transport's thread and its callers share.
+//! The state that the transport's tasks share with the threads that call it.
+//!
+//! It holds the *links* (long-lived connections to peers), the TLS configuration, the incoming
+//! *checks* (liveness probes) that await a response, and the inbox of received messages. It also
+//! applies reloaded certificates to open links, because TLS verifies a peer only in the handshake.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -35,13 +39,13 @@ pub(crate) struct Shared {
     pub(crate) responder: Responder,
     /// The thread's runtime.
     pub(crate) runtime: Handle,
-    /// A new connection stays open.
+    /// Notified when a new link is registered.
     pub(crate) linked: Notify,
-    /// The turn to make a connection that is not urgent.
+    /// A single permit, which makes non-urgent dials run one at a time.
     pub(crate) dial_turn: Semaphore,
-    /// The log says already that TCP does not get through.
+    /// Whether we have logged that a peer's TCP port is unreachable.
     pub(crate) tcp_is_missed: AtomicBool,
-    /// Connections whose other end does not answer over TCP.
+    /// The number of links whose peer is unreachable over TCP, which slows crash detection.
     pub(crate) links_without_tcp: AtomicUsize,
     /// The socket takes IPv4 addresses in their IPv6 form.
     mapped: bool,
@@ -49,21 +53,21 @@ pub(crate) struct Shared {
     pub(crate) own: Option<SocketAddr>,
     /// Datagrams being sent on a stream of their own.
     pub(crate) large_datagrams: AtomicUsize,
-    /// The certificates were replaced.
+    /// Notified when the certificates are replaced.
     pub(crate) replaced: Notify,
     endpoint: Mutex<Option<Endpoint>>,
     tls: Mutex<Arc<Tls>>,
     peers: Mutex<Peers>,
     gate: Mutex<Gate>,
     held: Mutex<Held>,
-    /// Where the answers to checks go, by serial.
+    /// The response channel of each pending check, by serial number.
     checks: Mutex<BTreeMap<u64, oneshot::Sender<Bytes>>>,
     room_again: Notify,
     serials: AtomicU64,
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every change under these locks is complete when a panic could strike, so the state is sound.
+    // No panic can leave an update half done, so poisoning is harmless.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -103,7 +107,7 @@ impl Shared {
         }
     }
 
-    /// A number that no other connection or check of this transport has.
+    /// Returns a unique id for a connection, stream or check.
     pub(crate) fn draw_serial(&self) -> u64 {
         self.serials.fetch_add(1, Ordering::Relaxed)
     }
@@ -113,7 +117,7 @@ impl Shared {
         Arc::clone(&lock(&self.tls))
     }
 
-    /// Uses other certificates from now on, also for the connections that are open.
+    /// Switches to new certificates, and rechecks the open links against them.
     pub(crate) fn replace_tls(&self, tls: Tls) {
         if let Some(endpoint) = &*lock(&self.endpoint) {
             endpoint.set_server_config(Some(tls.server.clone()));
@@ -125,7 +129,8 @@ impl Shared {
         links.iter().for_each(|link| self.review(link, &old));
     }
 
-    /// Notes the certificate of a connection that was good under `before`, and closes it if it is outdated.
+    /// Records the peer certificate of a link that was verified under `before`. Closes the link if
+    /// a reload has since removed the peer's CA or changed our certificate.
     //= docs/protocol.md#wr-6
     pub(crate) fn review(&self, link: &Link, before: &Arc<Tls>) {
         let tls = self.tls();
@@ -136,7 +141,8 @@ impl Shared {
         }
         let certificate = trust.verify(&link.chain());
         let stays = match &certificate {
-            // Only a handshake shows a new certificate, but a peer whose own has expired would fail that.
+            // Presenting our new certificate takes a new handshake. But a peer with an expired
+            // certificate would fail that, so keep its link.
             Some(theirs) => tls.shows_the_same(before) || theirs.expires_at < clock::wall(),
             None => {
                 tracing::warn!(target: "gms::quic", peer = %link.peer, "closed a connection: its CA is no longer trusted");
@@ -145,14 +151,17 @@ impl Shared {
         };
         *lock(&link.certificate) = certificate;
         if !stays {
-            // The peer's watch over TCP stays open. It carries no message, and its end would prove a death.
+            // Leave the peer's TCP connection open. It carries no messages, and closing it would
+            // signal that we died.
             link.connection.close(CloseCode::Replaced.code(), b"");
         }
     }
 
-    /// Closes the connections that [`Self::review`] keeps for peers with expired certificates, if those have new ones.
+    /// Tries a handshake with each peer whose certificate had expired. If it succeeds, closes the
+    /// old link that [`Self::review`] kept.
     ///
-    /// Otherwise two members that renew too late would never see each other's. Must be called within the runtime.
+    /// Otherwise two members that both renew late would never see each other's new certificates.
+    /// Must be called within the runtime.
     pub(crate) fn retry_expired_peers(&self) {
         let is_expired =
             |link: &Link| lock(&link.certificate).as_ref().is_some_and(|it| it.expires_at < clock::wall());
@@ -168,7 +177,7 @@ impl Shared {
         }
     }
 
-    /// Begins a connection to `to`. Must be called within the runtime.
+    /// Starts a connection to `to`. Must be called within the runtime.
     pub(crate) fn connect(&self, to: SocketAddr) -> Result<Connecting, SendFailure> {
         let endpoint = lock(&self.endpoint).clone().ok_or(SendFailure::NotQueued)?;
         let tls = self.tls();
@@ -189,7 +198,7 @@ impl Shared {
         lock(&self.peers)
     }
 
-    /// Enters a check that waits for its answer.
+    /// Registers an incoming check. Returns its handle, and the receiver for its response.
     pub(crate) fn add_check(&self) -> (CheckHandle, oneshot::Receiver<Bytes>) {
         let (asker, answer) = oneshot::channel();
         let serial = self.draw_serial();
@@ -197,7 +206,7 @@ impl Shared {
         (CheckHandle(serial), answer)
     }
 
-    /// Removes a check. Returns where its answer goes, or `None` if nobody waits for it.
+    /// Removes a check, and returns its response channel if it was still pending.
     pub(crate) fn take_check(&self, handle: CheckHandle) -> Option<oneshot::Sender<Bytes>> {
         lock(&self.checks).remove(&handle.0)
     }
@@ -217,7 +226,7 @@ impl Shared {
             let again = self.room_again.notified();
             tokio::pin!(again);
             again.as_mut().enable();
-            // Registered before looking, so that a reader that empties the queue in between is heard.
+            // Check only after registering, so that no wake-up in between is missed.
             if is_there() || self.inbox.deliver(&mut Vec::new(), true) {
                 return;
             }
@@ -225,12 +234,12 @@ impl Shared {
         }
     }
 
-    /// Wakes those who wait for room: the reader has emptied the queue.
+    /// Wakes the tasks that wait for room, after the inbox was emptied.
     pub(crate) fn room_is_there(&self) {
         self.room_again.notify_waiters();
     }
 
-    /// Fails everything that waits, and returns the endpoint.
+    /// Fails all pending operations for shutdown, and returns the endpoint for the caller to close.
     pub(crate) fn let_go(&self, error: TransportError) -> Option<Endpoint> {
         self.life.ask_to_close();
         self.inbox.end(error);

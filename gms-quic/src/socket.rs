@@ -1,7 +1,9 @@
-//! The sockets under quinn: the one that all connections share, and one for each check.
+//! The UDP sockets under quinn: one shared by all long-lived connections, and one for each outgoing
+//! *check* (liveness probe).
 //!
-//! quinn notices a dead peer at its idle timeout only. These sockets listen to what the network says of datagrams that
-//! found nobody: the shared one through its error queue, as hints; that of a check, which is connected, as the answer.
+//! quinn notices a dead peer only at its idle timeout, so these sockets also expose ICMP "port
+//! unreachable" errors. On the shared socket, they arrive in the error queue and count as hints. A
+//! check's socket is connected to one peer, so there the error is the check's result.
 
 use std::future::Future;
 use std::io::{self, IoSliceMut};
@@ -23,7 +25,7 @@ use tokio::sync::watch;
 
 use crate::limits::SEGMENTS_MAX;
 
-/// Says when a socket may be written to again; each connection has one.
+/// Polls a socket for writability. Each connection has its own.
 struct Writable {
     socket: Arc<UdpSocket>,
     waiting: Option<Pin<Box<dyn Future<Output = io::Result<()>> + Send + Sync>>>,
@@ -69,19 +71,20 @@ impl SharedSocket {
         Ok(Self { io: Arc::new(UdpSocket::from_std(socket)?), answers: Mutex::new(answers), state })
     }
 
-    /// The socket, for whoever reads its error queue.
+    /// Returns the socket, for the task that reads its error queue.
     pub(crate) fn io(&self) -> Arc<UdpSocket> {
         Arc::clone(&self.io)
     }
 
-    /// Tells members over UDP that this one speaks QUIC. quinn drops their datagrams.
+    /// Notifies peers that use the plain UDP transport that this member uses QUIC. quinn would drop
+    /// their datagrams silently.
     //= docs/protocol.md#wr-6
     fn answer_strangers(&self, bufs: &[IoSliceMut<'_>], meta: &[RecvMeta]) {
         for (buffer, meta) in bufs.iter().zip(meta) {
             if let Some(answer) = strangers::answer_to_udp(&buffer[..meta.stride.min(meta.len)])
                 && self.answers.lock().is_ok_and(|mut answers| answers.take(clock::now()))
             {
-                // Whoever asked asks again if it does not get through.
+                // If this is lost, the peer retries.
                 let _ = self.io.try_send_to(&answer, meta.addr);
             }
         }
@@ -90,7 +93,7 @@ impl SharedSocket {
     fn send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         match send_past_errors(|| self.state.try_send((&*self.io).into(), transmit)) {
             Err(e) if e.kind() == io::ErrorKind::WouldBlock => Err(e),
-            // What the kernel does not take is lost, as on the way: quinn would end the connection for it.
+            // Treat a send error as packet loss. quinn would close the connection for it.
             Err(error) => {
                 tracing::debug!(%error, to = %transmit.destination, "a packet was not sent");
                 Ok(())
@@ -118,7 +121,8 @@ impl AsyncUdpSocket for SharedSocket {
         loop {
             ready!(self.io.poll_recv_ready(cx))?;
             let read = self.io.try_io(Interest::READABLE, || self.state.recv((&*self.io).into(), bufs, meta));
-            // An error is the news of an earlier datagram, or says that nothing is there.
+            // An error is either `WouldBlock` or an ICMP error for an earlier datagram, so poll
+            // again.
             if let Ok(count) = read {
                 self.answer_strangers(bufs, &meta[..count]);
                 return Poll::Ready(Ok(count));
@@ -143,7 +147,8 @@ impl AsyncUdpSocket for SharedSocket {
     }
 }
 
-/// The socket of one check: connected, so that the kernel tells it, and it alone, that nobody listens there.
+/// The socket of one check. It is connected, so the kernel reports ICMP errors for this peer
+/// directly to it.
 #[derive(Debug)]
 pub(crate) struct CheckSocket {
     io: Arc<UdpSocket>,
@@ -157,15 +162,15 @@ impl CheckSocket {
         let socket = std::net::UdpSocket::bind(SocketAddr::new(any, 0))?;
         socket.connect(to)?;
         if socket.local_addr()? == to {
-            // It would talk to itself, and nothing of that is about the peer.
+            // The socket connected to itself, which would reveal nothing about the peer.
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }
         socket.set_nonblocking(true)?;
         Ok(Self { io: Arc::new(UdpSocket::from_std(socket)?), fault: watch::Sender::new(None) })
     }
 
-    /// Waits until the network has said something about the address. An error wakes neither who reads nor who writes, so
-    /// that without this it would be seen with the next packet only.
+    /// Waits for the socket's first error. An error wakes neither readers nor writers, so quinn
+    /// would only see it with the next packet.
     pub(crate) async fn told(self: Arc<Self>) -> Fault {
         let mut told = self.fault.subscribe();
         loop {
@@ -191,7 +196,7 @@ impl CheckSocket {
         }
     }
 
-    /// Keeps what an error says. Those of this side are kept, too: without a socket there is no answer.
+    /// Records the first error. Local errors count too, because they also prevent a response.
     fn note(&self, error: &io::Error) {
         self.fault.send_if_modified(|fault| {
             let is_first = fault.is_none();
@@ -208,8 +213,8 @@ impl AsyncUdpSocket for CheckSocket {
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         if self.fault.borrow().is_some() {
-            // quinn would tell the peer that it gives up. Nobody is there, and kernels refuse few datagrams in a second:
-            // this refusal would be missing when the death is proved.
+            // Suppress quinn's close packet. The peer's kernel rate-limits ICMP errors, and this
+            // packet would use up one that a later check needs to prove the death.
             return Ok(());
         }
         match self.io.try_send(transmit.contents) {

@@ -1,4 +1,9 @@
-//! What travels over a connection that stays open: datagrams, and frames on streams.
+//! Reads and writes messages on a *link*, the long-lived QUIC connection to a peer.
+//!
+//! Datagrams travel as QUIC datagrams, or on their own stream if they don't fit a packet. *Frames*
+//! are reliable, length-prefixed messages, and share one unidirectional stream per direction. A
+//! stream's first byte states its purpose. If a frame times out half written, the writer resets
+//! that stream and opens another, so the link survives.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -25,16 +30,16 @@ use crate::shared::Shared;
 
 /// First byte of a stream that carries frames.
 const LEAD_FRAMES: u8 = b'F';
-/// The only byte of the stream on which the accepting side says that the other is let in.
+/// The only byte of the stream with which the server confirms that it has accepted the client.
 const LEAD_WELCOME: u8 = b'H';
 /// First byte of a stream that carries one datagram, which is too large for a packet.
 const LEAD_DATAGRAM: u8 = b'D';
-/// Datagrams taken from a connection before it looks at anything else.
+/// Maximum number of datagrams that are delivered in one batch.
 const DATAGRAMS_PER_TURN: usize = 64;
-/// Bytes asked from a stream at a time.
+/// Maximum size of one read from a stream.
 const READ_BYTES: usize = 64 << 10;
 
-/// Tells the other side that it is let in.
+/// Notifies the client that it was accepted.
 pub(crate) async fn send_welcome(connection: &Connection) {
     // If this fails, the connection is over, and reading from it says why.
     if let Ok(mut stream) = connection.open_uni().await {
@@ -43,7 +48,7 @@ pub(crate) async fn send_welcome(connection: &Connection) {
     }
 }
 
-/// Waits until the other side has let this one in. In TLS 1.3 the client finishes before the server has
+/// Waits until the server has accepted us. In TLS 1.3 the client finishes before the server has
 /// checked its certificate, so anything sent earlier might never be read.
 pub(crate) async fn wait_for_welcome(connection: &Connection) -> Result<(), ConnectionError> {
     let mut stream = connection.accept_uni().await?;
@@ -92,7 +97,8 @@ pub(crate) async fn read(shared: &Arc<Shared>, link: &Arc<Link>) -> ConnectionEr
     }
 }
 
-/// Notes that the peer has sent a whole message.
+/// Records that the peer has delivered a whole message. That protects the link from eviction, and
+/// opens its full receive window.
 fn prove(shared: &Shared, link: &Link) {
     if !link.proven.swap(true, Ordering::Relaxed) {
         shared.gate().prove(link.peer.ip(), link.serial);
@@ -100,7 +106,8 @@ fn prove(shared: &Shared, link: &Link) {
     }
 }
 
-/// Takes what is there without waiting: a wake-up of the reader for each costs more than the datagram.
+/// Collects the datagrams that are already waiting. Waking the protocol for each would cost more
+/// than the datagram itself.
 async fn more_datagrams(link: &Link, into: &mut Vec<Bytes>) -> Option<ConnectionError> {
     while into.len() < DATAGRAMS_PER_TURN {
         let mut next = pin!(link.connection.read_datagram());
@@ -113,7 +120,8 @@ async fn more_datagrams(link: &Link, into: &mut Vec<Bytes>) -> Option<Connection
     None
 }
 
-/// The side that made a connection closes it once it is replaced and nothing is under way.
+/// Closes a replaced link after a grace period for messages in flight. Only the side that dialled
+/// does this.
 async fn close_retired(shared: &Shared, link: &Link) {
     tokio::time::sleep(RETIRED_FOR).await;
     if !shared.peers().is_in_use(link) {
@@ -130,7 +138,8 @@ fn deliver_datagrams(shared: &Shared, link: &Link, datagrams: Vec<Bytes>) {
     let arrived = datagrams.len();
     let fitting = datagrams.into_iter().filter(|bytes| bytes.len() <= DATAGRAM_BYTES_MAX).take(room);
     let mut fitting: Vec<Incoming> = fitting
-        // Copied: what comes from quinn keeps the whole packet alive, and with offload many packets.
+        // Copy, because quinn's slice keeps the whole packet alive, or many packets with receive
+        // offload.
         .map(|bytes| Bytes::copy_from_slice(&bytes))
         .map(|bytes| Incoming::Datagram { from: link.peer, received_at, bytes })
         .collect();
@@ -152,12 +161,12 @@ async fn read_stream(shared: Arc<Shared>, link: Arc<Link>, mut stream: RecvStrea
             }
         }
         (Ok(Ok(())), _) => cut(&shared, &link, DropReason::Malformed),
-        // Given up before it said what it was for.
+        // The stream ended or timed out before its first byte.
         _ => {}
     }
 }
 
-/// Closes a connection to a peer that does what no peer does.
+/// Closes the link to a peer that is too slow or violates the protocol.
 fn cut(shared: &Shared, link: &Link, reason: DropReason) {
     shared.counters.frames_dropped.add(1);
     shared.counters.cut(reason);
@@ -211,7 +220,7 @@ async fn read_frames(shared: &Shared, link: &Arc<Link>, mut stream: RecvStream) 
     }
 }
 
-/// Writes frames until the connection is over. The frame that was begun then is lost.
+/// Writes frames until the connection closes. A partly written frame then fails.
 pub(crate) async fn write(shared: Arc<Shared>, link: Arc<Link>) {
     let mut stream = None;
     loop {
@@ -227,13 +236,13 @@ pub(crate) async fn write(shared: Arc<Shared>, link: Arc<Link>) {
                 frame.settle(Ok(()));
             }
             Ok(Err(_)) if link.connection.close_reason().is_none() => {
-                // The other side wants no more of this stream.
+                // The peer stopped this stream, so the next frame opens a new one.
                 stream = None;
                 frame.settle(Err(SendFailure::Broken));
             }
             Ok(Err(_)) => return frame.settle(Err(SendFailure::Broken)),
             Err(_) => {
-                // Half a frame can't be taken back, but its stream can.
+                // Reset the stream, so that the peer discards the partial frame.
                 if let Some(mut begun) = stream.take() {
                     shared.counters.connections_cut.add(1);
                     let _ = begun.reset(VarInt::from_u32(0));
@@ -247,7 +256,7 @@ pub(crate) async fn write(shared: Arc<Shared>, link: Arc<Link>) {
 async fn write_frame(link: &Link, stream: &mut Option<SendStream>, frame: &Queued) -> Result<(), WriteError> {
     if stream.is_none() {
         let mut fresh = link.connection.open_uni().await?;
-        // Behind what is urgent: datagrams do not wait for it in any case.
+        // The stream needs no lower priority, because datagrams never wait for it.
         fresh.write_all(&[LEAD_FRAMES]).await?;
         *stream = Some(fresh);
     }

@@ -1,10 +1,13 @@
-//! The TCP port of the same number. No messages go there: it shows that a process has died.
+//! Detects crashes through the TCP port with the same number as the QUIC port. It carries no
+//! messages.
 //!
-//! When a process dies, its kernel closes its TCP connections and refuses new ones. It does so each time. For QUIC it sends
-//! ICMP errors, and only a few of them. Where a firewall stops TCP, those few have to do.
+//! When a process dies, its kernel closes its TCP connections and refuses every new one. For QUIC
+//! it only sends ICMP errors, which are rate-limited. So a member *watches* a peer by holding an
+//! idle TCP connection to it. If a firewall blocks TCP, detection falls back to ICMP.
 //!
-//! Only a member that has a QUIC connection to the other one can open a TCP connection: both sides derive passwords from the
-//! QUIC connection's keys.
+//! Both ends authenticate with passwords derived from the keys of their QUIC connection (their
+//! *link*). A graceful shutdown sends a third password as a goodbye, so that it does not look like
+//! a crash.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -30,15 +33,17 @@ use crate::link::Link;
 use crate::shared::Shared;
 use crate::tcp_access::{Password, TcpAccess};
 
-/// Connections that have not shown a password yet. The oldest makes room, since that of a member arrives within a round trip.
+/// Maximum number of unauthenticated connections. The oldest is evicted, since a real member sends
+/// its password within a round trip.
 const STRANGERS_MAX: usize = 256;
-/// Connections that the kernel may accept ahead. All members of a large cluster reach a seed at once.
+/// Connections that the kernel may accept ahead. All members of a large cluster reach a seed at
+/// once.
 const BACKLOG: i32 = 1024;
-/// How long a connection may be silent before the kernel asks whether the other host is there.
+/// Idle time before a TCP keepalive probe.
 const ASKED_AFTER: Duration = Duration::from_secs(60);
 /// How often a port that did not answer is tried again.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(60);
-/// Rest after accepting failed: long enough not to spin.
+/// The pause after a failed `accept`, to avoid spinning.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Opens the listener.
@@ -52,7 +57,7 @@ pub(crate) fn listen(addr: SocketAddr) -> io::Result<std::net::TcpListener> {
     Ok(socket.into())
 }
 
-/// Takes in connections of others.
+/// Accepts TCP connections, and starts a task to authenticate each.
 //= docs/protocol.md#wr-4
 pub(crate) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
     let mut strangers: VecDeque<AbortHandle> = VecDeque::new();
@@ -64,18 +69,18 @@ pub(crate) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
         if strangers.len() >= STRANGERS_MAX
             && let Some(oldest) = strangers.pop_front()
         {
-            // Most have ended long ago.
+            // Usually this task finished long ago, and aborting does nothing.
             oldest.abort();
         }
         strangers.push_back(tokio::spawn(greet(Arc::clone(&shared), stream, peer)).abort_handle());
     }
 }
 
-/// Lets in whoever knows the password of a QUIC connection.
+/// Authenticates an incoming connection by its password, and then holds it open.
 async fn greet(shared: Arc<Shared>, mut stream: TcpStream, peer: SocketAddr) {
     let asked = async {
         if stream.read_u8().await.ok()? != LEAD_QUIC {
-            // A member over UDP. It learns that this one uses QUIC.
+            // The peer uses the plain UDP transport. Notify it that we use QUIC.
             let _ = stream.write_u8(LEAD_QUIC).await;
             return None;
         }
@@ -85,7 +90,7 @@ async fn greet(shared: Arc<Shared>, mut stream: TcpStream, peer: SocketAddr) {
     };
     match timeout(shared.limits.first_words, asked).await {
         Ok(Some(access)) => drop(tokio::spawn(hold(shared, access, stream, peer))),
-        // It may only have looked whether the port is open. Checks do that.
+        // This is no error: liveness checks connect only to see whether the port is open.
         Ok(None) => {}
         Err(_) => {
             tracing::debug!(peer = %canonical(peer), "a stranger's TCP connection was cut");
@@ -94,11 +99,12 @@ async fn greet(shared: Arc<Shared>, mut stream: TcpStream, peer: SocketAddr) {
     }
 }
 
-/// Waits for the QUIC connection with this password. The last packet of its handshake may still be on its way.
+/// Waits for the QUIC connection with this password. The last packet of its handshake may still be
+/// on its way.
 async fn access(shared: &Shared, password: &Password) -> Arc<TcpAccess> {
     loop {
         let mut linked = pin!(shared.linked.notified());
-        // Registered first, so that none is missed in between.
+        // Register before checking, so that a new link in between is not missed.
         linked.as_mut().enable();
         if let Some(access) = shared.peers().tcp_access(password) {
             return access;
@@ -119,10 +125,11 @@ async fn hold(shared: Arc<Shared>, access: Arc<TcpAccess>, mut stream: TcpStream
     if stream.write_all(&access.welcome).await.is_err() {
         return;
     }
-    // The guard's reset would discard a goodbye that waits for an acknowledgement.
+    // Send without delay. Dropping `_guard` resets the connection, which would discard a goodbye
+    // that Nagle's algorithm holds back.
     let _ = stream.set_nodelay(true);
     let mut _guard = None;
-    // A watcher of wire version 1 sends no question.
+    // Respond to the handshake that confirms our member id. A watcher of wire version 1 sends none.
     let held = async {
         let mut question = Handshake::default();
         stream.read_exact(&mut question).await?;
@@ -134,13 +141,13 @@ async fn hold(shared: Arc<Shared>, access: Arc<TcpAccess>, mut stream: TcpStream
     tokio::select! {
         _ = held => {}
         () = goodbye => {
-            // Where it does not get through the other side takes a second look.
+            // If this is lost, the watcher rechecks this member.
             let _ = stream.write_all(&access.goodbye).await;
         }
     }
 }
 
-/// Connects to the other end of a QUIC connection. `None` if there is no way.
+/// Opens an authenticated TCP connection to the peer of `link`. Returns `None` on any failure.
 async fn connect(shared: &Shared, link: &Link) -> Option<TcpStream> {
     let access = &link.tcp;
     let connected = async {
@@ -165,7 +172,8 @@ async fn connect(shared: &Shared, link: &Link) -> Option<TcpStream> {
     stream
 }
 
-/// Finds out whether the other end of a new QUIC connection can be reached over TCP.
+/// Tests whether the peer of a new link is reachable over TCP, and retries until it is or the link
+/// closes.
 pub(crate) async fn try_out(shared: Arc<Shared>, link: Arc<Link>) {
     if connect(&shared, &link).await.is_some() {
         return;
@@ -178,7 +186,8 @@ pub(crate) async fn try_out(shared: Arc<Shared>, link: Arc<Link>) {
     shared.links_without_tcp.fetch_sub(1, Ordering::Relaxed);
 }
 
-/// Holds a connection to the other end of `link`, and returns when it ends. Never returns if there is no way.
+/// Holds a TCP connection to the peer of `link` until it closes. Never returns if the peer was
+/// never reachable over TCP.
 //= docs/protocol.md#fd-29
 pub(crate) async fn watch(shared: Arc<Shared>, link: Arc<Link>) -> WatchEnd {
     let (access, peer) = (Arc::clone(&link.tcp), link.peer);
@@ -194,8 +203,8 @@ pub(crate) async fn watch(shared: Arc<Shared>, link: Arc<Link>) -> WatchEnd {
     ended(stream, access.goodbye).await.end
 }
 
-/// Opens a connection to the other end of `link` and shakes hands with `member`. `None` if there
-/// is no way.
+/// Opens a watch whose handshake confirms that the peer is `member`, so that its closing can prove
+/// a death. Returns `None` if the connection or the exchange fails.
 pub(crate) async fn open_watch(shared: &Shared, link: &Link, member: MemberId) -> Option<Watch<'static>> {
     let mut stream = connect(shared, link).await?;
     stream.write_all(&watch::question(member)).await.ok()?;
@@ -205,6 +214,7 @@ pub(crate) async fn open_watch(shared: &Shared, link: &Link, member: MemberId) -
     Some(Watch::new(handshake, ended(stream, link.tcp.goodbye)))
 }
 
+/// Waits for a watch to end, and reports whether that proves a death.
 //= docs/protocol.md#fd-34
 async fn ended(mut stream: TcpStream, goodbye: Password) -> WatchReport {
     // Part of a goodbye is no proof either, so look for end of file before the first byte.
@@ -223,13 +233,14 @@ async fn ended(mut stream: TcpStream, goodbye: Password) -> WatchReport {
 //= docs/protocol.md#fd-21
 pub(crate) async fn fault(to: SocketAddr) -> Fault {
     match TcpStream::connect(to).await {
-        // Also the kernel of a stopped process accepts. It closes the connection when the process dies.
+        // The kernel also accepts for a paused process, and closes the connection if that process
+        // dies.
         Ok(mut stream) => {
             let _ = stream.read_u8().await;
             Fault::Broken
         }
         Err(error) if Fault::of(&error) == Fault::Refused => Fault::Refused,
-        // It says nothing of the process. QUIC may still get through.
+        // Other errors reveal nothing about the process, and QUIC may still get through.
         Err(_) => pending().await,
     }
 }

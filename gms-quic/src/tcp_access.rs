@@ -1,26 +1,31 @@
-//! What lets the two ends of a QUIC connection open TCP connections to each other.
+//! The passwords for TCP connections between the two ends of a QUIC connection.
+//!
+//! Members hold an idle TCP connection to a peer, because the kernel closes it as soon as the peer
+//! crashes. It has no TLS, so both ends authenticate with values exported from their QUIC session.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use quinn::{Connection, VarInt};
 use tokio::sync::Semaphore;
 
-/// Connections that one QUIC connection may have beside it: a watch, one to try the way, and old ones that nobody has closed.
+/// Maximum incoming TCP connections per QUIC connection: one to detect a crash, one to test
+/// reachability, and stale ones.
 const PER_LINK_MAX: usize = 4;
 
 pub(crate) type Password = [u8; 16];
 
-/// What the two ends of a QUIC connection need for TCP connections to each other.
+/// The TCP credentials and reachability that belong to one QUIC connection.
 #[derive(Debug)]
 pub(crate) struct TcpAccess {
-    /// The first words of the side that connects.
+    /// Sent by the side that connects.
     pub(crate) hello: Password,
-    /// The answer, so that no other program is taken for the member.
+    /// Sent in response, so that no other program is mistaken for the member.
     pub(crate) welcome: Password,
-    /// What a process says that closes in order.
+    /// Sent before a graceful shutdown.
     pub(crate) goodbye: Password,
+    /// One permit for each incoming TCP connection.
     pub(crate) places: Semaphore,
-    /// The other side has answered over TCP.
+    /// Whether the peer has ever responded over TCP.
     is_open: AtomicBool,
 }
 
@@ -28,7 +33,7 @@ impl TcpAccess {
     pub(crate) fn of(connection: &Connection) -> Self {
         let mut passwords = [Password::default(); 3];
         if connection.export_keying_material(passwords.as_flattened_mut(), b"gms tcp", b"").is_err() {
-            // Everybody could guess them.
+            // The passwords would be all zeros, which anyone could guess.
             connection.close(VarInt::from_u32(0), b"no keys");
         }
         let [hello, welcome, goodbye] = passwords;
@@ -40,7 +45,8 @@ impl TcpAccess {
         self.hello == *password
     }
 
-    /// Whether the other side's TCP port can be reached, so that it says something if it refuses.
+    /// Returns whether the peer's TCP port has been reachable. Only then is "connection refused"
+    /// evidence of a crash, and not of a firewall.
     pub(crate) fn is_open(&self) -> bool {
         self.is_open.load(Ordering::Relaxed)
     }

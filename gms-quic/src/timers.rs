@@ -1,4 +1,7 @@
-//! tokio's runtime for quinn, with timers that don't wake the thread for a deadline that has moved.
+//! A tokio runtime adapter for quinn that avoids needless wake-ups.
+//!
+//! quinn postpones a connection's timer after nearly every packet. These timers cancel the old
+//! deadline, so the thread does not wake for it.
 
 use std::io;
 use std::pin::Pin;
@@ -31,7 +34,8 @@ struct Timer(Pin<Box<Sleep>>);
 
 impl AsyncTimer for Timer {
     fn reset(mut self: Pin<&mut Self>, at: Instant) {
-        // `Sleep::reset` would still wake at the old deadline, such as the loss timer of each heartbeat.
+        // `Sleep::reset` would still wake at the old deadline, such as the loss timer of each
+        // heartbeat.
         self.0.set(sleep_until(at.into()));
     }
 

@@ -1,4 +1,8 @@
-//! What quinn is told: certificates, protocols, keys, timers and bounds.
+//! Builds the quinn and rustls configuration: certificates, ALPN protocols, keys, timeouts and
+//! limits.
+//!
+//! There are two kinds of connections. A *link* is long-lived and carries messages. A *check*
+//! carries one liveness request, and retransmits sooner.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,23 +27,24 @@ use crate::tls_error::TlsError;
 use crate::trust::Trust;
 use crate::verify::{Anyone, MembersOnly, Shown};
 
-/// Connections that a stranger can have waiting before they are looked at, and bytes kept for each and for all.
+/// Limits on connection attempts that wait to be accepted: their number, and the bytes buffered for
+/// each and for all.
 const WAITING_MAX: usize = 1024;
 const WAITING_BYTES: u64 = 8 << 10;
 const WAITING_BYTES_ALL: u64 = 1 << 20;
 
-/// What both kinds of connections are made with.
+/// The configuration for one set of certificates. A reload replaces all of it.
 #[derive(Debug)]
 pub(crate) struct Tls {
-    /// For connections that are kept.
+    /// For outgoing links.
     pub(crate) link: ClientConfig,
-    /// For connections that ask one question.
+    /// For outgoing checks.
     pub(crate) check: ClientConfig,
-    /// For connections that come in.
+    /// For incoming connections of both kinds.
     pub(crate) server: ServerConfig,
-    /// The name that certificates of this cluster bear.
+    /// The DNS name that this cluster's certificates must have.
     pub(crate) name: String,
-    /// What peers look at; `None` where nobody is asked for certificates.
+    /// The chain and trusted roots for mutual TLS, or `None` if self-signed.
     pub(crate) shown: Option<Shown>,
     pub(crate) trust: Option<Trust>,
     /// The certificates in use, to warn before they expire.
@@ -47,20 +52,20 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
-    /// Whether this member shows the same certificate with both.
+    /// Returns whether both configurations present the same certificate chain.
     pub(crate) fn shows_the_same(&self, other: &Self) -> bool {
         self.shown.as_ref().map(|it| &it.chain) == other.shown.as_ref().map(|it| &it.chain)
     }
 
-    /// What it means for other members that `next` takes its place, where that is trouble.
+    /// Returns a warning if switching to `next` changes the CA in a way that locks members out.
     pub(crate) fn replaced_by(&self, next: &Self) -> Option<String> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         self.shown.as_ref()?.replaced_by(next.shown.as_ref()?, &provider)
     }
 }
 
-/// Keys that a process started again at the same address has, too: by them it knows the connections of the one before,
-/// and tells the other side at once that they are over.
+/// The keys for stateless resets and connection ids. A restarted process derives the same ones, so
+/// it recognizes its predecessor's connections and resets them at once.
 pub(crate) struct Keys {
     reset: [u8; 32],
     ids: u64,
@@ -79,14 +84,16 @@ impl Keys {
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &self.reset);
         let ids = self.ids;
         let mut config = EndpointConfig::new(Arc::new(key));
-        // The bit by which packets differ from the datagrams of members over UDP.
+        // Keep QUIC's fixed bit set, because it distinguishes our packets from those of the plain
+        // UDP transport.
         config.grease_quic_bit(false);
         config.cid_generator(move || Box::new(HashedConnectionIdGenerator::from_key(ids)));
         config
     }
 }
 
-/// Reads and looks at `identity`, says in the log what is questionable, and makes of it what quinn needs. `idle` is how long a connection may carry nothing.
+/// Loads and validates `identity`, logs its warnings, and builds the configuration. `idle` is the
+/// idle timeout.
 pub(crate) fn prepare(identity: &Identity, cluster: &str, idle: Duration) -> Result<(Tls, Keys), TlsError> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let material = identity.load(cluster, &provider)?;
@@ -146,7 +153,8 @@ fn server_config(
     };
     let mut config = builder.with_single_cert(material.chain.clone(), material.key.clone_key())?;
     config.alpn_protocols = vec![naming::link_protocol(cluster), naming::check_protocol(cluster)];
-    // Certificates are looked at on every connection, so nothing is resumed, and nothing is said before the handshake.
+    // Disable resumption and 0-RTT, so that every connection verifies certificates before it
+    // carries data.
     config.send_tls13_tickets = 0;
     config.max_early_data_size = 0;
     Ok(config)
@@ -174,7 +182,8 @@ fn client_config(
     Ok(config)
 }
 
-/// For connections that come in. Whoever has made one may take less until it has brought something.
+/// Returns the settings for incoming connections, whose receive window stays small until they
+/// deliver a message.
 //= docs/protocol.md#wr-4
 fn transport_of_strangers(idle: Duration) -> TransportConfig {
     let mut config = transport(idle, LINK_RTT);
@@ -182,8 +191,8 @@ fn transport_of_strangers(idle: Duration) -> TransportConfig {
     config
 }
 
-/// No keep-alives: heartbeats are that. The path's packet size is not searched for: every path carries 1200 bytes, and
-/// the search costs packets for ever.
+/// Returns the common QUIC settings. Keep-alives are off because heartbeats do their job. MTU
+/// discovery is off because it keeps sending probes, and every path carries 1200 bytes.
 fn transport(idle: Duration, rtt: Duration) -> TransportConfig {
     // A delayed acknowledgement would wake both sides a second time for each heartbeat.
     let mut acknowledge_at_once = AckFrequencyConfig::default();

@@ -1,4 +1,4 @@
-//! What is wrong with a file of certificates or keys: which file, what, and what to do.
+//! Errors in certificate and key files. Each message names the file, the problem and the fix.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use thiserror::Error;
 
 use crate::dates;
 
-/// What is wrong with certificates or keys. Those used before stay in use.
+/// An error in loading certificates or keys. After a failed reload, the previous ones stay in use.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum TlsError {
@@ -28,7 +28,7 @@ pub enum TlsError {
     Library(String),
 }
 
-/// What a file of [`TlsFiles`](crate::TlsFiles) was named as.
+/// Identifies one of the three [`TlsFiles`](crate::TlsFiles).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TlsPart {
     /// The member's certificate.
@@ -65,7 +65,8 @@ pub enum TlsFault {
     /// The file holds no PEM certificate.
     #[error("holds no certificate in PEM form (-----BEGIN CERTIFICATE-----): name the file that does")]
     NoCertificate,
-    /// The file begins as DER does, the binary form of certificates and keys.
+    /// The file looks like DER, the binary format. The value is the `openssl` subcommand that
+    /// converts it.
     #[error(
         "is not in PEM form, and looks like DER: convert it with `openssl {0} -inform der -in FILE -out NEW`, and name the new file"
     )]
@@ -126,18 +127,18 @@ pub enum TlsFault {
         /// The path of the certificate file.
         cert: PathBuf,
     },
-    /// Anything else, in the library's words.
+    /// Any other problem, with the TLS library's message.
     #[error("can't be used ({0}): make it anew, as `gms certs` does")]
     Unusable(String),
 }
 
 impl TlsFault {
-    /// With the file that it is about.
+    /// Attaches the file that has this problem.
     pub(crate) fn of(self, part: TlsPart, file: &Path) -> TlsError {
         TlsError::File { part, file: file.to_owned(), fault: self }
     }
 
-    /// What it means that a file can't be read.
+    /// Converts an I/O error.
     pub(crate) fn unreadable(error: &io::Error) -> Self {
         Self::Unreadable(match error.kind() {
             io::ErrorKind::NotFound => "there is no such file".into(),
@@ -147,7 +148,7 @@ impl TlsFault {
         })
     }
 
-    /// What it means that a file is no sound PEM.
+    /// Converts a PEM parsing error.
     pub(crate) fn damaged(error: &pem::Error) -> Self {
         Self::Damaged(match error {
             pem::Error::MissingSectionEnd { .. } => "a section has no end".into(),
@@ -156,7 +157,8 @@ impl TlsFault {
         })
     }
 
-    /// Why a peer that trusts the CAs in `ca` would refuse a certificate that should bear `name`.
+    /// Converts an error from verifying a certificate against the CA file `ca` and the DNS name
+    /// `name`.
     pub(crate) fn refused(error: &rustls::Error, ca: &Path, name: &str) -> Self {
         use CertificateError as E;
         let rustls::Error::InvalidCertificate(fault) = error else {
@@ -176,14 +178,14 @@ impl TlsFault {
     }
 }
 
-/// Whether a certificate was refused because none of the CAs has signed it.
+/// Returns whether a certificate was rejected because no trusted CA signed it.
 pub(crate) const fn is_foreign(error: &rustls::Error) -> bool {
     use CertificateError as E;
-    // Two CAs of one name differ in their keys: the signature does not fit.
+    // A CA with the same name but another key gives `BadSignature`.
     matches!(error, rustls::Error::InvalidCertificate(E::UnknownIssuer | E::BadSignature))
 }
 
-/// Whether a certificate was refused because of its extended key usages.
+/// Returns whether a certificate was rejected for its extended key usages.
 pub(crate) const fn is_for_another_use(error: &rustls::Error) -> bool {
     use CertificateError as E;
     matches!(error, rustls::Error::InvalidCertificate(E::InvalidPurpose | E::InvalidPurposeContext { .. }))

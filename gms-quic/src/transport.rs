@@ -1,4 +1,8 @@
-//! What the application holds: the transport, and how it is opened.
+//! The public API: [`QuicTransport`] and its builder.
+//!
+//! Most methods queue a message or spawn a task on the transport's thread. A *frame* is a reliable
+//! message, a *probe* or *check* is a liveness request, and a *watch* is an idle connection that
+//! closes when the peer crashes.
 
 use std::net::{SocketAddr, TcpListener};
 #[cfg(unix)]
@@ -35,12 +39,14 @@ use crate::tcp;
 use crate::tls;
 use crate::watch;
 
-/// How long a connection may carry nothing, in member timeouts, and at least: so long that the protocol has decided
-/// before QUIC gives up, whichever timeout a joiner adopts. Where it is too short all the same, nothing is lost but a handshake.
+/// QUIC's idle timeout, as a multiple of the failure detector's member timeout, so that the
+/// detector decides first. `IDLE_MIN` allows for a joiner that adopts a longer timeout from its
+/// cluster. Too short an idle timeout only costs a handshake.
 const IDLE_TIMEOUTS: u32 = 4;
 const IDLE_MIN: Duration = Duration::from_secs(10);
 
-/// See [`Limits::dial_wait`]: little against a heartbeat interval, much against a handshake.
+/// Caps [`Limits::dial_wait`] at the member timeout divided by this. That is much shorter than a
+/// heartbeat interval, and much longer than a handshake.
 const DIAL_WAIT_SHARE: u32 = 50;
 
 /// A [`Transport`] over QUIC.
@@ -207,11 +213,13 @@ impl QuicBuilder {
         let endpoint = self.advertise.unwrap_or_else(|| Endpoint::single(bound));
         let own = Some(endpoint.addr).filter(|addr| !addr.ip().is_unspecified());
         #[cfg(unix)]
-        let spare_sockets = {
+        let spare_sockets = if self.spare_sockets {
             let tcp = listener.as_ref().map(AsFd::as_fd);
-            let sockets = std::iter::once(socket.as_fd()).chain(tcp).filter(|_| self.spare_sockets);
+            let sockets = std::iter::once(socket.as_fd()).chain(tcp);
             let duplicates = sockets.map(|socket| socket.try_clone_to_owned());
             duplicates.collect::<Result<_, _>>().map_err(|error| BindError::from_io(addr, &error))?
+        } else {
+            Vec::new()
         };
         let opening = Opening {
             socket: socket.into(),
@@ -237,7 +245,7 @@ impl QuicBuilder {
         Ok(transport)
     }
 
-    /// Takes the UDP port, and the TCP port of the same number.
+    /// Binds the UDP port, and the TCP port of the same number.
     fn bind_both(&self, addr: SocketAddr) -> Result<(Socket, TcpListener, SocketAddr), BindError> {
         let (socket, bound) = self.bind_udp(addr)?;
         let listener = tcp::listen(bound).map_err(|error| BindError::from_io(addr, &error))?;
@@ -289,13 +297,13 @@ impl QuicTransport {
         std::mem::take(&mut self.spare_sockets)
     }
 
-    /// Returns a handle that reloads the certificates at once. Without it, the transport notices new
-    /// files within about two seconds.
+    /// Returns a handle that reloads the certificates at once. Without it, the transport notices
+    /// new files within about two seconds.
     pub fn certificates(&self) -> Certificates {
         self.certificates.clone()
     }
 
-    /// Runs a task on the transport's thread; it ends when nobody waits for it.
+    /// Spawns a task on the transport's thread. Dropping the handle aborts it.
     fn run<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> Running<T> {
         Running(self.shared.runtime.spawn(task))
     }
@@ -322,7 +330,8 @@ impl Transport for QuicTransport {
         connections::send(&self.shared, batch).ok_or_else(|| self.shared.inbox.why_ended())
     }
 
-    /// See [`Transport::send_frame`]. Dropping the future takes the frame back if none of it was written yet.
+    /// See [`Transport::send_frame`]. Dropping the future takes the frame back if none of it was
+    /// written yet.
     async fn send_frame(&self, to: Destination, frame: Bytes, deadline: Duration) -> Result<(), SendFailure> {
         let (done, fate) = oneshot::channel();
         let may_move = matches!(to, Destination::Address(_));
@@ -346,7 +355,8 @@ impl Transport for QuicTransport {
         self.run(probe).result().await.unwrap_or(ProbeReply::LocalFault)
     }
 
-    /// See [`Transport::watch`]. It ends with the QUIC connection, or with a TCP connection beside it.
+    /// See [`Transport::watch`]. It ends when the QUIC connection or its companion TCP connection
+    /// closes.
     async fn watch(&self, address: SocketAddr) -> WatchEnd {
         let watch = watch::watch(Arc::clone(&self.shared), canonical(address));
         self.run(watch).result().await.unwrap_or(WatchEnd::Failed)
@@ -377,7 +387,7 @@ impl Transport for QuicTransport {
             self.shared.counters.frames_dropped.add(1);
             return;
         }
-        // It may have gone.
+        // The peer may have closed the check's connection.
         let _ = asker.send(answer);
     }
 
@@ -402,16 +412,16 @@ impl Transport for QuicTransport {
 impl Drop for QuicTransport {
     fn drop(&mut self) {
         self.shared.life.ask_to_close();
-        // So that the port is free when the drop is over.
+        // Wait, so that the port is free when `drop` returns.
         self.shared.life.ended.block();
     }
 }
 
-/// A task that is ended when nobody waits for it.
+/// A task handle that aborts the task when it is dropped.
 pub(crate) struct Running<T>(pub(crate) JoinHandle<T>);
 
 impl<T> Running<T> {
-    /// Its result, or nothing where the transport closed before.
+    /// Waits for the result. Returns `None` if the transport closed first.
     pub(crate) async fn result(mut self) -> Option<T> {
         (&mut self.0).await.ok()
     }
@@ -428,7 +438,8 @@ mod tests {
     use super::*;
     use crate::link::Link;
 
-    /// A peer that restarts quickly loses the tie to its own dead connection, and takes its place later.
+    /// A peer that restarts quickly loses the tie to its own dead connection, and takes its place
+    /// later.
     #[tokio::test]
     async fn a_reinstated_connection_carries_a_watch() {
         let open = async || QuicTransport::bind("test", "127.0.0.1:0").await.unwrap();

@@ -1,4 +1,7 @@
-//! Which CA vouches for a certificate that has passed a handshake, now that the CAs may be others.
+//! Finds the trusted CA that signed a certificate.
+//!
+//! Status reports show it, so that operators can follow a CA rotation. After a reload, the
+//! transport also rechecks the peers of open connections, because their CA may have been removed.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -14,7 +17,8 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::expiry::ending_from;
 
-/// This member's certificate, and each of its CAs by itself.
+/// This member's certificate and its CAs. Each CA has its own root store, so that verification
+/// identifies the signer.
 #[derive(Debug)]
 pub(crate) struct Trust {
     own: Certificate,
@@ -23,7 +27,7 @@ pub(crate) struct Trust {
 }
 
 impl Trust {
-    /// `None` only for certificates that no handshake would take.
+    /// Parses the certificates. Returns `None` only for ones that no handshake would accept.
     pub(crate) fn new(
         own: &[CertificateDer<'_>],
         cas: &[CertificateDer<'_>],
@@ -43,19 +47,20 @@ impl Trust {
         CertificateStatus::new(self.own.clone(), self.authorities.iter().map(|(ca, _)| ca.clone()).collect())
     }
 
-    /// Describes a chain that was verified against these very CAs.
+    /// Describes a chain that a handshake has already verified against these CAs.
     pub(crate) fn verified(&self, chain: &[CertificateDer<'_>]) -> Option<Certificate> {
-        // The usual case needs no second check of the signature.
+        // With a single CA, the signer is known without another signature check.
         let [(only, _)] = &self.authorities[..] else { return self.verify(chain) };
         let mut certificate = describe(chain)?;
         certificate.authority = Some(only.fingerprint.clone());
         Some(certificate)
     }
 
-    /// Describes a chain, or returns `None` if no CA vouches for it.
+    /// Verifies and describes a chain. Returns `None` if no trusted CA signed it.
     pub(crate) fn verify(&self, chain: &[CertificateDer<'_>]) -> Option<Certificate> {
         let mut certificate = describe(chain)?;
-        // Expiry alone ends no connection: a forgotten renewal would stop the whole cluster.
+        // Also try the last valid moment. If expiry closed connections, a forgotten renewal would
+        // stop the whole cluster.
         let last_valid = UnixTime::since_unix_epoch(certificate.expires_at.duration_since(UNIX_EPOCH).ok()?);
         let authority =
             [UnixTime::now(), last_valid].into_iter().find_map(|at| self.authority_of(chain, at))?;
@@ -74,6 +79,8 @@ impl Trust {
     }
 }
 
+/// Summarizes a chain: the leaf's fingerprint and subject, and the earliest expiry of any
+/// certificate in it.
 fn describe(chain: &[CertificateDer<'_>]) -> Option<Certificate> {
     let parsed: Vec<_> = chain.iter().map_while(|it| Some(X509Certificate::from_der(it).ok()?.1)).collect();
     let seconds = |time: i64| u64::try_from(time).unwrap_or(0);

@@ -1,4 +1,7 @@
-//! Who is let in: everybody, or those with a certificate for this cluster.
+//! Certificate verifiers: [`Anyone`] for self-signed clusters, and [`MembersOnly`] for mutual TLS.
+//!
+//! A member also verifies its own certificate as a peer would. That catches bad files when they are
+//! loaded, and warns of a CA change that would lock members out.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,18 +16,18 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, Sig
 
 use crate::tls_error::{self, TlsFault};
 
-/// What this member shows, and what it demands of others.
+/// The certificates that this member presents, and what it requires of its peers' certificates.
 #[derive(Clone, Debug)]
 pub(crate) struct Shown {
-    /// Its certificate, and those between it and the CA's.
+    /// This member's certificate, followed by any intermediates.
     pub(crate) chain: Vec<CertificateDer<'static>>,
-    /// Who may sign certificates of peers.
+    /// The trusted CAs.
     pub(crate) roots: Arc<RootCertStore>,
-    /// The name that certificates bear.
+    /// The DNS name that every member's certificate must have.
     pub(crate) name: String,
 }
 
-/// Why a certificate is refused: as a server's, as a client's, or as both.
+/// The errors from verifying a certificate for server use and for client use.
 #[derive(Debug)]
 pub(crate) struct Refusal {
     as_server: Option<Error>,
@@ -32,12 +35,13 @@ pub(crate) struct Refusal {
 }
 
 impl Shown {
-    /// Why a peer that has the same CAs would refuse what this member shows; `None` where it would not.
+    /// Returns why a peer with the same CAs would reject our certificate, or `None` if it would
+    /// accept it.
     pub(crate) fn refusal(&self, provider: &Arc<CryptoProvider>) -> Option<Refusal> {
         self.refusal_by(&self.roots, provider)
     }
 
-    /// The same for a peer that has these CAs.
+    /// Returns why a peer that trusts `roots` would reject our certificate.
     fn refusal_by(&self, roots: &Arc<RootCertStore>, provider: &Arc<CryptoProvider>) -> Option<Refusal> {
         let as_server = self.as_server(Arc::clone(roots), Arc::clone(provider)).err();
         let as_client = self.as_client(Arc::clone(roots), Arc::clone(provider)).err();
@@ -65,8 +69,8 @@ impl Shown {
         ServerName::try_from(self.name.clone()).map_err(general)
     }
 
-    /// What it means for the members that this member's certificates were replaced by `next`, if it means trouble. Its own
-    /// stand for theirs: those of one cluster are signed by the same CAs.
+    /// Returns a warning if switching to `next` would make this member and its peers reject each
+    /// other. Our old certificates stand in for the peers', because a cluster shares its CAs.
     pub(crate) fn replaced_by(&self, next: &Self, provider: &Arc<CryptoProvider>) -> Option<String> {
         let is_foreign = |shown: &Self, to: &Self| {
             let refusal = shown.refusal_by(&to.roots, provider);
@@ -92,7 +96,8 @@ impl Refusal {
         [&self.as_server, &self.as_client].into_iter().flatten().any(is)
     }
 
-    /// What is wrong with the certificate, for a peer that trusts the CAs in `ca`.
+    /// Converts the errors into a problem that the operator can fix. `ca` is the path of the CA
+    /// file.
     pub(crate) fn fault(&self, ca: &Path, name: &str) -> TlsFault {
         let is_unfit = |error: &Option<Error>| error.as_ref().is_some_and(tls_error::is_for_another_use);
         match (is_unfit(&self.as_server), is_unfit(&self.as_client)) {
@@ -112,7 +117,8 @@ fn general(error: impl std::fmt::Display) -> Error {
     Error::General(error.to_string())
 }
 
-/// Takes any certificate. That the other side holds its key is still seen, so that nobody can come between later.
+/// Accepts any server certificate. It still verifies that the peer holds the private key, so an
+/// attacker can't take over the connection later.
 #[derive(Debug)]
 pub(crate) struct Anyone(pub(crate) Arc<CryptoProvider>);
 
@@ -151,8 +157,8 @@ impl ServerCertVerifier for Anyone {
     }
 }
 
-/// Takes certificates of the CA that bear the cluster's name. A CA may serve several clusters, and TLS alone looks at
-/// the name of servers only.
+/// Accepts client certificates that a trusted CA signed and that have the cluster's name. A CA may
+/// serve several clusters, and TLS by itself checks only the server's name.
 //= docs/protocol.md#wr-6
 #[derive(Debug)]
 pub(crate) struct MembersOnly {

@@ -1,4 +1,12 @@
-//! Watching another member: its QUIC connection and, where that is possible, a TCP connection beside it.
+//! Watches a peer for a crash, by waiting for a connection to it to close.
+//!
+//! The kernel closes a dead process's TCP connections at once, but knows nothing of QUIC. So only
+//! an idle TCP connection can prove a death. It authenticates with a password from the *link*, the
+//! long-lived QUIC connection to that peer. If TCP is blocked, the watch follows the link alone,
+//! whose end is only a hint.
+//!
+//! Links are also replaced while both members are healthy, as after simultaneous dials. The watch
+//! then moves to the new link.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -15,11 +23,12 @@ use crate::link::Link;
 use crate::shared::Shared;
 use crate::tcp;
 
-/// How long a watch lasts that got no TCP connection. The next one tries again, so a firewall
-/// rule that is lifted does not slow takeovers down for good.
+/// How long a watch without TCP lasts. The next one tries TCP again, so fast failover returns once
+/// a firewall rule is lifted.
 const RETRY_TCP_AFTER: Duration = Duration::from_secs(5);
 
-/// Watches `member` over TCP, because only its kernel can prove a death. Falls back to [`watch`].
+/// Watches `member` over TCP, and falls back to [`watch`]. Reports to `handshake` whether the end
+/// of this watch can prove a death.
 pub(crate) async fn prove(
     shared: Arc<Shared>,
     to: SocketAddr,
@@ -47,7 +56,7 @@ async fn open_tcp(
         let link = link_to(shared, to).await?;
         tokio::select! {
             opened = tcp::open_watch(shared, &link, member) => return Ok(opened),
-            // The other side forgets the password together with its QUIC connection.
+            // Start over if the link is replaced, because the peer forgets the old link's password.
             end = replaced(shared, &link) => end?,
         }
     }
@@ -82,7 +91,8 @@ async fn link_to(shared: &Arc<Shared>, to: SocketAddr) -> Result<Arc<Link>, Watc
     })
 }
 
-/// Waits until `link` ends. That ends the watch, unless another connection takes its place.
+/// Waits until `link` ends. Returns `Ok` if another link replaces it, or else the result of the
+/// watch.
 async fn replaced(shared: &Shared, link: &Link) -> Result<(), WatchEnd> {
     if let Some(end) = link.ended().await.watch_end() {
         return Err(end);
@@ -90,7 +100,7 @@ async fn replaced(shared: &Shared, link: &Link) -> Result<(), WatchEnd> {
     if shared.life.is_closing() {
         return Err(WatchEnd::Failed);
     }
-    // The next connection has taken its place, or is about to.
+    // Let the new link register, if it has not yet.
     tokio::task::yield_now().await;
     Ok(())
 }
