@@ -25,7 +25,8 @@ pub enum Verdict {
     Admit,
     /// Accept the connection after closing this older one, which has not sent a whole frame yet.
     Replace(usize),
-    /// Close the new connection: no older one can be evicted.
+    /// Reject the new connection: no older one can be evicted.
+    #[doc(alias = "Reject")]
     Refuse,
 }
 
