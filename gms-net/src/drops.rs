@@ -9,22 +9,22 @@ use gms_core::transport::{DropReason, Dropped};
 use gms_core::{Timestamp, clock};
 
 /// Minimum time between log lines, so that a hostile peer can't flood the log.
-const SAID_EVERY: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The number of drops that justifies a log line. A few are normal: after a restart, each peer
 /// sends a datagram or two that this member can't decrypt.
-const WORTH_SAYING: u64 = 1000;
+const LOG_THRESHOLD: u64 = 1000;
 
 /// Counters of dropped traffic, by reason.
 #[derive(Debug, Default)]
 pub struct Drops {
     counts: [AtomicU64; DropReason::ALL.len()],
-    unsaid: AtomicU64,
-    said: Mutex<Said>,
+    total: AtomicU64,
+    logged: Mutex<LastLogged>,
 }
 
 /// The time and the counts of the last log line.
 #[derive(Debug, Default)]
-struct Said {
+struct LastLogged {
     at: Option<Timestamp>,
     dropped: Dropped,
 }
@@ -34,10 +34,10 @@ impl Drops {
     pub fn add(&self, reason: DropReason) {
         self.counts[reason as usize].fetch_add(1, Ordering::Relaxed);
         // Read the clock only once per batch of drops, to keep a flood cheap.
-        if (self.unsaid.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(WORTH_SAYING)
-            && let Some(news) = self.news(clock::now())
+        if (self.total.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(LOG_THRESHOLD)
+            && let Some(summary) = self.summary(clock::now())
         {
-            tracing::warn!(target: "gms::transport", "unwanted traffic: dropped {news}");
+            tracing::warn!(target: "gms::transport", "unwanted traffic: dropped {summary}");
         }
     }
 
@@ -51,22 +51,22 @@ impl Drops {
     }
 
     /// Summarizes the drops since the last log line. Returns `None` if it is too early for another.
-    fn news(&self, now: Timestamp) -> Option<String> {
-        let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-        if said.at.is_some_and(|at| now.since(at) < SAID_EVERY) {
+    fn summary(&self, now: Timestamp) -> Option<String> {
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.at.is_some_and(|at| now.since(at) < LOG_INTERVAL) {
             return None;
         }
         let dropped = self.read();
-        let mut news = String::new();
+        let mut summary = String::new();
         for (reason, count) in dropped.iter() {
-            let new = count - said.dropped[reason];
+            let new = count - logged.dropped[reason];
             if new > 0 {
-                let comma = if news.is_empty() { "" } else { ", " };
-                let _ = write!(news, "{comma}{new} ({reason})");
+                let comma = if summary.is_empty() { "" } else { ", " };
+                let _ = write!(summary, "{comma}{new} ({reason})");
             }
         }
-        *said = Said { at: Some(now), dropped };
-        Some(news)
+        *logged = LastLogged { at: Some(now), dropped };
+        Some(summary)
     }
 }
 
@@ -80,11 +80,11 @@ mod tests {
         let at = Timestamp::from_millis;
         drops.add(DropReason::Forged);
         drops.add(DropReason::Forged);
-        assert_eq!(drops.news(at(1_000)).as_deref(), Some("2 (forged)"));
+        assert_eq!(drops.summary(at(1_000)).as_deref(), Some("2 (forged)"));
         drops.add(DropReason::Replayed);
-        assert_eq!(drops.news(at(60_999)), None);
+        assert_eq!(drops.summary(at(60_999)), None);
         drops.add(DropReason::Forged);
-        assert_eq!(drops.news(at(61_000)).as_deref(), Some("1 (forged), 1 (replayed)"));
+        assert_eq!(drops.summary(at(61_000)).as_deref(), Some("1 (forged), 1 (replayed)"));
         assert_eq!(drops.read()[DropReason::Forged], 3);
     }
 }

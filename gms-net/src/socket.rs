@@ -22,11 +22,11 @@ pub const SEND_BUFFER_BYTES: usize = 4 << 20;
 /// Maximum retries of one send after `ECONNREFUSED`. Each such error belongs to an earlier
 /// datagram, and a concurrent read of the error queue makes the next one pending. A queue of
 /// [`RECEIVE_BUFFER_BYTES`] holds this many.
-const REFUSALS_OF_OTHERS: usize = 10_000;
+const REFUSED_RETRIES_MAX: usize = 10_000;
 
 /// Maximum retries after other errors. It is low because they may concern this datagram, which may
 /// have no route.
-const ERRORS_OF_OTHERS: usize = 4;
+const ERROR_RETRIES_MAX: usize = 4;
 
 /// Binds a non-blocking UDP socket to `addr`. `[::]` also accepts IPv4.
 ///
@@ -108,6 +108,7 @@ const BIND_AGAIN_AFTER: Duration = Duration::from_millis(25);
 /// # Errors
 ///
 /// Those of `bind`.
+#[doc(alias = "retry")]
 pub async fn patiently<T, E>(
     bind: impl Fn() -> Result<T, E>,
     is_in_use: impl Fn(&E) -> bool,
@@ -134,10 +135,10 @@ pub fn send_past_errors<T>(mut send: impl FnMut() -> io::Result<T>) -> io::Resul
         match send() {
             Ok(sent) => return Ok(sent),
             Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-            Err(e) if e.kind() == io::ErrorKind::ConnectionRefused && refusals < REFUSALS_OF_OTHERS => {
+            Err(e) if e.kind() == io::ErrorKind::ConnectionRefused && refusals < REFUSED_RETRIES_MAX => {
                 refusals += 1;
             }
-            Err(e) if e.kind() == io::ErrorKind::WouldBlock || errors == ERRORS_OF_OTHERS => return Err(e),
+            Err(e) if e.kind() == io::ErrorKind::WouldBlock || errors == ERROR_RETRIES_MAX => return Err(e),
             Err(_) => errors += 1,
         }
     }

@@ -16,7 +16,7 @@ const FIXED: u8 = 0x40;
 /// The one version of QUIC that members speak.
 const VERSION_1: [u8; 4] = [0, 0, 0, 1];
 /// A reserved version that no implementation supports.
-const VERSION_OF_NOBODY: [u8; 4] = [0x0a, 0x0a, 0x0a, 0x0a];
+const RESERVED_VERSION: [u8; 4] = [0x0a, 0x0a, 0x0a, 0x0a];
 /// Minimum size of a client's Initial packet.
 const INITIAL_BYTES_MIN: usize = 1200;
 /// Maximum size of a connection id in version 1.
@@ -47,7 +47,7 @@ pub fn answer_to_quic(packet: &[u8]) -> Option<Vec<u8>> {
         answer.push(u8::try_from(id.len()).ok()?);
         answer.extend_from_slice(id);
     }
-    answer.extend_from_slice(&VERSION_OF_NOBODY);
+    answer.extend_from_slice(&RESERVED_VERSION);
     Some(answer)
 }
 
@@ -68,7 +68,7 @@ pub fn is_plain_datagram(packet: &[u8]) -> bool {
 pub fn answer_to_udp(packet: &[u8]) -> Option<[u8; 11]> {
     let is_one = (is_plain_datagram(packet) || packet.first() == Some(&SEALED_DATAGRAM_LEAD))
         && packet.len() >= DATAGRAM_BYTES_MIN;
-    let [a, b, c, d] = VERSION_OF_NOBODY;
+    let [a, b, c, d] = RESERVED_VERSION;
     is_one.then_some([LONG | FIXED, 0, 0, 0, 0, 0, 0, a, b, c, d])
 }
 

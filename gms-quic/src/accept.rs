@@ -43,7 +43,7 @@ pub(crate) async fn accept(shared: Arc<Shared>, endpoint: Endpoint) {
                 continue;
             }
         }
-        let serial = shared.draw_serial();
+        let serial = shared.new_serial();
         let Some(cut) = shared.gate().enter(ip, serial) else {
             shared.counters.cut(DropReason::TooManyConnections);
             incoming.refuse();
@@ -76,7 +76,7 @@ async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<
             shared.counters.cut(match &error {
                 ConnectionError::LocallyClosed => DropReason::TooManyConnections,
                 ConnectionError::TimedOut => DropReason::TooSlow,
-                other if report::misfit(other).is_some() => DropReason::OtherKey,
+                other if report::mismatch(other).is_some() => DropReason::OtherKey,
                 _ => DropReason::Malformed,
             });
             report::failed(&shared.counters, from, &error);

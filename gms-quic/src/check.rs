@@ -36,7 +36,7 @@ const HEAD_START: Duration = Duration::from_millis(1);
 pub(crate) async fn probe(
     shared: Arc<Shared>,
     to: SocketAddr,
-    question: Bytes,
+    request: Bytes,
     deadline: Duration,
 ) -> ProbeReply {
     let socket = match CheckSocket::connect(to) {
@@ -45,15 +45,15 @@ pub(crate) async fn probe(
     };
     let socket = Arc::new(socket);
     let has_tcp = shared.peers().has_open_tcp(to);
-    let told = Arc::clone(&socket).told();
+    let first_fault = Arc::clone(&socket).first_fault();
     // A closed port refuses every TCP connection, but only some datagrams get an ICMP error.
-    let mut fault = pin!(async move { if has_tcp { tcp::fault(to).await } else { told.await } });
+    let mut fault = pin!(async move { if has_tcp { tcp::fault(to).await } else { first_fault.await } });
     // "Connection refused" arrives quickly, and saves the cost of a handshake.
     if has_tcp && let Ok(fault) = timeout(HEAD_START, &mut fault).await {
         return fault_reply(fault, true);
     }
     let Ok(endpoint) = open(socket) else { return ProbeReply::LocalFault };
-    let asked = timeout(deadline, ask(&shared, &endpoint, to, &question, fault)).await;
+    let asked = timeout(deadline, ask(&shared, &endpoint, to, &request, fault)).await;
     asked.unwrap_or(ProbeReply::TimedOut)
 }
 
@@ -68,7 +68,7 @@ async fn ask(
     shared: &Shared,
     endpoint: &Endpoint,
     to: SocketAddr,
-    question: &[u8],
+    request: &[u8],
     mut fault: Pin<&mut impl Future<Output = Fault>>,
 ) -> ProbeReply {
     let tls = shared.tls();
@@ -86,23 +86,23 @@ async fn ask(
         fault = &mut fault => return fault_reply(fault, true),
     };
     let reply = tokio::select! {
-        reply = exchange(&connection, question) => reply,
+        reply = exchange(&connection, request) => reply,
         fault = &mut fault => fault_reply(fault, false),
     };
     connection.close(CloseCode::Finished.code(), b"");
     reply
 }
 
-async fn exchange(connection: &Connection, question: &[u8]) -> ProbeReply {
+async fn exchange(connection: &Connection, request: &[u8]) -> ProbeReply {
     let lost = || end::probe_reply(&connection.close_reason().unwrap_or(ConnectionError::Reset));
-    let (mut stream, mut answer) = match connection.open_bi().await {
+    let (mut stream, mut response) = match connection.open_bi().await {
         Ok(streams) => streams,
         Err(error) => return end::probe_reply(&error),
     };
-    if stream.write_all(question).await.is_err() || stream.finish().is_err() {
+    if stream.write_all(request).await.is_err() || stream.finish().is_err() {
         return lost();
     }
-    match answer.read_to_end(CHECK_BYTES_MAX).await {
+    match response.read_to_end(CHECK_BYTES_MAX).await {
         Ok(bytes) if bytes.is_empty() => ProbeReply::Reset,
         Ok(bytes) => ProbeReply::Answer(bytes.into()),
         Err(ReadToEndError::TooLong) => ProbeReply::Garbage,
@@ -128,31 +128,31 @@ fn fault_reply(fault: Fault, connecting: bool) -> ProbeReply {
 //= docs/protocol.md#fd-22
 //= docs/protocol.md#wr-6
 pub(crate) async fn serve(shared: &Shared, connection: &Connection) {
-    let question = async {
-        let (answer, mut question) = connection.accept_bi().await.ok()?;
-        let bytes = question.read_to_end(CHECK_BYTES_MAX).await.ok()?;
-        (!bytes.is_empty()).then_some((answer, question, Bytes::from(bytes)))
+    let request = async {
+        let (response, mut request) = connection.accept_bi().await.ok()?;
+        let bytes = request.read_to_end(CHECK_BYTES_MAX).await.ok()?;
+        (!bytes.is_empty()).then_some((response, request, Bytes::from(bytes)))
     };
-    let asked = timeout(shared.limits.first_words, question).await;
+    let asked = timeout(shared.limits.first_words, request).await;
     let reason = if asked.is_err() { DropReason::TooSlow } else { DropReason::Malformed };
-    let Ok(Some((stream, _question, bytes))) = asked else {
+    let Ok(Some((stream, _request, bytes))) = asked else {
         shared.counters.frames_dropped.add(1);
         return shared.counters.cut(reason);
     };
     shared.room_for_check().await;
-    let (handle, answer) = shared.add_check();
+    let (handle, response) = shared.add_check();
     let from = canonical(connection.remote_address());
     shared.inbox.deliver(&mut vec![Incoming::Check { from, handle, bytes }], false);
     let answered = tokio::select! {
-        answered = timeout(shared.limits.unanswered_check, answer) => answered,
+        answered = timeout(shared.limits.unanswered_check, response) => answered,
         _ = connection.closed() => {
             shared.take_check(handle);
             return;
         }
     };
     match answered {
-        Ok(Ok(answer)) => {
-            let sent = timeout(shared.limits.first_words, send_answer(stream, connection, &answer)).await;
+        Ok(Ok(response)) => {
+            let sent = timeout(shared.limits.first_words, send_response(stream, connection, &response)).await;
             if sent.is_err() {
                 shared.counters.cut(DropReason::TooSlow);
             }
@@ -166,8 +166,8 @@ pub(crate) async fn serve(shared: &Shared, connection: &Connection) {
 }
 
 /// Sends the response, and waits for the peer to close the connection.
-async fn send_answer(mut stream: SendStream, connection: &Connection, answer: &[u8]) {
-    if stream.write_all(answer).await.is_ok() && stream.finish().is_ok() {
+async fn send_response(mut stream: SendStream, connection: &Connection, response: &[u8]) {
+    if stream.write_all(response).await.is_ok() && stream.finish().is_ok() {
         connection.closed().await;
     }
 }

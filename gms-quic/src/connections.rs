@@ -20,9 +20,9 @@ use tokio::sync::{SemaphorePermit, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::end::{self, LinkEnd};
-use crate::limits::{LARGE_DATAGRAMS_MAX, PACED_BATCH, TURN_DIAL_WAITS, TURN_WAIT_MAX};
+use crate::limits::{LARGE_DATAGRAMS_MAX, PACED_BATCH, PERMIT_DIAL_WAITS, PERMIT_WAIT_MAX};
 use crate::link::Link;
-use crate::outbox::Queued;
+use crate::outbox::QueuedFrame;
 use crate::peers::{Dial, Item, Offered, Peers};
 use crate::report;
 use crate::shared::Shared;
@@ -33,7 +33,7 @@ use crate::tls::Tls;
 /// Sends or queues all datagrams in `batch`. Returns `None` if the transport is closing.
 //= docs/protocol.md#fd-6
 pub(crate) fn send(shared: &Arc<Shared>, batch: &mut Vec<Outgoing>) -> Option<()> {
-    if shared.life.is_closing() {
+    if shared.shutdown.is_closing() {
         return None;
     }
     let now = clock::now();
@@ -58,15 +58,15 @@ pub(crate) fn send(shared: &Arc<Shared>, batch: &mut Vec<Outgoing>) -> Option<()
 }
 
 /// Queues a frame to an address.
-pub(crate) fn send_frame(shared: &Arc<Shared>, to: SocketAddr, frame: Queued) {
-    if shared.life.is_closing() {
+pub(crate) fn send_frame(shared: &Arc<Shared>, to: SocketAddr, frame: QueuedFrame) {
+    if shared.shutdown.is_closing() {
         return frame.settle(Err(SendFailure::NotQueued));
     }
     offer(shared, &mut shared.peers(), clock::now(), to, Item::Frame(frame));
 }
 
 /// Queues a frame on the connection with this serial.
-pub(crate) fn send_reply(shared: &Arc<Shared>, serial: u64, frame: Queued) {
+pub(crate) fn send_reply(shared: &Arc<Shared>, serial: u64, frame: QueuedFrame) {
     let link = shared.peers().by_serial(serial);
     match link {
         Some(link) => queue(shared, &link, frame),
@@ -76,7 +76,7 @@ pub(crate) fn send_reply(shared: &Arc<Shared>, serial: u64, frame: Queued) {
 
 /// Waits for the connection to `to`, and makes one if needed.
 pub(crate) async fn link_to(shared: &Arc<Shared>, to: SocketAddr) -> Result<Arc<Link>, SendFailure> {
-    if shared.life.is_closing() {
+    if shared.shutdown.is_closing() {
         return Err(SendFailure::NotQueued);
     }
     let (watcher, link) = oneshot::channel();
@@ -121,7 +121,7 @@ fn send_datagram(shared: &Arc<Shared>, link: &Arc<Link>, bytes: Bytes) -> bool {
     }
 }
 
-fn queue(shared: &Arc<Shared>, link: &Arc<Link>, frame: Queued) {
+fn queue(shared: &Arc<Shared>, link: &Arc<Link>, frame: QueuedFrame) {
     match link.outbox.push(frame, &shared.limits) {
         Ok(true) => drop(shared.runtime.spawn(streams::write(Arc::clone(shared), Arc::clone(link)))),
         Ok(false) => {}
@@ -132,23 +132,23 @@ fn queue(shared: &Arc<Shared>, link: &Arc<Link>, frame: Queued) {
 /// Waits for the permit that paces handshakes. Returns `None` if the attempt is urgent and needs no
 /// permit, or if it waited too long and was abandoned.
 //= docs/protocol.md#wr-6
-async fn take_turn<'a>(
+async fn acquire_permit<'a>(
     shared: &'a Shared,
     to: SocketAddr,
     attempt: &Arc<Dial>,
 ) -> Option<SemaphorePermit<'a>> {
-    let turn = async {
-        let turn = shared.dial_turn.acquire().await;
+    let permit = async {
+        let permit = shared.dial_permit.acquire().await;
         if shared.peers().is_dialling(to, attempt) {
             sleep(shared.limits.dial_wait).await;
         }
-        turn.ok()
+        permit.ok()
     };
     tokio::select! {
         biased;
         _ = attempt.skips_queue.wait() => None,
-        turn = turn => turn,
-        () = sleep(TURN_WAIT_MAX) => {
+        permit = permit => permit,
+        () = sleep(PERMIT_WAIT_MAX) => {
             let lost = shared.peers().give_up(to, attempt).fail(SendFailure::TimedOut);
             shared.counters.datagrams_unsent.add(lost);
             None
@@ -163,15 +163,15 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     if shared.own.is_some_and(|own| own > to) {
         let _ = timeout(shared.limits.dial_wait, attempt.hurry.notified()).await;
     }
-    let turn = take_turn(&shared, to, &attempt).await;
+    let permit = acquire_permit(&shared, to, &attempt).await;
     if !shared.peers().is_dialling(to, &attempt) {
         return;
     }
     // Hold the permit during the handshake, so that busy hosts dial more slowly. But release it
     // after a while, or an unreachable peer would block the queue.
-    let pass_turn = async {
-        sleep(shared.limits.dial_wait * TURN_DIAL_WAITS).await;
-        drop(turn);
+    let release_permit = async {
+        sleep(shared.limits.dial_wait * PERMIT_DIAL_WAITS).await;
+        drop(permit);
         pending().await
     };
     let tls = shared.tls();
@@ -191,12 +191,12 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
                 Err(_) => Err(SendFailure::TimedOut),
             },
             () = attempt.refused.notified() => Err(SendFailure::Refused),
-            never = pass_turn => never,
+            never = release_permit => never,
         }
     };
     match made.await {
         Ok(connection) => {
-            let link = Link::new(shared.draw_serial(), connection, true, Arc::default());
+            let link = Link::new(shared.new_serial(), connection, true, Arc::default());
             serve(&shared, Arc::new(link), tls).await;
         }
         Err(failure) => {
@@ -213,7 +213,7 @@ pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>, tls: Arc<Tls>) 
     register(shared, &link);
     // A certificate reload during the handshake missed this connection. Later reloads will find it.
     shared.review(&link, &tls);
-    tokio::spawn(tcp::try_out(Arc::clone(shared), Arc::clone(&link)));
+    tokio::spawn(tcp::test_reachability(Arc::clone(shared), Arc::clone(&link)));
     let error = streams::read(shared, &link).await;
     tracing::trace!(peer = %link.peer, %error, "a connection ended");
     unregister(shared, &link);
@@ -244,8 +244,8 @@ fn unregister(shared: &Arc<Shared>, link: &Link) {
     let mut peers = shared.peers();
     peers.unlink(link);
     for mut frame in link.outbox.close() {
-        if frame.may_move && !shared.life.is_closing() {
-            frame.may_move = false;
+        if frame.may_retry && !shared.shutdown.is_closing() {
+            frame.may_retry = false;
             offer(shared, &mut peers, clock::now(), link.peer, Item::Frame(frame));
         } else {
             frame.settle(Err(SendFailure::Broken));

@@ -74,8 +74,8 @@ impl LinkEnd {
 
 /// Returns the send error for a failed connection attempt.
 pub(crate) fn dial_failure(error: &ConnectionError) -> SendFailure {
-    if let Some((misfit, _)) = report::misfit(error) {
-        return SendFailure::Misfit(misfit);
+    if let Some((mismatch, _)) = report::mismatch(error) {
+        return SendFailure::Misfit(mismatch);
     }
     match error {
         ConnectionError::TimedOut => SendFailure::TimedOut,

@@ -16,7 +16,7 @@ use tokio::net::UdpSocket;
 use crate::shared::Shared;
 
 /// Errors read before yielding to other tasks. Losing 128 members at once takes two batches.
-const ERRORS_PER_TURN: usize = 64;
+const ERRORS_PER_BATCH: usize = 64;
 
 /// Reads the queue for as long as the transport is open.
 //= docs/protocol.md#fd-30
@@ -24,7 +24,7 @@ pub(crate) async fn read(shared: Arc<Shared>, io: Arc<UdpSocket>) {
     let is_v6 = io.local_addr().is_ok_and(|addr| addr.is_ipv6());
     let mut reader = ErrorReader::new(&*io, is_v6);
     while io.ready(Interest::ERROR).await.is_ok() {
-        for _ in 0..ERRORS_PER_TURN {
+        for _ in 0..ERRORS_PER_BATCH {
             match io.try_io(Interest::ERROR, || reader.read(&*io)) {
                 Ok(Some(to)) => report(&shared, canonical(to)),
                 Ok(None) => {}

@@ -27,7 +27,7 @@ use crate::timers::QuietRuntime;
 use crate::tls::{Keys, Tls};
 
 /// The sockets and settings with which the thread starts.
-pub(crate) struct Opening {
+pub(crate) struct Startup {
     pub(crate) socket: std::net::UdpSocket,
     /// The TCP listener on the same port number, if that was free. Peers use it to detect a crash.
     pub(crate) listener: Option<TcpListener>,
@@ -43,10 +43,10 @@ pub(crate) struct Opening {
 }
 
 /// Starts the thread.
-pub(crate) fn start(opening: Opening) -> io::Result<Arc<Shared>> {
+pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let entered = runtime.enter();
-    let Opening { socket, listener, mapped, own, keys, tls, limits, sharing } = opening;
+    let Startup { socket, listener, mapped, own, keys, tls, limits, sharing } = startup;
     let socket = Arc::new(SharedSocket::new(socket, Answers::new(limits.answers_per_second))?);
     #[cfg(target_os = "linux")]
     let io = socket.io();
@@ -69,7 +69,7 @@ pub(crate) fn start(opening: Opening) -> io::Result<Arc<Shared>> {
     let on_thread = Arc::clone(&shared);
     let thread = std::thread::Builder::new().name("gms-quic".into());
     thread.spawn(move || {
-        let _ending = Ending(Arc::clone(&on_thread));
+        let _end_guard = EndGuard(Arc::clone(&on_thread));
         run(&runtime, &on_thread);
         // Drops every task, and the socket with the last of them.
         drop(runtime);
@@ -79,9 +79,9 @@ pub(crate) fn start(opening: Opening) -> io::Result<Arc<Shared>> {
 
 fn run(runtime: &Runtime, shared: &Shared) {
     runtime.block_on(async {
-        shared.life.asked_to_close().await;
-        let endpoint = shared.let_go(TransportError::Closed);
-        shared.life.say_goodbye();
+        shared.shutdown.close_requested().await;
+        let endpoint = shared.shut_down(TransportError::Closed);
+        shared.shutdown.say_goodbye();
         if let Some(endpoint) = endpoint {
             endpoint.close(CloseCode::Goodbye.code(), b"goodbye");
             // Wait long enough to send the goodbyes, but not for QUIC's whole draining period.
@@ -110,13 +110,13 @@ async fn warn_of_expiry(shared: Arc<Shared>) {
 }
 
 /// A guard that signals the end of the thread when it is dropped, even in a panic.
-struct Ending(Arc<Shared>);
+struct EndGuard(Arc<Shared>);
 
-impl Drop for Ending {
+impl Drop for EndGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            drop(self.0.let_go(TransportError::Failed("the transport's thread panicked".into())));
+            drop(self.0.shut_down(TransportError::Failed("the transport's thread panicked".into())));
         }
-        self.0.life.ended.set();
+        self.0.shutdown.ended.set();
     }
 }

@@ -18,12 +18,12 @@ const AHEAD_MAX: u64 = 7 * DAY;
 /// For short-lived certificates, warnings start when a tenth of the lifetime is left.
 const AHEAD_PART: u64 = 10;
 /// How often a warning is repeated.
-const SAID_EVERY: u64 = DAY;
+const LOG_INTERVAL: u64 = DAY;
 /// Maximum time between checks, because the machine may be suspended or its clock may be set.
-const LOOK_EVERY: u64 = 60 * 60;
+const POLL_INTERVAL: u64 = 60 * 60;
 
 /// Returns when warnings start for a certificate with this validity period.
-pub(crate) const fn ending_from(not_before: u64, not_after: u64) -> u64 {
+pub(crate) const fn warn_from(not_before: u64, not_after: u64) -> u64 {
     let ahead = not_after.saturating_sub(not_before) / AHEAD_PART;
     not_after.saturating_sub(if ahead < AHEAD_MAX { ahead } else { AHEAD_MAX })
 }
@@ -43,8 +43,8 @@ pub(crate) struct CertificateInfo {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
     Fresh,
-    Ending,
-    Over,
+    Expiring,
+    Expired,
 }
 
 impl CertificateInfo {
@@ -77,15 +77,15 @@ impl CertificateInfo {
     }
 
     /// Returns when warnings start.
-    const fn ending_from(&self) -> u64 {
-        ending_from(self.not_before, self.not_after)
+    const fn warn_from(&self) -> u64 {
+        warn_from(self.not_before, self.not_after)
     }
 
     const fn stage(&self, now: u64) -> Stage {
         if now > self.not_after {
-            Stage::Over
-        } else if now >= self.ending_from() {
-            Stage::Ending
+            Stage::Expired
+        } else if now >= self.warn_from() {
+            Stage::Expiring
         } else {
             Stage::Fresh
         }
@@ -93,11 +93,11 @@ impl CertificateInfo {
 
     /// Returns the seconds until the next stage, or `None` after expiry.
     fn changes_in(&self, now: u64) -> Option<u64> {
-        let at = [self.ending_from(), self.not_after.saturating_add(1)];
+        let at = [self.warn_from(), self.not_after.saturating_add(1)];
         at.into_iter().filter(|at| *at > now).map(|at| at - now).min()
     }
 
-    fn sentence(&self, stage: Stage) -> Option<String> {
+    fn warning(&self, stage: Stage) -> Option<String> {
         let Self { part, file, subject, .. } = self;
         let (whose, effect) = match part {
             TlsPart::Ca => (
@@ -108,8 +108,8 @@ impl CertificateInfo {
         };
         let (verb, then) = match stage {
             Stage::Fresh => return None,
-            Stage::Ending => ("expires", "after that "),
-            Stage::Over => ("expired", ""),
+            Stage::Expiring => ("expires", "after that "),
+            Stage::Expired => ("expired", ""),
         };
         let at = dates::stamp(self.not_after);
         Some(format!(
@@ -122,24 +122,24 @@ impl CertificateInfo {
 #[derive(Debug)]
 pub(crate) struct Reminders {
     watched: Vec<CertificateInfo>,
-    said: Vec<Option<(Stage, u64)>>,
+    logged: Vec<Option<(Stage, u64)>>,
 }
 
 impl Reminders {
     pub(crate) fn new(watched: Vec<CertificateInfo>) -> Self {
-        Self { said: vec![None; watched.len()], watched }
+        Self { logged: vec![None; watched.len()], watched }
     }
 
     /// Returns the warnings that are due, and records them as logged.
     pub(crate) fn due(&mut self, now: u64) -> Vec<String> {
         let mut due = Vec::new();
-        for (certificate, said) in self.watched.iter().zip(&mut self.said) {
+        for (certificate, logged) in self.watched.iter().zip(&mut self.logged) {
             let stage = certificate.stage(now);
-            let is_said =
-                said.is_some_and(|(before, at)| before == stage && now.saturating_sub(at) < SAID_EVERY);
-            if !is_said && let Some(sentence) = certificate.sentence(stage) {
-                due.push(sentence);
-                *said = Some((stage, now));
+            let is_logged =
+                logged.is_some_and(|(before, at)| before == stage && now.saturating_sub(at) < LOG_INTERVAL);
+            if !is_logged && let Some(warning) = certificate.warning(stage) {
+                due.push(warning);
+                *logged = Some((stage, now));
             }
         }
         due
@@ -148,7 +148,7 @@ impl Reminders {
     /// Returns how long to sleep before the next check.
     pub(crate) fn pause(&self, now: u64) -> Duration {
         let changes = self.watched.iter().filter_map(|certificate| certificate.changes_in(now));
-        Duration::from_secs(changes.min().unwrap_or(LOOK_EVERY).min(LOOK_EVERY))
+        Duration::from_secs(changes.min().unwrap_or(POLL_INTERVAL).min(POLL_INTERVAL))
     }
 }
 
@@ -164,25 +164,25 @@ mod tests {
     #[test]
     fn a_certificate_is_warned_of_a_tenth_of_its_time_ahead_then_daily_and_when_it_expired() {
         let mut reminders = Reminders::new(vec![certificate(TlsPart::Cert, 0, 30 * DAY)]);
-        let mut said = Vec::new();
+        let mut logged = Vec::new();
         let mut now = 0;
         while now < 32 * DAY {
-            said.extend(reminders.due(now).iter().map(|sentence| (now, sentence.contains("expired at"))));
+            logged.extend(reminders.due(now).iter().map(|warning| (now, warning.contains("expired at"))));
             now += reminders.pause(now).as_secs();
         }
         let (begins, over) = (27 * DAY, 30 * DAY + 1);
         let ahead = [begins, begins + DAY, begins + 2 * DAY, begins + 3 * DAY].map(|at| (at, false));
-        assert_eq!(said, [&ahead[..], &[(over, true), (over + DAY, true)]].concat());
+        assert_eq!(logged, [&ahead[..], &[(over, true), (over + DAY, true)]].concat());
     }
 
     #[test]
     fn a_long_life_is_warned_of_seven_days_ahead() {
         let mut reminders = Reminders::new(vec![certificate(TlsPart::Ca, 0, 3650 * DAY)]);
         assert_eq!(reminders.due(3643 * DAY - 1), [""; 0]);
-        let said = reminders.due(3643 * DAY);
+        let logged = reminders.due(3643 * DAY);
         assert!(
-            said.len() == 1 && said[0].contains("the CA certificate \"CN=m\" in m.pem expires at"),
-            "{said:?}"
+            logged.len() == 1 && logged[0].contains("the CA certificate \"CN=m\" in m.pem expires at"),
+            "{logged:?}"
         );
     }
 
@@ -192,6 +192,6 @@ mod tests {
             Reminders::new(vec![certificate(TlsPart::Cert, 0, 1000), certificate(TlsPart::Ca, 0, 5000)]);
         assert_eq!(reminders.pause(0).as_secs(), 900);
         assert_eq!(reminders.pause(900).as_secs(), 101);
-        assert_eq!(reminders.pause(5001).as_secs(), LOOK_EVERY);
+        assert_eq!(reminders.pause(5001).as_secs(), POLL_INTERVAL);
     }
 }

@@ -18,7 +18,7 @@ use crate::files;
 use crate::naming;
 use crate::tls_error::{TlsError, TlsFault, TlsPart};
 use crate::trust::Trust;
-use crate::verify::Shown;
+use crate::verify::Credentials;
 
 /// Where a member's certificates come from.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -51,7 +51,7 @@ pub(crate) struct Material {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
     /// The chain and trusted roots for mutual TLS, or `None` if self-signed.
-    pub(crate) shown: Option<Shown>,
+    pub(crate) credentials: Option<Credentials>,
     pub(crate) trust: Option<Trust>,
     /// The input from which the keys for stateless resets and connection ids are derived.
     pub(crate) secret: Vec<u8>,
@@ -79,7 +79,7 @@ fn self_signed(cluster: &str) -> Result<Material, TlsError> {
     Ok(Material {
         chain: vec![made.cert.der().clone()],
         key: PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()).into(),
-        shown: None,
+        credentials: None,
         trust: None,
         // This is not secret, but it survives a restart, so the next process can reset this one's
         // connections.
@@ -111,10 +111,11 @@ impl TlsFiles {
         let (roots, trusted, cas) = self.authorities(dates::now(), &mut notes)?;
         let has_authority = trusted.iter().any(|root| root.is_ca);
         in_use.extend(trusted);
-        self.see_that_key_fits(&chain, &key, provider)?;
-        let shown = Shown { chain, roots: Arc::new(roots), name: naming::certificate_name(cluster) };
-        if let Some(refusal) = shown.refusal(provider) {
-            return Err(match refusal.fault(&self.ca, &shown.name) {
+        self.verify_key_matches(&chain, &key, provider)?;
+        let credentials =
+            Credentials { chain, roots: Arc::new(roots), name: naming::certificate_name(cluster) };
+        if let Some(rejection) = credentials.rejection(provider) {
+            return Err(match rejection.fault(&self.ca, &credentials.name) {
                 TlsFault::OtherAuthority { .. } if !has_authority => {
                     TlsFault::NoAuthority.of(TlsPart::Ca, &self.ca)
                 }
@@ -122,11 +123,12 @@ impl TlsFiles {
             });
         }
         let secret = key.secret_der().to_vec();
-        let trust = Trust::new(&shown.chain, &cas, provider).ok_or_else(|| own(TlsFault::NoCertificate))?;
+        let trust =
+            Trust::new(&credentials.chain, &cas, provider).ok_or_else(|| own(TlsFault::NoCertificate))?;
         Ok(Material {
-            chain: shown.chain.clone(),
+            chain: credentials.chain.clone(),
             key,
-            shown: Some(shown),
+            credentials: Some(credentials),
             trust: Some(trust),
             secret,
             notes,
@@ -169,7 +171,7 @@ impl TlsFiles {
         Ok((roots, trusted, cas))
     }
 
-    fn see_that_key_fits(
+    fn verify_key_matches(
         &self,
         chain: &[CertificateDer<'static>],
         key: &PrivateKeyDer<'static>,

@@ -41,7 +41,9 @@
 //! ```
 
 mod accept;
+mod buffered;
 pub mod certs;
+mod charge;
 mod check;
 mod connections;
 mod dates;
@@ -53,9 +55,7 @@ mod event_loop;
 mod expiry;
 mod files;
 mod gate;
-mod held;
 mod identity;
-mod life;
 mod limits;
 mod link;
 mod naming;
@@ -63,8 +63,8 @@ mod outbox;
 mod peers;
 mod reload;
 mod report;
-mod share;
 mod shared;
+mod shutdown;
 mod socket;
 mod streams;
 mod tcp;

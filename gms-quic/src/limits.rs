@@ -21,9 +21,9 @@ pub(crate) const WAITING_DATAGRAMS_MAX: usize = 16;
 pub(crate) const PACED_BATCH: RangeInclusive<usize> = 17..=AUTO_RECIPIENTS_VIEW_MAX;
 /// How long a paced dial waits for its permit before it drops its datagrams. The next round
 /// retries, unless the cluster has grown so large that this peer gets no more heartbeats.
-pub(crate) const TURN_WAIT_MAX: Duration = Duration::from_millis(2500);
+pub(crate) const PERMIT_WAIT_MAX: Duration = Duration::from_millis(2500);
 /// How long a handshake may hold that permit, in multiples of [`Limits::dial_wait`].
-pub(crate) const TURN_DIAL_WAITS: u32 = 5;
+pub(crate) const PERMIT_DIAL_WAITS: u32 = 5;
 
 /// Maximum number of oversized datagrams in flight. Each uses its own stream.
 pub(crate) const LARGE_DATAGRAMS_MAX: usize = 256;
@@ -57,16 +57,16 @@ pub(crate) const HANDSHAKES_MAX: usize = 256;
 pub(crate) const HANDSHAKES_PER_SOURCE_MAX: usize = 192;
 
 /// The number of addresses in backoff above which expired entries are pruned.
-pub(crate) const RESTING_MAX: usize = 4096;
+pub(crate) const BACKOFF_ENTRIES_MAX: usize = 4096;
 
 /// How long a replaced connection stays open, so that messages in flight can arrive.
 pub(crate) const RETIRED_FOR: Duration = Duration::from_secs(2);
 
 /// The initial backoff after a failed dial.
-pub(crate) const REST_MIN: Duration = Duration::from_millis(50);
+pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(50);
 /// The maximum backoff. It is shorter than the default heartbeat interval, so the next heartbeat
 /// notices a healed network.
-pub(crate) const REST_MAX: Duration = Duration::from_millis(800);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_millis(800);
 
 /// How long closing may take. Goodbyes go out within a millisecond; only their acknowledgement
 /// would take longer.

@@ -16,26 +16,26 @@ use crate::limits::Limits;
 
 /// A queued frame. Its sender gets exactly one result.
 #[derive(Debug)]
-pub(crate) struct Queued {
+pub(crate) struct QueuedFrame {
     pub(crate) head: [u8; HEAD_BYTES],
     pub(crate) bytes: Bytes,
     pub(crate) deadline: Timestamp,
     done: oneshot::Sender<Result<(), SendFailure>>,
     /// Whether to retry on another connection if this one closes before the frame is written. It is
     /// false after one retry, and for replies, which are tied to their connection.
-    pub(crate) may_move: bool,
+    pub(crate) may_retry: bool,
 }
 
-impl Queued {
+impl QueuedFrame {
     /// Creates a frame whose result goes to `done`. Returns `None` if it is empty or too long.
     pub(crate) fn new(
         bytes: Bytes,
         deadline: Timestamp,
-        may_move: bool,
+        may_retry: bool,
         done: oneshot::Sender<Result<(), SendFailure>>,
     ) -> Option<Self> {
         let head = frames::head(&bytes, FRAME_BYTES_MAX)?;
-        Some(Self { head, bytes, deadline, done, may_move })
+        Some(Self { head, bytes, deadline, done, may_retry })
     }
 
     /// Reports the result to the sender.
@@ -45,14 +45,14 @@ impl Queued {
     }
 
     /// Returns whether the sender has stopped waiting.
-    pub(crate) fn is_unwanted(&self) -> bool {
+    pub(crate) fn is_cancelled(&self) -> bool {
         self.done.is_closed()
     }
 }
 
 #[derive(Debug, Default)]
 struct Queue {
-    frames: VecDeque<Queued>,
+    frames: VecDeque<QueuedFrame>,
     bytes: usize,
     closed: bool,
     has_writer: bool,
@@ -74,7 +74,7 @@ impl Outbox {
     ///
     /// A closed queue returns the frame as `Err`. A full queue fails it with `NotQueued`. One frame
     /// always fits an empty queue.
-    pub(crate) fn push(&self, frame: Queued, limits: &Limits) -> Result<bool, Queued> {
+    pub(crate) fn push(&self, frame: QueuedFrame, limits: &Limits) -> Result<bool, QueuedFrame> {
         let mut queue = self.lock();
         if queue.closed {
             return Err(frame);
@@ -95,13 +95,13 @@ impl Outbox {
     }
 
     /// Waits for the next frame, and skips cancelled ones.
-    pub(crate) async fn next(&self) -> Queued {
+    pub(crate) async fn next(&self) -> QueuedFrame {
         loop {
             {
                 let mut queue = self.lock();
                 while let Some(frame) = queue.frames.pop_front() {
                     queue.bytes -= frame.bytes.len();
-                    if !frame.is_unwanted() {
+                    if !frame.is_cancelled() {
                         return frame;
                     }
                 }
@@ -111,7 +111,7 @@ impl Outbox {
     }
 
     /// Closes the queue, and returns the unwritten frames.
-    pub(crate) fn close(&self) -> Vec<Queued> {
+    pub(crate) fn close(&self) -> Vec<QueuedFrame> {
         let mut queue = self.lock();
         queue.closed = true;
         queue.bytes = 0;
@@ -123,9 +123,9 @@ impl Outbox {
 mod tests {
     use super::*;
 
-    fn frame(bytes: usize) -> (Queued, oneshot::Receiver<Result<(), SendFailure>>) {
-        let (done, fate) = oneshot::channel();
-        (Queued::new(vec![1; bytes].into(), Timestamp::FAR_FUTURE, true, done).unwrap(), fate)
+    fn frame(bytes: usize) -> (QueuedFrame, oneshot::Receiver<Result<(), SendFailure>>) {
+        let (done, result) = oneshot::channel();
+        (QueuedFrame::new(vec![1; bytes].into(), Timestamp::FAR_FUTURE, true, done).unwrap(), result)
     }
 
     #[tokio::test]
@@ -146,9 +146,9 @@ mod tests {
         let limits = Limits { queue_frames: 2, queue_bytes: 4, ..Limits::default() };
         let outbox = Outbox::default();
         outbox.push(frame(9).0, &limits).unwrap();
-        let (second, mut fate) = frame(1);
+        let (second, mut result) = frame(1);
         outbox.push(second, &limits).unwrap();
-        assert_eq!(fate.try_recv(), Ok(Err(SendFailure::NotQueued)), "no bytes left");
-        assert!(Queued::new(Bytes::new(), Timestamp::ZERO, true, oneshot::channel().0).is_none());
+        assert_eq!(result.try_recv(), Ok(Err(SendFailure::NotQueued)), "no bytes left");
+        assert!(QueuedFrame::new(Bytes::new(), Timestamp::ZERO, true, oneshot::channel().0).is_none());
     }
 }

@@ -20,16 +20,16 @@ use gms_core::transport::SendFailure;
 use tokio::sync::{Notify, SetOnce, oneshot};
 
 use crate::end::{CloseCode, LinkEnd};
-use crate::limits::{REST_MAX, REST_MIN, RESTING_MAX, WAITING_DATAGRAMS_MAX};
+use crate::limits::{BACKOFF_ENTRIES_MAX, BACKOFF_MAX, BACKOFF_MIN, WAITING_DATAGRAMS_MAX};
 use crate::link::Link;
-use crate::outbox::Queued;
+use crate::outbox::QueuedFrame;
 use crate::tcp_access::TcpAccess;
 
 /// The messages and watchers that wait for a dial to finish.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     pub(crate) datagrams: Vec<Bytes>,
-    pub(crate) frames: Vec<Queued>,
+    pub(crate) frames: Vec<QueuedFrame>,
     pub(crate) watchers: Vec<oneshot::Sender<Result<Arc<Link>, SendFailure>>>,
 }
 
@@ -41,7 +41,7 @@ enum Peer {
     /// This link is active.
     Linked(Arc<Link>),
     /// The last dial failed. Datagrams trigger no new one before `until`.
-    Resting { failures: u32, until: Timestamp },
+    Backoff { failures: u32, until: Timestamp },
 }
 
 /// Signals to the task that dials.
@@ -59,7 +59,7 @@ pub(crate) struct Dial {
 #[derive(Debug)]
 pub(crate) enum Item {
     Datagram { bytes: Bytes, is_urgent: bool },
-    Frame(Queued),
+    Frame(QueuedFrame),
     Watcher(oneshot::Sender<Result<Arc<Link>, SendFailure>>),
 }
 
@@ -99,7 +99,7 @@ pub(crate) enum Offered {
 pub(crate) struct Peers {
     by_addr: BTreeMap<SocketAddr, Peer>,
     links: BTreeMap<u64, Arc<Link>>,
-    resting: usize,
+    in_backoff: usize,
 }
 
 impl Peers {
@@ -111,10 +111,10 @@ impl Peers {
                 dial.handle_item(&item);
                 return waiting.add(item);
             }
-            Some(Peer::Resting { until, .. }) if *until > now && matches!(item, Item::Datagram { .. }) => {
+            Some(Peer::Backoff { until, .. }) if *until > now && matches!(item, Item::Datagram { .. }) => {
                 return Offered::Dropped;
             }
-            Some(Peer::Resting { failures, .. }) => *failures,
+            Some(Peer::Backoff { failures, .. }) => *failures,
             None => 0,
         };
         let dial = Arc::new(Dial::default());
@@ -158,7 +158,7 @@ impl Peers {
                 self.set(peer, Peer::Linked(Arc::clone(&kept)));
                 return (Waiting::default(), kept);
             }
-            Some(Peer::Dialling { .. } | Peer::Resting { .. }) | None => {}
+            Some(Peer::Dialling { .. } | Peer::Backoff { .. }) | None => {}
         }
         let waiting = match self.set(peer, Peer::Linked(Arc::clone(link))) {
             Some(Peer::Dialling { waiting, dial, .. }) => {
@@ -194,9 +194,9 @@ impl Peers {
             return Waiting::default();
         };
         let (waiting, failures) = (mem::take(waiting), *failures);
-        let rest = REST_MIN.saturating_mul(1 << failures.min(10)).min(REST_MAX);
-        self.set(to, Peer::Resting { failures: failures + 1, until: now + rest });
-        self.forget_rested(now);
+        let backoff = BACKOFF_MIN.saturating_mul(1 << failures.min(10)).min(BACKOFF_MAX);
+        self.set(to, Peer::Backoff { failures: failures + 1, until: now + backoff });
+        self.prune_backoff(now);
         waiting
     }
 
@@ -258,24 +258,25 @@ impl Peers {
     pub(crate) fn clear(&mut self) -> (Vec<Waiting>, Vec<Arc<Link>>) {
         let waiting = mem::take(&mut self.by_addr).into_values().filter_map(|peer| match peer {
             Peer::Dialling { waiting, .. } => Some(waiting),
-            Peer::Linked(_) | Peer::Resting { .. } => None,
+            Peer::Linked(_) | Peer::Backoff { .. } => None,
         });
         (waiting.collect(), mem::take(&mut self.links).into_values().collect())
     }
 
     fn set(&mut self, to: SocketAddr, peer: Peer) -> Option<Peer> {
-        let rests = |peer: &Peer| usize::from(matches!(peer, Peer::Resting { .. }));
-        self.resting += rests(&peer);
+        let backs_off = |peer: &Peer| usize::from(matches!(peer, Peer::Backoff { .. }));
+        self.in_backoff += backs_off(&peer);
         let old = self.by_addr.insert(to, peer);
-        self.resting -= old.as_ref().map_or(0, rests);
+        self.in_backoff -= old.as_ref().map_or(0, backs_off);
         old
     }
 
     /// Prunes the expired backoff entries, if there are too many entries.
-    fn forget_rested(&mut self, now: Timestamp) {
-        if self.resting > RESTING_MAX {
-            self.by_addr.retain(|_, peer| !matches!(peer, Peer::Resting { until, .. } if *until <= now));
-            self.resting = self.by_addr.values().filter(|peer| matches!(peer, Peer::Resting { .. })).count();
+    fn prune_backoff(&mut self, now: Timestamp) {
+        if self.in_backoff > BACKOFF_ENTRIES_MAX {
+            self.by_addr.retain(|_, peer| !matches!(peer, Peer::Backoff { until, .. } if *until <= now));
+            self.in_backoff =
+                self.by_addr.values().filter(|peer| matches!(peer, Peer::Backoff { .. })).count();
         }
     }
 }

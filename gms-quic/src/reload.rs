@@ -17,7 +17,7 @@ use crate::shared::{Shared, lock};
 use crate::tls;
 use crate::tls_error::TlsError;
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The digest of each readable file. Modification times would miss a copy that preserves them.
 pub(crate) type Contents = [Option<blake3::Hash>; 3];
@@ -108,7 +108,7 @@ impl Certificates {
         let this = self.clone();
         let follow = move || {
             let mut before = None;
-            while ended.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
+            while ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 let found = contents(&this.identity);
                 // A half-written CA file can be valid, and would lock members out. So wait until
                 // the files stop changing.

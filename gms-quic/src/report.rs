@@ -13,10 +13,10 @@ use gms_net::counters::Counters;
 use quinn::ConnectionError;
 
 /// Minimum time between warnings, so that a hostile peer can't flood the log.
-const SAID_EVERY: Duration = Duration::from_secs(1);
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// When any transport of this process last logged a warning.
-static SAID_AT: Mutex<Option<Timestamp>> = Mutex::new(None);
+static LOGGED_AT: Mutex<Option<Timestamp>> = Mutex::new(None);
 
 /// QUIC reports a TLS alert (RFC 8446, section 6) as this base plus the alert's number.
 const ALERTS: u64 = 0x100;
@@ -31,7 +31,7 @@ const NO_COMMON_PROTOCOL: u64 = ALERTS + 120;
 
 /// Returns the mismatch and advice on fixing it, or `None` if the connection failed for another
 /// reason.
-pub(crate) fn misfit(error: &ConnectionError) -> Option<(Misfit, String)> {
+pub(crate) fn mismatch(error: &ConnectionError) -> Option<(Misfit, String)> {
     let (code, theirs, reason) = match error {
         ConnectionError::VersionMismatch => {
             let why = "it does not speak QUIC: does that member run with another --transport?";
@@ -71,12 +71,12 @@ pub(crate) fn misfit(error: &ConnectionError) -> Option<(Misfit, String)> {
 
 /// Counts and logs a failed handshake, if a mismatch caused it.
 pub(crate) fn failed(counters: &Counters, peer: SocketAddr, error: &ConnectionError) {
-    let Some((_, why)) = misfit(error) else { return };
+    let Some((_, why)) = mismatch(error) else { return };
     counters.frames_dropped.add(1);
     let now = clock::now();
-    let Ok(mut said_at) = SAID_AT.lock() else { return };
-    if said_at.is_none_or(|at| now.since(at) >= SAID_EVERY) {
-        *said_at = Some(now);
+    let Ok(mut logged_at) = LOGGED_AT.lock() else { return };
+    if logged_at.is_none_or(|at| now.since(at) >= LOG_INTERVAL) {
+        *logged_at = Some(now);
         tracing::warn!(target: "gms::quic", %peer, "no connection: {}", gms_text::escape(&why));
     }
 }
@@ -96,14 +96,14 @@ mod tests {
                 frame_type: None,
                 reason: "x".into(),
             };
-            misfit(&ConnectionError::ConnectionClosed(close)).map(|(_, why)| why).unwrap_or_default()
+            mismatch(&ConnectionError::ConnectionClosed(close)).map(|(_, why)| why).unwrap_or_default()
         };
         // Two CAs of one name differ in their keys: the signature does not fit.
         for alert in [48, 51] {
             assert!(why(alert).contains("another CA has signed it"), "{}", why(alert));
         }
         let unsigned = ConnectionError::TransportError(quinn::TransportErrorCode::crypto(48).into());
-        let (_, said) = misfit(&unsigned).unwrap();
+        let (_, said) = mismatch(&unsigned).unwrap();
         assert!(said.contains("or that member was started without --tls-cert"), "{said}");
         assert!(why(43).contains("for servers and for clients"));
         assert!(why(45).contains("look at its dates"));

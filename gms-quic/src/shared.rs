@@ -20,13 +20,13 @@ use quinn::{Connecting, Endpoint};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, oneshot};
 
+use crate::buffered::BufferedBytes;
 use crate::end::CloseCode;
 use crate::gate::Gate;
-use crate::held::Held;
-use crate::life::Life;
 use crate::limits::Limits;
 use crate::link::Link;
 use crate::peers::Peers;
+use crate::shutdown::Shutdown;
 use crate::tls::Tls;
 
 /// The state of a transport.
@@ -35,16 +35,16 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) inbox: Inbox,
     pub(crate) limits: Limits,
-    pub(crate) life: Life,
+    pub(crate) shutdown: Shutdown,
     pub(crate) responder: Responder,
     /// The thread's runtime.
     pub(crate) runtime: Handle,
     /// Notified when a new link is registered.
     pub(crate) linked: Notify,
     /// A single permit, which makes non-urgent dials run one at a time.
-    pub(crate) dial_turn: Semaphore,
+    pub(crate) dial_permit: Semaphore,
     /// Whether we have logged that a peer's TCP port is unreachable.
-    pub(crate) tcp_is_missed: AtomicBool,
+    pub(crate) logged_missing_tcp: AtomicBool,
     /// The number of links whose peer is unreachable over TCP, which slows crash detection.
     pub(crate) links_without_tcp: AtomicUsize,
     /// The socket takes IPv4 addresses in their IPv6 form.
@@ -59,7 +59,7 @@ pub(crate) struct Shared {
     tls: Mutex<Arc<Tls>>,
     peers: Mutex<Peers>,
     gate: Mutex<Gate>,
-    held: Mutex<Held>,
+    buffered: Mutex<BufferedBytes>,
     /// The response channel of each pending check, by serial number.
     checks: Mutex<BTreeMap<u64, oneshot::Sender<Bytes>>>,
     room_again: Notify,
@@ -86,8 +86,8 @@ impl Shared {
             inbox: Inbox::new(limits.room()),
             runtime,
             linked: Notify::new(),
-            dial_turn: Semaphore::new(1),
-            tcp_is_missed: AtomicBool::new(false),
+            dial_permit: Semaphore::new(1),
+            logged_missing_tcp: AtomicBool::new(false),
             links_without_tcp: AtomicUsize::new(0),
             mapped,
             own,
@@ -97,10 +97,10 @@ impl Shared {
             tls: Mutex::new(Arc::new(tls)),
             peers: Mutex::default(),
             gate: Mutex::new(Gate::new(&limits)),
-            held: Mutex::default(),
+            buffered: Mutex::default(),
             checks: Mutex::default(),
             room_again: Notify::new(),
-            life: Life::new(),
+            shutdown: Shutdown::new(),
             responder: Responder::new(sharing),
             serials: AtomicU64::new(0),
             limits,
@@ -108,7 +108,7 @@ impl Shared {
     }
 
     /// Returns a unique id for a connection, stream or check.
-    pub(crate) fn draw_serial(&self) -> u64 {
+    pub(crate) fn new_serial(&self) -> u64 {
         self.serials.fetch_add(1, Ordering::Relaxed)
     }
 
@@ -143,7 +143,7 @@ impl Shared {
         let stays = match &certificate {
             // Presenting our new certificate takes a new handshake. But a peer with an expired
             // certificate would fail that, so keep its link.
-            Some(theirs) => tls.shows_the_same(before) || theirs.expires_at < clock::wall(),
+            Some(theirs) => tls.has_same_chain(before) || theirs.expires_at < clock::wall(),
             None => {
                 tracing::warn!(target: "gms::quic", peer = %link.peer, "closed a connection: its CA is no longer trusted");
                 false
@@ -190,8 +190,8 @@ impl Shared {
         lock(&self.gate)
     }
 
-    pub(crate) fn held(&self) -> MutexGuard<'_, Held> {
-        lock(&self.held)
+    pub(crate) fn buffered(&self) -> MutexGuard<'_, BufferedBytes> {
+        lock(&self.buffered)
     }
 
     pub(crate) fn peers(&self) -> MutexGuard<'_, Peers> {
@@ -201,7 +201,7 @@ impl Shared {
     /// Registers an incoming check. Returns its handle, and the receiver for its response.
     pub(crate) fn add_check(&self) -> (CheckHandle, oneshot::Receiver<Bytes>) {
         let (asker, answer) = oneshot::channel();
-        let serial = self.draw_serial();
+        let serial = self.new_serial();
         lock(&self.checks).insert(serial, asker);
         (CheckHandle(serial), answer)
     }
@@ -235,13 +235,13 @@ impl Shared {
     }
 
     /// Wakes the tasks that wait for room, after the inbox was emptied.
-    pub(crate) fn room_is_there(&self) {
+    pub(crate) fn notify_room(&self) {
         self.room_again.notify_waiters();
     }
 
     /// Fails all pending operations for shutdown, and returns the endpoint for the caller to close.
-    pub(crate) fn let_go(&self, error: TransportError) -> Option<Endpoint> {
-        self.life.ask_to_close();
+    pub(crate) fn shut_down(&self, error: TransportError) -> Option<Endpoint> {
+        self.shutdown.request_close();
         self.inbox.end(error);
         let (waiting, links) = lock(&self.peers).clear();
         for waiting in waiting {

@@ -79,7 +79,7 @@ impl SharedSocket {
     /// Notifies peers that use the plain UDP transport that this member uses QUIC. quinn would drop
     /// their datagrams silently.
     //= docs/protocol.md#wr-6
-    fn answer_strangers(&self, bufs: &[IoSliceMut<'_>], meta: &[RecvMeta]) {
+    fn respond_to_udp_peers(&self, bufs: &[IoSliceMut<'_>], meta: &[RecvMeta]) {
         for (buffer, meta) in bufs.iter().zip(meta) {
             if let Some(answer) = strangers::answer_to_udp(&buffer[..meta.stride.min(meta.len)])
                 && self.answers.lock().is_ok_and(|mut answers| answers.take(clock::now()))
@@ -124,7 +124,7 @@ impl AsyncUdpSocket for SharedSocket {
             // An error is either `WouldBlock` or an ICMP error for an earlier datagram, so poll
             // again.
             if let Ok(count) = read {
-                self.answer_strangers(bufs, &meta[..count]);
+                self.respond_to_udp_peers(bufs, &meta[..count]);
                 return Poll::Ready(Ok(count));
             }
         }
@@ -171,10 +171,10 @@ impl CheckSocket {
 
     /// Waits for the socket's first error. An error wakes neither readers nor writers, so quinn
     /// would only see it with the next packet.
-    pub(crate) async fn told(self: Arc<Self>) -> Fault {
-        let mut told = self.fault.subscribe();
+    pub(crate) async fn first_fault(self: Arc<Self>) -> Fault {
+        let mut first_fault = self.fault.subscribe();
         loop {
-            let known = *told.borrow_and_update();
+            let known = *first_fault.borrow_and_update();
             if let Some(fault) = known {
                 return fault;
             }
@@ -191,7 +191,7 @@ impl CheckSocket {
                         self.note(&error);
                     }
                 }
-                _ = told.changed() => {}
+                _ = first_fault.changed() => {}
             }
         }
     }
@@ -272,7 +272,7 @@ mod tests {
         };
         socket.io.writable().await.unwrap();
         send(b"is anybody there?");
-        assert_eq!(Arc::clone(&socket).told().await, Fault::Refused);
+        assert_eq!(Arc::clone(&socket).first_fault().await, Fault::Refused);
         let listener = std::net::UdpSocket::bind(address).unwrap();
         send(b"then I give up");
         let other = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();

@@ -21,11 +21,11 @@ use gms_net::frames::Assembler;
 use quinn::{Connection, ConnectionError, ReadError, RecvStream, SendStream, VarInt, WriteError};
 use tokio::time::timeout;
 
+use crate::charge::BufferCharge;
 use crate::end::CloseCode;
 use crate::limits::{CONNECTION_WINDOW, RETIRED_FOR};
 use crate::link::Link;
-use crate::outbox::Queued;
-use crate::share::Share;
+use crate::outbox::QueuedFrame;
 use crate::shared::Shared;
 
 /// First byte of a stream that carries frames.
@@ -35,7 +35,7 @@ const LEAD_WELCOME: u8 = b'H';
 /// First byte of a stream that carries one datagram, which is too large for a packet.
 const LEAD_DATAGRAM: u8 = b'D';
 /// Maximum number of datagrams that are delivered in one batch.
-const DATAGRAMS_PER_TURN: usize = 64;
+const DATAGRAMS_PER_BATCH: usize = 64;
 /// Maximum size of one read from a stream.
 const READ_BYTES: usize = 64 << 10;
 
@@ -109,7 +109,7 @@ fn prove(shared: &Shared, link: &Link) {
 /// Collects the datagrams that are already waiting. Waking the protocol for each would cost more
 /// than the datagram itself.
 async fn more_datagrams(link: &Link, into: &mut Vec<Bytes>) -> Option<ConnectionError> {
-    while into.len() < DATAGRAMS_PER_TURN {
+    while into.len() < DATAGRAMS_PER_BATCH {
         let mut next = pin!(link.connection.read_datagram());
         match poll_fn(|cx| Poll::Ready(next.as_mut().poll(cx))).await {
             Poll::Ready(Ok(bytes)) => into.push(bytes),
@@ -176,7 +176,7 @@ fn cut(shared: &Shared, link: &Link, reason: DropReason) {
 /// Reads frames until the stream ends; a part of one is never delivered.
 //= docs/protocol.md#wr-1
 async fn read_frames(shared: &Shared, link: &Arc<Link>, mut stream: RecvStream) {
-    let mut share = Share::new(shared, link);
+    let mut charge = BufferCharge::new(shared, link);
     let mut reader = Assembler::new(FRAME_BYTES_MAX);
     let mut begun_at: Option<Timestamp> = None;
     loop {
@@ -187,7 +187,7 @@ async fn read_frames(shared: &Shared, link: &Arc<Link>, mut stream: RecvStream) 
                     prove(shared, link);
                     shared.counters.frames_received.add(1);
                     let (from, reply) = (link.peer, ReplyHandle(link.serial));
-                    share.set(bytes.len() + reader.len());
+                    charge.set(bytes.len() + reader.len());
                     shared.room_for_frame().await;
                     let received_at = clock::now();
                     let frame = Incoming::Frame { from, reply, received_at, bytes };
@@ -197,7 +197,7 @@ async fn read_frames(shared: &Shared, link: &Arc<Link>, mut stream: RecvStream) 
                 Err(_) => return cut(shared, link, DropReason::Malformed),
             }
         }
-        share.set(reader.len());
+        charge.set(reader.len());
         let waits_for = match reader.is_empty() {
             true => Duration::MAX,
             false => {
@@ -253,7 +253,11 @@ pub(crate) async fn write(shared: Arc<Shared>, link: Arc<Link>) {
     }
 }
 
-async fn write_frame(link: &Link, stream: &mut Option<SendStream>, frame: &Queued) -> Result<(), WriteError> {
+async fn write_frame(
+    link: &Link,
+    stream: &mut Option<SendStream>,
+    frame: &QueuedFrame,
+) -> Result<(), WriteError> {
     if stream.is_none() {
         let mut fresh = link.connection.open_uni().await?;
         // The stream needs no lower priority, because datagrams never wait for it.

@@ -35,12 +35,12 @@ use crate::tcp_access::{Password, TcpAccess};
 
 /// Maximum number of unauthenticated connections. The oldest is evicted, since a real member sends
 /// its password within a round trip.
-const STRANGERS_MAX: usize = 256;
+const UNAUTHENTICATED_MAX: usize = 256;
 /// Connections that the kernel may accept ahead. All members of a large cluster reach a seed at
 /// once.
 const BACKLOG: i32 = 1024;
 /// Idle time before a TCP keepalive probe.
-const ASKED_AFTER: Duration = Duration::from_secs(60);
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 /// How often a port that did not answer is tried again.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(60);
 /// The pause after a failed `accept`, to avoid spinning.
@@ -60,19 +60,19 @@ pub(crate) fn listen(addr: SocketAddr) -> io::Result<std::net::TcpListener> {
 /// Accepts TCP connections, and starts a task to authenticate each.
 //= docs/protocol.md#wr-4
 pub(crate) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
-    let mut strangers: VecDeque<AbortHandle> = VecDeque::new();
+    let mut unauthenticated: VecDeque<AbortHandle> = VecDeque::new();
     loop {
         let Ok((stream, peer)) = listener.accept().await else {
             sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        if strangers.len() >= STRANGERS_MAX
-            && let Some(oldest) = strangers.pop_front()
+        if unauthenticated.len() >= UNAUTHENTICATED_MAX
+            && let Some(oldest) = unauthenticated.pop_front()
         {
             // Usually this task finished long ago, and aborting does nothing.
             oldest.abort();
         }
-        strangers.push_back(tokio::spawn(greet(Arc::clone(&shared), stream, peer)).abort_handle());
+        unauthenticated.push_back(tokio::spawn(greet(Arc::clone(&shared), stream, peer)).abort_handle());
     }
 }
 
@@ -115,13 +115,13 @@ async fn access(shared: &Shared, password: &Password) -> Arc<TcpAccess> {
 
 /// Keeps a connection until the other side closes it or this process ends.
 async fn hold(shared: Arc<Shared>, access: Arc<TcpAccess>, mut stream: TcpStream, peer: SocketAddr) {
-    let Ok(_place) = access.places.try_acquire() else {
+    let Ok(_permit) = access.permits.try_acquire() else {
         shared.counters.cut(DropReason::TooManyConnections);
         return;
     };
-    let _ = SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(ASKED_AFTER));
+    let _ = SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_IDLE));
     // Registered first, so that a goodbye in between is not missed.
-    let goodbye = shared.life.goodbye();
+    let goodbye = shared.shutdown.goodbye();
     if stream.write_all(&access.welcome).await.is_err() {
         return;
     }
@@ -161,7 +161,8 @@ async fn connect(shared: &Shared, link: &Link) -> Option<TcpStream> {
     let stream = timeout(shared.limits.connect, connected).await.ok().flatten();
     if stream.is_some() {
         access.set_open();
-    } else if link.connection.close_reason().is_none() && !shared.tcp_is_missed.swap(true, Ordering::Relaxed)
+    } else if link.connection.close_reason().is_none()
+        && !shared.logged_missing_tcp.swap(true, Ordering::Relaxed)
     {
         tracing::info!(
             target: "gms::quic",
@@ -174,7 +175,7 @@ async fn connect(shared: &Shared, link: &Link) -> Option<TcpStream> {
 
 /// Tests whether the peer of a new link is reachable over TCP, and retries until it is or the link
 /// closes.
-pub(crate) async fn try_out(shared: Arc<Shared>, link: Arc<Link>) {
+pub(crate) async fn test_reachability(shared: Arc<Shared>, link: Arc<Link>) {
     if connect(&shared, &link).await.is_some() {
         return;
     }
@@ -221,9 +222,9 @@ async fn ended(mut stream: TcpStream, goodbye: Password) -> WatchReport {
     if matches!(stream.peek(&mut [0]).await, Ok(0)) {
         return watch::end_of_file(&SockRef::from(&stream));
     }
-    let mut said = Password::default();
-    let end = match stream.read_exact(&mut said).await {
-        Ok(_) if said == goodbye => WatchEnd::Goodbye,
+    let mut received = Password::default();
+    let end = match stream.read_exact(&mut received).await {
+        Ok(_) if received == goodbye => WatchEnd::Goodbye,
         _ => WatchEnd::Broken,
     };
     WatchReport::unproved(end, NoProof::Reset)

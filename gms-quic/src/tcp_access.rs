@@ -24,7 +24,7 @@ pub(crate) struct TcpAccess {
     /// Sent before a graceful shutdown.
     pub(crate) goodbye: Password,
     /// One permit for each incoming TCP connection.
-    pub(crate) places: Semaphore,
+    pub(crate) permits: Semaphore,
     /// Whether the peer has ever responded over TCP.
     is_open: AtomicBool,
 }
@@ -37,8 +37,8 @@ impl TcpAccess {
             connection.close(VarInt::from_u32(0), b"no keys");
         }
         let [hello, welcome, goodbye] = passwords;
-        let (places, is_open) = (Semaphore::new(PER_LINK_MAX), AtomicBool::new(false));
-        Self { hello, welcome, goodbye, places, is_open }
+        let (permits, is_open) = (Semaphore::new(PER_LINK_MAX), AtomicBool::new(false));
+        Self { hello, welcome, goodbye, permits, is_open }
     }
 
     pub(crate) fn is_opened_by(&self, password: &Password) -> bool {

@@ -25,7 +25,7 @@ use crate::limits::{
 use crate::naming;
 use crate::tls_error::TlsError;
 use crate::trust::Trust;
-use crate::verify::{Anyone, MembersOnly, Shown};
+use crate::verify::{Anyone, Credentials, MembersOnly};
 
 /// Limits on connection attempts that wait to be accepted: their number, and the bytes buffered for
 /// each and for all.
@@ -45,7 +45,7 @@ pub(crate) struct Tls {
     /// The DNS name that this cluster's certificates must have.
     pub(crate) name: String,
     /// The chain and trusted roots for mutual TLS, or `None` if self-signed.
-    pub(crate) shown: Option<Shown>,
+    pub(crate) credentials: Option<Credentials>,
     pub(crate) trust: Option<Trust>,
     /// The certificates in use, to warn before they expire.
     pub(crate) in_use: Vec<CertificateInfo>,
@@ -53,14 +53,14 @@ pub(crate) struct Tls {
 
 impl Tls {
     /// Returns whether both configurations present the same certificate chain.
-    pub(crate) fn shows_the_same(&self, other: &Self) -> bool {
-        self.shown.as_ref().map(|it| &it.chain) == other.shown.as_ref().map(|it| &it.chain)
+    pub(crate) fn has_same_chain(&self, other: &Self) -> bool {
+        self.credentials.as_ref().map(|it| &it.chain) == other.credentials.as_ref().map(|it| &it.chain)
     }
 
     /// Returns a warning if switching to `next` changes the CA in a way that locks members out.
     pub(crate) fn replaced_by(&self, next: &Self) -> Option<String> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        self.shown.as_ref()?.replaced_by(next.shown.as_ref()?, &provider)
+        self.credentials.as_ref()?.replaced_by(next.credentials.as_ref()?, &provider)
     }
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn prepare(identity: &Identity, cluster: &str, idle: Duration) -> Res
     let check = client(naming::check_protocol(cluster))?;
     let mut server = ServerConfig::with_crypto(Arc::new(library(QuicServerConfig::try_from(server))?));
     server
-        .transport_config(Arc::new(transport_of_strangers(idle)))
+        .transport_config(Arc::new(incoming_transport(idle)))
         .migration(false)
         .max_incoming(WAITING_MAX)
         .incoming_buffer_size(WAITING_BYTES)
@@ -123,7 +123,7 @@ pub(crate) fn prepare(identity: &Identity, cluster: &str, idle: Duration) -> Res
             check,
             server,
             name,
-            shown: material.shown,
+            credentials: material.credentials,
             trust: material.trust,
             in_use: material.in_use,
         },
@@ -143,10 +143,13 @@ fn server_config(
 ) -> Result<rustls::ServerConfig, rustls::Error> {
     let builder = rustls::ServerConfig::builder_with_provider(Arc::clone(provider))
         .with_protocol_versions(&[&TLS13])?;
-    let builder = match &material.shown {
-        Some(shown) => {
-            let members =
-                MembersOnly::new(Arc::clone(&shown.roots), Arc::clone(provider), shown.server_name()?)?;
+    let builder = match &material.credentials {
+        Some(credentials) => {
+            let members = MembersOnly::new(
+                Arc::clone(&credentials.roots),
+                Arc::clone(provider),
+                credentials.server_name()?,
+            )?;
             builder.with_client_cert_verifier(Arc::new(members))
         }
         None => builder.with_no_client_auth(),
@@ -167,9 +170,9 @@ fn client_config(
 ) -> Result<rustls::ClientConfig, rustls::Error> {
     let builder = rustls::ClientConfig::builder_with_provider(Arc::clone(provider))
         .with_protocol_versions(&[&TLS13])?;
-    let mut config = match &material.shown {
-        Some(shown) => builder
-            .with_root_certificates(Arc::clone(&shown.roots))
+    let mut config = match &material.credentials {
+        Some(credentials) => builder
+            .with_root_certificates(Arc::clone(&credentials.roots))
             .with_client_auth_cert(material.chain.clone(), material.key.clone_key())?,
         None => builder
             .dangerous()
@@ -185,7 +188,7 @@ fn client_config(
 /// Returns the settings for incoming connections, whose receive window stays small until they
 /// deliver a message.
 //= docs/protocol.md#wr-4
-fn transport_of_strangers(idle: Duration) -> TransportConfig {
+fn incoming_transport(idle: Duration) -> TransportConfig {
     let mut config = transport(idle, LINK_RTT);
     config.receive_window(VarInt::from_u32(FIRST_WINDOW));
     config

@@ -29,10 +29,10 @@ use tokio::time::timeout;
 use crate::check;
 use crate::connections;
 use crate::error::BindError;
-use crate::event_loop::{self, Opening};
+use crate::event_loop::{self, Startup};
 use crate::identity::Identity;
 use crate::limits::{CHECK_BYTES_MAX, Limits};
-use crate::outbox::Queued;
+use crate::outbox::QueuedFrame;
 use crate::reload::{self, Certificates};
 use crate::shared::Shared;
 use crate::tcp;
@@ -199,7 +199,7 @@ impl QuicBuilder {
                 (socket, None, bound)
             }
         };
-        if tls.shown.is_none() {
+        if tls.credentials.is_none() {
             tracing::warn!(
                 target: "gms::quic",
                 addr = %bound,
@@ -221,7 +221,7 @@ impl QuicBuilder {
         } else {
             Vec::new()
         };
-        let opening = Opening {
+        let startup = Startup {
             socket: socket.into(),
             listener,
             mapped,
@@ -231,7 +231,7 @@ impl QuicBuilder {
             limits,
             sharing: self.sharing,
         };
-        let shared = event_loop::start(opening).map_err(|error| BindError::Thread(error.to_string()))?;
+        let shared = event_loop::start(startup).map_err(|error| BindError::Thread(error.to_string()))?;
         let certificates =
             Certificates::new(Arc::clone(&shared), self.identity, self.cluster, idle, contents);
         let transport = QuicTransport {
@@ -304,8 +304,8 @@ impl QuicTransport {
     }
 
     /// Spawns a task on the transport's thread. Dropping the handle aborts it.
-    fn run<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> Running<T> {
-        Running(self.shared.runtime.spawn(task))
+    fn run<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> AbortOnDrop<T> {
+        AbortOnDrop(self.shared.runtime.spawn(task))
     }
 }
 
@@ -321,7 +321,7 @@ impl Transport for QuicTransport {
 
     async fn receive(&self, into: &mut Vec<Incoming>) -> Result<(), TransportError> {
         if self.shared.inbox.receive(into).await? {
-            self.shared.room_is_there();
+            self.shared.notify_room();
         }
         Ok(())
     }
@@ -333,22 +333,22 @@ impl Transport for QuicTransport {
     /// See [`Transport::send_frame`]. Dropping the future takes the frame back if none of it was
     /// written yet.
     async fn send_frame(&self, to: Destination, frame: Bytes, deadline: Duration) -> Result<(), SendFailure> {
-        let (done, fate) = oneshot::channel();
-        let may_move = matches!(to, Destination::Address(_));
-        let frame =
-            Queued::new(frame, clock::now() + deadline, may_move, done).ok_or(SendFailure::NotQueued)?;
+        let (done, result) = oneshot::channel();
+        let may_retry = matches!(to, Destination::Address(_));
+        let frame = QueuedFrame::new(frame, clock::now() + deadline, may_retry, done)
+            .ok_or(SendFailure::NotQueued)?;
         match to {
             Destination::Address(addr) => connections::send_frame(&self.shared, canonical(addr), frame),
             Destination::Reply(handle) => connections::send_reply(&self.shared, handle.0, frame),
         }
-        match timeout(deadline, fate).await {
-            Ok(fate) => fate.unwrap_or(Err(SendFailure::NotQueued)),
+        match timeout(deadline, result).await {
+            Ok(result) => result.unwrap_or(Err(SendFailure::NotQueued)),
             Err(_) => Err(SendFailure::TimedOut),
         }
     }
 
     async fn probe(&self, address: SocketAddr, question: Bytes, deadline: Duration) -> ProbeReply {
-        if question.is_empty() || question.len() > CHECK_BYTES_MAX || self.shared.life.is_closing() {
+        if question.is_empty() || question.len() > CHECK_BYTES_MAX || self.shared.shutdown.is_closing() {
             return ProbeReply::LocalFault;
         }
         let probe = check::probe(Arc::clone(&self.shared), canonical(address), question, deadline);
@@ -404,30 +404,30 @@ impl Transport for QuicTransport {
     }
 
     async fn close(&self) {
-        self.shared.life.ask_to_close();
-        self.shared.life.ended.wait().await;
+        self.shared.shutdown.request_close();
+        self.shared.shutdown.ended.wait().await;
     }
 }
 
 impl Drop for QuicTransport {
     fn drop(&mut self) {
-        self.shared.life.ask_to_close();
+        self.shared.shutdown.request_close();
         // Wait, so that the port is free when `drop` returns.
-        self.shared.life.ended.block();
+        self.shared.shutdown.ended.block();
     }
 }
 
 /// A task handle that aborts the task when it is dropped.
-pub(crate) struct Running<T>(pub(crate) JoinHandle<T>);
+pub(crate) struct AbortOnDrop<T>(pub(crate) JoinHandle<T>);
 
-impl<T> Running<T> {
+impl<T> AbortOnDrop<T> {
     /// Waits for the result. Returns `None` if the transport closed first.
     pub(crate) async fn result(mut self) -> Option<T> {
         (&mut self.0).await.ok()
     }
 }
 
-impl<T> Drop for Running<T> {
+impl<T> Drop for AbortOnDrop<T> {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -448,7 +448,7 @@ mod tests {
         two.identify(member);
         connections::link_to(&one.shared, at).await.unwrap();
         let connection = one.shared.connect(at).unwrap().await.unwrap();
-        let rival = Arc::new(Link::new(one.shared.draw_serial(), connection, true, Arc::default()));
+        let rival = Arc::new(Link::new(one.shared.new_serial(), connection, true, Arc::default()));
         one.shared.peers().link(clock::now(), &rival, Duration::ZERO);
         one.shared.peers().unlink(&rival);
         assert_eq!(one.open_watch(at, member).await.handshake(), Ok(()));

@@ -15,7 +15,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use crate::expiry::ending_from;
+use crate::expiry::warn_from;
 
 /// This member's certificate and its CAs. Each CA has its own root store, so that verification
 /// identifies the signer.
@@ -91,6 +91,6 @@ fn describe(chain: &[CertificateDer<'_>]) -> Option<Certificate> {
     let fingerprint = u32::from_be_bytes(*digest(&SHA256, chain.first()?).as_ref().first_chunk()?);
     let mut described =
         Certificate::new(format!("{fingerprint:08x}"), parsed.first()?.subject().to_string(), time(end));
-    described.renew_at = time(ending_from(start, end));
+    described.renew_at = time(warn_from(start, end));
     Some(described)
 }

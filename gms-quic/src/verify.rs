@@ -18,7 +18,7 @@ use crate::tls_error::{self, TlsFault};
 
 /// The certificates that this member presents, and what it requires of its peers' certificates.
 #[derive(Clone, Debug)]
-pub(crate) struct Shown {
+pub(crate) struct Credentials {
     /// This member's certificate, followed by any intermediates.
     pub(crate) chain: Vec<CertificateDer<'static>>,
     /// The trusted CAs.
@@ -29,23 +29,23 @@ pub(crate) struct Shown {
 
 /// The errors from verifying a certificate for server use and for client use.
 #[derive(Debug)]
-pub(crate) struct Refusal {
+pub(crate) struct Rejection {
     as_server: Option<Error>,
     as_client: Option<Error>,
 }
 
-impl Shown {
+impl Credentials {
     /// Returns why a peer with the same CAs would reject our certificate, or `None` if it would
     /// accept it.
-    pub(crate) fn refusal(&self, provider: &Arc<CryptoProvider>) -> Option<Refusal> {
-        self.refusal_by(&self.roots, provider)
+    pub(crate) fn rejection(&self, provider: &Arc<CryptoProvider>) -> Option<Rejection> {
+        self.rejection_by(&self.roots, provider)
     }
 
     /// Returns why a peer that trusts `roots` would reject our certificate.
-    fn refusal_by(&self, roots: &Arc<RootCertStore>, provider: &Arc<CryptoProvider>) -> Option<Refusal> {
+    fn rejection_by(&self, roots: &Arc<RootCertStore>, provider: &Arc<CryptoProvider>) -> Option<Rejection> {
         let as_server = self.as_server(Arc::clone(roots), Arc::clone(provider)).err();
         let as_client = self.as_client(Arc::clone(roots), Arc::clone(provider)).err();
-        (as_server.is_some() || as_client.is_some()).then_some(Refusal { as_server, as_client })
+        (as_server.is_some() || as_client.is_some()).then_some(Rejection { as_server, as_client })
     }
 
     fn as_server(&self, roots: Arc<RootCertStore>, provider: Arc<CryptoProvider>) -> Result<(), Error> {
@@ -72,9 +72,9 @@ impl Shown {
     /// Returns a warning if switching to `next` would make this member and its peers reject each
     /// other. Our old certificates stand in for the peers', because a cluster shares its CAs.
     pub(crate) fn replaced_by(&self, next: &Self, provider: &Arc<CryptoProvider>) -> Option<String> {
-        let is_foreign = |shown: &Self, to: &Self| {
-            let refusal = shown.refusal_by(&to.roots, provider);
-            refusal.is_some_and(|refusal| refusal.any(tls_error::is_foreign))
+        let is_foreign = |credentials: &Self, to: &Self| {
+            let rejection = credentials.rejection_by(&to.roots, provider);
+            rejection.is_some_and(|rejection| rejection.any(tls_error::is_foreign))
         };
         let why = match (is_foreign(self, next), is_foreign(next, self)) {
             (false, false) => return None,
@@ -91,7 +91,7 @@ impl Shown {
     }
 }
 
-impl Refusal {
+impl Rejection {
     fn any(&self, is: impl Fn(&Error) -> bool) -> bool {
         [&self.as_server, &self.as_client].into_iter().flatten().any(is)
     }

@@ -97,7 +97,7 @@ async fn replaced(shared: &Shared, link: &Link) -> Result<(), WatchEnd> {
     if let Some(end) = link.ended().await.watch_end() {
         return Err(end);
     }
-    if shared.life.is_closing() {
+    if shared.shutdown.is_closing() {
         return Err(WatchEnd::Failed);
     }
     // Let the new link register, if it has not yet.

@@ -37,10 +37,10 @@ const FLAG_CLIENT: u8 = 1;
 const FLAG_LOCK: u8 = 2;
 const FLAG_DESCRIBED: u8 = 4;
 const FLAG_SCHEDULED: u8 = 8;
-const NOTE_WEIGHT: u8 = 1;
-const NOTE_ADDRESS: u8 = 2;
-const NOTE_CANDIDATE: u8 = 3;
-const NOTE_UPDATE: u8 = 4;
+const ATTRIBUTE_WEIGHT: u8 = 1;
+const ATTRIBUTE_ADDRESS: u8 = 2;
+const ATTRIBUTE_CANDIDATE: u8 = 3;
+const ATTRIBUTE_UPDATE: u8 = 4;
 /// The wish index of an attribute that belongs to no wish.
 const NO_WISH: usize = 0xFFFF;
 
@@ -52,8 +52,8 @@ pub(crate) fn find(extensions: &[Extension], wanted: u8) -> Option<&[u8]> {
 
 /// Returns the size limit of an extension. Old builds reject large ones, so a member that has one
 /// must not offer version 1.
-pub(crate) fn extension_bytes_max(spoken: WireVersions, number: u8) -> usize {
-    let may_be_large = number == REQUESTS && spoken.oldest >= WireVersion::V2;
+pub(crate) fn extension_bytes_max(supported: WireVersions, number: u8) -> usize {
+    let may_be_large = number == REQUESTS && supported.oldest >= WireVersion::V2;
     if may_be_large { REQUESTS_BYTES_MAX } else { EXTENSION_BYTES_MAX }
 }
 
@@ -80,16 +80,16 @@ pub(crate) fn write_stored_stamp(extensions: &mut Vec<Extension>, stamp: Token) 
 
 /// Reads whether the wish at this index comes from an external client, and whether it is for a
 /// lock.
-pub(crate) fn read_kind(extensions: &[Extension], place: usize) -> Kind {
+pub(crate) fn read_kind(extensions: &[Extension], index: usize) -> Kind {
     // If the flags are cut short, it is safe to assume a client.
     let flags =
-        find(extensions, REQUESTS).map_or(0, |bytes| bytes.get(place).copied().unwrap_or(FLAG_CLIENT));
+        find(extensions, REQUESTS).map_or(0, |bytes| bytes.get(index).copied().unwrap_or(FLAG_CLIENT));
     Kind { is_client: flags & FLAG_CLIENT != 0, is_lock: flags & FLAG_LOCK != 0 }
 }
 
-pub(crate) fn read_is_scheduled(extensions: &[Extension], place: usize) -> bool {
+pub(crate) fn read_is_scheduled(extensions: &[Extension], index: usize) -> bool {
     find(extensions, REQUESTS)
-        .and_then(|bytes| bytes.get(place))
+        .and_then(|bytes| bytes.get(index))
         .is_some_and(|flags| flags & FLAG_SCHEDULED != 0)
 }
 
@@ -103,14 +103,14 @@ pub(crate) fn read_requests(extensions: &[Extension], wishes: usize) -> Requests
     let bytes = find(extensions, REQUESTS).unwrap_or_default();
     let (flags, mut unread) = bytes.split_at(wishes.min(bytes.len()));
     let mut requests = Requests::default();
-    for (place, _) in flags.iter().enumerate().filter(|(_, flags)| *flags & FLAG_DESCRIBED != 0) {
-        requests.by_wish.entry(place).or_default().candidates = Some(Vec::new());
+    for (index, _) in flags.iter().enumerate().filter(|(_, flags)| *flags & FLAG_DESCRIBED != 0) {
+        requests.by_wish.entry(index).or_default().candidates = Some(Vec::new());
     }
-    while let Some((place, number, value)) = next_note(&mut unread) {
+    while let Some((index, number, value)) = next_attribute(&mut unread) {
         match number {
-            NOTE_UPDATE => requests.updates.extend(read_update(value)),
-            NOTE_WEIGHT | NOTE_ADDRESS | NOTE_CANDIDATE if place < wishes => {
-                read_note(requests.by_wish.entry(place).or_default(), number, value);
+            ATTRIBUTE_UPDATE => requests.updates.extend(read_update(value)),
+            ATTRIBUTE_WEIGHT | ATTRIBUTE_ADDRESS | ATTRIBUTE_CANDIDATE if index < wishes => {
+                read_attribute(requests.by_wish.entry(index).or_default(), number, value);
             }
             _ => {}
         }
@@ -119,21 +119,24 @@ pub(crate) fn read_requests(extensions: &[Extension], wishes: usize) -> Requests
 }
 
 /// Consumes one attribute, and returns its wish index, tag and value.
-fn next_note<'a>(unread: &mut &'a [u8]) -> Option<(usize, u8, &'a [u8])> {
-    let ([place @ .., number, high, low], rest) = unread.split_first_chunk::<5>()?;
+fn next_attribute<'a>(unread: &mut &'a [u8]) -> Option<(usize, u8, &'a [u8])> {
+    let ([index @ .., number, high, low], rest) = unread.split_first_chunk::<5>()?;
     let (value, rest) = rest.split_at_checked(u16::from_be_bytes([*high, *low]).into())?;
     *unread = rest;
-    Some((u16::from_be_bytes(*place).into(), *number, value))
+    Some((u16::from_be_bytes(*index).into(), *number, value))
 }
 
-fn read_note(request: &mut RoleRequest, number: u8, value: &[u8]) {
+fn read_attribute(request: &mut RoleRequest, number: u8, value: &[u8]) {
     match number {
-        NOTE_WEIGHT => request.weight = value.first_chunk().map(|weight| u16::from_be_bytes(*weight).max(1)),
-        NOTE_ADDRESS => request.addresses.extend(read_address(value)),
+        ATTRIBUTE_WEIGHT => {
+            request.weight = value.first_chunk().map(|weight| u16::from_be_bytes(*weight).max(1))
+        }
+        ATTRIBUTE_ADDRESS => request.addresses.extend(read_address(value)),
         _ => {
-            let said = v3::read_candidate(value);
-            let said = said.filter(|said| said.schedule.as_deref().is_none_or(is_schedule));
-            request.candidates.get_or_insert_default().extend(said);
+            let candidate = v3::read_candidate(value);
+            let candidate =
+                candidate.filter(|candidate| candidate.schedule.as_deref().is_none_or(is_schedule));
+            request.candidates.get_or_insert_default().extend(candidate);
         }
     }
 }
@@ -178,12 +181,12 @@ fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u8>> {
     let flag = |is_set: bool, flag: u8| u8::from(is_set) * flag;
     let mut bytes: Vec<u8> =
         kinds.iter().map(|kind| flag(kind.is_client, FLAG_CLIENT) | flag(kind.is_lock, FLAG_LOCK)).collect();
-    for (place, request) in &requests.by_wish {
-        let is_scheduled = request.candidates.iter().flatten().any(|said| said.schedule.is_some());
-        bytes[*place] |=
+    for (index, request) in &requests.by_wish {
+        let is_scheduled = request.candidates.iter().flatten().any(|candidate| candidate.schedule.is_some());
+        bytes[*index] |=
             flag(request.candidates.is_some(), FLAG_DESCRIBED) | flag(is_scheduled, FLAG_SCHEDULED);
         if let Some(weight) = request.weight {
-            write_note(&mut bytes, *place, NOTE_WEIGHT, &weight.to_be_bytes());
+            write_attribute(&mut bytes, *index, ATTRIBUTE_WEIGHT, &weight.to_be_bytes());
         }
         for (address, turns) in &request.addresses {
             let mut value = vec![u8::try_from(address.len()).expect("addresses are checked on the way in")];
@@ -191,23 +194,23 @@ fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u8>> {
             for (shard, token) in turns {
                 value.extend(shard.to_be_bytes().into_iter().chain(token.0.to_be_bytes()));
             }
-            write_note(&mut bytes, *place, NOTE_ADDRESS, &value);
+            write_attribute(&mut bytes, *index, ATTRIBUTE_ADDRESS, &value);
         }
     }
-    for (place, request) in &requests.by_wish {
-        for said in request.candidates.iter().flatten() {
-            write_note(&mut bytes, *place, NOTE_CANDIDATE, &v3::candidate_bytes(said));
+    for (index, request) in &requests.by_wish {
+        for candidate in request.candidates.iter().flatten() {
+            write_attribute(&mut bytes, *index, ATTRIBUTE_CANDIDATE, &v3::candidate_bytes(candidate));
         }
     }
     for (role, update) in &requests.updates {
-        write_note(&mut bytes, NO_WISH, NOTE_UPDATE, &update_bytes(role, update));
+        write_attribute(&mut bytes, NO_WISH, ATTRIBUTE_UPDATE, &update_bytes(role, update));
     }
     bytes.iter().any(|byte| *byte != 0).then_some(bytes)
 }
 
-fn write_note(bytes: &mut Vec<u8>, place: usize, number: u8, value: &[u8]) {
+fn write_attribute(bytes: &mut Vec<u8>, index: usize, number: u8, value: &[u8]) {
     let short = |n: usize| u16::try_from(n).expect("wishes and shards are limited").to_be_bytes();
-    bytes.extend([&short(place)[..], &[number], &short(value.len()), value].concat());
+    bytes.extend([&short(index)[..], &[number], &short(value.len()), value].concat());
 }
 
 /// Returns whether a row of the role table holds a job's state. NUL is the marker because role

@@ -89,10 +89,10 @@ pub(crate) fn read_extension<T: Extension>(extensions: &[(u8, Vec<u8>)]) -> Opti
 }
 
 pub(crate) fn write_extension<T: Extension>(extensions: &mut Vec<(u8, Vec<u8>)>, value: Option<&T>) {
-    let place = extensions.iter().position(|(number, _)| *number == T::NUMBER);
+    let index = extensions.iter().position(|(number, _)| *number == T::NUMBER);
     // Insert at the front, so that the role requests stay last. A changed order would look like a
     // changed record.
-    extensions.splice(place.map_or(0..0, |at| at..at + 1), value.map(|it| (T::NUMBER, value_bytes(it))));
+    extensions.splice(index.map_or(0..0, |at| at..at + 1), value.map(|it| (T::NUMBER, value_bytes(it))));
 }
 
 /// The fields of a [`Run`] that version 2 does not encode.
@@ -206,17 +206,17 @@ fn read_crontab_field(mark: &mut RoleMark, tag: u8, field: &[u8]) -> Option<()> 
     Some(())
 }
 
-pub(super) fn candidate_bytes(said: &Candidacy) -> Vec<u8> {
-    let mut bytes = value_bytes(said);
-    write_field(&mut bytes, CANDIDATE_CRONTAB, said.report.crontab.as_deref());
+pub(super) fn candidate_bytes(candidate: &Candidacy) -> Vec<u8> {
+    let mut bytes = value_bytes(candidate);
+    write_field(&mut bytes, CANDIDATE_CRONTAB, candidate.report.crontab.as_deref());
     bytes
 }
 
 pub(super) fn read_candidate(bytes: &[u8]) -> Option<Candidacy> {
-    let (mut said, rest) = read_value::<Candidacy>(bytes)?;
+    let (mut candidate, rest) = read_value::<Candidacy>(bytes)?;
     let field = fields(rest).find(|(tag, _)| *tag == CANDIDATE_CRONTAB);
-    said.report.crontab = field.and_then(|(_, field)| value_of::<CrontabReport>(field)).map(Into::into);
-    Some(said)
+    candidate.report.crontab = field.and_then(|(_, field)| value_of::<CrontabReport>(field)).map(Into::into);
+    Some(candidate)
 }
 
 fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
@@ -234,7 +234,7 @@ fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
         SUCCEEDED => it.succeeded_ms = value_of(field),
         NOTICES => {
             let (made, notices): (u32, Vec<Notice>) = value_of(field)?;
-            (it.notices_made, it.notices) = (made, std::array::from_fn(|place| notices.get(place).copied()));
+            (it.notices_made, it.notices) = (made, std::array::from_fn(|index| notices.get(index).copied()));
         }
         NOTICE_SPANS => {
             let spans: Vec<(u32, u64)> = value_of(field)?;

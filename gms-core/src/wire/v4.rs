@@ -48,11 +48,11 @@ pub(crate) fn checksum(wishes: &[u8], extensions: &[(u8, Vec<u8>)]) -> [u8; 8] {
 
 /// The instructions that turn the old bytes into the new ones.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Patch(Vec<Step>);
+pub(crate) struct Patch(Vec<PatchOp>);
 
 /// Appends `insert`, and then `length` old bytes from `offset`.
 #[derive(Debug, Serialize, Deserialize)]
-struct Step {
+struct PatchOp {
     insert: Vec<u8>,
     offset: u32,
     length: u32,
@@ -66,8 +66,8 @@ impl Patch {
         let back = common_suffix(&old[front..], &new[front..]);
         let (old, new) = (&old[..old.len() - back], &new[..new.len() - back]);
         let mut blocks = BTreeMap::new();
-        for (place, block) in old[front..].as_chunks::<BLOCK>().0.iter().enumerate() {
-            blocks.entry(block).or_insert(front + place * BLOCK);
+        for (index, block) in old[front..].as_chunks::<BLOCK>().0.iter().enumerate() {
+            blocks.entry(block).or_insert(front + index * BLOCK);
         }
         let mut patch = Self::default();
         patch.push(&[], 0, front);
@@ -96,7 +96,7 @@ impl Patch {
     fn push(&mut self, insert: &[u8], offset: usize, length: usize) {
         if !insert.is_empty() || length > 0 {
             let [offset, length] = [offset, length].map(|n| u32::try_from(n).expect("a record fits a frame"));
-            self.0.push(Step { insert: insert.to_vec(), offset, length });
+            self.0.push(PatchOp { insert: insert.to_vec(), offset, length });
         }
     }
 
@@ -104,7 +104,7 @@ impl Patch {
     /// result exceeds `room`, or a copy lies outside `old`.
     pub(crate) fn apply(&self, old: &[u8], room: &mut usize) -> Option<Vec<u8>> {
         let mut parts = Vec::new();
-        for Step { insert, offset, length } in &self.0 {
+        for PatchOp { insert, offset, length } in &self.0 {
             let copy = old.get(*offset as usize..)?.get(..*length as usize)?;
             *room = room.checked_sub(insert.len() + copy.len())?;
             parts.extend([&insert[..], copy]);
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn a_patch_keeps_to_its_base_and_its_room() {
         let twice =
-            |offset, length| Patch([7, 8].map(|byte| Step { insert: vec![byte], offset, length }).into());
+            |offset, length| Patch([7, 8].map(|byte| PatchOp { insert: vec![byte], offset, length }).into());
         assert_eq!(twice(1, 2).apply(&[1, 2, 3], &mut 6), Some(vec![7, 2, 3, 8, 2, 3]));
         for (offset, length, mut room) in [(1, 2, 5), (1, 3, 99), (4, 0, 99), (u32::MAX, u32::MAX, 99)] {
             assert_eq!(twice(offset, length).apply(&[1, 2, 3], &mut room), None);

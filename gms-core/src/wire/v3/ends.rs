@@ -19,16 +19,16 @@ const UPDATE_OUTCOME: u8 = 40;
 const UPDATE_TOOK: u8 = 41;
 
 /// Identifies a run by its scheduled time in milliseconds and its attempt number.
-type Key = (u64, u32);
+type RunKey = (u64, u32);
 
 /// An outcome that older builds don't know. The base encoding has `Interrupted` instead.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-enum Newer {
+enum NewerOutcome {
     Killed(i32),
     Cancelled,
 }
 
-impl Newer {
+impl NewerOutcome {
     const fn of(outcome: Outcome) -> Option<Self> {
         match outcome {
             Outcome::Killed(code) => Some(Self::Killed(code)),
@@ -39,17 +39,18 @@ impl Newer {
 }
 
 /// Replaces the stand-in `Interrupted` with the real outcome, if there is one.
-const fn restore(outcome: &mut Outcome, newer: Option<Newer>) {
+const fn restore(outcome: &mut Outcome, newer: Option<NewerOutcome>) {
     match (*outcome, newer) {
-        (Outcome::Interrupted, Some(Newer::Killed(code))) => *outcome = Outcome::Killed(code),
-        (Outcome::Interrupted, Some(Newer::Cancelled)) => *outcome = Outcome::Cancelled,
+        (Outcome::Interrupted, Some(NewerOutcome::Killed(code))) => *outcome = Outcome::Killed(code),
+        (Outcome::Interrupted, Some(NewerOutcome::Cancelled)) => *outcome = Outcome::Cancelled,
         _ => {}
     }
 }
 
 //= docs/protocol.md#sc-24
 pub(super) fn write_progress(bytes: &mut Vec<u8>, mut it: Progress) {
-    let newer: Vec<_> = outcomes(&mut it).filter_map(|(key, it)| Some((key, Newer::of(*it)?))).collect();
+    let newer: Vec<_> =
+        outcomes(&mut it).filter_map(|(key, it)| Some((key, NewerOutcome::of(*it)?))).collect();
     let took: Vec<_> = runs(&mut it).filter_map(|run| Some((key(run), run.took_ms?))).collect();
     write_field(bytes, STOP, it.stop_ms);
     write_field(bytes, OUTCOMES, (!newer.is_empty()).then_some(newer));
@@ -73,7 +74,7 @@ pub(super) fn read_progress(it: &mut Progress, tag: u8, field: &[u8]) -> Option<
 
 pub(super) fn write_entry(bytes: &mut Vec<u8>, entry: Entry) {
     if let Action::End(outcome) = entry.action {
-        write_field(bytes, UPDATE_OUTCOME, Newer::of(outcome));
+        write_field(bytes, UPDATE_OUTCOME, NewerOutcome::of(outcome));
     }
     write_field(bytes, UPDATE_TOOK, entry.took_ms);
 }
@@ -86,11 +87,11 @@ pub(super) fn read_entry(entry: &mut Entry, tag: u8, field: &[u8]) {
     }
 }
 
-const fn key(run: &Run) -> Key {
+const fn key(run: &Run) -> RunKey {
     (run.slot_ms, run.attempt)
 }
 
-fn find<T: Copy>(all: &[(Key, T)], key: Key) -> Option<T> {
+fn find<T: Copy>(all: &[(RunKey, T)], key: RunKey) -> Option<T> {
     all.iter().find(|(its, _)| *its == key).map(|(_, value)| *value)
 }
 
@@ -99,7 +100,7 @@ fn runs(it: &mut Progress) -> impl Iterator<Item = &mut Run> {
 }
 
 /// Iterates over the outcomes of finished runs and of queued notifications.
-fn outcomes(it: &mut Progress) -> impl Iterator<Item = (Key, &mut Outcome)> {
+fn outcomes(it: &mut Progress) -> impl Iterator<Item = (RunKey, &mut Outcome)> {
     let notices = it.notices.iter_mut().flatten().map(|it| ((it.slot_ms, it.attempt), &mut it.outcome));
     it.last.iter_mut().chain(&mut it.earlier).map(|(run, outcome)| (key(run), outcome)).chain(notices)
 }

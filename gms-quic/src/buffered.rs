@@ -14,28 +14,28 @@ use crate::link::Link;
 
 /// The buffered bytes, in total and per stream.
 #[derive(Debug, Default)]
-pub(crate) struct Held {
+pub(crate) struct BufferedBytes {
     bytes: usize,
-    streams: BTreeMap<u64, Part>,
+    streams: BTreeMap<u64, StreamBuffer>,
 }
 
 /// How many bytes one stream buffers, since when, and on which connection.
 #[derive(Debug)]
-pub(crate) struct Part {
+pub(crate) struct StreamBuffer {
     pub(crate) bytes: usize,
     pub(crate) since: Timestamp,
     pub(crate) link: Arc<Link>,
 }
 
-impl Held {
+impl BufferedBytes {
     /// Adds an entry for a stream that has none.
-    pub(crate) fn add(&mut self, stream: u64, part: Part) {
+    pub(crate) fn add(&mut self, stream: u64, part: StreamBuffer) {
         self.bytes += part.bytes;
         self.streams.insert(stream, part);
     }
 
     /// Removes and returns a stream's entry.
-    pub(crate) fn remove(&mut self, stream: u64) -> Option<Part> {
+    pub(crate) fn remove(&mut self, stream: u64) -> Option<StreamBuffer> {
         let part = self.streams.remove(&stream)?;
         self.bytes -= part.bytes;
         Some(part)
@@ -48,8 +48,9 @@ impl Held {
     pub(crate) fn surplus(&mut self, max: usize) -> Vec<Arc<Link>> {
         let mut surplus = Vec::new();
         while self.bytes > max {
-            let merit = |part: &&Part| (part.link.proven.load(Ordering::Relaxed), part.since);
-            let Some(link) = self.streams.values().min_by_key(merit).map(|part| Arc::clone(&part.link))
+            let eviction_key = |part: &&StreamBuffer| (part.link.proven.load(Ordering::Relaxed), part.since);
+            let Some(link) =
+                self.streams.values().min_by_key(eviction_key).map(|part| Arc::clone(&part.link))
             else {
                 break;
             };

@@ -8,30 +8,30 @@ use std::sync::Arc;
 use gms_core::transport::DropReason;
 use gms_core::{Timestamp, clock};
 
+use crate::buffered::StreamBuffer;
 use crate::end::CloseCode;
-use crate::held::Part;
 use crate::link::Link;
 use crate::shared::Shared;
 
 /// A guard for one stream's charge. Dropping it releases the charge.
 #[derive(Debug)]
-pub(crate) struct Share<'a> {
+pub(crate) struct BufferCharge<'a> {
     shared: &'a Shared,
     link: &'a Arc<Link>,
     stream: u64,
     since: Timestamp,
 }
 
-impl<'a> Share<'a> {
+impl<'a> BufferCharge<'a> {
     pub(crate) fn new(shared: &'a Shared, link: &'a Arc<Link>) -> Self {
-        Self { shared, link, stream: shared.draw_serial(), since: clock::now() }
+        Self { shared, link, stream: shared.new_serial(), since: clock::now() }
     }
 
     /// Sets the number of bytes that the stream buffers. Closes connections if the total is over
     /// the limit.
     pub(crate) fn set(&mut self, bytes: usize) {
-        let mut held = self.shared.held();
-        let before = held.remove(self.stream);
+        let mut buffered = self.shared.buffered();
+        let before = buffered.remove(self.stream);
         // A closed connection may still yield its last bytes. Don't charge those again.
         if bytes == 0 || self.link.connection.close_reason().is_some() {
             return;
@@ -39,9 +39,9 @@ impl<'a> Share<'a> {
         if before.is_none() {
             self.since = clock::now();
         }
-        held.add(self.stream, Part { bytes, since: self.since, link: Arc::clone(self.link) });
-        let surplus = held.surplus(self.shared.limits.buffered_bytes);
-        drop(held);
+        buffered.add(self.stream, StreamBuffer { bytes, since: self.since, link: Arc::clone(self.link) });
+        let surplus = buffered.surplus(self.shared.limits.buffered_bytes);
+        drop(buffered);
         for link in surplus {
             self.shared.counters.cut(DropReason::TooManyBytes);
             link.connection.close(CloseCode::Cut.code(), b"too many bytes");
@@ -49,8 +49,8 @@ impl<'a> Share<'a> {
     }
 }
 
-impl Drop for Share<'_> {
+impl Drop for BufferCharge<'_> {
     fn drop(&mut self) {
-        self.shared.held().remove(self.stream);
+        self.shared.buffered().remove(self.stream);
     }
 }

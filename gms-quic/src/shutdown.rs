@@ -10,7 +10,7 @@ use tokio::sync::{Notify, watch};
 
 /// The progress of the shutdown.
 #[derive(Debug)]
-pub(crate) struct Life {
+pub(crate) struct Shutdown {
     closing: AtomicBool,
     close: Notify,
     /// Set when the TCP tasks should send their goodbyes.
@@ -18,7 +18,7 @@ pub(crate) struct Life {
     pub(crate) ended: Ended,
 }
 
-impl Life {
+impl Shutdown {
     pub(crate) fn new() -> Self {
         Self {
             closing: AtomicBool::new(false),
@@ -29,13 +29,13 @@ impl Life {
     }
 
     /// Asks the thread to end.
-    pub(crate) fn ask_to_close(&self) {
+    pub(crate) fn request_close(&self) {
         self.closing.store(true, Ordering::Release);
         self.close.notify_one();
     }
 
     /// Waits until the thread is asked to end.
-    pub(crate) async fn asked_to_close(&self) {
+    pub(crate) async fn close_requested(&self) {
         self.close.notified().await;
     }
 
