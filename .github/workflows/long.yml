@@ -9,4 +9,4 @@ jobs:
     uses: ./.github/workflows/parts.yml
     with:
       script: scripts/long.sh
-      minutes: 360
+      minutes: 90

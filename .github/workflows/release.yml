@@ -4,8 +4,15 @@ on:
     tags: ["v[0-9]*"]
 
 jobs:
+  gate:
+    uses: ./.github/workflows/ci.yml
+
   build:
-    runs-on: ubuntu-24.04
+    needs: gate
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     container: debian:12
     timeout-minutes: 60
     steps:
@@ -23,9 +30,10 @@ jobs:
         env:
           RELEASE_TAG: ${{ github.ref_name }}
       - run: install dist/gms-*-linux gms && ./gms demo
+      - run: apt-get install -y --no-install-recommends ./dist/gms_*.deb && /usr/bin/gms demo
       - uses: actions/upload-artifact@v4
         with:
-          name: release
+          name: ${{ matrix.runner }}
           path: dist
 
   draft:
@@ -36,8 +44,16 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with:
-          name: release
-      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." ./*
+          path: built
+      # Both builds have the wheel and a list of checksums. The release gets one of each.
+      - run: |
+          mkdir dist
+          for build in built/*; do
+              (cd "$build" && sha256sum --check SHA256SUMS)
+              cp "$build"/gms* dist
+          done
+          cd dist && sha256sum gms* >SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." dist/*
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}
