@@ -1,5 +1,9 @@
 //! The real program measures a small cluster of real processes, and says what is wrong with bad usage.
 
+// Its `#[test]` repeats a test that failed while the machine stalled.
+#[macro_use]
+extern crate gms_lab;
+
 use std::io::Write as _;
 use std::process::{Command, Output};
 

@@ -1,7 +1,11 @@
 //! Network faults that threaten a job with two owners or with none, played against real processes and judged by the nemesis.
 //!
-//! They run with `GMS_NETNS=required` or `optional`, and need what `gms-bench nemesis` needs, root above all.
+//! They run only with `--ignored`, and need what `gms-bench nemesis` needs, root above all.
 //! `GMS_TEST_PROGRAM` names another build of `gms`.
+
+// Its `#[test]` repeats a test that failed while the machine stalled.
+#[macro_use]
+extern crate gms_lab;
 
 use std::io::{Write as _, stderr};
 use std::process::Command;
@@ -18,8 +22,9 @@ use gms_bench::transport::Carrier;
 use gms_lab::{Firewall, Packets};
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_resetting_firewall_makes_no_second_owner() {
-    let Some(nemesis) = start(Carrier::Udp) else { return };
+    let nemesis = launch(Carrier::Udp, None);
     // The owner has no vote, so a majority remains whoever its watcher is.
     let (owner, ring) = (SEEDS, nemesis.ring());
     let watcher = ring[(ring.iter().position(|place| *place == owner).unwrap() + HOSTS - 1) % HOSTS];
@@ -32,26 +37,30 @@ fn a_resetting_firewall_makes_no_second_owner() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_dying_proxy_makes_no_second_owner() {
-    let Some(nemesis) = start(Carrier::Udp) else { return };
+    let nemesis = launch(Carrier::Udp, None);
     expect_takeover(nemesis, PROXIED[1], vec![lasting(0.0, Fault::KillProxy(PROXIED[1]))]);
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_dying_quic_proxy_makes_no_second_owner() {
-    let Some(nemesis) = start(Carrier::Quic) else { return };
+    let nemesis = launch(Carrier::Quic, None);
     expect_takeover(nemesis, PROXIED[1], vec![lasting(0.0, Fault::KillProxy(PROXIED[1]))]);
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn an_owner_cut_from_the_seeds_is_replaced() {
-    let Some(nemesis) = start(Carrier::Udp) else { return };
+    let nemesis = launch(Carrier::Udp, None);
     expect_takeover(nemesis, 1, vec![lasting(0.0, Fault::Cut(Links::between(&[1], &[0, 2]), Packets::All))]);
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn an_owner_without_tcp_outlasts_a_late_view() {
-    let Some(nemesis) = start(Carrier::Udp) else { return };
+    let nemesis = launch(Carrier::Udp, None);
     // Once the coordinator has lost TCP, its successor needs over 2 T to decide the leave.
     let owner = nemesis.ring()[0];
     let steps = vec![
@@ -62,8 +71,9 @@ fn an_owner_without_tcp_outlasts_a_late_view() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_brief_cut_leaves_the_owner_alone() {
-    let Some(mut nemesis) = start(Carrier::Udp) else { return };
+    let mut nemesis = launch(Carrier::Udp, None);
     nemesis.play(&Round { number: 0, owner: 1, workload: None, steps: Vec::new() }).unwrap();
     let before = nemesis.report().held(Check::Undisturbed);
     // The harm depends on where a cut falls between two heartbeats, so each one falls T/20 later.
@@ -82,47 +92,40 @@ fn a_brief_cut_leaves_the_owner_alone() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_client_outlives_its_member_without_overlap() {
-    if can_run() {
-        let report = play_with_client((Worker::Blocking, Route::Socket), Fault::Signal(0, [Hit::Kill; 4]));
-        assert!(report.findings().is_empty() && report.held(Check::Clients) == HOSTS as u64, "{report}");
-    }
+    let report = play_with_client((Worker::Blocking, Route::Socket), Fault::Signal(0, [Hit::Kill; 4]));
+    assert!(report.findings().is_empty() && report.held(Check::Clients) == HOSTS as u64, "{report}");
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_client_ignoring_its_deadline_is_found() {
-    if can_run() {
-        let slow = Fault::Path(0, PathFault::Slow { requests: 200, answers: 0 });
-        let report = play_with_client((Worker::Careless, Route::Tcp), slow);
-        let overlap = "two programs were at work: a write of m1";
-        assert!(report.findings().iter().any(|finding| finding.contains(overlap)), "{report}");
-        report.kept().into_iter().for_each(|logs| std::fs::remove_dir_all(logs).unwrap());
-    }
+    let slow = Fault::Path(0, PathFault::Slow { requests: 200, answers: 0 });
+    let report = play_with_client((Worker::Careless, Route::Tcp), slow);
+    let overlap = "two programs were at work: a write of m1";
+    assert!(report.findings().iter().any(|finding| finding.contains(overlap)), "{report}");
+    report.kept().into_iter().for_each(|logs| std::fs::remove_dir_all(logs).unwrap());
 }
 
 /// keepalived needs no majority, so a lost host keeps its program. The comparison must see that.
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn the_comparison_sees_a_second_owner() {
-    if !can_run() {
-        return;
-    }
+    require_lab();
     let flags = "takeover --peers=keepalived --cases=host-loss --settings=default --repeats=1";
     let run = Command::new(env!("CARGO_BIN_EXE_gms-bench")).args(flags.split(' ')).output().unwrap();
     let said = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
     let has = |row, stopped| said.lines().any(|line| line.contains(row) && line.ends_with(stopped));
     assert!(run.status.success() && has("| GMS, default | 1 |", "| 1 of 1 |"), "{said}");
-    if said.contains("Left out: keepalived: install keepalived.") {
-        return writeln!(stderr(), "\nskipped the comparison with keepalived: it is not installed").unwrap();
-    }
     assert!(has("| keepalived, default | 1 |", "| 0 of 1 |"), "{said}");
 }
 
 /// The first kill is that of all processes of `gms`.
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_frozen_or_orphaned_program_writes_nothing_late() {
-    if !can_run() {
-        return;
-    }
+    require_lab();
     let flags = "late-writes --rounds=1 --clusters=1 --member-timeout=1s --no-etcd";
     let build = std::env::var("GMS_TEST_PROGRAM").map(|build| format!("--gms={build}"));
     let run =
@@ -141,10 +144,9 @@ fn a_frozen_or_orphaned_program_writes_nothing_late() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn the_client_benchmark_fills_its_tables() {
-    if !can_run() {
-        return;
-    }
+    require_lab();
     let flags = "clients --only=growth,memory --repeats=1 --time=100ms --members=4 --owners=70";
     let run = Command::new(env!("CARGO_BIN_EXE_gms-bench")).args(flags.split(' ')).output().unwrap();
     let said = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
@@ -169,15 +171,9 @@ fn expect_takeover(mut nemesis: Nemesis, owner: usize, steps: Vec<Step>) {
     assert!(is_judged && report.findings().is_empty(), "{report}");
 }
 
-/// Whether the test can run. If not, it says why.
-fn can_run() -> bool {
+fn require_lab() {
     static OBSTACLE: LazyLock<Option<String>> = LazyLock::new(nemesis::obstacle);
-    gms_lab::may_run("GMS_NETNS", || OBSTACLE.clone())
-}
-
-/// A whole cluster, or `None` where the test can't run.
-fn start(transport: Carrier) -> Option<Nemesis> {
-    can_run().then(|| launch(transport, None))
+    assert_eq!(*OBSTACLE, None, "the test can't run here");
 }
 
 /// Plays one fault against a Python client on the first host, and returns the report.
@@ -198,6 +194,7 @@ fn play_with_client(client: (Worker, Route), fault: Fault) -> nemesis::Report {
 }
 
 fn launch(transport: Carrier, clients: Option<Python>) -> Nemesis {
+    require_lab();
     let options = Options {
         bench: env!("CARGO_BIN_EXE_gms-bench").into(),
         gms: std::env::var_os("GMS_TEST_PROGRAM").map(Into::into),

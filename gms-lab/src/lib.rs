@@ -7,11 +7,12 @@
 //!
 //! Needs Linux, root, `ip`, `nft` and `nsenter`: see [`Lab::obstacle`].
 //!
-//! The tests of several crates also share [`free_addr`], [`send_signal`] and [`may_run`].
+//! The tests of several crates also share [`free_addr`], [`send_signal`], [`require`] and [`stalls`].
 
 mod filters;
 mod ports;
 mod signal;
+pub mod stalls;
 mod switch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 pub use filters::{Filter, Firewall, Packets};
+pub use gms_lab_macros::test;
 pub use ports::free_addr;
 pub use signal::send_signal;
 pub use switch::Switch;
@@ -329,30 +331,17 @@ fn run(mut command: Command, input: &str) -> Result<(), LabError> {
     written.map_err(|error| failed(error.to_string()))
 }
 
-/// Whether a slow test runs, which a plain `cargo test` leaves out. If not, it says why.
-///
-/// With `variable` set to `required` or `optional`, it runs unless there is an `obstacle`.
-///
-/// # Panics
-///
-/// If it is required, and can't run.
-pub fn may_run(variable: &str, obstacle: impl FnOnce() -> Option<String>) -> bool {
-    let wish = std::env::var(variable).unwrap_or_default();
-    let why = match wish.as_str() {
-        "" | "skip" => Some(format!("left to .ci/run; set {variable}=required to run it")),
-        _ => obstacle(),
-    };
-    let Some(why) = why else { return true };
-    assert!(wish != "required", "{variable}=required, but {why}");
-    // The test runner swallows what a passing test prints with the macros.
-    let _ =
-        writeln!(std::io::stderr(), "\nskipped {}: {why}", std::thread::current().name().unwrap_or("a test"));
-    false
+/// Fails the calling test unless `command` works here. Mark such a test `#[ignore = "needs …"]`.
+#[track_caller]
+pub fn require(command: &[&str]) {
+    let output = Command::new("env").args(command).output().expect("env runs");
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "this test needs `{}` to work: {error}", command.join(" "));
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{BTreeMap, BTreeSet, End, Lab};
 
     #[test]
     fn rules_name_the_far_ends_of_cables() {

@@ -18,6 +18,9 @@ const LOOKS_MAX: u32 = 300_000;
 ///
 /// There is no such process, or it does not stop.
 pub fn send_signal(process: Pid, signal: Signal) -> io::Result<()> {
+    if signal == Signal::STOP {
+        crate::stalls::expect_pauses();
+    }
     kill_process(process, signal)?;
     for _ in 0..LOOKS_MAX {
         if signal != Signal::STOP || has_taken_stop(process) {

@@ -168,10 +168,9 @@ fn the_sentinel_is_confined_when_start_returns() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_hang_is_ended_after_dropping_root() {
-    if !rustix::process::geteuid().is_root() {
-        return drop(writeln!(std::io::stderr(), "skipped dropping root: needs root"));
-    }
+    assert!(rustix::process::geteuid().is_root(), "needs root");
     let mut process = Process::start("drop-root");
     process.expect_closed();
     assert_eq!(process.ended_by(), Some(libc::SIGKILL));

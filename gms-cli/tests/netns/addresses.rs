@@ -8,16 +8,14 @@ use std::thread;
 
 use gms_api::State;
 
-use crate::{skip, turn};
+use crate::turn;
 use site::Family::{self, V4, V6};
 use site::Site;
 
 /// Runs `test` over UDP with the first family, and at the same time over QUIC with the second.
 fn on_sites(hosts: usize, families: [Family; 2], test: fn(Site)) {
-    let Some(_turn) = turn() else { return };
-    if !Path::new("/proc/sys/net/ipv6").exists() {
-        return skip("the kernel has no IPv6");
-    }
+    let _turn = turn();
+    assert!(Path::new("/proc/sys/net/ipv6").exists(), "the kernel has no IPv6");
     thread::scope(|scope| {
         for (transport, family) in ["udp", "quic"].into_iter().zip(families) {
             scope.spawn(move || test(Site::new(hosts, transport, family)));
@@ -31,6 +29,7 @@ fn assign_all(site: &mut Site) {
 
 //= docs/protocol.md#wr-11
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn members_follow_late_and_changed_addresses() {
     on_sites(5, [V4, V6], |mut site| {
         site.start(1..=5);
@@ -50,6 +49,7 @@ fn members_follow_late_and_changed_addresses() {
 
 //= docs/protocol.md#wr-11
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn seeds_that_swap_addresses_keep_their_seats() {
     on_sites(3, [V6, V4], |mut site| {
         assign_all(&mut site);
@@ -70,6 +70,7 @@ fn seeds_that_swap_addresses_keep_their_seats() {
 
 //= docs/protocol.md#wr-11
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn the_only_seeds_old_address_founds_nothing() {
     on_sites(2, [V4, V6], |mut site| {
         site.seeds = "s1".into();
@@ -98,6 +99,7 @@ fn the_only_seeds_old_address_founds_nothing() {
 
 //= docs/protocol.md#wr-11
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_storing_host_without_join_boots_offline() {
     on_sites(2, [V4, V6], |mut site| {
         let alone = site.flags().replace("--join s1,s2,s3", "--alone --state-dir first");
@@ -125,6 +127,7 @@ fn a_storing_host_without_join_boots_offline() {
 
 //= docs/protocol.md#st-6
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_seat_follows_its_name() {
     on_sites(4, [V6, V4], |mut site| {
         assign_all(&mut site);
@@ -137,6 +140,7 @@ fn a_seat_follows_its_name() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn seeds_that_meet_as_loopback_try_again() {
     on_sites(3, [V6, V4], |mut site| {
         // Without names to look up, they find each other before they notice their addresses.
@@ -149,6 +153,7 @@ fn seeds_that_meet_as_loopback_try_again() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn defaults_work_with_ipv6_alone() {
     on_sites(3, [V6, V6], |mut site| {
         site.seeds = "fd67::1,[fd67::2]:7790".into();
@@ -173,6 +178,7 @@ fn defaults_work_with_ipv6_alone() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn the_doctor_tells_a_cut_from_a_start() {
     on_sites(3, [V4, V4], |mut site| {
         let doctor = format!("doctor {}", site.flags());
@@ -194,10 +200,11 @@ fn the_doctor_tells_a_cut_from_a_start() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 //= docs/protocol.md#vw-25
 //= docs/protocol.md#wr-13
 fn a_member_without_streams_serves_clients_or_sends_them_away() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut site = Site::new(3, "udp", V4);
     site.publish(&[1, 2, 3]);
     assign_all(&mut site);
@@ -216,6 +223,7 @@ fn a_member_without_streams_serves_clients_or_sends_them_away() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 //= docs/protocol.md#st-16
 fn new_hosts_wait_beside_one_that_runs_alone() {
     on_sites(3, [V4, V4], |mut site| {

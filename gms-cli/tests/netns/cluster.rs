@@ -276,6 +276,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        self.history.iter().for_each(|event| gms_lab::stalls::scan(&event.value.to_string()));
         for member in &mut self.members {
             // Fails only for a process that has ended already.
             drop(member.kill());

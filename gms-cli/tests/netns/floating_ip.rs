@@ -11,7 +11,7 @@ use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 
 use crate::cluster::PATIENCE;
-use crate::{skip, turn};
+use crate::turn;
 
 const ADDRESS: &str = "10.214.77.200";
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/floating-ip.sh");
@@ -30,11 +30,10 @@ impl Drop for Members {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn an_address_moves_to_the_other_host() {
-    let Some(_turn) = turn() else { return };
-    if Command::new("arping").arg("-V").output().is_err() {
-        return skip("the program arping is missing: install iputils-arping");
-    }
+    let _turn = turn();
+    gms_lab::require(&["arping", "-V"]);
     let lab = Lab::new(3).expect("a network");
     let mut members = Members(lab.hosts().map(|host| start(&lab, host, "1s", &[])).collect());
     let first = until_one_has_it(&lab, None);
@@ -50,11 +49,10 @@ fn an_address_moves_to_the_other_host() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn the_address_follows_nginx() {
-    let Some(_turn) = turn() else { return };
-    if ["arping", "nginx", "curl"].iter().any(|program| Command::new(program).arg("-V").output().is_err()) {
-        return skip("a program is missing: install iputils-arping, nginx and curl");
-    }
+    let _turn = turn();
+    gms_lab::require(&["sh", "-ec", "arping -V; nginx -v; curl -V"]);
     let (mut lab, dir) = (Lab::new(3).expect("a network"), tempfile::tempdir().expect("a folder"));
     let [first, _second] = [1, 2].map(|host| nginx(&lab, host, dir.path()));
     let check = ["--health-cmd", "curl -fsS --noproxy '*' localhost/health", "--health-interval", "200ms"];
@@ -80,11 +78,10 @@ fn the_address_follows_nginx() {
 
 /// The second script starts at once, which is sooner than any takeover.
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn the_address_of_a_killed_or_frozen_script_ends_before_the_next_begins() {
-    let Some(_turn) = turn() else { return };
-    if Command::new("arping").arg("-V").output().is_err() {
-        return skip("the program arping is missing: install iputils-arping");
-    }
+    let _turn = turn();
+    gms_lab::require(&["arping", "-V"]);
     let lab = Lab::new(3).expect("a network");
     for (address, prefix, signal) in [(ADDRESS, 24, Signal::KILL), ("2001:db8::200", 64, Signal::STOP)] {
         let script = |host| script(&lab, host, &format!("{address}/{prefix}"));
@@ -103,8 +100,9 @@ fn the_address_of_a_killed_or_frozen_script_ends_before_the_next_begins() {
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn the_script_needs_arping_and_sets_its_pace() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let (lab, dir) = (Lab::new(1).expect("a network"), tempfile::tempdir().expect("a folder"));
     let links = "ln -s $(command -v ip) $(command -v sleep) .";
     assert!(Command::new("sh").args(["-c", links]).current_dir(&dir).status().expect("sh starts").success());

@@ -1,9 +1,12 @@
 //! Real members on hosts of their own: pulled cables, cuts in one direction, splits.
 //!
-//! They run with `GMS_NETNS=required` or `optional`, and need Linux, root, `ip` and `nft`. A test that does not run says
-//! why on standard error.
+//! They need Linux, root, `ip` and `nft`, so they run only with `--ignored`.
 
 #![expect(clippy::disallowed_methods, reason = "the tests wait by the real clock")]
+
+// Its `#[test]` repeats a test that failed while the machine stalled.
+#[macro_use]
+extern crate gms_lab;
 
 mod addresses;
 mod cluster;
@@ -23,8 +26,9 @@ const LONG: Duration = Duration::from_secs(10);
 
 //= docs/protocol.md#fd-22
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_host_whose_cable_is_pulled_is_removed_by_all_others_and_says_that_it_is_isolated() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut cluster = Cluster::start(5, T);
     let mark = cluster.mark();
     cluster.lab.pull_cable(4).expect("the network changes");
@@ -37,8 +41,9 @@ fn a_host_whose_cable_is_pulled_is_removed_by_all_others_and_says_that_it_is_iso
 }
 
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_joiner_without_udp_names_port_and_channel() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut cluster = Cluster::start(3, T);
     let block = |from| gms_lab::Filter { from, to: 3, packets: gms_lab::Packets::Udp, percent: 100 };
     cluster.lab.set_filters(&[block(1), block(2)]).expect("the network changes");
@@ -51,8 +56,9 @@ fn a_joiner_without_udp_names_port_and_channel() {
 
 //= docs/protocol.md#fd-27
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_member_that_hears_nothing_never_gets_a_healthy_one_removed() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut cluster = Cluster::start(5, T);
     let mark = cluster.mark();
     cluster.lab.cut_one_way(&[1, 2, 4, 5], &[3]).expect("the network changes");
@@ -65,8 +71,9 @@ fn a_member_that_hears_nothing_never_gets_a_healthy_one_removed() {
 
 //= docs/protocol.md#vw-20
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn a_member_that_nobody_hears_is_removed_and_nobody_else_is() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut cluster = Cluster::start(5, T);
     let mark = cluster.mark();
     cluster.lab.cut_one_way(&[3], &[1, 2, 4, 5]).expect("the network changes");
@@ -80,8 +87,9 @@ fn a_member_that_nobody_hears_is_removed_and_nobody_else_is() {
 
 //= docs/protocol.md#st-3
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn in_a_split_the_smaller_side_is_isolated_before_the_larger_decides_and_rejoins_after_healing() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     // T of 2 s leaves R - T = 0.5 s between the two moments that are compared.
     let mut cluster = Cluster::start(5, "2s");
     let order = cluster.order(1);
@@ -119,8 +127,9 @@ fn in_a_split_the_smaller_side_is_isolated_before_the_larger_decides_and_rejoins
 
 //= docs/protocol.md#fd-20
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn one_broken_link_between_neighbours_removes_nobody() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut cluster = Cluster::start(5, T);
     let order = cluster.order(1);
     // Neither end is coordinator, so that the accusation goes to a third.
@@ -141,8 +150,9 @@ fn one_broken_link_between_neighbours_removes_nobody() {
 
 //= docs/protocol.md#st-7
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn restarts_during_a_partition_never_let_two_clusters_act() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     // T of 2 s leaves R - T = 0.5 s between the old cluster's last lease and the new one's first.
     let mut cluster = Cluster::start(5, "2s");
     for (side, restarted) in [([1, 2], &[2, 3, 4][..]), ([3, 4], &[3, 1, 2]), ([5, 1], &[1, 2, 3, 4, 5])] {
@@ -159,8 +169,9 @@ fn restarts_during_a_partition_never_let_two_clusters_act() {
 
 //= docs/protocol.md#st-5
 #[test]
+#[ignore = "needs root, ip and nft"]
 fn hosts_whose_network_comes_up_after_their_processes_form_a_cluster() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut cluster = Cluster::start(3, T);
     for host in 1..=3 {
         cluster.lab.pull_cable(host).expect("the network changes");
@@ -175,16 +186,12 @@ fn hosts_whose_network_comes_up_after_their_processes_form_a_cluster() {
     cluster.assert_one_side_acts();
 }
 
-/// The right to use the machine's network, one test at a time; `None` where the test cannot run.
-fn turn() -> Option<MutexGuard<'static, ()>> {
+/// The right to use the machine's network, one test at a time.
+fn turn() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     // A failed test leaves nothing half done that the next could trip over. The look for obstacles makes a namespace
     // too, so it takes its turn like everything else.
     let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    gms_lab::may_run("GMS_NETNS", Lab::obstacle).then_some(turn)
-}
-
-/// Says that a test does not run, and why. Fails if it must run.
-fn skip(why: &str) {
-    gms_lab::may_run("GMS_NETNS", || Some(why.into()));
+    assert_eq!(Lab::obstacle(), None, "the test can't run here");
+    turn
 }

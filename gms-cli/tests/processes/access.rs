@@ -151,10 +151,7 @@ soon() { text=$1; shift; until "$@" 2>&1 | grep -q -- "$text"; do sleep 0.05; do
 fn on_packaged_host(script: &str) {
     let unshare = ["--mount", "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec"];
     let probe = "ip link set lo up; mount -t tmpfs none /run; setpriv --reuid 901 --groups 950 true";
-    if !Command::new("unshare").args(unshare).arg(probe).output().is_ok_and(|it| it.status.success()) {
-        let name = std::thread::current().name().unwrap_or("a test").to_owned();
-        return drop(writeln!(std::io::stderr(), "skipped {name}: needs root, unshare, setpriv and ip"));
-    }
+    gms_lab::require(&[&["unshare"][..], &unshare, &[probe]].concat());
     let mut command = crate::support::build("unshare", &unshare);
     command.arg(format!("{HOST}{script}")).env("PROGRAM", gms(&[]).get_program());
     let output =
@@ -164,6 +161,7 @@ fn on_packaged_host(script: &str) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn only_operators_command_jobs_and_read_their_output() {
     on_packaged_host(
         r#"
@@ -207,6 +205,7 @@ fn only_operators_command_jobs_and_read_their_output() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn the_secret_counts_at_the_socket_too() {
     on_packaged_host(
         r#"
@@ -226,6 +225,7 @@ fn the_secret_counts_at_the_socket_too() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn commands_find_the_packages_settings_and_socket() {
     on_packaged_host(
         r#"

@@ -1,6 +1,6 @@
 //! The page at `/` in headless Chromium, driven through chromedriver (W3C WebDriver).
 //!
-//! These tests run only with `GMS_BROWSER` set to `required` or `optional`.
+//! Run these tests apart from the others, whose members a browser would starve.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -22,12 +22,8 @@ struct Browser {
 }
 
 impl Browser {
-    fn start() -> Option<Self> {
-        let is_missing = || Command::new("chromedriver").arg("--version").output().is_err();
-        // A browser takes the processor from the members of other tests.
-        if !gms_lab::may_run("GMS_BROWSER", || is_missing().then(|| "needs chromedriver".into())) {
-            return None;
-        }
+    fn start() -> Self {
+        gms_lab::require(&["chromedriver", "--version"]);
         let started = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn();
         let mut driver = Guard(started.unwrap());
         let mut lines = BufReader::new(driver.0.stdout.take().unwrap()).lines().map_while(Result::ok);
@@ -47,7 +43,7 @@ impl Browser {
         let wish = json!({ "capabilities": { "alwaysMatch": { "goog:chromeOptions": { "args": args } } } });
         let opened = browser.ask("POST /session", &wish);
         browser.window = format!("/session/{}", opened["sessionId"].as_str().unwrap());
-        Some(browser)
+        browser
     }
 
     fn ask(&self, request: &str, body: &Value) -> Value {
@@ -123,8 +119,9 @@ impl Drop for Browser {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn the_page_shows_a_death_without_a_reload() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let members = cluster(3);
     browser.open(&format!("http://{}/", members[0].http));
     browser.wait_text("verdict", "text === 'Healthy. 3 members.'");
@@ -143,8 +140,9 @@ fn the_page_shows_a_death_without_a_reload() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn the_page_opens_with_jobs_and_their_owners() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let seed = seed("seed", &[]);
     let hosts = [host("h1", &seed), host("h2", &seed)];
     browser.open(&format!("http://{}/", seed.http));
@@ -163,8 +161,9 @@ fn the_page_opens_with_jobs_and_their_owners() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_job_is_operated_from_a_phone() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let site = Site::start("@yearly", &["--http-secret", "secret"]);
     site.script("echo '<b id=bold>disk full</b>'; printf '%0300d' 0; exit 3");
     browser.emulate_phone();
@@ -211,8 +210,9 @@ fn a_job_is_operated_from_a_phone() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn the_page_lists_every_problem_worst_first() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let members = cluster(3);
     let at = &members[0].http;
     assert_eq!(members[0].http("POST /v1/drain", "").0, 202);
@@ -224,9 +224,10 @@ fn the_page_lists_every_problem_worst_first() {
     browser.wait_text("problems", "text.startsWith('web has no owner')");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
+#[ignore = "needs chromedriver"]
 async fn the_page_works_below_a_path() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let (_gms, at) = crate::embedded::mounted(gms_http::Options::new()).await;
     browser.open(&format!("http://{at}"));
     browser.wait_text("verdict", "text.startsWith('Healthy.')");

@@ -7,10 +7,7 @@ use crate::support::free_addr;
 
 /// Runs `gms` in an empty folder. Checks that it syncs `file`, and that its last step is to sync the folder.
 fn assert_synced(args: &str, file: &str) {
-    if !Command::new("strace").arg("true").output().is_ok_and(|output| output.status.success()) {
-        drop(writeln!(std::io::stderr(), "skipped: strace does not work here"));
-        return;
-    }
+    gms_lab::require(&["strace", "true"]);
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().canonicalize().unwrap();
     let mut strace = Command::new("strace");
@@ -23,12 +20,14 @@ fn assert_synced(args: &str, file: &str) {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn the_token_file_is_synced_after_renaming() {
     let run = "run --bind 127.0.0.1:0 --http off --token-file token --join-timeout 200ms";
     assert_synced(&format!("{run} --join {}", free_addr()), "token.new");
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn new_keys_are_synced() {
     assert_synced("keygen --out gms.key", "gms.key");
     assert_synced("certs ca --out .", "ca.key");

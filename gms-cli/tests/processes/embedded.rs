@@ -50,7 +50,7 @@ async fn operate(gms: &Gms, at: &str, secret: &[&str]) {
     timeout(DEADLINE, turn.handover_asked()).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn commands_work_against_a_served_member() {
     let (gms, events) = member().await;
     let server = gms_http::serve(&gms, events, "127.0.0.1:0", Options::new()).unwrap();
@@ -61,7 +61,7 @@ async fn commands_work_against_a_served_member() {
     while timeout(DEADLINE, events.next()).await.unwrap().is_some() {}
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn commands_work_against_a_mounted_router() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, "sesame\n").unwrap();
@@ -69,7 +69,7 @@ async fn commands_work_against_a_mounted_router() {
     operate(&gms, &at, &["--http-secret", file.path().to_str().unwrap()]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn a_mounted_router_needs_a_secret_for_writes() {
     let (_gms, at) = mounted(Options::new()).await;
     let (code, said) = outcome(&["leave", "--at", &at]);
@@ -77,7 +77,7 @@ async fn a_mounted_router_needs_a_secret_for_writes() {
     assert!(Options::new().secret(" \n").is_err());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn https_ignores_the_programs_rustls_provider() {
     // Without cipher suites, any use of this provider fails.
     CryptoProvider { cipher_suites: Vec::new(), ..ring::default_provider() }.install_default().unwrap();
@@ -93,7 +93,7 @@ async fn https_ignores_the_programs_rustls_provider() {
     assert_eq!(client.unwrap().view().await.unwrap().me, "app");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn a_mounted_router_names_its_path() {
     let (gms, at) = mounted(Options::new()).await;
     gms.joined().await.unwrap();
@@ -106,7 +106,7 @@ async fn a_mounted_router_names_its_path() {
     assert!(answer.contains(r#""servers":[{"url":"/ops/gms"}]"#));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn a_stopped_server_has_written_its_history() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let (gms, events) = member().await;
@@ -116,11 +116,10 @@ async fn a_stopped_server_has_written_its_history() {
     assert!(std::fs::read_to_string(&file).unwrap().contains(r#""event":"stopped""#));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
+#[ignore = "needs the program script"]
 async fn top_shows_an_embedded_member() {
-    if !works(&["script", "-qec", "true", "/dev/null"], "the test of gms top") {
-        return;
-    }
+    gms_lab::require(&["script", "-qec", "true", "/dev/null"]);
     let (_gms, at) = mounted(Options::new()).await;
     let line = format!(r#"stty rows 30 cols 120; exec "$PROGRAM" top --at {at}"#);
     let mut command = support::build("script", &["-qec", &line, "/dev/null"]);

@@ -5,6 +5,7 @@ use std::io::Write as _;
 use crate::support::{Member, build, gms};
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_member_starts_on_a_full_disk() {
     let dir = tempfile::tempdir().unwrap();
     let unshare = |script: &str| {
@@ -16,10 +17,7 @@ fn a_member_starts_on_a_full_disk() {
     let fill = r#"mount -t tmpfs -o size=1m,nr_inodes=16 none "$1"; cd "$1"
         printf '%65535s\n' '' > history; echo 7 > token; mkdir state; touch state/lock
         cat /dev/zero > filler || :; for n in $(seq 16); do touch $n || :; done"#;
-    if !unshare(fill).output().is_ok_and(|output| output.status.success()) {
-        drop(writeln!(std::io::stderr(), "skipped the full disk: needs `unshare` and user namespaces"));
-        return;
-    }
+    gms_lab::require(&["unshare", "-rm", "true"]);
     for (flags, warning) in [
         ("--history-file history --state-dir state", "history file history can't be written"),
         ("--history-file new", "history file new can't be written"),

@@ -88,7 +88,7 @@ fn a_job_is_followed_until_it_is_forgotten() {
     expect(&seed("seed", &["--history-file", &file]).http, "why web", 0, "the cluster forgot web");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn status_names_each_trouble_of_a_job() {
     let (gms, at) = embedded().await;
     let mut role = gms.role("app").unwrap();
@@ -131,7 +131,7 @@ async fn start_run(turn: &Turn, planner: &mut Planner, slots: &[u64]) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn late_missed_and_failed_runs_are_reported() {
     let (gms, at) = embedded().await;
     let mut role = gms.role_with("backup", RoleOptions::new().schedule("often")).unwrap();
@@ -160,7 +160,7 @@ async fn late_missed_and_failed_runs_are_reported() {
     assert!(!expect(&at, "history", 0, "Z: timed out").contains("Z: ok"));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn shards_are_summed_up_and_locks_left_out() {
     let (gms, at) = embedded().await;
     gms.joined().await.unwrap();
@@ -191,7 +191,7 @@ fn a_new_cluster_is_discovered_and_starting() {
     expect(&first.http, "status", 1, "starting: ");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn nothing_is_running_while_a_cluster_rests() {
     let (gms, _) = embedded().await;
     let mut role = gms.role("web").unwrap();

@@ -3,6 +3,10 @@
 #![allow(clippy::disallowed_methods, reason = "tests wait with deadlines of the real clock")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 
+// Its `#[test]` repeats a test that failed while the machine stalled.
+#[macro_use]
+extern crate gms_lab;
+
 mod access;
 mod advice;
 mod bad_input;

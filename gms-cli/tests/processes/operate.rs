@@ -95,7 +95,7 @@ fn a_failure_is_acknowledged_or_run_again() {
     expect(at, "history", 0, "an operator acknowledged the failure of backup");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_request_that_the_owner_ignores_is_reported() {
     let site = Site::start("@yearly", &[]);
     let (member, at) = (&site.member, &site.member.http);

@@ -49,16 +49,11 @@ fn a_joiner_gets_the_right_list() {
 struct Hosts(NamedTempFile);
 
 impl Hosts {
-    /// `None` where this user can't make namespaces.
-    fn new(addresses: &[&str]) -> Option<Self> {
-        let tried = Command::new("unshare").args(["-rmn", "ip", "link", "set", "lo", "up"]).output();
-        if !tried.is_ok_and(|output| output.status.success()) {
-            drop(writeln!(std::io::stderr(), "skipped: needs `unshare`, `ip` and user namespaces"));
-            return None;
-        }
+    fn new(addresses: &[&str]) -> Self {
+        gms_lab::require(&["unshare", "-rmn", "ip", "link"]);
         let mut hosts = Self(NamedTempFile::new().unwrap());
         addresses.iter().for_each(|ip| hosts.add(ip));
-        Some(hosts)
+        hosts
     }
 
     fn add(&mut self, ip: &str) {
@@ -93,8 +88,9 @@ fn assert_refuses(mut member: Member, addresses: &str) {
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_name_for_several_hosts_is_refused() {
-    let Some(hosts) = Hosts::new(&["10.0.0.1", "10.0.0.3", "10.0.0.4"]) else { return };
+    let hosts = Hosts::new(&["10.0.0.1", "10.0.0.3", "10.0.0.4"]);
     for flags in ["--bind 10.0.0.1:7790", "--bind 0.0.0.0:7790", "--bind 0.0.0.0:7790 --advertise 10.0.0.2"] {
         assert_refuses(hosts.start_on_own_host(flags), "10.0.0.1:7790, 10.0.0.3:7790, 10.0.0.4:7790");
     }
@@ -102,15 +98,17 @@ fn a_name_for_several_hosts_is_refused() {
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn one_host_may_have_several_addresses() {
-    let Some(hosts) = Hosts::new(&["10.0.0.1", "10.0.0.2", "127.0.1.1", "::1"]) else { return };
+    let hosts = Hosts::new(&["10.0.0.1", "10.0.0.2", "127.0.1.1", "::1"]);
     let flags = ["--bind 0.0.0.0:7790", "--bind 10.0.0.1:7790", "--bind 10.0.0.2:7790"];
     flags.map(|flags| hosts.start_on_own_host(flags)).iter_mut().for_each(Member::wait_lease);
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_name_that_grows_stops_only_newcomers() {
-    let Some(mut hosts) = Hosts::new(&["127.0.0.2"]) else { return };
+    let mut hosts = Hosts::new(&["127.0.0.2"]);
     let addr = free_addr();
     let (_, port) = addr.rsplit_once(':').unwrap();
     let mut first = hosts.start_on_loopback("127.0.0.2", port);

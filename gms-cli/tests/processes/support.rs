@@ -311,6 +311,15 @@ impl Member {
     }
 }
 
+impl Drop for Member {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.seen.extend(self.events.try_iter());
+            self.seen.iter().for_each(|event| gms_lab::stalls::scan(&event.to_string()));
+        }
+    }
+}
+
 /// Members `m1`, `m2`, … in one cluster, which may act; all of them are seeds.
 pub(crate) fn cluster(size: usize) -> Vec<Member> {
     cluster_with(size, &[])

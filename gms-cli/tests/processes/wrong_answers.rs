@@ -43,7 +43,7 @@ fn commands_fail_clearly_against_other_servers() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_reader_learns_that_the_member_restarted() {
     let start = || {
         let mut member = Member::start("a", &[]);
@@ -68,7 +68,7 @@ async fn a_reader_learns_that_the_member_restarted() {
     assert_eq!(next().await, client.history(0, 100).await.unwrap().events[0]);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn probes_fail_against_other_servers() {
     let body = r#"{"healthy":false,"ready":false,"state":"member"}"#;
     let client = Client::new(&server("200 OK", body.len(), body));
@@ -88,7 +88,7 @@ fn a_silent_address_is_tried_once() {
     assert_eq!(silent.incoming().map_while(Result::ok).count(), 1);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_fallback_never_gets_another_members_leave() {
     let member = Member::start("a", &[]);
     let first = server("200 OK", 99, "");

@@ -56,7 +56,7 @@ impl Drop for Cache {
     }
 }
 
-#[test]
+#[gms_lab::test]
 fn the_cache_spreads_its_keys_and_outlives_a_member() {
     for transport in ["udp", "quic"] {
         let one = Cache::start(transport, &[]);

@@ -8,7 +8,7 @@ use gms_quic::{Identity, Limits, QuicTransport, certs};
 use crate::support::*;
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn random_bytes_change_counters_only() {
     const SEED: u64 = 7;
     let mut chance = fastrand::Rng::with_seed(SEED);
@@ -28,7 +28,7 @@ async fn random_bytes_change_counters_only() {
 
 /// Handshakes that are begun and never finished, each a new one, from another address.
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn a_thousand_half_done_handshakes_leave_room_for_one_that_is_finished() {
     let (transport, one) = (open().await, open().await);
     let config = raw_client(None, &authority().cert);
@@ -41,7 +41,7 @@ async fn a_thousand_half_done_handshakes_leave_room_for_one_that_is_finished() {
 }
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn large_frames_that_never_end_share_a_bounded_memory() {
     const PART: usize = 40 << 10;
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());

@@ -21,7 +21,7 @@ async fn are_strangers(one: &QuicTransport, two: &QuicTransport) {
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn members_of_one_ca_and_one_cluster_talk() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
     let one = open_certified(dir.path(), &ca, CLUSTER, CLUSTER).await;
@@ -31,7 +31,7 @@ async fn members_of_one_ca_and_one_cluster_talk() {
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn members_over_udp_and_over_quic_tell_each_other_so() {
     let quic = open().await;
     let udp = gms_udp::UdpTransport::bind("127.0.0.1:0").await.unwrap();
@@ -60,7 +60,7 @@ async fn members_over_udp_and_over_quic_tell_each_other_so() {
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn clusters_of_other_names_do_not_meet() {
     let one = open().await;
     let two = QuicTransport::bind("billing", "127.0.0.1:0").await.unwrap();
@@ -69,7 +69,7 @@ async fn clusters_of_other_names_do_not_meet() {
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn a_shared_ca_lets_no_certificate_of_another_cluster_in() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
     let one = open_certified(dir.path(), &ca, CLUSTER, CLUSTER).await;
@@ -95,7 +95,7 @@ async fn a_shared_ca_lets_no_certificate_of_another_cluster_in() {
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn without_a_certificate_nobody_joins_those_who_have_them() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
     let one = open_certified(dir.path(), &ca, CLUSTER, CLUSTER).await;
@@ -107,7 +107,7 @@ async fn without_a_certificate_nobody_joins_those_who_have_them() {
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn a_connection_lasts_as_long_as_its_ca_is_trusted() {
     for dials in [true, false] {
         let dir = tempfile::tempdir().unwrap();
@@ -146,7 +146,7 @@ async fn until_status(transport: &QuicTransport, is: impl Fn(&CertificateStatus)
     .await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn renewed_files_reach_the_peers_unasked() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
     let issue = |name| write(dir.path(), &certs::member(&ca, CLUSTER, name, valid()).unwrap(), &ca);
@@ -163,7 +163,7 @@ async fn renewed_files_reach_the_peers_unasked() {
     assert_eq!(two.certificate_status().unwrap().peers[&addr(&one)], one.certificate_status().unwrap().own);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_renewal_keeps_the_connection_to_an_expired_peer() {
     let (dir, other_dir, ca) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), authority());
     let issue = |dir, validity| write(dir, &certs::member(&ca, CLUSTER, "m", validity).unwrap(), &ca);
@@ -178,7 +178,7 @@ async fn a_renewal_keeps_the_connection_to_an_expired_peer() {
 }
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn certified_members_pass_the_limits_for_strangers() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
     let mut limits = Limits::default();
@@ -195,7 +195,7 @@ async fn certified_members_pass_the_limits_for_strangers() {
 }
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn without_certificates_everybody_stays_a_stranger() {
     let (seed, first, second) = (open_with(|limits| limits.incoming = 1).await, open().await, open().await);
     in_time(first.send_frame(to(&seed), "first".into(), LONG)).await.unwrap();

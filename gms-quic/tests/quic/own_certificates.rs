@@ -40,7 +40,7 @@ fn for_uses(ca: &Pem, uses: &[rcgen::ExtendedKeyUsagePurpose]) -> Pem {
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn dates_and_signers_of_ones_own_certificate_are_looked_at() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
     // Two days, one of which is the day if midnight passes meanwhile.
@@ -65,7 +65,7 @@ async fn dates_and_signers_of_ones_own_certificate_are_looked_at() {
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn a_ca_counts_in_its_time_only() {
     let dir = tempfile::tempdir().unwrap();
     let ca = |validity| certs::authority("CA of a test", validity).unwrap();
@@ -91,7 +91,7 @@ async fn a_ca_counts_in_its_time_only() {
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn a_missing_use_is_named() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
     for (uses, missing) in [
@@ -109,7 +109,7 @@ async fn a_missing_use_is_named() {
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn the_file_that_is_wrong_is_named_with_what_is_wrong() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
     let own = member(&ca, valid());

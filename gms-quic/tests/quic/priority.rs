@@ -20,12 +20,11 @@ fn raised() -> Vec<String> {
     names
 }
 
-#[tokio::test]
+#[gms_lab::test]
+#[ignore = "needs root"]
 async fn a_seed_raises_only_its_own_threads() {
     let allowed = std::process::Command::new("sh").args(["-c", "nice; nice -n -20 nice"]).output().unwrap();
-    if allowed.stdout != b"0\n-20\n" {
-        return println!("skipped: needs CAP_SYS_NICE and the nice value 0");
-    }
+    assert_eq!(allowed.stdout, b"0\n-20\n", "needs CAP_SYS_NICE and the nice value 0");
     let (mut seed, mut members) = (None, Vec::new());
     for _ in 0..17 {
         let builder = Gms::builder(CLUSTER).join_addrs(seed).raise_seed_priority(true);

@@ -14,7 +14,7 @@ use crate::support::*;
 
 //= docs/protocol.md#fd-1
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn datagrams_go_both_ways_over_one_connection() {
     let (one, two) = (open().await, open().await);
     one.send(&mut vec![datagram(addr(&two), "ping")]).await.unwrap();
@@ -29,7 +29,7 @@ async fn datagrams_go_both_ways_over_one_connection() {
 }
 
 //= docs/protocol.md#wr-1
-#[tokio::test]
+#[gms_lab::test]
 async fn a_datagram_that_fits_no_packet_arrives_all_the_same() {
     let (one, two) = (open().await, open().await);
     let largest = vec![7; DATAGRAM_BYTES_MAX];
@@ -41,7 +41,7 @@ async fn a_datagram_that_fits_no_packet_arrives_all_the_same() {
     assert_eq!((one.stats().datagrams_sent, one.stats().datagrams_unsent), (1, 1));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn both_families_are_spoken() {
     let dual = QuicTransport::bind(CLUSTER, "[::]:0").await.unwrap();
     let v4 = open().await;
@@ -56,7 +56,7 @@ async fn both_families_are_spoken() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn frames_to_one_destination_arrive_in_order() {
     let (one, two) = (Arc::new(open().await), open().await);
     let tasks: Vec<_> = (0..500_u32)
@@ -75,7 +75,7 @@ async fn frames_to_one_destination_arrive_in_order() {
 }
 
 //= docs/protocol.md#wr-1
-#[tokio::test]
+#[gms_lab::test]
 async fn the_largest_frame_arrives_and_a_larger_one_is_not_taken() {
     let (one, two) = (open().await, open().await);
     let largest: bytes::Bytes = (0..FRAME_BYTES_MAX).map(|i| i as u8).collect();
@@ -88,7 +88,7 @@ async fn the_largest_frame_arrives_and_a_larger_one_is_not_taken() {
     assert_eq!(failure, Err(SendFailure::NotQueued));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn an_answer_goes_back_on_the_connection_of_the_frame() {
     let (one, two) = (open().await, open().await);
     in_time(one.send_frame(to(&two), "question".into(), LONG)).await.unwrap();
@@ -105,7 +105,7 @@ async fn an_answer_goes_back_on_the_connection_of_the_frame() {
     in_time(gone).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_reader_that_is_behind_loses_no_frame() {
     const FRAME: usize = 64 << 10;
     let one = Arc::new(open().await);
@@ -130,7 +130,7 @@ async fn a_reader_that_is_behind_loses_no_frame() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_frame_to_nobody_is_refused() {
     let (one, nobody) = (open().await, nobody());
     for _ in 0..3 {
@@ -141,7 +141,7 @@ async fn a_frame_to_nobody_is_refused() {
 
 //= docs/protocol.md#fd-22
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn a_check_is_answered_by_the_reader_and_by_nobody_else() {
     let (one, two) = (open().await, open().await);
     let first = one.probe(addr(&two), "who?".into(), LONG);
@@ -158,7 +158,7 @@ async fn a_check_is_answered_by_the_reader_and_by_nobody_else() {
 }
 
 //= docs/protocol.md#fd-21
-#[tokio::test]
+#[gms_lab::test]
 async fn a_check_of_nobody_is_refused_over_both_families() {
     let (one, nobody) = (open().await, nobody());
     for _ in 0..3 {
@@ -170,7 +170,7 @@ async fn a_check_of_nobody_is_refused_over_both_families() {
 
 //= docs/protocol.md#fd-21
 //= docs/protocol.md#fd-22
-#[tokio::test]
+#[gms_lab::test]
 async fn a_socket_that_nobody_reads_is_silence_and_no_refusal() {
     let one = open().await;
     let stopped = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -184,7 +184,7 @@ async fn a_socket_that_nobody_reads_is_silence_and_no_refusal() {
     assert!(packets >= 2, "{packets}: a lost first packet would not be made up for");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_question_out_of_bounds_is_a_local_fault() {
     let (one, two) = (open().await, open().await);
     for question in [vec![], vec![1; gms_quic::CHECK_BYTES_MAX + 1]] {
@@ -192,7 +192,7 @@ async fn a_question_out_of_bounds_is_a_local_fault() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn simultaneous_dials_end_in_one_connection() {
     let (one, two) = (open().await, open().await);
     let (a, b) = tokio::join!(
@@ -215,7 +215,7 @@ async fn patient_ones() -> [QuicTransport; 2] {
     two
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn of_two_with_datagrams_for_each_other_the_one_with_the_lower_address_dials() {
     let [low, high] = patient_ones().await;
     high.send(&mut vec![datagram(addr(&low), "first")]).await.unwrap();
@@ -226,7 +226,7 @@ async fn of_two_with_datagrams_for_each_other_the_one_with_the_lower_address_dia
     assert_eq!(accepted, [0, 1]);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_frame_waits_for_nobody_to_dial() {
     let [low, high] = patient_ones().await;
     high.send(&mut vec![datagram(addr(&low), "ping")]).await.unwrap();
@@ -252,7 +252,7 @@ async fn behind_a_lost_host(
 }
 
 //= docs/protocol.md#wr-6
-#[tokio::test]
+#[gms_lab::test]
 async fn a_round_gives_up_without_a_turn() {
     let peer = open().await;
     let (one, _lost) = behind_a_lost_host(&peer, LONG * 2).await;
@@ -266,21 +266,21 @@ async fn a_round_gives_up_without_a_turn() {
     assert_eq!(bytes(&receive_one(&peer).await), "urgent");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_frame_waits_for_no_turn() {
     let peer = open().await;
     let (one, _lost) = behind_a_lost_host(&peer, LONG * 2).await;
     in_time(one.send_frame(to(&peer), "frame".into(), LONG)).await.unwrap();
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_lost_host_passes_its_turn_on() {
     let peer = open().await;
     let _kept = behind_a_lost_host(&peer, Duration::from_millis(1)).await;
     assert_eq!(bytes(&receive_one(&peer).await), "round");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn closing_ends_every_pending_call_and_frees_the_port() {
     let one = Arc::new(open().await);
     let bound = addr(&*one);
@@ -310,7 +310,7 @@ async fn closing_ends_every_pending_call_and_frees_the_port() {
     drop(QuicTransport::bind(CLUSTER, &bound.to_string()).await.unwrap());
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_transport_at_the_address_of_another_that_is_gone_is_reached_at_once() {
     let one = open().await;
     for _ in 0..5 {

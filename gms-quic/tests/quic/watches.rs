@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use crate::support::*;
 
 /// What the process to be killed runs: a transport that says where it is, and waits.
-#[tokio::test]
+#[gms_lab::test]
 async fn the_victim_of_another_test() {
     if let Some(at) = victim::word() {
         victim::serve(&QuicTransport::bind(CLUSTER, &at).await.unwrap()).await;
@@ -32,7 +32,7 @@ async fn held(watch: &mut (impl Future<Output = WatchEnd> + Unpin), transport: &
 }
 
 //= docs/protocol.md#fd-29
-#[tokio::test]
+#[gms_lab::test]
 async fn a_transport_that_is_closed_in_order_says_goodbye() {
     let (watcher, watched) = (open().await, open().await);
     let mut watch = Box::pin(watcher.watch(addr(&watched)));
@@ -51,7 +51,7 @@ async fn open_without_tcp() -> (QuicTransport, std::net::TcpListener) {
 }
 
 //= docs/protocol.md#fd-29
-#[tokio::test]
+#[gms_lab::test]
 async fn a_watch_works_without_the_tcp_port() {
     let (watcher, (watched, _other)) = (open().await, open_without_tcp().await);
     let mut watch = Box::pin(watcher.watch(addr(&watched)));
@@ -77,7 +77,7 @@ async fn breaks_with(victim: Victim, watcher: &QuicTransport) -> SocketAddr {
 }
 
 //= docs/protocol.md#fd-29
-#[tokio::test]
+#[gms_lab::test]
 async fn a_killed_process_breaks_a_watch_without_a_packet() {
     let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
     let watcher = open().await;
@@ -87,7 +87,7 @@ async fn a_killed_process_breaks_a_watch_without_a_packet() {
 
 /// Kernels send few ICMP errors. Here there is none at all, since another program has the UDP port.
 //= docs/protocol.md#fd-21
-#[tokio::test]
+#[gms_lab::test]
 async fn a_refused_tcp_connection_proves_a_death() {
     let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
     let watcher = open().await;
@@ -97,7 +97,7 @@ async fn a_refused_tcp_connection_proves_a_death() {
 }
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn a_stranger_can_hold_no_tcp_connection() {
     let transport = open_with(|limits| limits.first_words = SHORT).await;
     let mut stranger = tokio::net::TcpStream::connect(addr(&transport)).await.unwrap();
@@ -109,7 +109,7 @@ async fn a_stranger_can_hold_no_tcp_connection() {
 }
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn strangers_leave_room_for_a_watch() {
     const STRANGERS: usize = 300;
     let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
@@ -121,7 +121,7 @@ async fn strangers_leave_room_for_a_watch() {
 }
 
 //= docs/protocol.md#fd-30
-#[tokio::test]
+#[gms_lab::test]
 async fn a_datagram_on_a_connection_to_a_killed_process_is_reported_as_unreachable() {
     let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
     let transport = open().await;
@@ -133,7 +133,7 @@ async fn a_datagram_on_a_connection_to_a_killed_process_is_reported_as_unreachab
     works(&transport).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_dead_neighbour_costs_the_others_no_datagram() {
     let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
     let (one, two) = (open().await, open().await);
@@ -149,7 +149,7 @@ async fn a_dead_neighbour_costs_the_others_no_datagram() {
 
 /// By a stateless reset: the process at the same address has the keys of the one before.
 //= docs/protocol.md#fd-29
-#[tokio::test]
+#[gms_lab::test]
 async fn a_process_started_again_at_the_same_address_ends_the_old_connections_at_once() {
     let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
     let watcher = open().await;
@@ -169,7 +169,7 @@ async fn a_process_started_again_at_the_same_address_ends_the_old_connections_at
 }
 
 //= docs/protocol.md#fd-29
-#[tokio::test]
+#[gms_lab::test]
 async fn a_watch_goes_on_when_two_connections_become_one() {
     let (one, two) = (open().await, open().await);
     let mut watch = Box::pin(one.watch(addr(&two)));
@@ -185,7 +185,7 @@ async fn a_watch_goes_on_when_two_connections_become_one() {
 }
 
 //= docs/protocol.md#fd-4
-#[tokio::test]
+#[gms_lab::test]
 async fn watches_count_only_while_tcp_gets_through() {
     let (watcher, (blocked, other)) = (open().await, open_without_tcp().await);
     let until_it_says = async |expected| {

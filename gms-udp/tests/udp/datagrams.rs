@@ -21,7 +21,7 @@ async fn exchange(one: &impl Transport, two: &impl Transport, one_addr: SocketAd
 }
 
 //= docs/protocol.md#fd-1
-#[tokio::test]
+#[gms_lab::test]
 async fn a_datagram_arrives_with_its_source_and_the_time_it_was_read() {
     let (one, two) = (open().await, open().await);
     exchange(&one, &two, addr(&one), addr(&two)).await;
@@ -30,7 +30,7 @@ async fn a_datagram_arrives_with_its_source_and_the_time_it_was_read() {
     assert_eq!((stats.datagrams_received, stats.datagram_bytes_received), (1, 4));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn datagrams_travel_over_ipv6() {
     let one = UdpTransport::bind("[::1]:0").await.unwrap();
     let two = UdpTransport::bind("[::1]:0").await.unwrap();
@@ -38,7 +38,7 @@ async fn datagrams_travel_over_ipv6() {
 }
 
 //= docs/protocol.md#wr-5
-#[tokio::test]
+#[gms_lab::test]
 async fn a_dual_stack_transport_speaks_with_both_families_and_shows_ipv4_as_ipv4() {
     let dual = UdpTransport::bind("[::]:0").await.unwrap();
     let v4 = open().await;
@@ -58,7 +58,7 @@ async fn a_dual_stack_transport_speaks_with_both_families_and_shows_ipv4_as_ipv4
     assert_eq!(from.ip(), addr(&v4).ip());
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_batch_arrives_whole_and_in_order() {
     let (one, two) = (open().await, open().await);
     let mut batch: Vec<_> = (0..500_u32).map(|i| datagram(addr(&two), i.to_be_bytes().to_vec())).collect();
@@ -73,7 +73,7 @@ async fn a_batch_arrives_whole_and_in_order() {
 }
 
 //= docs/protocol.md#wr-1
-#[tokio::test]
+#[gms_lab::test]
 async fn what_is_longer_than_a_datagram_may_be_is_neither_sent_nor_delivered() {
     let transport = open().await;
     let raw = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -93,7 +93,7 @@ async fn what_is_longer_than_a_datagram_may_be_is_neither_sent_nor_delivered() {
 }
 
 //= docs/protocol.md#fd-6
-#[tokio::test]
+#[gms_lab::test]
 async fn what_the_kernel_does_not_take_is_counted_and_does_not_stop_the_rest() {
     let (one, two) = (open().await, open().await);
     let v6: SocketAddr = "[::1]:9".parse().unwrap();
@@ -102,7 +102,7 @@ async fn what_the_kernel_does_not_take_is_counted_and_does_not_stop_the_rest() {
     assert_eq!((one.stats().datagrams_sent, one.stats().datagrams_unsent), (1, 1));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_datagram_to_a_closed_port_harms_nothing() {
     let (one, two, nobody) = (open().await, open().await, nobody());
     for _ in 0..10 {
@@ -114,7 +114,7 @@ async fn a_datagram_to_a_closed_port_harms_nothing() {
     until(&one, |i| matches!(i, Incoming::Datagram { bytes, .. } if bytes == "pong")).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn when_the_reader_is_behind_the_newest_datagrams_are_dropped_and_counted() {
     let one = open().await;
     let two = open_with(|limits| limits.inbox_datagrams = 10).await;
@@ -140,7 +140,7 @@ async fn when_the_reader_is_behind_the_newest_datagrams_are_dropped_and_counted(
     assert_eq!(two.stats().datagrams_dropped, 40);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn giving_up_on_receiving_loses_nothing() {
     let (one, two) = (open().await, open().await);
     let mut arrived = Vec::new();
@@ -159,7 +159,7 @@ async fn giving_up_on_receiving_loses_nothing() {
 /// Its loop runs on the test's thread, as on that of a member.
 #[cfg(target_os = "linux")]
 //= docs/protocol.md#fd-30
-#[tokio::test]
+#[gms_lab::test]
 async fn a_members_thread_reads_backlogs_and_errors() {
     // Dropping it in a failed test would wait for this very thread.
     let transport = std::mem::ManuallyDrop::new(open().await);

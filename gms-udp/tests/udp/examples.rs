@@ -65,7 +65,7 @@ impl Drop for Example {
     }
 }
 
-#[test]
+#[gms_lab::test]
 fn a_scheduled_job_runs_once_each_time() {
     let members = addresses();
     let seeds = members.join(",");
@@ -84,7 +84,7 @@ fn a_scheduled_job_runs_once_each_time() {
     assert_ne!(runs[5].1, first);
 }
 
-#[test]
+#[gms_lab::test]
 fn the_store_refuses_a_frozen_owner() {
     let members = addresses();
     let (store, seeds) = (free_addr(), members.join(","));
@@ -99,7 +99,7 @@ fn the_store_refuses_a_frozen_owner() {
     assert_eq!(jobs.wait("refused, "), (frozen, "refused, and the turn is over".into()));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn examples_hand_over_when_asked() {
     let [store, worker, scheduler] = addresses();
     let (mut fenced, mut scheduled) = (Example::of("fenced_store"), Example::of("scheduled_job"));
@@ -127,7 +127,7 @@ async fn examples_hand_over_when_asked() {
     }
 }
 
-#[test]
+#[gms_lab::test]
 fn shards_move_and_never_have_two_owners() {
     let members = addresses();
     let seeds = members.join(",");
@@ -144,7 +144,7 @@ fn shards_move_and_never_have_two_owners() {
     until_shared(&map, &mut shares, [4, 4, 0, 4]);
 }
 
-#[test]
+#[gms_lab::test]
 fn a_web_application_serves_the_member_list() {
     let members = addresses();
     let seeds = members.join(",");

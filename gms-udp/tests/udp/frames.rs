@@ -30,7 +30,7 @@ async fn block(
         .collect()
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn frames_to_one_destination_arrive_in_order() {
     let (one, two) = (Arc::new(open().await), open().await);
     let tasks: Vec<_> = (0..1000_u32)
@@ -53,7 +53,7 @@ async fn frames_to_one_destination_arrive_in_order() {
 }
 
 //= docs/protocol.md#wr-1
-#[tokio::test]
+#[gms_lab::test]
 async fn the_largest_frame_arrives_and_a_larger_one_is_not_taken() {
     let (one, two) = (open().await, open().await);
     let largest: Bytes = (0..FRAME_BYTES_MAX).map(|i| i as u8).collect();
@@ -67,7 +67,7 @@ async fn the_largest_frame_arrives_and_a_larger_one_is_not_taken() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_length_that_no_frame_has_cuts_the_connection() {
     let transport = open().await;
     for length in [0, u32::try_from(FRAME_BYTES_MAX).unwrap() + 1, u32::MAX] {
@@ -80,7 +80,7 @@ async fn a_length_that_no_frame_has_cuts_the_connection() {
     works(&transport).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn an_answer_goes_back_on_the_connection_of_the_frame() {
     let (one, two) = (open().await, open().await);
     in_time(one.send_frame(to(&two), "question".into(), LONG)).await.unwrap();
@@ -97,7 +97,7 @@ fn bytes_of(incoming: &Incoming) -> &Bytes {
     bytes(incoming)
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn an_answer_on_a_connection_that_is_gone_is_broken() {
     let transport = open().await;
     let mut raw = TcpStream::connect(addr(&transport)).await.unwrap();
@@ -112,7 +112,7 @@ async fn an_answer_on_a_connection_that_is_gone_is_broken() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn half_a_frame_of_a_peer_that_died_is_never_delivered() {
     let transport = open().await;
     let mut raw = TcpStream::connect(addr(&transport)).await.unwrap();
@@ -127,7 +127,7 @@ async fn half_a_frame_of_a_peer_that_died_is_never_delivered() {
 }
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn half_a_frame_is_not_waited_for_longer_than_its_time() {
     let transport = open_with(|limits| limits.half_frame = SHORT).await;
     for part in [&b"F"[..], b"F\0\0", b"F\0\0\0\x09part"] {
@@ -138,7 +138,7 @@ async fn half_a_frame_is_not_waited_for_longer_than_its_time() {
     assert_eq!(transport.stats().connections_cut, 3);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_connection_that_carries_nothing_is_closed_and_the_next_frame_gets_a_fresh_one() {
     let transport = open_with(|limits| limits.idle = SHORT).await;
     let (listener, raw_addr) = raw_listener().await;
@@ -148,7 +148,7 @@ async fn a_connection_that_carries_nothing_is_closed_and_the_next_frame_gets_a_f
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_peer_that_does_not_read_holds_up_nobody_and_its_frames_time_out() {
     let (one, two) = (Arc::new(open().await), open().await);
     let (listener, raw_addr) = raw_listener().await;
@@ -167,7 +167,7 @@ async fn a_peer_that_does_not_read_holds_up_nobody_and_its_frames_time_out() {
     assert!(one.stats().connections_cut >= 1, "half a frame can't be taken back: its connection is cut");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_frame_that_was_queued_on_a_connection_that_broke_gets_one_fresh_connection() {
     let one = Arc::new(open().await);
     let (listener, raw_addr) = raw_listener().await;
@@ -201,7 +201,7 @@ async fn a_frame_that_was_queued_on_a_connection_that_broke_gets_one_fresh_conne
     assert_eq!(read, 1 + (2 - begun) * (4 + FRAME_BYTES_MAX) + 8);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_pooled_connection_that_the_peer_closed_costs_no_frame() {
     let one = open().await;
     let (listener, raw_addr) = raw_listener().await;
@@ -212,7 +212,7 @@ async fn a_pooled_connection_that_the_peer_closed_costs_no_frame() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_frame_to_nobody_is_refused() {
     let (one, nobody) = (open().await, nobody());
     for _ in 0..3 {
@@ -221,7 +221,7 @@ async fn a_frame_to_nobody_is_refused() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn the_queue_of_one_connection_is_bounded() {
     let one = Arc::new(open_with(|limits| limits.queue_frames = 3).await);
     let (listener, raw_addr) = raw_listener().await;
@@ -243,7 +243,7 @@ async fn the_queue_of_one_connection_is_bounded() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_frame_whose_sender_gave_up_is_taken_back() {
     let one = Arc::new(open().await);
     let (listener, raw_addr) = raw_listener().await;
@@ -264,7 +264,7 @@ async fn a_frame_whose_sender_gave_up_is_taken_back() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn when_the_reader_is_behind_connections_are_not_read_and_nothing_is_lost() {
     const FRAME: usize = 64 << 10;
     const BOUND: usize = 4 * FRAME;

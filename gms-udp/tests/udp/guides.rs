@@ -9,14 +9,14 @@ use gms_core::event::StopReason;
 use gms_core::transport::memory::MemoryNetwork;
 use gms_core::{Event, Gms};
 
-#[test]
+#[gms_lab::test]
 fn the_guide_shows_the_test_that_runs() {
     assert!(
         include_str!("../../../docs/guide/test-your-app.md").contains(include_str!("guides/partition.rs"))
     );
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn the_stream_and_next_yield_the_same_events() {
     fn has_released_traits(_: &(impl Send + Sync + Unpin + UnwindSafe + RefUnwindSafe)) {}
     let transport = MemoryNetwork::new().bind("10.0.0.1:7790".parse().unwrap());

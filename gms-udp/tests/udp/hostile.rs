@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use crate::support::*;
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn two_thousand_connections_that_say_nothing_leave_room_for_one_that_does() {
     #[cfg(target_os = "linux")]
     {
@@ -40,7 +40,7 @@ async fn two_thousand_connections_that_say_nothing_leave_room_for_one_that_does(
 }
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn a_connection_that_says_nothing_is_closed_in_its_time() {
     let transport = open_with(|limits| limits.first_words = SHORT).await;
     for words in [&b""[..], b"C", b"C\0\0\0\x09part"] {
@@ -52,7 +52,7 @@ async fn a_connection_that_says_nothing_is_closed_in_its_time() {
 }
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn large_frames_that_never_end_share_a_bounded_memory() {
     const PART: usize = 400 << 10;
     // Room for three to six: a buffer may be up to twice as large as what is in it.
@@ -72,7 +72,7 @@ async fn large_frames_that_never_end_share_a_bounded_memory() {
     works(&transport).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_connection_of_no_known_kind_is_cut_at_its_first_byte() {
     let transport = open().await;
     for first in [b'w', b'G', 0, 0xff, 0x16] {
@@ -84,7 +84,7 @@ async fn a_connection_of_no_known_kind_is_cut_at_its_first_byte() {
     assert_eq!((stats.connections_cut, stats.frames_dropped, stats.frames_received), (5, 5, 0));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn random_bytes_change_counters_only() {
     const SEED: u64 = 7;
     let mut chance = fastrand::Rng::with_seed(SEED);

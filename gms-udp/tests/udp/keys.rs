@@ -43,7 +43,7 @@ async fn meddler(one: SocketAddr, two: SocketAddr) -> (SocketAddr, tokio::task::
 }
 
 //= docs/protocol.md#wr-3
-#[tokio::test]
+#[gms_lab::test]
 async fn copies_and_forgeries_change_counters_only() {
     let keys = new_key();
     let (one, two) = (open(&keys).await, open(&keys).await);
@@ -57,7 +57,7 @@ async fn copies_and_forgeries_change_counters_only() {
 }
 
 //= docs/protocol.md#wr-3
-#[tokio::test]
+#[gms_lab::test]
 async fn transports_with_different_keys_hear_nothing_of_each_other() {
     let (keys, other) = (new_key(), new_key());
     let member = open(&keys).await;
@@ -81,7 +81,7 @@ async fn transports_with_different_keys_hear_nothing_of_each_other() {
     assert!(member.stats().dropped[DropReason::OtherKey] >= 2);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn connections_under_a_removed_key_are_closed_and_frames_go_on() {
     let (keys, new) = (new_key(), new_key());
     let (one, two) = (open(&keys).await, open(&keys).await);
@@ -105,7 +105,7 @@ async fn connections_under_a_removed_key_are_closed_and_frames_go_on() {
     until(&two, |i| matches!(i, Incoming::Frame { bytes, .. } if *bytes == "after")).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_first_datagram_is_no_forgery() {
     let keys = new_key();
     let (one, two) = (open(&keys).await, open(&keys).await);
@@ -115,7 +115,7 @@ async fn a_first_datagram_is_no_forgery() {
 }
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn limits_for_strangers_lock_no_member_out() {
     let key: Key = Key::generate().unwrap().parse().unwrap();
     let fingerprint = u16::from_str_radix(&key.fingerprint().to_string(), 16).unwrap();
@@ -138,7 +138,7 @@ async fn limits_for_strangers_lock_no_member_out() {
 /// A connection whose greeting gets no answer holds no later frame up.
 ///
 /// A host that vanishes after its kernel has taken the greeting looks the same: it sends no answer and no reset.
-#[tokio::test]
+#[gms_lab::test]
 async fn an_unanswered_greeting_brings_a_new_connection() {
     let key: Key = Key::generate().unwrap().parse().unwrap();
     let mut limits = Limits::default();

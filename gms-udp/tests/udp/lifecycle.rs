@@ -8,7 +8,7 @@ use gms_udp::{BindError, Protocol, UdpTransport};
 
 use crate::support::*;
 
-#[tokio::test]
+#[gms_lab::test]
 async fn one_port_number_serves_both_protocols() {
     let transport = open().await;
     let endpoint = transport.endpoint();
@@ -18,7 +18,7 @@ async fn one_port_number_serves_both_protocols() {
     works(&transport).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn dropping_the_work_that_was_handed_over_closes_the_transport() {
     let transport = open().await;
     drop(transport.hand_over_io().unwrap());
@@ -26,14 +26,14 @@ async fn dropping_the_work_that_was_handed_over_closes_the_transport() {
     transport.close().await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn the_advertised_endpoint_is_shown_instead_of_the_bound_one() {
     let advertised = Endpoint::single("192.0.2.1:7790".parse().unwrap());
     let transport = UdpTransport::builder().advertise(advertised).bind("127.0.0.1:0").await.unwrap();
     assert_eq!(transport.endpoint(), advertised);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_port_in_use_is_named_with_its_protocol_and_what_to_do() {
     let first = open().await;
     let taken = addr(&first);
@@ -47,7 +47,7 @@ async fn a_port_in_use_is_named_with_its_protocol_and_what_to_do() {
     assert_eq!(error, BindError::InUse { addr: taken, protocol: Protocol::Tcp });
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn other_addresses_that_can_not_be_bound_are_explained() {
     for text in ["localhost:7790", "127.0.0.1", "7790", ""] {
         let error = UdpTransport::bind(text).await.unwrap_err();
@@ -58,7 +58,7 @@ async fn other_addresses_that_can_not_be_bound_are_explained() {
     assert_eq!(error, BindError::NotHere { addr: "192.0.2.1:0".parse().unwrap() });
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn closing_ends_every_pending_call_and_frees_the_port() {
     let transport = Arc::new(open().await);
     let endpoint = addr(&*transport);
@@ -101,7 +101,7 @@ async fn closing_ends_every_pending_call_and_frees_the_port() {
     works(&UdpTransport::bind(&endpoint.to_string()).await.unwrap()).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn dropping_frees_the_port_and_closes_connections() {
     let one = open().await;
     for _ in 0..20 {
@@ -115,7 +115,7 @@ async fn dropping_frees_the_port_and_closes_connections() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn an_address_that_becomes_free_within_a_moment_is_taken() {
     let first = UdpTransport::bind("127.0.0.1:0").await.unwrap();
     let addr = first.endpoint().addr.to_string();

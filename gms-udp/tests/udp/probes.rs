@@ -25,7 +25,7 @@ async fn probe_raw<F: Future<Output = TcpStream>>(serve: impl FnOnce(TcpStream) 
 }
 
 //= docs/protocol.md#fd-22
-#[tokio::test]
+#[gms_lab::test]
 async fn a_check_is_answered_by_the_reader_and_by_nobody_else() {
     let (one, two) = (open().await, open().await);
     let first = one.probe(addr(&two), "who?".into(), LONG);
@@ -49,7 +49,7 @@ async fn a_check_is_answered_by_the_reader_and_by_nobody_else() {
 }
 
 //= docs/protocol.md#fd-21
-#[tokio::test]
+#[gms_lab::test]
 async fn a_probe_of_nobody_is_refused() {
     let (transport, nobody) = (open().await, nobody());
     assert_eq!(in_time(transport.probe(nobody, "who?".into(), LONG)).await, ProbeReply::Refused);
@@ -57,7 +57,7 @@ async fn a_probe_of_nobody_is_refused() {
     assert_eq!(in_time(transport.probe(v6, "who?".into(), LONG)).await, ProbeReply::Refused);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_connection_that_is_accepted_and_closed_is_a_reset_and_no_refusal() {
     let closed = probe_raw(|mut stream| async {
         stream.shutdown().await.unwrap();
@@ -72,7 +72,7 @@ async fn a_connection_that_is_accepted_and_closed_is_a_reset_and_no_refusal() {
     assert_eq!(closed_midway.await, ProbeReply::Reset);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_connection_that_is_reset_is_a_reset() {
     let transport = open().await;
     let (listener, raw_addr) = raw_listener().await;
@@ -87,7 +87,7 @@ async fn a_connection_that_is_reset_is_a_reset() {
 }
 
 //= docs/protocol.md#fd-22
-#[tokio::test]
+#[gms_lab::test]
 async fn a_connection_that_is_accepted_and_not_answered_times_out_and_is_closed() {
     let transport = open().await;
     let (listener, raw_addr) = raw_listener().await;
@@ -98,7 +98,7 @@ async fn a_connection_that_is_accepted_and_not_answered_times_out_and_is_closed(
     assert!(b"C\0\0\0\x04who?".starts_with(&question), "{question:?}");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn an_answer_may_come_one_byte_at_a_time() {
     let reply = probe_raw(|mut stream| async {
         stream.set_nodelay(true).unwrap();
@@ -111,7 +111,7 @@ async fn an_answer_may_come_one_byte_at_a_time() {
     assert_eq!(reply.await, ProbeReply::Answer("answer".into()));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn anything_but_one_framed_answer_is_garbage() {
     let mut two = framed(b"answer");
     two.extend(framed(b"another"));
@@ -131,7 +131,7 @@ async fn anything_but_one_framed_answer_is_garbage() {
     assert_eq!(reply.await, ProbeReply::Answer(longest.clone().into()));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn giving_up_on_a_probe_closes_its_connection() {
     let transport = open().await;
     let (listener, raw_addr) = raw_listener().await;
@@ -145,7 +145,7 @@ async fn giving_up_on_a_probe_closes_its_connection() {
     assert_eq!(read_to_end(&mut stream).await, b"");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_question_out_of_bounds_is_a_local_fault() {
     let (one, two) = (open().await, open().await);
     for question in [vec![], vec![1; CHECK_BYTES_MAX + 1]] {
@@ -154,7 +154,7 @@ async fn a_question_out_of_bounds_is_a_local_fault() {
 }
 
 //= docs/protocol.md#wr-4
-#[tokio::test]
+#[gms_lab::test]
 async fn a_check_that_nobody_answers_is_closed_in_its_time() {
     let two = open_with(|limits| limits.unanswered_check = SHORT).await;
     let one = open().await;
@@ -162,7 +162,7 @@ async fn a_check_that_nobody_answers_is_closed_in_its_time() {
     assert_eq!(two.stats().connections_cut, 1);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_malformed_check_is_cut_and_not_delivered() {
     let transport = open().await;
     let mut trailing = framed(b"who?");

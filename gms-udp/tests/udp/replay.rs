@@ -136,7 +136,7 @@ async fn news(events: &mut EventStream) -> Vec<Event> {
 }
 
 //= docs/protocol.md#wr-3
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[gms_lab::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recorded_traffic_changes_counters_only() {
     let keys = new_key();
     let (tap, own) = Tap::open().await;
@@ -184,7 +184,7 @@ async fn recorded_traffic_changes_counters_only() {
 }
 
 //= docs/protocol.md#wr-3
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[gms_lab::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_clusters_never_change_a_member() {
     let keys = new_key();
     let transport = open(&keys).await;

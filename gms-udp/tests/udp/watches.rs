@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt;
 use crate::support::*;
 
 /// What the process to be killed runs: a transport that says where it is, and waits.
-#[tokio::test]
+#[gms_lab::test]
 async fn the_victim_of_another_test() {
     if victim::word().is_some() {
         victim::serve(&open().await).await;
@@ -32,7 +32,7 @@ async fn held(watch: &mut (impl Future<Output = WatchEnd> + Unpin), transport: &
 }
 
 //= docs/protocol.md#fd-29
-#[tokio::test]
+#[gms_lab::test]
 async fn a_killed_process_breaks_the_watch() {
     let victim = Victim::start("watches::the_victim_of_another_test", "serve");
     let watcher = open().await;
@@ -52,7 +52,7 @@ async fn a_killed_process_breaks_the_watch() {
 
 //= docs/protocol.md#fd-30
 #[cfg(target_os = "linux")]
-#[tokio::test]
+#[gms_lab::test]
 async fn a_datagram_to_a_killed_process_is_reported_as_unreachable() {
     let victim = Victim::start("watches::the_victim_of_another_test", "serve");
     // First, or it might draw the victim's port.
@@ -64,7 +64,7 @@ async fn a_datagram_to_a_killed_process_is_reported_as_unreachable() {
 }
 
 //= docs/protocol.md#fd-29
-#[tokio::test]
+#[gms_lab::test]
 async fn a_transport_that_is_closed_in_order_says_goodbye() {
     let (watcher, watched) = (open().await, open().await);
     let mut watch = Box::pin(watcher.watch(addr(&watched)));
@@ -75,13 +75,13 @@ async fn a_transport_that_is_closed_in_order_says_goodbye() {
     assert_eq!(in_time(watch).await, WatchEnd::Goodbye);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_watch_of_nobody_is_refused() {
     let (watcher, nobody) = (open().await, nobody());
     assert_eq!(in_time(watcher.watch(nobody)).await, WatchEnd::Refused);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_watch_that_is_not_taken_in_time_fails_and_breaks_nothing() {
     let watcher = open_with(|limits| limits.connect = SHORT).await;
     // Whoever listens and never accepts, with a queue that is full: the kernel takes no more.
@@ -97,7 +97,7 @@ async fn a_watch_that_is_not_taken_in_time_fails_and_breaks_nothing() {
     assert_eq!(end, WatchEnd::Failed);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn closing_resetting_and_babble_break_a_watch_and_only_the_goodbye_is_one() {
     for (said, expected) in [
         (&b""[..], WatchEnd::Broken),
@@ -117,7 +117,7 @@ async fn closing_resetting_and_babble_break_a_watch_and_only_the_goodbye_is_one(
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_dropped_watch_is_closed() {
     let watcher = open().await;
     let (listener, raw_addr) = raw_listener().await;
@@ -130,7 +130,7 @@ async fn a_dropped_watch_is_closed() {
     assert!(b"W".starts_with(&read_to_end(&mut stream).await));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_held_watch_outlives_every_limit_of_idle_connections() {
     // On a busy machine, the watch must still get through within it.
     let limit = SHORT * 10;
@@ -146,7 +146,7 @@ async fn a_held_watch_outlives_every_limit_of_idle_connections() {
     assert_eq!(in_time(watch).await, WatchEnd::Goodbye);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn watches_make_room_for_those_who_have_something_to_say() {
     let watched = open_with(|limits| limits.incoming_per_source = 2).await;
     let watcher = open().await;
@@ -160,7 +160,7 @@ async fn watches_make_room_for_those_who_have_something_to_say() {
     assert_eq!(in_time(watch).await, WatchEnd::Broken);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn whoever_watches_and_talks_is_cut_off() {
     let watched = open().await;
     let mut stream = tokio::net::TcpStream::connect(addr(&watched)).await.unwrap();
@@ -169,7 +169,7 @@ async fn whoever_watches_and_talks_is_cut_off() {
     works(&watched).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_listener_of_another_kind_breaks_the_watch_or_holds_it() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let watcher = open().await;

@@ -84,6 +84,7 @@ fn a_service_is_left_on_one_host() {
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 //= docs/protocol.md#ro-17
 fn clients_of_one_member_count_by_their_hosts() {
     // On loopback, the names of hosts don't count.
@@ -93,10 +94,7 @@ fn clients_of_one_member_count_by_their_hosts() {
         command.arg(gms(&[]).get_program());
         command
     };
-    if !in_namespaces("").output().is_ok_and(|output| output.status.success()) {
-        drop(writeln!(std::io::stderr(), "skipped: needs `unshare`, `ip` and user namespaces"));
-        return;
-    }
+    gms_lab::require(&["unshare", "-rn", "ip", "link"]);
     let script = r#"export GMS_AT=127.0.0.1:7781
         says() { until "$0" $1 2>&1 | grep -q "$2"; do sleep 0.1; done; }
         lead() { unshare -u sh -c 'hostname $1; exec "$0" lead web --at $GMS_AT -- sleep 300' "$0" $1 & }
@@ -111,7 +109,7 @@ fn clients_of_one_member_count_by_their_hosts() {
     assert!(output.status.code() == Some(2) && said.contains("the cluster would stop"), "{output:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn a_failing_standby_is_repaired() {
     let seed = seed("seed", &[]);
     let _owner = host("h1", &seed);

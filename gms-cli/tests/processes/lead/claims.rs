@@ -108,10 +108,9 @@ fn can_prove() -> bool {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn proof_needs_the_process_and_its_connection_gone() {
-    if !works(&["python3", "-c", "from socket import send_fds"], "the test of proofs") {
-        return;
-    }
+    gms_lab::require(&["python3", "-c", "from socket import send_fds"]);
     let host = Host::start();
     let ways = ["{}, os.pidfd_open(os.getpid())"].into_iter().chain(can_prove().then_some("me"));
     let cases = ways.flat_map(|way| [(way, "s.close()", false), (way, "os.fork()", true)]);
@@ -137,10 +136,9 @@ fn proof_needs_the_process_and_its_connection_gone() {
 
 //= docs/protocol.md#cl-4
 #[test]
+#[ignore = "needs Python"]
 fn a_proof_must_be_of_the_process_that_connected() {
-    if !works(&["python3", "-c", "from socket import send_fds"], "the test of proofs") {
-        return;
-    }
+    gms_lab::require(&["python3", "-c", "from socket import send_fds"]);
     let attached = r#"
 check("attached", me, 0)
 check("attached", me, os.pidfd_open(os.getppid()))
@@ -159,12 +157,12 @@ check("proxy", {**me, "pid_namespace": "pid:[1]"})
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_name_counts_only_where_the_member_can_check_it() {
     const CONTAINER: &str = "unshare --pid --kill-child --mount-proc";
     const USER: &str = "setpriv --reuid=65533 --inh-caps=+dac_override --ambient-caps=+dac_override";
-    if !can_prove() || !works(&["sh", "-c", &format!("{CONTAINER} {USER} true")], "proofs from containers") {
-        return;
-    }
+    assert!(can_prove(), "needs Linux 6.5");
+    gms_lab::require(&["sh", "-c", &format!("{CONTAINER} {USER} true")]);
     let host = Host::start();
     let _members = [("user", USER), ("container", CONTAINER)].map(|(name, start)| {
         let member = host.spawn(&format!("{start} gms run --bind 127.0.0.1:0 --http off --socket {name}"));

@@ -24,11 +24,9 @@ impl Drop for Image<'_> {
 }
 
 #[test]
+#[ignore = "needs a Docker engine"]
 fn a_container_stops_before_the_next_owner() {
-    let has_docker = || Command::new("docker").arg("version").output().is_ok_and(|it| it.status.success());
-    if !gms_lab::may_run("GMS_DOCKER", || (!has_docker()).then(|| "needs a Docker engine".into())) {
-        return;
-    }
+    gms_lab::require(&["docker", "version"]);
     let host = Host::start();
     let image = Image(&host, format!("gms-test-{}", std::process::id()));
     host.expect(&format!("{FILES}; tar -cC root . | docker import - {}", image.1), 0, "");

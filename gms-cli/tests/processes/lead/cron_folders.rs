@@ -111,10 +111,9 @@ fn check_warns_of_what_was_not_meant() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn root_distrusts_the_files_of_other_users() {
-    if !works(&["setpriv", "--reuid=65534", "true"], "files of another user") {
-        return;
-    }
+    gms_lab::require(&["setpriv", "--reuid=65534", "true"]);
     let host = Host::start();
     ["b", "d/c"].iter().for_each(|file| write(&host, file, "@daily true"));
     host.expect("chown 65534 b d/c", 0, "");
@@ -124,10 +123,9 @@ fn root_distrusts_the_files_of_other_users() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn the_log_has_the_complaints_of_hooks() {
-    if !works(&["setpriv", "--reuid=65534", "true"], "hooks of another user") {
-        return;
-    }
+    gms_lab::require(&["setpriv", "--reuid=65534", "true"]);
     let host = Host::start();
     let hook = "echo $GMS_EVENT $A $(id -un) >&2; false";
     host.expect(&format!("printf '#!/bin/sh\\n{hook}' > sendmail; chmod 755 . sendmail"), 0, "");

@@ -35,17 +35,15 @@ fn send(processes: &[Pid], signal: Signal) {
     processes.iter().for_each(|process| _ = send_signal(*process, signal));
 }
 
-/// Freezes these processes with cgroup v2, if this test may.
-fn freeze(processes: &[Pid]) -> Option<Cgroup> {
-    let Some(cgroup) = delegated_cgroup() else {
-        say("skipped a test with the freezer, because no cgroup can be made here");
-        return None;
-    };
+/// Freezes these processes with cgroup v2.
+fn freeze(processes: &[Pid]) -> Cgroup {
+    gms_lab::stalls::expect_pauses();
+    let cgroup = delegated_cgroup().expect("a cgroup can be made here");
     processes
         .iter()
         .for_each(|pid| fs::write(cgroup.0.path().join("cgroup.procs"), pid.to_string()).unwrap());
     fs::write(cgroup.0.path().join("cgroup.freeze"), "1").unwrap();
-    Some(cgroup)
+    cgroup
 }
 
 fn expect_return(host: &Host, job: &Guard) {
@@ -69,12 +67,13 @@ fn a_stopped_program_never_wakes_up() {
 }
 
 #[test]
+#[ignore = "needs root and cgroup v2"]
 fn a_frozen_cgroup_never_wakes_its_program() {
     both_ways(|host, lead| {
         let job = host.spawn(&format!("{} --exit -- {WITH_STRAY}", lead("b")));
         let workers = workers(host, &job, 0);
         let all = [&line(&job)[..], &workers].concat();
-        let Some(cgroup) = freeze(&all) else { return };
+        let cgroup = freeze(&all);
         all[1..].iter().copied().for_each(expect_end);
         fs::write(cgroup.0.path().join("cgroup.freeze"), "0").unwrap();
         expect_return(host, &job);
@@ -110,17 +109,17 @@ fn the_program_dies_with_all_of_gms() {
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_pid_namespace_dies_with_the_program() {
     let unshare = "unshare --map-current-user --pid --kill-child";
-    if works(&["sh", "-c", &format!("{unshare} true")], "the test with a PID namespace") {
-        let host = Host::start();
-        let job = host.spawn(&format!(r#"gms lock x -- {unshare} setsid sh -c "$WORK""#));
-        host.program(0);
-        let line = line(&job);
-        let init = children(children(line[2])[0])[0];
-        send(&line, Signal::STOP);
-        expect_end(init);
-    }
+    gms_lab::require(&["sh", "-c", &format!("{unshare} true")]);
+    let host = Host::start();
+    let job = host.spawn(&format!(r#"gms lock x -- {unshare} setsid sh -c "$WORK""#));
+    host.program(0);
+    let line = line(&job);
+    let init = children(children(line[2])[0])[0];
+    send(&line, Signal::STOP);
+    expect_end(init);
 }
 
 #[test]
@@ -137,6 +136,7 @@ fn a_stopped_guardian_ends_no_turn() {
 }
 
 #[test]
+#[ignore = "needs root and cgroup v2"]
 fn a_frozen_guardian_ends_no_turn() {
     std::thread::scope(|scope| {
         for victim in [1, 2] {
@@ -144,7 +144,7 @@ fn a_frozen_guardian_ends_no_turn() {
                 let host = Host::start();
                 let mut job = host.spawn(r#"gms lead x --at $GMS_AT --exit -- sh -c "$WORK; exit 7""#);
                 let (_, guardian) = (host.program(0), line(&job)[victim]);
-                let Some(_cgroup) = freeze(&[guardian]) else { return };
+                let _cgroup = freeze(&[guardian]);
                 expect_end(guardian);
                 // The other guardian reports the end, so the program has outlived its victim.
                 host.expect("gms lock -n other true; rm go", 0, "");
@@ -156,10 +156,11 @@ fn a_frozen_guardian_ends_no_turn() {
 }
 
 #[test]
+#[ignore = "needs root and cgroup v2"]
 fn the_member_stands_in_without_timers() {
     let scene = Scene::start("2s", &["prlimit", "--sigpending=0"], &["--exit", "--", "sh", "-c", WORK]);
     let (program, _) = scene.program(0);
-    let Some(_cgroup) = freeze(&scene.line()[1..]) else { return };
+    let _cgroup = freeze(&scene.line()[1..]);
     scene.cut();
     expect_end(program);
     scene.heal();
@@ -175,10 +176,9 @@ fn the_doctor_says_what_the_kernel_enforces() {
 }
 
 #[test]
+#[ignore = "needs the program script"]
 fn the_callers_group_is_spared() {
-    if !works(&["script", "-qec", "true", "/dev/null"], "the test with a terminal") {
-        return;
-    }
+    gms_lab::require(&["script", "-qec", "true", "/dev/null"]);
     let host = Host::start();
     let program = r#"sh -c "sh -c \"\$WORK\" & wait""#;
     let caller = format!("gms lock x -- {program} & echo $! > pid; wait; echo spared");

@@ -42,12 +42,11 @@ fn a_cut_does_not_trigger_exit() {
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn the_kernel_need_not_list_children() {
     let unshare = ["unshare", "--map-root-user", "--mount"];
     let try_to_hide = ["sh", "-c", "mount -t tmpfs none /proc/$$/task"];
-    if !works(&[unshare, try_to_hide].concat(), "the test without lists of children") {
-        return;
-    }
+    gms_lab::require(&[unshare, try_to_hide].concat());
     // It hides the lists of itself, both guardians and the member. Its worker leaves the process group.
     let hide = "p=$$; for _ in 1 2 3 4; do mount -t tmpfs none /proc/$p/task || exit; read _ _ _ p _ < /proc/$p/stat; done";
     let program = format!("trap '' TERM; {hide}; setsid sh -c '{WORK}' & wait");

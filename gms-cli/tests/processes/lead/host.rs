@@ -85,7 +85,7 @@ impl Files for Host {
 impl Drop for Host {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            super::scene::say(&self.read("log"));
+            self.show_log("log");
         }
     }
 }

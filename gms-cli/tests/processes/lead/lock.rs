@@ -162,10 +162,9 @@ fn signals_reach_the_whole_program() {
 }
 
 #[test]
+#[ignore = "needs the program script"]
 fn the_program_has_the_terminal() {
-    if !works(&["script", "-qec", "true", "/dev/null"], "the test with a terminal") {
-        return;
-    }
+    gms_lab::require(&["script", "-qec", "true", "/dev/null"]);
     let host = Host::start();
     let program =
         r#"trap 'echo INT >> got' INT; read line < /dev/tty; echo $line >> got; eval "$WORK"; exit 7"#;

@@ -7,13 +7,13 @@ use super::scene::works;
 fn with_own_mounts(host: &Host, script: &str, text: &str) {
     let mounts = "mount -t tmpfs none /run; mkdir /run/gms; touch /run/hosts; echo 'hosts: files' > /run/nss
         mount --bind /run/hosts /etc/hosts; mount --bind /run/nss /etc/nsswitch.conf";
-    if works(&["unshare", "-rm", "sh", "-ec", mounts], "a test with its own mounts") {
-        std::fs::write(host.dir.path().join("script"), format!("{mounts}\n{script}")).unwrap();
-        host.expect("unshare -rm sh -e script", 0, text);
-    }
+    gms_lab::require(&["unshare", "-rm", "sh", "-ec", mounts]);
+    std::fs::write(host.dir.path().join("script"), format!("{mounts}\n{script}")).unwrap();
+    host.expect("unshare -rm sh -e script", 0, text);
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_claim_keeps_its_member_when_the_name_is_lost() {
     let host = Host::start();
     let at = host.member.http.replace("127.0.0.1", "a.localhost");
@@ -27,6 +27,7 @@ fn a_claim_keeps_its_member_when_the_name_is_lost() {
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_refused_write_goes_to_the_socket_of_the_same_member() {
     let host = Host::start();
     host.expect("echo word > secret; echo wrong > wrong", 0, "");

@@ -44,10 +44,9 @@ fn is_locked(process: Pid) -> bool {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn only_the_member_and_guardians_are_raised() {
-    if !works(&["chrt", "--rr", "10", "true"], "the test of real-time priority") {
-        return;
-    }
+    gms_lab::require(&["chrt", "--rr", "10", "true"]);
     for (transport, own_thread) in [("udp", None), ("quic", Some("gms-quic 7"))] {
         let scene = start(transport, &[], &[]);
         let ([member, outer, inner], (program, _)) = (scene.line(), scene.program(0));
@@ -71,12 +70,12 @@ fn an_explicit_setting_wins_over_the_profile() {
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_refusal_is_a_warning_with_a_remedy() {
     // Capabilities in a new user namespace lift neither limit.
     let limited = ["prlimit", "--rtprio=0", "--memlock=65536", "unshare", "--map-root-user"];
-    if works(&[&limited[..], &["true"]].concat(), "the test without real-time priority") {
-        let scene = start("udp", &limited, &["--realtime"]);
-        scene.wait_for("m0", "LimitRTPRIO=10");
-        scene.wait_for("m0", "LimitMEMLOCK=infinity");
-    }
+    gms_lab::require(&[&limited[..], &["true"]].concat());
+    let scene = start("udp", &limited, &["--realtime"]);
+    scene.wait_for("m0", "LimitRTPRIO=10");
+    scene.wait_for("m0", "LimitMEMLOCK=infinity");
 }

@@ -88,6 +88,13 @@ pub(super) trait Files {
         fs::read_to_string(self.dir().join(file)).unwrap_or_default()
     }
 
+    /// Prints a log after a failure, and checks it for a stall of the machine.
+    fn show_log(&self, file: &str) {
+        let log = self.read(file);
+        gms_lab::stalls::scan(&log);
+        say(&format!("{file}:\n{log}"));
+    }
+
     fn wait_for(&self, file: &str, text: &str) {
         wait_until(&format!("{file} says {text:?}"), || self.read(file).contains(text));
     }
@@ -110,7 +117,7 @@ impl Files for Scene {
 impl Drop for Scene {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            (0..self.members.len()).for_each(|n| say(&format!("m{n}:\n{}", self.read(&format!("m{n}")))));
+            (0..self.members.len()).for_each(|n| self.show_log(&format!("m{n}")));
         }
     }
 }
@@ -119,7 +126,7 @@ pub(super) fn expect_end(program: Pid) {
     wait_until("the program has ended", || !is_running(program));
 }
 
-/// Whether this command works here. If not, it says what is skipped.
+/// Whether this command works here. If not, it says which part of a test is skipped.
 pub(crate) fn works(words: &[&str], needed_for: &str) -> bool {
     let works = Command::new("env").args(words).output().is_ok_and(|output| output.status.success());
     if !works {

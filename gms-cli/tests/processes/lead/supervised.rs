@@ -80,10 +80,9 @@ fn a_member_keeps_sighup_to_itself() {
 }
 
 #[test]
+#[ignore = "needs the program script"]
 fn a_member_shares_the_terminal_in_the_foreground() {
-    if !works(&["script", "-qec", "true", "/dev/null"], "the test with a terminal") {
-        return;
-    }
+    gms_lab::require(&["script", "-qec", "true", "/dev/null"]);
     let host = Host::start();
     let [behind, ahead] = ["b", "c"].map(|name| host.lead_as_member(name) + " --exit -- head -n 1");
     let mut terminal =

@@ -19,15 +19,14 @@ const AS_USER: [&str; 4] = [
 ];
 const PROGRAM: [&str; 6] = ["--", "setpriv", "--reuid=65534", "sh", "-c", WORK];
 
-fn has_users() -> bool {
-    works(&[&AS_USER[..], &["true"]].concat(), "a test with two users")
+fn require_users() {
+    gms_lab::require(&[&AS_USER[..], &["true"]].concat());
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_program_out_of_reach_is_reported() {
-    if !has_users() {
-        return;
-    }
+    require_users();
     let scene = Scene::start("2s", &AS_USER, &PROGRAM);
     let (program, _) = scene.program(0);
     scene.wait_for("m0", &format!("gms may not kill process {program}"));
@@ -38,10 +37,10 @@ fn a_program_out_of_reach_is_reported() {
 }
 
 #[test]
+#[ignore = "needs root and cgroup v2"]
 fn a_delegated_cgroup_kills_another_users_program() {
-    let Some(cgroup) = has_users().then(delegated_cgroup).flatten() else {
-        return say("skipped the test with a delegated cgroup, because none can be made here");
-    };
+    require_users();
+    let cgroup = delegated_cgroup().expect("a cgroup can be made here");
     let enter =
         ["sh", "-c", r#"echo $$ > "$0/cgroup.procs" && exec "$@""#, cgroup.0.path().to_str().unwrap()];
     let scene = Scene::start("2s", &[enter, AS_USER].concat(), &PROGRAM);

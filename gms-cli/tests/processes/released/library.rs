@@ -26,7 +26,7 @@ use gms_quic::QuicTransport;
 
 use super::until;
 
-#[tokio::test(flavor = "multi_thread")]
+#[gms_lab::test(flavor = "multi_thread")]
 async fn deprecated_methods_work_as_before() {
     for (timeout, expected_ms) in [(None, 1000), (Some(Duration::from_millis(500)), 500)] {
         let timing = TimingOverrides { member_timeout: timeout, ..TimingOverrides::default() };

@@ -22,7 +22,7 @@ async fn billing(gms: Gms, database: UnboundedSender<(SocketAddr, Token)>) -> Re
         .await
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn billing_survives_a_partition() -> Result<(), Box<dyn Error>> {
     let network = MemoryNetwork::new();
     let (database, mut writes) = unbounded_channel();
