@@ -13,16 +13,17 @@ gms=$target/debug/gms
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/gms-ci
 only=$(IFS='|' && echo "$*")
 tally=$(mktemp -d)
-touch "$tally"/{ran,absent}
+touch "$tally"/{ran,absent,prepared}
 mkdir -p "$tally/bin" "$cache"
 PATH=$tally/bin:$PATH
 # Steps that run beside a failed one get their time to end, and to take their namespaces and containers down.
 trap 'touch "$tally/failed"; wait; rm -rf "$tally"' EXIT
 
-# wanted NAME: whether the patterns choose this step. Any step may need what is installed, fetched or compiled.
-wanted() {
-    [[ -z $only || $1 =~ ^(install|fetch|compile) || $1 =~ $only ]]
-}
+# prepares NAME: whether this step only makes something that other steps need.
+prepares() { [[ $1 =~ ^(install|fetch|compile) ]]; }
+
+# wanted NAME: whether this step runs under the patterns.
+wanted() { prepares "$1" || [[ -z $only || $1 =~ $only ]]; }
 
 # step LIMIT NAME COMMAND…: runs the command, at most for LIMIT (as timeout takes it). Its output is in $log and
 # $log.errors. Returns false if the step is not wanted.
@@ -43,6 +44,8 @@ step() {
     tests=$(awk '/^test result: ok\./ {n += $4} /^[0-9]+ passed, 0 failed$/ {n += $1} END {print n + 0}' "$log")
     printf 'ok   %-48s %4d s%s\n' "$name" $((SECONDS - begun)) "$([ "$tests" -eq 0 ] || echo "   $tests tests")"
     echo "$tests" >>"$tally/ran"
+    ! prepares "$name" || echo $((SECONDS - begun)) >>"$tally/prepared"
+    sed -n 's/^repeating /--   &/p' "$log.errors"
     sed -n -E '/^skipped[: ]|^test .* \.\.\. ignored/p' "$log" "$log.errors" | judge_skips "$name" ||
         fail "$name skipped something that .ci/skips does not list"
 }
@@ -106,11 +109,19 @@ compile() {
 test_step() {
     local limit=$1 name=$2 crate=${3%/*} program variables=()
     wanted "$name" || return 0
-    program=$(realpath -e "$(sed -n "s|.*Executable tests/.*(\(.*/${3#*/}-[0-9a-f]*\))\$|\1|p" "$tally/programs")")
+    program=$(realpath -e "$(sed -n "s|.*Executable .*(\(.*/${3#*/}-[0-9a-f]*\))\$|\1|p" "$tally/programs")")
     shift 3
     while [ "$1" != -- ]; do variables+=("$1") && shift; done
     step "$limit" "$name" env -C "$crate" "${variables[@]}" "$program" "${@:2}"
     grep -q '^test result: ok\. [1-9]' "$log" || fail "$name ran no test"
+}
+
+# nemesis_step NAME JUDGED ARGUMENT…: a run that judged nothing under the heading JUDGED proves nothing.
+nemesis_step() {
+    step 20m "$1" "$target/debug/gms-bench" nemesis "${@:3}" || return 0
+    # The summary says what was never drawn, and what was not judged.
+    sed -n '/^Seed /,$s/^/     /p' "$log"
+    grep -A1 "^$2" "$log" | grep '^ *[1-9][0-9]* held' >/dev/null || fail "$1: nothing held under '$2'"
 }
 
 is_root() { [ "$(id -u)" -eq 0 ]; }

@@ -2,6 +2,7 @@
 # Fuzzes with coverage guidance on stable Rust: what `cargo fuzz run --sanitizer none TARGET` does, without cargo-fuzz.
 #
 #   scripts/fuzz.sh SECONDS [TARGET...]         each target for that long, one process
+#   scripts/fuzz.sh build [TARGET...]           only compiles them
 #   scripts/fuzz.sh minimise [TARGET...]        adds to the committed corpora what the runs found, as little as does
 #   scripts/fuzz.sh FILE TARGET                 runs one input, say one that a run has left behind
 #   scripts/fuzz.sh coverage [TARGET...]        replays the corpora, and says how much of each parser they reach
@@ -66,6 +67,7 @@ for target in "${targets[@]}"; do
     found=$folder/found/$target
     mkdir -p "$found"
     case $what in
+        build) ;;
         minimise)
             small=$(mktemp -d)
             # The seeds come first: what they cover needs no other input.
@@ -80,7 +82,8 @@ for target in "${targets[@]}"; do
         *)
             echo "== $target for $what s"
             fuzzer "$target" -max_total_time="$what" -print_final_stats=1 -verbosity="${FUZZ_VERBOSITY:-1}" \
-                ${FUZZ_RUNS:+-runs="$FUZZ_RUNS"} ${FUZZ_SEED:+-seed="$FUZZ_SEED"} "$found" "$corpora/$target"
+                ${FUZZ_RUNS:+-runs="$FUZZ_RUNS"} ${FUZZ_SEED:+-seed="$FUZZ_SEED"} "$found" "$corpora/$target" ||
+                { echo "repeat it with: $0 $(ls -t "$folder"/failed/* | head -1) $target" && exit 1; }
             ;;
     esac
 done

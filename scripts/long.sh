@@ -1,132 +1,163 @@
 #!/usr/bin/env bash
-# The checks that take too long for .ci/run. CI runs them once a week; run them before a release too, as root. Those
-# against releases need the git history.
+# The checks that take too long for .ci/run. Run them as root before a release. Those against releases need the git
+# history.
 #
-#   scripts/long.sh               every step
-#   scripts/long.sh PATTERN…      the steps whose names match, such as `scripts/long.sh '^releases'`
+#   scripts/long.sh                   every part, the cheapest first
+#   scripts/long.sh PART…             these parts, such as `scripts/long.sh fuzz sweeps`
+#   scripts/long.sh 'PART: STEP'      the steps whose names start like this
 #
-# Each name begins with one of the PARTS, which GitHub runs as parallel jobs.
+# A failure ends only its part. A part that has passed on the same files is skipped: remove target/long to repeat it.
+# BUDGET is the number of seconds for which fuzz, sweeps and nemesis each search, from new random seeds.
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
-. .ci/steps.sh
-. .ci/packages.sh
 
-PARTS="releases artifacts nemesis sweeps models fuzz peers builds"
+PARTS="builds peers api fuzz nemesis sweeps artifacts releases models"
+budget=${BUDGET:-300}
+[[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
+    { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
+# A failed step prints its command, and so this seed.
+seed=$((SRANDOM % 1000000000 + 1))
 
-# released VERSION: builds that release, and exports its path under the name that the tests know.
+# released VERSION VARIABLE: builds that release, and exports its path under the name that the tests know.
 released() {
     step 40m "compile release $1" scripts/released.sh build "$1"
     export "$2=$(tail -n 1 "$log")"
 }
 
-releases() {
-    if wanted "releases: upgrade and downgrade" || wanted "releases: clients" || wanted "releases: their programs"; then
-        compile
-        released 0.1.1 GMS_RELEASED_0_1_1
-        released 0.1.2 GMS_RELEASED
-        released 0.1.3 GMS_RELEASED_0_1_3
-    fi
-    test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- with_release
-    python_step 30m "releases: clients" \
-        env GMS_TEST_REQUIRE=released GMS_TEST_MOVES=50 scripts/clients.sh "$(python_tools clients)" "$gms"
-    python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
-    step 10m "releases: Go API" scripts/released.sh go
-    step 10m "releases: Java API" scripts/released.sh java
-    ! wanted "releases: Python API" || from_pypi griffe 2.4.1
-    python_step 10m "releases: Python API" scripts/released.sh python
-    ! wanted "releases: Rust API" || from_cargo semver-checks 0.51.0
-    step 60m "releases: Rust API" scripts/released.sh api
-}
-
-# The files that users download, and every test of deploy/tests with their program.
-artifacts() {
-    wanted "artifacts: in containers" || return 0
-    has_docker || { not_here "artifacts: in containers" "needs root and a Docker engine" && return; }
-    released 0.1.3 GMS_RELEASED_0_1_3
-    step 60m "compile the release files" scripts/release.sh "$tally/dist"
-    python_step 60m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$tally/dist" \
-        scripts/deploy.sh "$(python_tools deploy)" "$tally"/dist/gms-*-linux
-}
-
-# The gate plays only a few rounds against a crontab, and none with a release.
-nemesis() {
-    local run=("$target/debug/gms-bench" nemesis --durable-schedules 8 --member-timeout 3s --for 30m)
-    wanted "nemesis: over udp" || wanted "nemesis: over quic" || wanted "nemesis: beside a release" || return 0
-    is_root || { not_here "nemesis: all" "needs root" && return; }
-    compile
-    # The summary says what was never drawn, and what was not judged.
-    play() { step 50m "nemesis: $1" "${run[@]}" "${@:2}" && sed -n '/^Seed /,$s/^/     /p' "$log"; }
-    if wanted "nemesis: beside a release"; then
-        released 0.1.3 GMS_RELEASED_0_1_3
-        beside play "beside a release" --seed 3 --older-gms "$GMS_RELEASED_0_1_3"
-    fi
-    beside play "over udp" --seed 1
-    beside play "over quic" --seed 2 --transport quic
-    together
-}
-
-# Simulations have their own clock, so no load can change their result. Optimising them saves more than it costs.
-sweeps() {
-    local sweep=(env GMS_SWEEP=full "RUST_TEST_THREADS=$(nproc)" "CARGO_TARGET_DIR=$target/sweeps"
-        cargo test -p gms-sim --test sim --profile sweeps --locked)
-    step 180m "sweeps: simulations" "${sweep[@]}"
-    step 180m "sweeps: planted faults" "${sweep[@]}" planted -- --ignored --nocapture
-}
-
-# One model at a time, because each keeps all its states in memory.
-models() {
-    step 240m "models: in full" env GMS_MODEL=full "CARGO_TARGET_DIR=$target/sweeps" \
-        cargo test --locked -p gms-core --features planted --lib --config profile.dev.package.gms-core.opt-level=3 \
-        membership::models -- --nocapture --test-threads 1
-}
-
-# A few seconds of each target. `cargo test` replays the corpora.
-fuzz() {
-    step 5m "fuzz: format" cargo fmt --manifest-path fuzz/Cargo.toml --check
-    step 40m "fuzz: each target" env CARGO_PROFILE_RELEASE_OPT_LEVEL=1 scripts/fuzz.sh 8
-    wanted "fuzz: schemathesis" || return 0
-    unshare --map-root-user --net ip link >/dev/null 2>&1 ||
-        { not_here "fuzz: schemathesis" "needs a network namespace" && return; }
-    compile
-    from_pypi schemathesis 4.32.5
-    python_step 20m "fuzz: schemathesis" env GMS="$gms" scripts/schemathesis.sh
+# What the gate does not compile.
+builds() {
+    step 20m "builds: tests of the core alone" \
+        cargo clippy -p gms-core --no-default-features --tests --locked -- -D warnings
+    step 20m "builds: benchmarks" cargo test --workspace --bench '*' --no-run --locked
 }
 
 # Members of other systems, which `gms-bench compare` builds when it needs them, and another reader of schedules.
 peers() {
     local peers=gms-bench/peers/Cargo.toml
     step 5m "peers: format" cargo fmt --manifest-path "$peers" --check
-    step 40m "peers: lints" env CARGO_TARGET_DIR="$target/peers" \
-        cargo clippy --all-targets --locked --manifest-path "$peers" -- -D warnings
-    wanted "peers: schedules beside cronsim" || return 0
+    step 20m "peers: lints" cargo clippy --all-targets --locked --manifest-path "$peers" --target-dir "$target" -- -D warnings
     compile
-    python_step 10m "peers: schedules beside cronsim" scripts/cronsim.sh "$(python_tools cronsim)" "$gms"
+    python_step 10m "peers: schedules beside cronsim" scripts/cronsim.sh "$(python_tools cronsim)" "$gms" "$seed"
 }
 
-# Each of these compiles the core once more.
-builds() {
-    # The core's tests are a part of those that run with the runtime, so they need only compile.
-    step 30m "builds: core alone" cargo clippy -p gms-core --no-default-features --lib --tests --locked -- -D warnings
-    # What is measured is built with optimisation, but what compiles does so without.
-    step 40m "builds: benchmarks" cargo bench --workspace --no-run --profile dev --locked
+api() {
+    step 10m "api: Go" scripts/released.sh go
+    step 10m "api: Java" scripts/released.sh java
+    from_pypi griffe 2.4.1
+    python_step 10m "api: Python" scripts/released.sh python
+    wanted "api: Rust" || return 0
+    from_cargo semver-checks 0.51.0
+    step 40m "compile the releases' Rust APIs" scripts/released.sh describe
+    step 20m "api: Rust" scripts/released.sh api
 }
 
-step 5m "fetch dependencies" cargo fetch --locked
-install_packages
-# These only compute, in a target folder of their own, while the other parts mostly wait.
-compute() { sweeps; models; true; }
-# A subshell lacks the trap that lets steps beside a failed one end, and take their namespaces down.
-others() (
-    trap wait EXIT
-    for part in $PARTS; do [[ $part =~ sweeps|models ]] || "$part"; done
-    true
+# `cargo test` replays the corpora.
+fuzz() {
+    local fuzz=(env CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_DEBUG=0 "FUZZ_SEED=$seed" scripts/fuzz.sh)
+    step 5m "fuzz: format" cargo fmt --manifest-path fuzz/Cargo.toml --check
+    ! wanted "fuzz: six targets" || step 40m "compile the fuzz targets" "${fuzz[@]}" build
+    step 20m "fuzz: six targets" "${fuzz[@]}" $((budget / 6))
+    wanted "fuzz: schemathesis" || return 0
+    unshare --map-root-user --net ip link >/dev/null 2>&1 ||
+        { not_here "fuzz: schemathesis" "needs a network namespace" && return; }
+    compile
+    from_pypi schemathesis 4.32.5
+    python_step 10m "fuzz: schemathesis" env GMS="$gms" "FUZZ_SEED=$seed" scripts/schemathesis.sh
+}
+
+# Each run has its own namespaces, and mostly waits.
+nemesis() {
+    local service=('An owner within' --for "${budget}s")
+    local crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "${budget}s")
+    is_root || { not_here "nemesis: all" "needs root" && return; }
+    compile
+    released 0.1.3 GMS_RELEASED_0_1_3
+    released 0.1.4 GMS_RELEASED_0_1_4
+    beside nemesis_step "nemesis: a service over udp" "${service[@]}" --seed "$seed"
+    beside nemesis_step "nemesis: a service over quic" "${service[@]}" --seed $((seed + 1)) --transport quic
+    beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
+    beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
+    beside nemesis_step "nemesis: with 0.1.3" "${crontab[@]}" --seed $((seed + 4)) --older-gms "$GMS_RELEASED_0_1_3"
+    beside nemesis_step "nemesis: with 0.1.4" "${crontab[@]}" --seed $((seed + 5)) --older-gms "$GMS_RELEASED_0_1_4"
+    together
+}
+
+sweeps() {
+    local sim=(gms-sim/sim GMS_SWEEP=full "GMS_SWEEP_SECONDS=$budget" "RUST_TEST_THREADS=$(nproc)" -- --include-ignored)
+    compile
+    test_step 20m "sweeps: planted faults" "${sim[@]}" planted::
+    test_step 20m "sweeps: simulations" "${sim[@]}" --skip planted::
+}
+
+# The files that users download, and every test of deploy/tests with their program.
+artifacts() {
+    has_docker || { not_here "artifacts: in containers" "needs root and a Docker engine" && return; }
+    released 0.1.3 GMS_RELEASED_0_1_3
+    released 0.1.4 GMS_RELEASED_0_1_4
+    rm -rf "$target/long/dist"
+    step 60m "compile the release files" scripts/release.sh "$target/long/dist"
+    python_step 20m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$target/long/dist" \
+        scripts/deploy.sh "$(python_tools deploy)" "$target"/long/dist/gms-*-linux
+}
+
+releases() {
+    compile
+    released 0.1.1 GMS_RELEASED_0_1_1
+    released 0.1.2 GMS_RELEASED
+    released 0.1.3 GMS_RELEASED_0_1_3
+    released 0.1.4 GMS_RELEASED_0_1_4
+    test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- --ignored with_release
+    python_step 20m "releases: clients" \
+        env GMS_TEST_REQUIRE=released GMS_TEST_MOVES=50 scripts/clients.sh "$(python_tools clients)" "$gms"
+    python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
+}
+
+# One model at a time, because each keeps all its states in memory.
+models() {
+    compile
+    test_step 20m "models: in full" gms-core/gms_core GMS_MODEL=full -- membership::models --test-threads 1
+}
+
+# run_part NAME: a subshell gives the part its own tally, and keeps its failure from ending the others.
+run_part() (
+    . .ci/steps.sh "^$1"
+    . .ci/packages.sh
+    SECONDS=0
+    step 5m "fetch dependencies" cargo fetch --locked
+    install_packages
+    "${1%%:*}"
+    [ ! -e "$tally/failed" ] || exit 1
+    [ ! -s "$tally/absent" ] || { echo "left out $(paste -sd, "$tally/absent")" >"$result" && exit; }
+    [ "$(wc -l <"$tally/ran")" -gt "$(wc -l <"$tally/prepared")" ] || fail "no step is called '$1'"
+    local prepared=$(($(paste -sd+ "$tally/prepared")))
+    ((SECONDS - prepared <= 20 * 60)) || fail "$1 took $((SECONDS - prepared)) s, which is over 20 minutes"
+    echo "passed in $((SECONDS - prepared)) s, after $prepared s of compiling" >"$result"
 )
-humbly compute &
-computing=$!
-if ! others || [ -e "$tally/failed" ]; then
-    # The report of a failure must not wait for hours.
-    pkill --parent "$computing"
-    exit 1
-fi
-wait "$computing" || exit 1
-conclude
+
+# tree: prints a hash of the files as they are now, committed or not.
+tree() { git ls-files -z --cached --others --exclude-standard | xargs -0 sha256sum 2>&1 | sort | sha256sum | cut -c-16; }
+
+# shellcheck disable=SC2086 # one argument for each part
+[ $# -gt 0 ] || set -- $PARTS
+# The workflow passes patterns, as it does to .ci/run.
+set -- "${@#^}"
+for part; do
+    [[ " $PARTS " == *" ${part%%:*} "* ]] || { echo "there is no part '$part': choose from $PARTS" >&2 && exit 2; }
+done
+git rev-parse HEAD >/dev/null || exit 2
+
+trap 'exit 130' INT
+summary=() code=0
+for part; do
+    result=${CARGO_TARGET_DIR:-target}/long/$(tree)-$budget/$part
+    mkdir -p "${result%/*}"
+    if grep -qs ^passed "$result"; then
+        summary+=("$part: skipped, because these files $(<"$result")")
+    else
+        echo FAILED >"$result"
+        run_part "$part" || code=1
+        summary+=("$part: $(<"$result")")
+    fi
+done
+printf '%s\n' "" "${summary[@]}"
+exit "$code"

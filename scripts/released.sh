@@ -3,6 +3,7 @@
 #
 #   scripts/released.sh build VERSION     builds that release's gms, and prints its path
 #   scripts/released.sh api [VERSION…]    fails if a library crate breaks the API of a release; needs cargo-semver-checks
+#   scripts/released.sh describe          only compiles what that check needs of the releases
 #   scripts/released.sh python            the same for the Python package; needs griffe
 #   scripts/released.sh go                the same for the Go module; needs Go
 #   scripts/released.sh java              the same for the Java library; needs a JDK, and Gson in /usr/share/java
@@ -40,7 +41,7 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
 usage() {
-    echo "usage: $0 build VERSION | api [VERSION…] | python | go | java | clients GMS [FLAG…]" >&2
+    echo "usage: $0 build VERSION | api [VERSION…] | describe | python | go | java | clients GMS [FLAG…]" >&2
     echo "The versions are ${versions[*]}." >&2
     exit 2
 }
@@ -101,6 +102,13 @@ describe() {
         cargo doc --locked --no-deps --lib --features "$features" "${packages[@]}"
     mkdir -p "$1"
     mv "$CARGO_TARGET_DIR"/doc/gms_*.json "$1"
+}
+
+# describe_release VERSION: sets $old to a folder with that release's API.
+describe_release() {
+    # The format of the JSON changes with the compiler.
+    old=$cache/gms-$1/api-$({ rustc --version; declare -f describe; echo "${libraries[*]} $features"; } | cksum | cut -d' ' -f1)
+    once "$old" in_release "$1" describe
 }
 
 # each_with FOLDER COMMAND…: runs the command for each release that has this folder of clients/. Its last argument is
@@ -195,6 +203,7 @@ case ${1:-} in
         once "$cache/gms-$2/gms" in_release "$2" build
         echo "$cache/gms-$2/gms"
         ;;
+    describe) for version in "${versions[@]}"; do describe_release "$version"; done ;;
     api)
         for version in "${@:2}"; do
             [[ -v commits[${version:-none}] ]] || usage
@@ -203,12 +212,9 @@ case ${1:-} in
         new=$CARGO_TARGET_DIR/new
         rm -rf "$new"
         describe "$new"
-        # The format of the JSON changes with the compiler.
-        inputs=$({ rustc --version; declare -f describe; echo "${libraries[*]} $features"; } | cksum | cut -d' ' -f1)
         code=0
         for version in "${versions[@]}"; do
-            old=$cache/gms-$version/api-$inputs
-            once "$old" in_release "$version" describe
+            describe_release "$version"
             for file in "$old"/*.json; do
                 echo "== $(basename "$file" .json) against $version"
                 # Whatever the version numbers allow, only additions may pass.

@@ -27,7 +27,8 @@ start() {
 }
 
 check() {
-    schemathesis --no-color --config-file config.toml run "http://$at/v1/openapi.json" --max-examples "$examples" --seed 1 \
+    schemathesis --no-color --config-file config.toml run "http://$at/v1/openapi.json" --max-examples "$examples" \
+        --seed "${FUZZ_SEED:-1}" \
         --checks not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance \
         --suppress-health-check all "$@"
 }
