@@ -15,6 +15,7 @@ const PAGES: &[&str] = &[
     "README.md",
     "SECURITY.md",
     "docs/geode.md",
+    "docs/glossary.md",
     "docs/guarantees.md",
     "docs/guide/languages.md",
     "docs/guide/cron.md",
@@ -156,4 +157,20 @@ fn every_command_is_documented() {
     let names = command.get_subcommands().filter(|it| !it.is_hide_set()).map(clap::Command::get_name);
     let missing: Vec<&str> = names.filter(|name| !pages.contains(&format!("gms {name}"))).collect();
     assert!(missing.is_empty(), "not in the documentation for users: {missing:?}");
+}
+
+/// Each item under "Speed" links to one generated table, and quotes its times unchanged.
+#[test]
+fn the_readme_quotes_the_measured_times() {
+    const TIME: &str = r"([0-9.]+ m?s)\b";
+    let readme = read("README.md");
+    let speed = readme.split("\n## ").find(|section| section.starts_with("Speed\n")).unwrap();
+    let items: Vec<_> = speed.split("\n- ").skip(1).map(|item| item.replace("\n  ", " ")).collect();
+    assert!(!items.is_empty(), "{speed}");
+    for item in items {
+        let page = found(r"\((docs/benchmarks/\w+\.md)\)", &item).pop_first().expect("a link to a table");
+        let (quoted, measured) = (found(TIME, &item), found(TIME, &read(&page)));
+        assert!(!quoted.is_empty(), "{item}");
+        assert!(quoted.is_subset(&measured), "{page} lacks {:?}", &quoted - &measured);
+    }
 }

@@ -26,8 +26,16 @@ fn page() -> String {
     page += &requests();
     let schemas = &document()["components"]["schemas"];
     page += "\n## Events\n\nEach [event](#event) has `at` and `me`, its name in `event`, and these fields.\n";
+    let mut earlier: Vec<(String, String)> = Vec::new();
     for event in items(&schemas["EventKind"]["oneOf"]) {
-        page += &section(&format!("`{}`", event_name(event).unwrap()), event);
+        let (name, rows) = (event_name(event).unwrap().to_owned(), fields(event));
+        page += &match earlier.iter().find(|(_, same)| *same == rows && !rows.is_empty()) {
+            Some((first, _)) => {
+                format!("\n### `{name}`\n\n{} It has the fields of {}.\n", description(event), link(first))
+            }
+            None => section(&format!("`{name}`"), event),
+        };
+        earlier.push((name, rows));
     }
     page += "\n## Types\n";
     let sections: Vec<_> = entries(schemas).map(|(name, schema)| (name, section(name, schema))).collect();

@@ -115,8 +115,8 @@ pub(crate) enum Misread {
 }
 
 const ABOUT: &str = "\
-GMS runs a job on exactly one host of a cluster, and moves it when that host fails. \
-It also gives every process the same list of who is alive.";
+GMS detects failed processes and hosts, over UDP or QUIC, and gives every member of a cluster \
+the same list of who is alive. Built on that, it runs a job on exactly one host.";
 
 const START: &str = "\
 New here? Run `gms demo`. It needs no setup and takes two seconds.";
@@ -127,10 +127,11 @@ New here? Run `gms demo`. It needs no setup and takes two seconds.
 Examples:
   gms demo
   gms run --name a --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
+  gms members
+  gms status
   gms lead web --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3 -- ./server
   gms cron crontab --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
   gms jobs
-  gms status
 
 Exit codes:
   0    Success
@@ -288,11 +289,11 @@ mod tests;
 /// Each heading with its commands.
 const TASKS: [(&str, &[&str]); 7] = [
     ("Try it", &["demo", "simulate"]),
+    ("Run a cluster", &["run", "members", "status", "top", "view", "events", "wait"]),
+    ("Investigate a failure", &["why", "history", "check", "diagram"]),
+    ("Run jobs on one host", &["lead", "cron", "lock", "jobs", "roles", "drain", "undrain"]),
     ("Set up", &["keygen", "certs", "config", "doctor", "completions", "man"]),
-    ("Run", &["run", "lead", "cron", "lock", "wait"]),
-    ("Watch", &["status", "top", "members", "view", "events"]),
-    ("Investigate", &["why", "history", "check", "diagram"]),
-    ("Manage jobs and members", &["jobs", "roles", "drain", "undrain", "tag", "leave", "suspect", "remove"]),
+    ("Manage members", &["tag", "leave", "suspect", "remove"]),
     ("Manage the cluster", &["seeds", "key", "versions", "recover"]),
 ];
 

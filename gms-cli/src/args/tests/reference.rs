@@ -30,10 +30,14 @@ fn the_reference_is_current() {
     assert!(stored == page, "run this test with GMS_UPDATE_SNAPSHOTS=1; {file} differs: {changed:#?}");
 }
 
-/// The table rows that many commands share. The page has each of them once.
+/// The table rows and blocks that many commands share. The page has each of them once.
 struct Shared {
     member: Vec<String>,
     client: Vec<String>,
+    /// The flags of `gms lead`, many of which `gms cron` has too.
+    job: Vec<String>,
+    /// The signals and exit codes of `gms run`.
+    member_ending: String,
 }
 
 fn page() -> String {
@@ -41,7 +45,12 @@ fn page() -> String {
     root.build();
     let command = |name| root.find_subcommand(name).unwrap();
     let rows = |name| arguments(command(name)).map(row).collect::<Vec<_>>();
-    let mut shared = Shared { member: rows("run"), client: rows("leave") };
+    let mut shared = Shared {
+        member: rows("run"),
+        client: rows("leave"),
+        job: rows("lead"),
+        member_ending: ending(command("run")),
+    };
     shared.client.extend(arguments(command("status")).filter(|arg| arg.get_id() == "json").map(row));
 
     let mut page = String::from(HEAD);
@@ -67,27 +76,42 @@ fn section(parent: &str, command: &Command, shared: &Shared) -> String {
     let about = command.get_long_about().or_else(|| command.get_about()).unwrap();
     let mut text = format!("\n{heading}\n\n{}\n", sentences(&about.to_string()));
     let mut own: Vec<&Arg> = arguments(command).collect();
-    if ["lead", "doctor"].contains(&command.get_name()) {
+    if ["lead", "cron", "doctor"].contains(&command.get_name()) {
         own.retain(|arg| !shared.member.contains(&row(arg)));
         text += "It also takes all flags of [gms run](#gms-run).\n";
     } else {
-        let client = own.extract_if(.., |arg| shared.client.contains(&row(arg)));
-        let client: Vec<_> = client.map(|arg| format!("`--{}`", arg.get_long().unwrap())).collect();
-        if !client.is_empty() {
-            text += &format!("[Client flags](#client-flags): {}.\n", client.join(", "));
-        }
+        text += &name_shared("[Client flags](#client-flags)", &mut own, &shared.client);
+    }
+    if command.get_name() == "cron" {
+        text += &name_shared("As in [gms lead](#gms-lead)", &mut own, &shared.job);
     }
     if !own.is_empty() {
         text += TABLE;
         text.extend(own.into_iter().map(row));
     }
-    text.extend(["The program finds", "Signals", "Exit"].map(|title| closing_block(command, title)));
+    text += &closing_block(command, "The program finds");
+    if command.get_name() != "run" && ending(command) == shared.member_ending {
+        text += "\nIts signals and exit codes are those of [gms run](#gms-run).\n";
+    } else {
+        text += &ending(command);
+    }
     if command.get_name() == "roles" {
         return text + "It has the subcommands of [gms jobs](#gms-jobs).\n";
     }
     let subcommands = command.get_subcommands().filter(|sub| sub.get_name() != "help");
     text.extend(subcommands.map(|sub| section(&format!("#{heading}"), sub, shared)));
     text
+}
+
+/// Removes from `own` the flags that `rows` describe, and returns a line that only names them.
+fn name_shared(label: &str, own: &mut Vec<&Arg>, rows: &[String]) -> String {
+    let shared = own.extract_if(.., |arg| rows.contains(&row(arg)));
+    let names: Vec<_> = shared.map(|arg| format!("`--{}`", arg.get_long().unwrap())).collect();
+    if names.is_empty() { String::new() } else { format!("{label}: {}.\n", names.join(", ")) }
+}
+
+fn ending(command: &Command) -> String {
+    closing_block(command, "Signals") + &closing_block(command, "Exit")
 }
 
 fn arguments(command: &Command) -> impl Iterator<Item = &Arg> {
