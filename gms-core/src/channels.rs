@@ -88,7 +88,7 @@ impl Channels {
     //= docs/protocol.md#wr-14
     pub(crate) fn doubts_datagrams(&self, facts: &Facts, index: usize) -> bool {
         let (view, record) = (&facts.view, facts.contacts.at(index));
-        let timeout = if record.is_distant() && record.contact_unmoved().is_none() {
+        let timeout = if record.is_distant() && record.real_last_contact().is_none() {
             // A transport may connect to new members one by one, and copies would force all of
             // those handshakes at once.
             facts.timing().member_timeout * 10

@@ -422,7 +422,7 @@ impl Clients {
                 }
                 self.serve(now, node);
             }
-            if !node.apply_wishes(now) {
+            if !node.apply_role_requests(now) {
                 break;
             }
         }

@@ -58,7 +58,7 @@ impl Contacts {
 
     /// Like [`Self::install`], but touches only the members that `change` adds or removes.
     pub(crate) fn install_next(&mut self, view: &View, change: &Change, now: Timestamp) {
-        let mut gone: Vec<usize> = change.removed().filter_map(|id| self.place_of(id.short())).collect();
+        let mut gone: Vec<usize> = change.removed().filter_map(|id| self.index_of(id.short())).collect();
         gone.sort_unstable();
         // Remove all in one pass, since each single removal would shift the later records.
         let span = gone.first().zip(gone.last()).map_or(0..0, |(first, last)| *first..last + 1);
@@ -127,17 +127,17 @@ impl Contacts {
     }
 
     /// The index of the member with this short id.
-    pub(crate) fn place_of(&self, short: ShortId) -> Option<usize> {
+    pub(crate) fn index_of(&self, short: ShortId) -> Option<usize> {
         self.index.place(short)
     }
 
     /// The record of `id`.
     pub(crate) fn get(&self, id: &MemberId) -> Option<&Record> {
-        self.place_of(id.short()).map(|index| &self.records[index]).filter(|r| r.id() == *id)
+        self.index_of(id.short()).map(|index| &self.records[index]).filter(|r| r.id() == *id)
     }
 
     pub(crate) fn get_mut(&mut self, id: &MemberId) -> Option<&mut Record> {
-        let index = self.place_of(id.short())?;
+        let index = self.index_of(id.short())?;
         Some(&mut self.records[index]).filter(|r| r.id() == *id)
     }
 
@@ -175,8 +175,8 @@ impl Contacts {
     }
 
     /// Returns the ack for the member at `index`, and records it as sent.
-    pub(crate) fn take_echo(&mut self, index: usize, now: Timestamp) -> Option<Echo> {
-        self.records[index].take_echo(now)
+    pub(crate) fn take_ack(&mut self, index: usize, now: Timestamp) -> Option<Echo> {
+        self.records[index].take_ack(now)
     }
 }
 

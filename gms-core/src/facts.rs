@@ -31,11 +31,11 @@ pub(crate) struct Facts {
     /// voters.
     pub(crate) hears_majority: bool,
     /// Whether the application is hung: it has not fed its watchdog.
-    pub(crate) sick: bool,
+    pub(crate) hung: bool,
     /// Whether this member asks to leave.
     pub(crate) leaving: bool,
     /// The end of the startup grace period, in which a new cluster gives no leases.
-    pub(crate) rest_ends: Timestamp,
+    pub(crate) startup_grace_ends: Timestamp,
     /// How many live voters ahead of us in the coordinator succession we may skip. It grows by one
     /// for every two member timeouts in which they leave work undone.
     pub(crate) passed_over: usize,
@@ -58,9 +58,9 @@ impl Facts {
             isolated: true,
             regained_at: None,
             hears_majority: false,
-            sick: false,
+            hung: false,
             leaving: false,
-            rest_ends: now,
+            startup_grace_ends: now,
             passed_over: 0,
             doubts_coordinator: false,
         }
@@ -73,9 +73,9 @@ impl Facts {
 
     /// Sets the time that is left of the startup grace period.
     //= docs/protocol.md#st-7
-    pub(crate) fn rest_for(&mut self, rest: Duration) {
+    pub(crate) fn set_startup_grace(&mut self, rest: Duration) {
         planted!(JoinersDontRest => if self.view.number() > 1 { return; });
-        self.rest_ends = self.now + rest;
+        self.startup_grace_ends = self.now + rest;
     }
 
     /// Returns cluster time, if known: the latest time that a majority of the voters' clocks has
@@ -111,7 +111,7 @@ impl Facts {
     /// Whether this is a non-voter in a large view. Hundreds of others then act as it does, all at
     /// once.
     //= docs/protocol.md#lv-8
-    pub(crate) fn is_one_of_many(&self) -> bool {
+    pub(crate) fn is_non_voter_in_large_view(&self) -> bool {
         reach::is_large(&self.view) && !self.view.is_holder(&self.me.id)
     }
 

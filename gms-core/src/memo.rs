@@ -203,7 +203,7 @@ fn seeds_of(view: &View) -> Option<SeedsTag> {
 
 /// The snapshot with which an incarnation started, and how much of it still applies.
 #[derive(Debug, Default)]
-pub(crate) struct Heritage {
+pub(crate) struct InheritedSnapshot {
     pub(crate) memo: Option<Memo>,
     /// Whether the member has had a lease, which shows that those of earlier clusters are over.
     has_acted: bool,
@@ -211,7 +211,7 @@ pub(crate) struct Heritage {
     pub(crate) is_outdated: bool,
 }
 
-impl Heritage {
+impl InheritedSnapshot {
     pub(crate) fn new(memo: Option<Memo>) -> Self {
         Self { memo, ..Self::default() }
     }

@@ -177,9 +177,9 @@ impl Facts {
             isolated: false,
             regained_at: None,
             hears_majority: false,
-            sick: false,
+            hung: false,
             leaving: false,
-            rest_ends: now,
+            startup_grace_ends: now,
             passed_over: 0,
             doubts_coordinator: false,
         }

@@ -134,7 +134,7 @@ fn smallest_question(cluster_name: &str, seeds: &SeedList) -> Datagram {
     let name = seeds.names()[0].clone();
     assert!(table.resolve(&[(name, crate::testing::addr(2))]));
     let mut out = Outbox::default();
-    table.ask_seat(Timestamp::from_nanos(16), 0, &mut out);
+    table.poll_seat(Timestamp::from_nanos(16), 0, &mut out);
     let [Action::DatagramTo { body, .. }] = &out.drain()[..] else { panic!("one question") };
     Datagram { head: Head::default(), body: body.clone() }
 }

@@ -55,12 +55,12 @@ struct Acked {
 #[derive(Clone, Debug)]
 pub(super) struct Exchange {
     /// The last contact, not shifted by our own pauses.
-    pub(super) contact_unmoved: Option<Timestamp>,
+    pub(super) real_last_contact: Option<Timestamp>,
     /// Number and arrival time of the newest datagram, whatever its flags.
     pub(super) newest: Option<(u64, Timestamp)>,
     newest_frame: u64,
     /// Arrival time of the newest datagram that we have acked.
-    pub(super) newest_echoed: Option<Timestamp>,
+    pub(super) newest_acked: Option<Timestamp>,
     /// The number before the first: see [`Exchange::new`].
     before_first: u64,
     last_number: u64,
@@ -85,10 +85,10 @@ impl Exchange {
     /// lower numbers as replays.
     pub(super) const fn new(before_first: u64) -> Self {
         Self {
-            contact_unmoved: None,
+            real_last_contact: None,
             newest: None,
             newest_frame: 0,
-            newest_echoed: None,
+            newest_acked: None,
             before_first,
             last_number: before_first,
             last_frame_number: before_first,
@@ -108,7 +108,7 @@ impl Exchange {
     }
 
     /// Returns the newest send time that the peer acked in a state that satisfies `counts`.
-    pub(super) fn echoed(&self, mut counts: impl FnMut(Shown) -> bool) -> Option<Timestamp> {
+    pub(super) fn acked(&self, mut counts: impl FnMut(Shown) -> bool) -> Option<Timestamp> {
         self.acks.iter().filter(|e| counts(e.shown)).map(|e| e.sent).max()
     }
 
@@ -135,9 +135,9 @@ impl Exchange {
     }
 
     /// Returns the ack of the newest datagram, and records it as sent.
-    pub(super) fn take_echo(&mut self, now: Timestamp) -> Option<Echo> {
+    pub(super) fn take_ack(&mut self, now: Timestamp) -> Option<Echo> {
         let (number, received) = self.newest?;
-        self.newest_echoed = Some(received);
+        self.newest_acked = Some(received);
         let age = u32::try_from(now.since(received).as_micros()).unwrap_or(u32::MAX);
         Some(Echo { number, age_us: age })
     }
@@ -188,20 +188,20 @@ impl Exchange {
 
     /// Samples outbound loss: checks that the ack covers the newest datagram that should have
     /// arrived.
-    fn sample_outbound_loss(&mut self, echoed: u64, at: Timestamp) {
+    fn sample_outbound_loss(&mut self, acked: u64, at: Timestamp) {
         let Some(rtt) = self.link.rtt() else { return };
         let before = at - rtt * 2 - TRANSIT_MARGIN;
         let oldest = self.last_number.saturating_sub(SENT_MEMORY as u64 - 1).max(self.before_first + 1);
         let due = (oldest..=self.last_number).rev().find(|n| self.sent[self.slot(*n)] <= before);
         if let Some(number) = due {
-            self.link.count_ack(number, echoed >= number);
+            self.link.count_ack(number, acked >= number);
         }
     }
 
-    fn remember_ack(&mut self, echoed: Acked, installed: ViewId) {
-        if let Some(newest) = self.acks.iter_mut().find(|e| e.shown == echoed.shown) {
-            if echoed.sent >= newest.sent {
-                *newest = echoed;
+    fn remember_ack(&mut self, acked: Acked, installed: ViewId) {
+        if let Some(newest) = self.acks.iter_mut().find(|e| e.shown == acked.shown) {
+            if acked.sent >= newest.sent {
+                *newest = acked;
             }
             return;
         }
@@ -218,7 +218,7 @@ impl Exchange {
         }
         // Most members show one state or two.
         self.acks.reserve_exact(1);
-        self.acks.push(echoed);
+        self.acks.push(acked);
     }
 
     /// Returns the highest sequence number sent to the peer.

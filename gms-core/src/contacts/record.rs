@@ -110,8 +110,8 @@ impl Record {
     }
 
     /// Returns the real time of the last contact.
-    pub(crate) fn contact_unmoved(&self) -> Option<Timestamp> {
-        self.exchange().contact_unmoved
+    pub(crate) fn real_last_contact(&self) -> Option<Timestamp> {
+        self.exchange().real_last_contact
     }
 
     /// Returns the time since the last contact, or zero if the peer sends us no heartbeats.
@@ -171,7 +171,7 @@ impl Record {
 
     /// Whether there was contact within `span` of real time. Joining counts as contact.
     pub(crate) fn is_in_contact(&self, now: Timestamp, span: Duration) -> bool {
-        let last = self.contact_unmoved().map_or(self.since, |at| at.max(self.since));
+        let last = self.real_last_contact().map_or(self.since, |at| at.max(self.since));
         now.since(last) <= span
     }
 
@@ -201,25 +201,25 @@ impl Record {
     }
 
     /// Returns the newest send time that the peer acked in a state that satisfies `counts`.
-    pub(crate) fn echoed(&self, counts: impl FnMut(Shown) -> bool) -> Option<Timestamp> {
-        self.exchange().echoed(counts)
+    pub(crate) fn acked(&self, counts: impl FnMut(Shown) -> bool) -> Option<Timestamp> {
+        self.exchange().acked(counts)
     }
 
     /// When the newest datagram that it has acked was sent, or when it started to send heartbeats
     /// here.
     pub(crate) fn unacked_since(&self) -> Timestamp {
-        self.echoed(|_| true).map_or(self.since, |sent| sent.max(self.since))
+        self.acked(|_| true).map_or(self.since, |sent| sent.max(self.since))
     }
 
     /// Returns the arrival time of the newest datagram that we have acked.
-    pub(crate) fn newest_echoed(&self) -> Option<Timestamp> {
-        self.exchange().newest_echoed
+    pub(crate) fn newest_acked(&self) -> Option<Timestamp> {
+        self.exchange().newest_acked
     }
 
     /// Whether we have received a datagram from the peer, but never acked one.
     pub(crate) fn awaits_first_ack(&self) -> bool {
         let exchange = self.exchange();
-        exchange.newest.is_some() && exchange.newest_echoed.is_none()
+        exchange.newest.is_some() && exchange.newest_acked.is_none()
     }
 
     /// Discards all acks received so far.
@@ -240,8 +240,8 @@ impl Record {
     }
 
     /// Returns the ack for the next message, and records it as sent.
-    pub(crate) fn take_echo(&mut self, now: Timestamp) -> Option<Echo> {
-        self.exchange.as_mut()?.take_echo(now)
+    pub(crate) fn take_ack(&mut self, now: Timestamp) -> Option<Echo> {
+        self.exchange.as_mut()?.take_ack(now)
     }
 
     /// Moves the last contact by a pause, at most to `now`.
@@ -287,7 +287,7 @@ impl Record {
             exchange.newest_view = exchange.newest_view.max(head.view);
         }
         if counts {
-            exchange.contact_unmoved = exchange.contact_unmoved.max(Some(at));
+            exchange.real_last_contact = exchange.real_last_contact.max(Some(at));
             exchange.proved = exchange.proved.max(proof.map(|proof| proof.sent));
             self.last_contact = self.last_contact.max(at);
         }

@@ -25,7 +25,7 @@ fn contacts() -> Contacts {
 }
 
 fn receive(contacts: &mut Contacts, head: &Head, millis: u64) -> Contact {
-    let index = contacts.place_of(head.sender).unwrap();
+    let index = contacts.index_of(head.sender).unwrap();
     contacts.handle_datagram(index, head, Answers::Nothing, at(millis))
 }
 
@@ -55,8 +55,8 @@ fn a_datagram_is_contact_when_it_was_read() {
     let contact = receive(&mut contacts, &head(1, 1), 70);
     assert!(contact.counts);
     assert_eq!(contacts.at(1).last_contact(), at(70));
-    assert_eq!(contacts.at(1).contact_unmoved(), Some(at(70)));
-    assert_eq!(contacts.at(2).contact_unmoved(), None);
+    assert_eq!(contacts.at(1).real_last_contact(), Some(at(70)));
+    assert_eq!(contacts.at(2).real_last_contact(), None);
 }
 
 #[test]
@@ -112,9 +112,9 @@ fn isolated_and_sick_members_are_echoed_only() {
         let contact = receive(&mut contacts, &head, 40);
         assert!(contact.fresh);
         assert!(!contact.counts);
-        assert_eq!(contacts.at(1).contact_unmoved(), None);
-        assert_eq!(contacts.take_echo(1, at(42)), Some(Echo { number: 3, age_us: 2_000 }));
-        assert_eq!(contacts.at(1).newest_echoed(), Some(at(40)));
+        assert_eq!(contacts.at(1).real_last_contact(), None);
+        assert_eq!(contacts.take_ack(1, at(42)), Some(Echo { number: 3, age_us: 2_000 }));
+        assert_eq!(contacts.at(1).newest_acked(), Some(at(40)));
     }
 }
 
@@ -135,8 +135,8 @@ fn an_echo_proves_when_a_datagram_was_sent() {
     head.echo = Some(Echo { number, age_us: 1_000 });
     let contact = receive(&mut contacts, &head, 103);
     assert_eq!(contact.sent_after(), Some(at(100)));
-    assert_eq!(contacts.at(1).echoed(|shown| shown.view == ViewId(2)), Some(at(100)));
-    assert_eq!(contacts.at(1).echoed(|shown| shown.view == ViewId(3)), None);
+    assert_eq!(contacts.at(1).acked(|shown| shown.view == ViewId(2)), Some(at(100)));
+    assert_eq!(contacts.at(1).acked(|shown| shown.view == ViewId(3)), None);
     assert!(contacts.at(1).is_proved_after(at(99)));
     assert!(!contacts.at(1).is_proved_after(at(100)));
     assert_eq!(contacts.at(1).link().rtt(), Some(Duration::from_millis(2)));
@@ -149,7 +149,7 @@ fn an_echo_of_nothing_sent_proves_nothing() {
     let mut forged = head(1, 1);
     forged.echo = Some(Echo { number: 2, age_us: 0 });
     assert_eq!(receive(&mut contacts, &forged, 101).sent_after(), None);
-    assert_eq!(contacts.at(1).echoed(|_| true), None);
+    assert_eq!(contacts.at(1).acked(|_| true), None);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn a_pause_moves_the_last_contact_until_now() {
     receive(&mut contacts, &head(1, 1), 100);
     contacts.handle_pause(at(1_000), Duration::from_millis(300));
     assert_eq!(contacts.at(1).last_contact(), at(400));
-    assert_eq!(contacts.at(1).contact_unmoved(), Some(at(100)));
+    assert_eq!(contacts.at(1).real_last_contact(), Some(at(100)));
     contacts.handle_pause(at(1_000), Duration::from_secs(60));
     assert_eq!(contacts.at(1).last_contact(), at(1_000));
 }
@@ -174,7 +174,7 @@ fn records_outlive_a_view_change() {
     change.left.push(id(1));
     change.joined.push(crate::testing::member(9).into());
     contacts.install(&base.apply(&change).unwrap(), at(80));
-    assert_eq!(contacts.place_of(id(1).short()), None);
+    assert_eq!(contacts.index_of(id(1).short()), None);
     assert_eq!(contacts.get(&id(2)).unwrap().last_contact(), at(50));
     let joiner = contacts.get(&id(9)).unwrap();
     assert_eq!(joiner.last_contact(), at(80));
@@ -188,7 +188,7 @@ fn a_record_is_small_until_something_is_exchanged() {
     let mut contacts = contacts();
     let untouched = |contacts: &Contacts| {
         let record = contacts.at(1);
-        assert_eq!(record.contact_unmoved(), None);
+        assert_eq!(record.real_last_contact(), None);
         assert_eq!(record.flags(), Flags::default());
         assert_eq!(record.newest_view(), ViewId::NONE);
         assert_eq!(record.link().rtt(), None);
@@ -196,7 +196,7 @@ fn a_record_is_small_until_something_is_exchanged() {
         format!("{record:?}").contains("exchange: None")
     };
     contacts.handle_pause(at(5), Duration::from_millis(1));
-    assert_eq!(contacts.take_echo(1, at(6)), None);
+    assert_eq!(contacts.take_ack(1, at(6)), None);
     assert!(untouched(&contacts));
     contacts.at_mut(1).next_number(at(7));
     assert!(!untouched(&contacts));

@@ -60,7 +60,7 @@ impl SnapshotStore {
         // condition keeps the stored token within the headroom that a restart adds to it.
         let is_same = |old: &Arc<View>| {
             Arc::ptr_eq(old, view)
-                || old.has_same_marks(view)
+                || old.has_same_job_rows(view)
                     && (old.seeds(), old.wire_version()) == (view.seeds(), view.wire_version())
                     && old.is_holder(&node.me().id) == view.is_holder(&node.me().id)
                     && old.number() / (TOKEN_HEADROOM / 8) == view.number() / (TOKEN_HEADROOM / 8)

@@ -123,7 +123,7 @@ impl Heartbeats {
     fn next_after(&mut self, facts: &Facts) -> Duration {
         let interval = facts.timing().heartbeat_interval;
         //= docs/protocol.md#lv-14
-        if facts.is_one_of_many() && !self.staggers {
+        if facts.is_non_voter_in_large_view() && !self.staggers {
             return until_group(facts, interval / GROUPS);
         }
         if self.has_distant && !self.staggers {

@@ -51,7 +51,7 @@ pub(crate) fn heard_until(
         if voter == me {
             return Some(Timestamp::FAR_FUTURE);
         }
-        let sent = contacts.get(voter)?.echoed(counts)?;
+        let sent = contacts.get(voter)?.acked(counts)?;
         (sent >= since).then(|| sent + view.timing().member_timeout)
     };
     quorum::lasts_until(view.seats(), view.holders().flatten().filter_map(|m| until(&m.id)))
@@ -156,8 +156,8 @@ pub(crate) fn heard(
             (0..view.len()).filter(|index| holds(contacts.at(*index)) && contacts.at(*index).id() != *me);
         indices.map(|index| view.at(index).member.name.clone()).collect()
     };
-    let from = names(&|r| r.contact_unmoved().is_some_and(|at| now.since(at) <= span));
-    let by = names(&|r| r.echoed(|_| true).is_some_and(|sent| now.since(sent) <= span));
+    let from = names(&|r| r.real_last_contact().is_some_and(|at| now.since(at) <= span));
+    let by = names(&|r| r.acked(|_| true).is_some_and(|sent| now.since(sent) <= span));
     (from, by)
 }
 

@@ -117,7 +117,7 @@ impl Health {
         request: RequestId,
         out: &mut Outbox,
     ) {
-        if facts.is_me(&target) && !facts.sick {
+        if facts.is_me(&target) && !facts.hung {
             out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Request(request) });
         }
     }
@@ -432,7 +432,7 @@ impl Health {
     /// Whether this member may start to suspect `id`.
     //= docs/protocol.md#fd-18
     fn may_suspect(&self, facts: &Facts, id: &MemberId) -> bool {
-        facts.is_other(id) && !facts.isolated && !facts.sick && !self.is_suspect(id)
+        facts.is_other(id) && !facts.isolated && !facts.hung && !self.is_suspect(id)
     }
 
     /// Suspects and reports `members`. The acting checker also starts their final checks.

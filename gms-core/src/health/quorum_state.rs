@@ -73,7 +73,7 @@ impl QuorumState {
 
     /// Whether acks are urgent: contact is lost or about to lapse, or a lease only lacks acks.
     pub(crate) fn needs_acks(&self, facts: &Facts) -> bool {
-        let may_act = facts.now >= facts.rest_ends && !facts.leaving;
+        let may_act = facts.now >= facts.startup_grace_ends && !facts.leaving;
         self.isolation.runs_out(facts.now, facts.timing()) || may_act && self.lease(facts.now).is_none()
     }
 
@@ -121,7 +121,7 @@ impl QuorumState {
         let lease_until = heard_until(self.may_act_from(facts));
         let change = self.isolation.update(facts.now, in_contact_until, facts.timing());
         facts.isolated = !self.isolation.is_connected(facts.now);
-        let may_act = facts.now >= facts.rest_ends && !facts.leaving && !facts.isolated;
+        let may_act = facts.now >= facts.startup_grace_ends && !facts.leaving && !facts.isolated;
         if let Some(change) = change {
             out.event(event_of(facts, change));
             if change == IsolationChange::Connected {
@@ -153,7 +153,7 @@ impl QuorumState {
     //= docs/protocol.md#st-7
     fn may_act_from(&self, facts: &Facts) -> Timestamp {
         planted!(OldEchoesEndRest => return self.acks_count_from);
-        facts.rest_ends.max(self.acks_count_from)
+        facts.startup_grace_ends.max(self.acks_count_from)
     }
 
     /// Returns whether an ack shows that our clock stopped. If so, voids all earlier acks.
@@ -172,15 +172,15 @@ impl QuorumState {
 
     /// Records that the time for which [`QuorumState::poll_timeout`] asked has come.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts) {
-        self.is_in_grace_period &= facts.now < facts.rest_ends;
+        self.is_in_grace_period &= facts.now < facts.startup_grace_ends;
     }
 
     /// Returns when to call [`QuorumState::update`]: contact runs out, or the grace period ends.
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<Timestamp> {
-        let grace_ends = self.is_in_grace_period.then_some(facts.rest_ends);
+        let grace_ends = self.is_in_grace_period.then_some(facts.startup_grace_ends);
         // If the voters are only slow, requests from a thousand members would overload them.
         //= docs/protocol.md#lv-8
-        let is_patient = facts.is_one_of_many() && self.renews_from.is_none();
+        let is_patient = facts.is_non_voter_in_large_view() && self.renews_from.is_none();
         let timing = facts.timing();
         let ask_every = if is_patient { timing.member_timeout / 8 } else { timing.ask_interval() };
         [self.isolation.poll_timeout(timing, ask_every), grace_ends].into_iter().flatten().min()

@@ -99,7 +99,7 @@ pub(super) fn start_check_now(
 /// would double the load, and none of them could report a suspect.
 //= docs/protocol.md#lv-11
 fn is_suspended(facts: &Facts) -> bool {
-    facts.isolated && facts.is_one_of_many()
+    facts.isolated && facts.is_non_voter_in_large_view()
 }
 
 fn silence(facts: &Facts, peers: &Peers, index: usize) -> Duration {
@@ -127,7 +127,7 @@ fn start_check(facts: &Facts, peers: &mut Peers, id: MemberId, rng: &mut Rng, ou
 //= docs/protocol.md#lv-4
 fn check_silent_successors(facts: &Facts, peers: &mut Peers, first: usize, rng: &mut Rng, out: &mut Outbox) {
     // An isolated or hung member can't trust the silence, and might check the whole ring.
-    if facts.isolated || facts.sick {
+    if facts.isolated || facts.hung {
         return;
     }
     let len = facts.view.len();
@@ -165,8 +165,8 @@ fn has_failed(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
 
 //= docs/protocol.md#fd-18
 fn can_judge(facts: &Facts) -> bool {
-    planted!(IsolatedAccuses => return !facts.sick);
-    !facts.isolated && !facts.sick
+    planted!(IsolatedAccuses => return !facts.hung);
+    !facts.isolated && !facts.hung
 }
 
 /// Whether our own network works: we have heard another member since `id` fell silent.
@@ -182,7 +182,11 @@ pub(super) fn would_hear(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
     }
     let is_heard_since = |m: &Member| {
         m.id != *id
-            && facts.contacts.get(&m.id).and_then(Record::contact_unmoved).is_some_and(|at| at > fell_silent)
+            && facts
+                .contacts
+                .get(&m.id)
+                .and_then(Record::real_last_contact)
+                .is_some_and(|at| at > fell_silent)
     };
     // A cluster of two has no other member to hear, and a sole voter trusts itself.
     facts.view.len() == 2

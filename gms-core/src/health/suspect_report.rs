@@ -96,7 +96,7 @@ impl Suspicions {
         for round in self.rounds.iter_mut().filter(|r| facts.now >= r.repeat_at) {
             round.repeat_at = facts.now + facts.timing().check_timeout;
             // A member that has no quorum or is hung may be the faulty one itself.
-            if facts.isolated || facts.sick {
+            if facts.isolated || facts.hung {
                 continue;
             }
             let requests = requests(facts, peers, round.id);

@@ -29,7 +29,7 @@ impl Member {
     }
 
     /// Returns the index of the role request with this [key](RoleWish::key): `(is_group, name)`.
-    pub(crate) fn wish_place(&self, key: (bool, &str)) -> Option<usize> {
+    pub(crate) fn request_index(&self, key: (bool, &str)) -> Option<usize> {
         if self.roles.len() <= WISHES_MAX {
             // Only large records are guaranteed to be sorted.
             return self.roles.iter().position(|request| request.key() == key);
@@ -38,16 +38,16 @@ impl Member {
     }
 
     /// Returns the member's request for the shards of `group`.
-    pub(crate) fn group_wish(&self, group: &str) -> Option<&ShardsWish> {
-        self.roles[self.wish_place((true, group))?].shards.as_ref()
+    pub(crate) fn group_request(&self, group: &str) -> Option<&ShardsWish> {
+        self.roles[self.request_index((true, group))?].shards.as_ref()
     }
 
     /// Returns the index of the request that covers `role`. If that is a request for the role's
     /// group, also returns the shard number.
     pub(crate) fn cover(&self, role: &str) -> Option<(usize, Option<u16>)> {
-        self.wish_place((false, role)).map(|index| (index, None)).or_else(|| {
+        self.request_index((false, role)).map(|index| (index, None)).or_else(|| {
             let (group, shard) = shard_of(role)?;
-            let index = self.wish_place((true, group))?;
+            let index = self.request_index((true, group))?;
             (shard < self.roles[index].shards.as_ref()?.count).then_some((index, Some(shard)))
         })
     }
@@ -84,7 +84,7 @@ impl Member {
 
     /// Whether the member expects `count` shards in `group`, or does not request that group.
     pub(crate) fn agrees(&self, group: &str, count: Option<u16>) -> bool {
-        self.group_wish(group).is_none_or(|shards| Some(shards.count) == count)
+        self.group_request(group).is_none_or(|shards| Some(shards.count) == count)
     }
 
     /// Returns the kind of the role request at this index.
@@ -121,8 +121,8 @@ impl Member {
     }
 
     /// Returns the index of the request for `role`, if that is one of the [jobs](Self::jobs).
-    pub(crate) fn job_place(&self, role: &str) -> Option<usize> {
-        self.wish_place((false, role)).filter(|index| !self.kind_at(*index).is_lock)
+    pub(crate) fn job_index(&self, role: &str) -> Option<usize> {
+        self.request_index((false, role)).filter(|index| !self.kind_at(*index).is_lock)
     }
 
     /// Decodes the details of the role requests. A view caches the result for its members.

@@ -82,7 +82,7 @@ pub(crate) enum AfterJoin {
     /// The joiner is already in the view, but may not have received it.
     SendView,
     /// Check the given member: it has the joiner's name or seat, and may have died.
-    LookAt(MemberId),
+    Check(MemberId),
 }
 
 /// The joiners that the next view change may admit.
@@ -177,7 +177,7 @@ impl Admission {
                 self.enqueue(facts, join, out);
             }
         }
-        namesake.map_or(AfterJoin::Nothing, AfterJoin::LookAt)
+        namesake.map_or(AfterJoin::Nothing, AfterJoin::Check)
     }
 
     /// Handles a non-member's response to a heartbeat request.

@@ -23,10 +23,10 @@ use crate::timer::{Earliest, WakeReason};
 use crate::view::Change;
 
 use super::acceptor::Acceptor;
-use super::fence_requests::RemovalVoteRequests;
-use super::fence_votes::RemovalVotes;
 use super::plan::{self, Agenda};
 use super::proposer::Proposer;
+use super::removal_vote_requests::RemovalVoteRequests;
+use super::removal_votes::RemovalVotes;
 use super::succession::{self, MayPropose};
 use super::unfinished::{Symptoms, Unfinished};
 
@@ -36,10 +36,10 @@ pub(crate) struct Agreement {
     /// Votes for changes.
     pub(crate) acceptor: Acceptor,
     /// Votes that a member may be removed for silence.
-    pub(crate) fence_votes: RemovalVotes,
+    pub(crate) removal_votes: RemovalVotes,
     pub(crate) proposer: Proposer,
     /// The removal votes that this member collects as proposer.
-    pub(crate) fence_requests: RemovalVoteRequests,
+    pub(crate) removal_vote_requests: RemovalVoteRequests,
     unfinished: Unfinished,
     rng: Rng,
 }
@@ -49,9 +49,9 @@ impl Agreement {
     pub(crate) fn new(rng: Rng) -> Self {
         Self {
             acceptor: Acceptor::default(),
-            fence_votes: RemovalVotes::default(),
+            removal_votes: RemovalVotes::default(),
             proposer: Proposer::new(),
-            fence_requests: RemovalVoteRequests::default(),
+            removal_vote_requests: RemovalVoteRequests::default(),
             unfinished: Unfinished::default(),
             rng,
         }
@@ -62,14 +62,14 @@ impl Agreement {
     pub(crate) fn end_view(&mut self, facts: &Facts, changes_nobody: bool) {
         self.unfinished.handle_view_installed(self.symptoms(facts), changes_nobody);
         self.acceptor = Acceptor::default();
-        self.fence_votes.lift_all();
+        self.removal_votes.lift_all();
         self.proposer = Proposer::new();
-        self.fence_requests.reset();
+        self.removal_vote_requests.reset();
     }
 
     /// Whether nothing is voted on and nothing proposed.
     pub(crate) fn is_idle(&self) -> bool {
-        self.proposer.is_idle() && self.acceptor.accepted().is_none() && self.fence_requests.is_idle()
+        self.proposer.is_idle() && self.acceptor.accepted().is_none() && self.removal_vote_requests.is_idle()
     }
 
     /// Requests removal votes and advances the proposer. Returns the change once it is decided.
@@ -83,9 +83,9 @@ impl Agreement {
         let may_propose = succession::may_propose(facts, agenda.roles.waiting_since(), has_verdict);
         let removal_targets =
             if may_propose == MayPropose::No { Vec::new() } else { self.removal_targets(facts, agenda) };
-        self.fence_requests.sync(facts, &removal_targets, out);
-        self.fence_requests.handle_timeout(facts, out);
-        let votes = &self.fence_requests;
+        self.removal_vote_requests.sync(facts, &removal_targets, out);
+        self.removal_vote_requests.handle_timeout(facts, out);
+        let votes = &self.removal_vote_requests;
         self.proposer.advance(facts, may_propose, &self.acceptor, &|| plan::build(facts, agenda, votes), out)
     }
 
@@ -95,7 +95,7 @@ impl Agreement {
         let is_wanted = |(id, verdict): &&(&MemberId, &VerdictInForce)| {
             verdict.evidence.verdict != Verdict::Gone
                 && !leaves(id)
-                && self.fence_requests.can_suffice(facts, id)
+                && self.removal_vote_requests.can_suffice(facts, id)
         };
         let target = |(id, verdict): &(&MemberId, &VerdictInForce)| FenceTarget {
             member: **id,
@@ -120,14 +120,14 @@ impl Agreement {
 
     /// Returns why a view is needed to clear leftover votes. Called once per heartbeat interval.
     //= docs/protocol.md#vw-23
-    pub(crate) fn look_for_unfinished(&mut self, facts: &Facts) -> Option<UnfinishedReason> {
+    pub(crate) fn check_unfinished(&mut self, facts: &Facts) -> Option<UnfinishedReason> {
         self.unfinished.update(facts.now, facts.timing(), self.symptoms(facts))
     }
 
     fn symptoms(&self, facts: &Facts) -> Symptoms {
         Symptoms {
             accepted: self.acceptor.accepted().map(|a| a.since),
-            fenced: self.fence_votes.oldest_grant(),
+            fenced: self.removal_votes.oldest_grant(),
             isolated_among_many: facts.isolated && facts.hears_majority,
         }
     }
@@ -135,15 +135,15 @@ impl Agreement {
     /// Grants no removal vote for R, after this member became a voter or the seed list changed.
     /// A suspect may still hold a lease from a previous voter.
     //= docs/protocol.md#st-4
-    pub(crate) fn delay_fence_votes(&mut self, facts: &Facts) {
-        self.fence_votes.grant_from(facts.now + facts.timing().removal_silence());
+    pub(crate) fn delay_removal_votes(&mut self, facts: &Facts) {
+        self.removal_votes.grant_from(facts.now + facts.timing().removal_silence());
     }
 
     /// Returns the next deadline and its reason.
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<(Timestamp, WakeReason)> {
         let mut next = Earliest::new();
-        next.note(self.fence_votes.poll_timeout(facts), WakeReason::Fence);
-        next.note(self.fence_requests.poll_timeout(), WakeReason::Proposal);
+        next.note(self.removal_votes.poll_timeout(facts), WakeReason::Fence);
+        next.note(self.removal_vote_requests.poll_timeout(), WakeReason::Proposal);
         next.note(self.proposer.poll_timeout(facts.now), WakeReason::Proposal);
         next.get()
     }

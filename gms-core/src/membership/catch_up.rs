@@ -54,8 +54,8 @@ impl CatchUp {
     pub(crate) fn note(&mut self, facts: &Facts, shown: ViewId, by: Option<MemberId>) {
         planted!(BehindForEver => return);
         let interval = facts.timing().heartbeat_interval;
-        let ask_at =
-            facts.now + if facts.is_one_of_many() { interval / 2 } else { REQUEST_DELAY.min(interval / 4) };
+        let ask_at = facts.now
+            + if facts.is_non_voter_in_large_view() { interval / 2 } else { REQUEST_DELAY.min(interval / 4) };
         match &mut self.wanted {
             Some(wanted) => {
                 wanted.by = by.or(wanted.by);
@@ -66,7 +66,7 @@ impl CatchUp {
     }
 
     /// Schedules a request, because a non-member showed a higher number.
-    pub(crate) fn note_stranger(&mut self, facts: &Facts, shown: ViewId, address: SocketAddr, id: ShortId) {
+    pub(crate) fn note_non_member(&mut self, facts: &Facts, shown: ViewId, address: SocketAddr, id: ShortId) {
         self.non_member = Some((address, id));
         self.note(facts, shown, None);
     }

@@ -25,7 +25,7 @@ use crate::time::{Timestamp, WallClock};
 use crate::timer::WakeReason;
 use crate::view::{View, ViewId};
 
-use super::founding::{self, Bootstrap, FirstView};
+use super::bootstrap::{self, Bootstrap, FirstView};
 use super::joiner::Joiner;
 use super::past::Past;
 use super::seed_table::{Channel, SeedTable, time_of};
@@ -41,7 +41,7 @@ const NOTIFY_AFTER: Duration = Duration::from_secs(2);
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum JoinOutcome {
     /// This process bootstraps a cluster.
-    Found(Box<FirstView>),
+    Bootstrapped(Box<FirstView>),
     /// It could not join.
     Failed(JoinFailure),
 }
@@ -56,7 +56,7 @@ pub(crate) struct Joining {
     rng: Rng,
     started: Timestamp,
     deadline: Option<Timestamp>,
-    founding: Bootstrap,
+    bootstrap: Bootstrap,
     join_at: Option<Timestamp>,
     first_cluster_at: Option<Timestamp>,
     request: Option<SentJoin>,
@@ -90,7 +90,7 @@ impl Joining {
         if me.stores_seeds() {
             seeds.keep_polling(&config.seeds);
         }
-        seeds.ask_anew(now);
+        seeds.restart_polling(now);
         let joiner = Joiner {
             me: me.clone(),
             cluster_name: config.cluster_name.clone(),
@@ -105,7 +105,7 @@ impl Joining {
             rng: Rng::with_seed(seed),
             started: now,
             deadline: config.join_timeout.map(|timeout| now + timeout),
-            founding: Bootstrap::default(),
+            bootstrap: Bootstrap::default(),
             join_at: None,
             first_cluster_at: None,
             request: None,
@@ -131,7 +131,7 @@ impl Joining {
         if self.is_over {
             return None;
         }
-        let next = self.join_at.or_else(|| self.founding.poll_timeout());
+        let next = self.join_at.or_else(|| self.bootstrap.poll_timeout());
         let due = [self.deadline, Some(self.joiner.seeds.next_round_at()), next, Some(self.notify_at)];
         Some((due.into_iter().flatten().min()?, WakeReason::Joining))
     }
@@ -144,7 +144,7 @@ impl Joining {
         out: &mut Outbox,
     ) {
         if self.joiner.seeds.resolve(found) {
-            self.joiner.seeds.ask_anew(now);
+            self.joiner.seeds.restart_polling(now);
         }
         self.handle_timeout(now, out);
     }
@@ -204,7 +204,7 @@ impl Joining {
             && seeds.best_cluster(now, timing).is_none()
         {
             self.adopt(now, &info.seeds);
-            self.joiner.seeds.ask_anew(now);
+            self.joiner.seeds.restart_polling(now);
         }
     }
 
@@ -234,7 +234,7 @@ impl Joining {
         out: &mut Outbox,
     ) {
         if cluster_name == self.joiner.cluster_name && member.fault().is_none() {
-            self.founding.handle_join(member, timing);
+            self.bootstrap.handle_join(member, timing);
             self.handle_timeout(now, out);
         }
     }
@@ -287,7 +287,9 @@ impl Joining {
             }
             // The coordinator is gone or cut off: the others may know another one soon.
             Some(Purpose::Join) => {
-                self.joiner.seeds.ask_anew(self.joiner.seeds.next_round_at().min(now + POLL_INTERVAL_MIN));
+                self.joiner
+                    .seeds
+                    .restart_polling(self.joiner.seeds.next_round_at().min(now + POLL_INTERVAL_MIN));
             }
             None => return,
         }
@@ -307,7 +309,8 @@ impl Joining {
                 .member(&self.joiner.me.id)
                 .is_some_and(|m| m.name == self.joiner.me.name && m.endpoint == self.joiner.me.endpoint)
             && view.is_plausible()
-            && (is_asked || !founding::is_outdated(view) && !founding::can_do_better(now, &self.joiner, view))
+            && (is_asked
+                || !bootstrap::is_outdated(view) && !bootstrap::can_do_better(now, &self.joiner, view))
     }
 
     /// Polls, joins or bootstraps as due. Also runs after most other inputs.
@@ -328,7 +331,7 @@ impl Joining {
             self.ask(now, out);
         }
         if self.joiner.seeds.best_cluster(now, &self.joiner.timing).is_some() {
-            self.founding.cancel();
+            self.bootstrap.cancel();
             self.join(now, out);
         } else {
             self.join_at = None;
@@ -355,10 +358,10 @@ impl Joining {
         //= docs/protocol.md#st-16
         let is_early = now.since(self.started) < self.joiner.timing.ask_interval() * 2;
         if is_early && self.joiner.seeds.outsiders().next().is_some() {
-            return self.founding.cancel();
+            return self.bootstrap.cancel();
         }
-        if let Some(first) = self.founding.advance(now, &self.joiner, &mut self.rng, out) {
-            self.outcome = Some(JoinOutcome::Found(Box::new(first)));
+        if let Some(first) = self.bootstrap.advance(now, &self.joiner, &mut self.rng, out) {
+            self.outcome = Some(JoinOutcome::Bootstrapped(Box::new(first)));
             self.is_over = true;
         }
     }
@@ -382,7 +385,7 @@ impl Joining {
         self.notify_at = now + NOTIFY_AFTER;
         let seeds = self.joiner.seeds.answers(now);
         let waiting = Event::Waiting {
-            refusal: self.rejection_to_report(&seeds).or_else(|| self.founding.outdated.clone()),
+            refusal: self.rejection_to_report(&seeds).or_else(|| self.bootstrap.outdated.clone()),
             seeds,
         };
         if self.last_notified.as_ref() != Some(&waiting) {

@@ -5,29 +5,29 @@
 //! proposes. The modules here are state machines and pure functions without I/O.
 //!
 //! - Starting: [`seed_table`] polls the seeds. [`joining`] then asks the coordinator's
-//!   [`admission`] to let the process in, or [`founding`] starts a new cluster.
+//!   [`admission`] to let the process in, or [`bootstrap`] starts a new cluster.
 //! - Deciding: [`plan`] collects joins, failures and [`requests`] into one change, and
-//!   [`agreement`] votes on it. Removing a silent member first needs [`fence_votes`].
+//!   [`agreement`] votes on it. Removing a silent member first needs [`removal_votes`].
 //! - Distributing: [`view_transfer`] sends views, and [`catch_up`] fetches missed ones.
-//! - Ending: [`leaving`] is the graceful exit. [`letting_go`] drops a view that has lost quorum.
+//! - Ending: [`leaving`] is the graceful exit. [`abandon`] drops a view that has lost quorum.
 
+pub(crate) mod abandon;
 pub(crate) mod acceptor;
 pub(crate) mod admission;
 pub(crate) mod agreement;
+pub(crate) mod bootstrap;
 pub(crate) mod catch_up;
 pub(crate) mod clock_poll;
-pub(crate) mod fence_requests;
-pub(crate) mod fence_votes;
-pub(crate) mod founding;
 pub(crate) mod history;
 pub(crate) mod joiner;
 pub(crate) mod joining;
 pub(crate) mod leaving;
-pub(crate) mod letting_go;
 pub(crate) mod past;
 pub(crate) mod plan;
 pub(crate) mod proposer;
 pub(crate) mod recovery;
+pub(crate) mod removal_vote_requests;
+pub(crate) mod removal_votes;
 pub(crate) mod requests;
 pub(crate) mod seed_change;
 pub(crate) mod seed_plan;

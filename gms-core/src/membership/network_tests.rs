@@ -284,7 +284,7 @@ impl Net {
         act(joining, now, &mut process.out);
         let (id, outcome) = (process.me.id, joining.outcome());
         let mut death = None;
-        if let Some(JoinOutcome::Found(first)) = outcome {
+        if let Some(JoinOutcome::Bootstrapped(first)) = outcome {
             self.founded += 1;
             death = self.founder_dies.take();
             for other in first.view.records().filter(|m| m.id != id) {

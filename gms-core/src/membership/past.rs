@@ -25,9 +25,9 @@ pub struct Past {
 
 impl Past {
     /// Returns the state to keep when an incarnation ends at `now`. `view` is its last view, and
-    /// `rest_ends` is the end of that cluster's startup grace period.
+    /// `startup_grace_ends` is the end of that cluster's startup grace period.
     //= docs/protocol.md#st-6
-    pub(crate) fn after(&self, now: Timestamp, view: &View, rest_ends: Timestamp) -> Self {
+    pub(crate) fn after(&self, now: Timestamp, view: &View, startup_grace_ends: Timestamp) -> Self {
         // A list that an operator made for the recovery is newer than the view's.
         let recovered = self.seeds.as_ref().filter(|list| list.supersedes(view.seeds()));
         let leases_end = now + view.timing().removal_silence();
@@ -35,7 +35,7 @@ impl Past {
             token: self.token.max(view.token()),
             seeds: Some(recovered.unwrap_or_else(|| view.seeds()).clone()),
             // The cluster may have been too short-lived to outlast the leases of the one before.
-            leases_end: leases_end.max(rest_ends).max(self.leases_end),
+            leases_end: leases_end.max(startup_grace_ends).max(self.leases_end),
             turns: Turns::default(),
         }
     }
@@ -51,9 +51,9 @@ mod tests {
     //= docs/protocol.md#st-7
     fn old_leases_outlast_a_short_lived_cluster() {
         let (at, view) = (Timestamp::from_millis, view_of(3));
-        let end = |before, rest_ends| {
+        let end = |before, startup_grace_ends| {
             let past = Past { leases_end: at(before), ..Past::default() };
-            past.after(at(5_000), &view, at(rest_ends)).leases_end
+            past.after(at(5_000), &view, at(startup_grace_ends)).leases_end
         };
         assert_eq!(end(0, 0), at(6_250), "R is 1.25 s");
         assert_eq!(end(0, 75_000), at(75_000), "others in its first view knew of the old leases");

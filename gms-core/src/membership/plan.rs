@@ -21,8 +21,8 @@ use crate::time::Timestamp;
 use crate::view::{Change, Crashed, Expelled, Having, ViewId};
 
 use super::admission::{self, Admissible, Roster};
-use super::fence_requests::{RemovalVoteRequests, RemovalVoteState};
 use super::proposer::Plan;
+use super::removal_vote_requests::{RemovalVoteRequests, RemovalVoteState};
 use super::requests::OpenRequests;
 use super::seed_change;
 

@@ -48,7 +48,7 @@ pub(crate) fn follows(me: &Member, own: &SeedList, answer: &ClusterInfo) -> bool
 pub(crate) fn yields(facts: &Facts, own: &SeedList, asked_with: &SeedList) -> bool {
     facts.me.stores_seeds()
         && !own.is_decided()
-        && facts.now < facts.rest_ends
+        && facts.now < facts.startup_grace_ends
         && facts.view.seats() == 1
         && facts.view.is_holder(&facts.me.id)
         && asked_with.len() > 1
@@ -113,7 +113,7 @@ mod tests {
     fn a_sole_seed_yields_only_before_it_acts() {
         let mut facts = Facts::of(view_of(1), 0);
         facts.me.set_stored_stamp(Token::NONE);
-        facts.rest_for(Duration::from_secs(1));
+        facts.set_startup_grace(Duration::from_secs(1));
         assert!(yields(&facts, &list(1, 0), &list(3, 9)));
         assert!(!yields(&facts, &list(1, 0), &list(3, 0)), "no cluster ever had that list");
         assert!(!yields(&facts, &list(1, 5), &list(3, 9)), "it has its own directory");

@@ -8,7 +8,7 @@
 //! | related function | what it returns |
 //! | --- | --- |
 //! | `Facts::is_coordinator` | whether the view names this member, whatever happened since |
-//! | `Health::first_in_office` | the first voter that we don't suspect; requests go there |
+//! | `Health::acting_coordinator` | the first voter that we don't suspect; requests go there |
 //! | `Health::is_acting_checker` | whether we run final checks; suspicion suffices for that |
 //! | [`may_propose`] | whether we may propose a view; that takes verdicts |
 

@@ -63,7 +63,7 @@ impl ViewTransfer {
 
     /// Sends a member that is behind what it lacks, on the connection on which it asked.
     //= docs/protocol.md#vw-4
-    pub(crate) fn answer_member(
+    pub(crate) fn respond_to_member(
         &self,
         facts: &Facts,
         (from, reply): (MemberId, ReplyHandle),
@@ -77,7 +77,7 @@ impl ViewTransfer {
 
     /// Responds to a non-member's view request, so that it learns of its removal.
     //= docs/protocol.md#vw-18
-    pub(crate) fn answer_outsider(
+    pub(crate) fn respond_to_non_member(
         &self,
         facts: &Facts,
         (head, reply): (&Head, ReplyHandle),
@@ -94,7 +94,13 @@ impl ViewTransfer {
 
     /// Sends `NotAMember` to a non-member that still sends datagrams as a member.
     //= docs/protocol.md#fd-16
-    pub(crate) fn tell_outsider(&mut self, facts: &Facts, from: SocketAddr, head: &Head, out: &mut Outbox) {
+    pub(crate) fn notify_non_member(
+        &mut self,
+        facts: &Facts,
+        from: SocketAddr,
+        head: &Head,
+        out: &mut Outbox,
+    ) {
         let interval = facts.timing().heartbeat_interval;
         while self.outsiders.front().is_some_and(|(_, at)| facts.now.since(*at) >= interval) {
             self.outsiders.pop_front();
@@ -150,7 +156,7 @@ impl ViewTransfer {
 
     /// Announces the change from `old` to `next`. Joiners get the full view or a referral.
     /// If this member is in `next`, it must have installed it.
-    pub(crate) fn tell_decision(
+    pub(crate) fn announce_decision(
         &mut self,
         facts: &Facts,
         (old, next): (&View, &View),
@@ -183,7 +189,7 @@ impl ViewTransfer {
 }
 
 fn whole_view(facts: &Facts, view: &View) -> Installation {
-    Installation::Whole { view: Box::new(view.clone()), rest: facts.rest_ends.since(facts.now) }
+    Installation::Whole { view: Box::new(view.clone()), rest: facts.startup_grace_ends.since(facts.now) }
 }
 
 /// Whether a majority of the voters is known to have the installed view or a newer one.
@@ -207,7 +213,7 @@ mod tests {
         let next = old.apply(&change).unwrap();
         let (decided, mut out) = (Decided { change, digest: next.digest() }, Outbox::default());
         let facts = Facts::of(next.clone(), 0);
-        ViewTransfer::default().tell_decision(&facts, (&old, &next), &decided, &|_| false, &mut out);
+        ViewTransfer::default().announce_decision(&facts, (&old, &next), &decided, &|_| false, &mut out);
         let sent = frames(&mut out);
         let named = |n| {
             sent.iter()

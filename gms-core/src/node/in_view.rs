@@ -31,9 +31,9 @@ use crate::io::Input;
 use crate::member::{Member, canonical};
 use crate::membership::admission::Admission;
 use crate::membership::agreement::Agreement;
+use crate::membership::bootstrap::FirstView;
 use crate::membership::catch_up::CatchUp;
 use crate::membership::clock_poll::ClockPoll;
-use crate::membership::founding::FirstView;
 use crate::membership::joiner::Joiner;
 use crate::membership::leaving::Leaving;
 use crate::membership::past::Past;
@@ -41,8 +41,8 @@ use crate::membership::requests::{OpenRequests, OwnRequests};
 use crate::membership::seed_table::SeedTable;
 use crate::membership::shedding::Shedding;
 use crate::membership::view_transfer::ViewTransfer;
-use crate::membership::{letting_go, succession};
-use crate::memo::Heritage;
+use crate::membership::{abandon, succession};
+use crate::memo::InheritedSnapshot;
 use crate::message::{Echo, Flags};
 use crate::outbox::Outbox;
 use crate::proof::WatchEnd;
@@ -94,7 +94,7 @@ pub(super) struct InView {
     // State that outlives the view.
     pub(super) seeds: SeedTable,
     past: Past,
-    pub(super) heritage: Heritage,
+    pub(super) heritage: InheritedSnapshot,
     end: Option<End>,
 }
 
@@ -130,17 +130,17 @@ impl InView {
             last_seated: now,
             seeds,
             past,
-            heritage: Heritage::default(),
+            heritage: InheritedSnapshot::default(),
             heartbeats: Heartbeats::new(now, config.take_turns),
             end: None,
         };
-        member.facts.rest_for(first.rest);
+        member.facts.set_startup_grace(first.rest);
         member.seeds.adopt(now, member.facts.view.seeds());
         member.seeds.note_holders(now, &member.facts.view);
-        member.seeds.ask_anew(now);
+        member.seeds.restart_polling(now);
         member.roles.handle_view_installed(&member.facts, None);
         member.follow_schedules();
-        member.agreement.delay_fence_votes(&member.facts);
+        member.agreement.delay_removal_votes(&member.facts);
         member.heartbeats.update_recipients(&mut member.facts);
         member
     }
@@ -211,7 +211,7 @@ impl InView {
     pub(super) fn flags(&self) -> Flags {
         Flags {
             isolated: self.facts.isolated,
-            sick: self.facts.sick,
+            sick: self.facts.hung,
             paused: self.facts.is_coordinator() && self.health.is_paused(&self.facts),
             leaving: self.facts.leaving,
         }
@@ -229,9 +229,9 @@ impl InView {
 
     /// Takes the ack for the member at `index`. A vote to remove that member withholds it.
     //= docs/protocol.md#vw-21
-    pub(super) fn take_echo(&mut self, index: usize) -> Option<Echo> {
-        let is_withheld = self.agreement.fence_votes.withholds_echo(&self.facts.contacts.at(index).id());
-        if is_withheld { None } else { self.facts.contacts.take_echo(index, self.facts.now) }
+    pub(super) fn take_ack(&mut self, index: usize) -> Option<Echo> {
+        let is_withheld = self.agreement.removal_votes.withholds_ack(&self.facts.contacts.at(index).id());
+        if is_withheld { None } else { self.facts.contacts.take_ack(index, self.facts.now) }
     }
 
     /// Whether the application has been notified of the join.
@@ -247,7 +247,7 @@ impl InView {
     /// Returns the state that the process keeps when it rejoins under a new id.
     //= docs/protocol.md#st-6
     pub(super) fn past(&self) -> Past {
-        let mut past = self.past.after(self.facts.now, &self.facts.view, self.facts.rest_ends);
+        let mut past = self.past.after(self.facts.now, &self.facts.view, self.facts.startup_grace_ends);
         //= docs/protocol.md#st-14
         if self.facts.me.stores_seeds() {
             // Keep the stored list. A failed bootstrap gives an old list a newer version stamp, and
@@ -268,7 +268,7 @@ impl InView {
     /// Abandons the view if there is a reason to, such as a majority that has restarted.
     fn consider_abandoning_view(&mut self) {
         let alone_for = self.quorum_state.alone_for(self.facts.now);
-        let reason = letting_go::reason(&self.facts, &self.seeds, self.has_joined(), alone_for);
+        let reason = abandon::reason(&self.facts, &self.seeds, self.has_joined(), alone_for);
         if let Some(cause) = reason {
             self.end.get_or_insert_with(|| End::Excluded(self.facts.view.id(), cause));
         }
@@ -319,12 +319,12 @@ impl InView {
             self.update_snapshots();
             self.fetch_snapshots(out);
         }
-        self.seeds.look_around(&self.facts, out);
+        self.seeds.poll_if_isolated(&self.facts, out);
         self.clock_poll.handle_timeout(&self.facts, &self.seeds, out);
         self.consider_abandoning_view();
         self.abandon_view_if_stuck();
         self.health.handle_timeout(&self.facts, out);
-        self.agreement.fence_votes.handle_timeout(&self.facts, out);
+        self.agreement.removal_votes.handle_timeout(&self.facts, out);
         self.catch_up.handle_timeout(&self.facts, out);
         let coordinator = self.health.acting_coordinator(&self.facts);
         self.own_requests.handle_timeout(&self.facts, coordinator, out);
@@ -337,7 +337,7 @@ impl InView {
         self.update_quorum_state(out);
         let missing = self.agreement.missing_voters(&self.facts);
         self.quorum_state.watch_quorum(&mut self.facts, missing.as_deref(), out);
-        let unfinished = self.agreement.look_for_unfinished(&self.facts);
+        let unfinished = self.agreement.check_unfinished(&self.facts);
         self.own_requests.set_unfinished(&self.facts, unfinished);
         self.report_stuck_roles(out);
         self.channels.tick(&self.facts, out);
@@ -351,7 +351,7 @@ impl InView {
         self.facts.passed_over = succession::count_passed_over(&self.facts, undone_since);
         self.health.watch_links(&self.facts, out);
         self.views.keep_connections(&self.facts, out);
-        self.seeds.ask_vacant_seats(&self.facts, out);
+        self.seeds.poll_vacant_seats(&self.facts, out);
         self.check_clocks();
     }
 
@@ -362,7 +362,7 @@ impl InView {
         if facts.view.is_holder(&facts.me.id) {
             self.roles.absences.report_owners(facts, out);
             let waiting = roles::waiting_roles(facts, &self.asked_records(), &self.roles);
-            self.roles.look(facts, waiting, self.agreement.acceptor.accepted().map(|vote| vote.since));
+            self.roles.recheck(facts, waiting, self.agreement.acceptor.accepted().map(|vote| vote.since));
         }
     }
 
@@ -452,7 +452,7 @@ impl InView {
             seeds: seeds.collect(),
             outdated: outdated.map(|m| m.name.clone()).collect(),
             quorum,
-            rest_left: self.facts.rest_ends.since(now),
+            rest_left: self.facts.startup_grace_ends.since(now),
             lease,
             connected_for: lease.map_or(std::time::Duration::ZERO, |lease| lease.until.since(now)),
             timing: self.facts.timing().clone(),

@@ -18,13 +18,13 @@ use crate::config::{Config, ConfigError, Timing};
 use crate::event::{Event, ExclusionCause, Lease, QuorumReport, SeedRow, State, Status, StopReason};
 use crate::io::{Command, CommandResult, DropCause, Input, Output, ReplyHandle, Update, WatchId};
 use crate::member::{ClusterTag, Member, MemberId, canonical};
-use crate::membership::founding::FirstView;
+use crate::membership::bootstrap::FirstView;
 use crate::membership::joining::{JoinOutcome, Joining};
 use crate::membership::past::Past;
 use crate::membership::seed_change;
 use crate::membership::seed_plan::Target;
 use crate::membership::seed_table::Channel;
-use crate::memo::{Heritage, Memo};
+use crate::memo::{InheritedSnapshot, Memo};
 use crate::message::{CheckAnswer, DatagramBody, Frame, FrameBody, Installation};
 use crate::outbox::Outbox;
 use crate::roles::Turns;
@@ -106,7 +106,7 @@ impl Node {
         me.started_with = config.seeds.tag();
         let mut rng = fastrand::Rng::with_seed(seed);
         let turns = past.turns.clone();
-        me.roles = turns.first_wishes();
+        me.roles = turns.join_requests();
         let joining = Joining::new(&config, &me, past, rng.u64(..), now);
         Ok(Self {
             config,
@@ -349,7 +349,7 @@ impl Node {
         match &mut self.phase {
             Phase::Joining(joining) => match joining.outcome() {
                 None => false,
-                Some(JoinOutcome::Found(first)) => {
+                Some(JoinOutcome::Bootstrapped(first)) => {
                     self.bootstrap(*first);
                     true
                 }
@@ -425,7 +425,7 @@ impl Node {
         };
         let mut member = InView::new(self.now, &self.config, joining.joiner, first, self.rng.u64(..));
         member.admission.members_max = self.members_max;
-        member.heritage = Heritage::new(self.memo.take());
+        member.heritage = InheritedSnapshot::new(self.memo.take());
         self.phase = Phase::InView(Box::new(member));
         self.handle_timeout_in_view();
     }

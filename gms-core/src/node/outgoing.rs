@@ -139,7 +139,7 @@ impl Node {
                 continue;
             }
             head.recipient = m.member.id.short();
-            head.echo = member.take_echo(index);
+            head.echo = member.take_ack(index);
             head.number = member.facts.contacts.at_mut(index).next_number(self.now);
             let body = DatagramBody::Heartbeat { answers: Answers::Nothing };
             let datagram = Datagram { head: head.clone(), body };
@@ -173,7 +173,7 @@ impl Node {
     /// one number, so one counts.
     fn send_datagram(&mut self, to: Endpoint, datagram: Datagram) {
         let Phase::InView(member) = &self.phase else { return };
-        let index = member.facts.contacts.place_of(datagram.head.recipient);
+        let index = member.facts.contacts.index_of(datagram.head.recipient);
         let is_doubted = index.is_some_and(|index| member.channels.doubts_datagrams(&member.facts, index));
         let copy = is_doubted.then(|| Box::new(datagram.clone()));
         self.outputs.push_back(Output::Send { to: to.addr, datagram });
@@ -257,10 +257,10 @@ impl Node {
     fn member_header(&mut self, to: &MemberId, counter: Counter) -> Option<(Endpoint, Head)> {
         let mut head = self.base_header(to.short());
         let Phase::InView(member) = &mut self.phase else { return None };
-        let index = member.facts.contacts.place_of(to.short())?;
+        let index = member.facts.contacts.index_of(to.short())?;
         let endpoint = Some(member.facts.view.at(index)).filter(|m| m.member.id == *to)?.member.endpoint;
         head.wire = member.facts.view.wire_version();
-        head.echo = member.take_echo(index);
+        head.echo = member.take_ack(index);
         let record = member.facts.contacts.at_mut(index);
         head.number = match counter {
             Counter::Datagram => record.next_number(self.now),

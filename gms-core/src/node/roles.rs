@@ -101,7 +101,7 @@ impl Node {
         &self.turns
     }
 
-    /// Changes take effect with the next input or timeout, or with [`Node::apply_wishes`].
+    /// Changes take effect with the next input or timeout, or with [`Node::apply_role_requests`].
     pub(crate) const fn turns_mut(&mut self) -> &mut Turns {
         self.followed.is_outdated = true;
         &mut self.turns
@@ -114,7 +114,7 @@ impl Node {
 
     /// Carries out what the application has asked for since the last input. Returns whether there
     /// was anything.
-    pub(crate) fn apply_wishes(&mut self, now: Timestamp) -> bool {
+    pub(crate) fn apply_role_requests(&mut self, now: Timestamp) -> bool {
         let is_due = self.followed.is_outdated;
         if is_due {
             self.begin(now);
@@ -201,7 +201,7 @@ impl Node {
             if is_outdated {
                 self.end_turns();
                 if let Phase::Joining(joining) = &mut self.phase {
-                    joining.set_roles(self.turns.first_wishes());
+                    joining.set_roles(self.turns.join_requests());
                 }
             }
             return;

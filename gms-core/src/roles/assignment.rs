@@ -275,19 +275,19 @@ impl<'a> Assigner<'a> {
         // one member timeout.
         let deaf_after = facts.timing().reaction_time() * 4;
         let is_deaf = |id: &MemberId| {
-            let acked = facts.contacts.get(id).and_then(|record| record.echoed(|_| true));
+            let acked = facts.contacts.get(id).and_then(|record| record.acked(|_| true));
             acked.is_some_and(|sent| facts.now.since(sent) > deaf_after)
         };
         if facts.is_me(&member.id) {
             let renews = |id: &MemberId| facts.is_me(id) || is_heard(facts, id, deaf_after) && !is_deaf(id);
-            return !facts.isolated && !facts.sick && facts.view.is_majority(renews);
+            return !facts.isolated && !facts.hung && facts.view.is_majority(renews);
         }
         facts.contacts.get(&member.id).is_some_and(|record| {
             let flags = record.flags();
             let is_mute = !record.is_heard(facts.now, facts.timing().short_silence());
             // A joiner has lost nothing: it has sent no heartbeats yet, or they still say
             // `isolated`.
-            let has_lost_contact = (flags.isolated || is_mute) && record.contact_unmoved().is_some();
+            let has_lost_contact = (flags.isolated || is_mute) && record.real_last_contact().is_some();
             record.is_in_contact(facts.now, facts.timing().short_silence())
                 && !(has_lost_contact || is_deaf(&member.id) || flags.sick || flags.leaving)
                 && record.newest_view() >= tracker.expected(facts)
@@ -327,12 +327,12 @@ impl<'a> Assigner<'a> {
         if let Some(chosen) = chosen.filter(|chosen| candidates().any(|m| m.id == *chosen)) {
             return Some(chosen);
         }
-        let given_up = |m: &Member| m.wish_place((false, name)).map(|index| m.roles[index].done);
+        let given_up = |m: &Member| m.request_index((false, name)).map(|index| m.roles[index].done);
         //= docs/protocol.md#ro-11
         if self.records.iter().any(|m| m.kind_of(name).is_lock) {
             // If a job has the lock's name, only its highest-priority candidates join the lock's
             // queue.
-            let is_job = |m: &Member| m.job_place(name).is_some();
+            let is_job = |m: &Member| m.job_index(name).is_some();
             let best = candidates().filter(|m| is_job(m)).map(|m| self.priority(m, name)).max();
             let queue = candidates().filter(|m| !is_job(m) || Some(self.priority(m, name)) == best);
             // Go by waiting time. By load, a member with many roles would never get a busy lock.
@@ -368,7 +368,7 @@ impl<'a> Assigner<'a> {
 
     fn is_stale(&self, member: &Member, role: &str) -> bool {
         let first =
-            member.job_place(role).and_then(|index| self.requests.of(&member.id).candidates(index).first());
+            member.job_index(role).and_then(|index| self.requests.of(&member.id).candidates(index).first());
         first.is_some_and(|candidacy| self.facts.view.is_stale(member, role, candidacy))
     }
 
@@ -387,10 +387,10 @@ impl<'a> Assigner<'a> {
     fn suits(&self, member: &Member, role: &str) -> bool {
         //= docs/protocol.md#sc-8
         let awaits_memos = self.tracker.restorer.awaits_memos(self.facts)
-            && member.job_place(role).is_some_and(|index| member.is_scheduled_at(index));
+            && member.job_index(role).is_some_and(|index| member.is_scheduled_at(index));
         !awaits_memos
             && self.would_take(member, role)
-            && !(member.job_place(role).is_some() && self.awaits_clocks(role))
+            && !(member.job_index(role).is_some() && self.awaits_clocks(role))
     }
 
     /// Whether a new schedule must wait until the voters' clocks agree. Starting it by a slow clock
@@ -428,7 +428,7 @@ impl<'a> Assigner<'a> {
 
     /// Whether a member gets its share of a group.
     fn shares(&self, member: &Member, group: &str) -> bool {
-        member.group_wish(group).is_some()
+        member.group_request(group).is_some()
             && !member.drains
             && member.agrees(group, self.counts.get(group).copied())
             && self.is_able(member)

@@ -129,7 +129,7 @@ fn host(record: &Member, role: &str, report: &CrontabReport) -> u16 {
 }
 
 fn candidates<'a>(record: &Member, requests: &'a RequestTable, role: &str) -> &'a [Candidacy] {
-    record.job_place(role).map_or(&[], |index| requests.of(&record.id).candidates(index))
+    record.job_index(role).map_or(&[], |index| requests.of(&record.id).candidates(index))
 }
 
 fn lines(record: &Member, requests: &RequestTable, role: &str) -> impl Iterator<Item = Line> {
@@ -219,7 +219,7 @@ impl Reconciler<'_> {
     fn write_versions(&mut self, now_ms: u64) {
         for Crontab { role, versions, .. } in std::mem::take(&mut self.crontabs).into_values() {
             let (state, is_asked) = (self.state(role), self.asked.contains_key(role));
-            let was_asked = self.view.records_having(Having::Roles).any(|m| m.job_place(role).is_some());
+            let was_asked = self.view.records_having(Having::Roles).any(|m| m.job_index(role).is_some());
             let is_kept = is_asked || was_asked;
             let class = if is_asked { Class::Job } else { Class::Orphan };
             let is_written = state.is_some_and(|(old, mark)| {

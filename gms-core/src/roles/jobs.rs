@@ -97,7 +97,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange>
             all.entry(role).or_default().updates.insert(old.id, *update);
         }
         if new.is_none_or(|new| new.version != old.version) {
-            let quit = old.jobs().filter(|role| new.is_none_or(|new| new.job_place(role).is_none()));
+            let quit = old.jobs().filter(|role| new.is_none_or(|new| new.job_index(role).is_none()));
             quit.for_each(|role| all.entry(role).or_default().quitters.push(old.id));
             // One of its clients may leave while others stay. Note now that the job had a standby.
             //= docs/protocol.md#ro-17
@@ -145,7 +145,7 @@ impl NextJobs<'_> {
     /// The state of a job after the change, if the view is to remember it.
     fn state(&self, role: &str, inputs: &JobInputs<'_>) -> Option<(Class, RoleMark)> {
         let view = &self.facts.view;
-        let is_job = |record: &&Member| record.job_place(role).is_some();
+        let is_job = |record: &&Member| record.job_index(role).is_some();
         let is_lost = |id: &MemberId| {
             self.change.evicts(id) || inputs.updates.get(id).is_some_and(|update| update.is_orphaned)
         };
@@ -248,7 +248,7 @@ impl NextJobs<'_> {
         }
         let owner = self.facts.view.member_after(self.change, &owner.id)?;
         let is_fit =
-            self.requests.of(&owner.id).candidates(owner.job_place(role)?).first()?.report.unfit.is_none();
+            self.requests.of(&owner.id).candidates(owner.job_index(role)?).first()?.report.unfit.is_none();
         let stays = inputs.change.is_none() && view.role(role)?.to.is_none() && !owner.drains && is_fit;
         planted!(OwnersClockDecides => return stays.then_some(new));
         (stays && is_due).then_some(new)

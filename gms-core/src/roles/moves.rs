@@ -35,7 +35,7 @@ pub(crate) fn can_move(view: &View, role: &str, to: &MemberId) -> Result<Token, 
         None => Err(MoveRefusal::NotOwned(role)),
         Some(owner) if owner == *to => Err(MoveRefusal::IsOwner { role, member }),
         Some(_) if record.drains => Err(MoveRefusal::Drains(member)),
-        Some(_) if !is_wanted && record.job_place(&role).is_some() => Err(MoveRefusal::NotEligible(member)),
+        Some(_) if !is_wanted && record.job_index(&role).is_some() => Err(MoveRefusal::NotEligible(member)),
         Some(_) if !is_wanted => Err(MoveRefusal::NotWanted { role, member }),
         Some(_) => Ok(view.turn_token(found)),
     }

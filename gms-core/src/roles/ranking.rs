@@ -66,7 +66,7 @@ impl<'a> Ranking<'a> {
     ) -> Self {
         let (mut candidates, mut drained, mut wrong_clocks) = (Vec::new(), Vec::new(), Vec::new());
         let remembered = view.job_state(role).map(|mark| &mark.schedule);
-        for (record, index) in records.filter_map(|m| Some((m, m.job_place(role)?))) {
+        for (record, index) in records.filter_map(|m| Some((m, m.job_index(role)?))) {
             //= docs/protocol.md#sc-21
             let counts =
                 |candidacy: &&Candidacy| remembered.is_some() || !view.is_stale(record, role, candidacy);
@@ -127,7 +127,7 @@ impl<'a> Ranking<'a> {
 
     /// The merit of the member's best eligible candidate.
     pub(super) fn priority(&self, member: &Member, role: &str) -> Option<Merit> {
-        if member.job_place(role).is_none() {
+        if member.job_index(role).is_none() {
             // A lock on a job's name runs no schedule, and only keeps the job waiting.
             return Some(Merit::PLAIN);
         }

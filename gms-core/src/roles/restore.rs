@@ -54,14 +54,15 @@ impl Restorer {
     /// of a late voter obsolete.
     pub(super) fn awaits_memos(&self, facts: &Facts) -> bool {
         let view = &facts.view;
-        let is_new = facts.now < facts.rest_ends && view.has(Feature::Memos) && !view.has_own_schedules();
+        let is_new =
+            facts.now < facts.startup_grace_ends && view.has(Feature::Memos) && !view.has_own_schedules();
         self.is_restoring() || is_new && view.holders().any(|holder| holder.is_none())
     }
 
     /// Requests the missing snapshots. `own` is this member's.
     pub(crate) fn fetch(&mut self, facts: &Facts, own: Option<&Memo>, out: &mut Outbox) {
         if self.is_restoring() && facts.view.is_holder(&facts.me.id) {
-            if facts.now >= facts.rest_ends && self.after_rest_ms.is_none() {
+            if facts.now >= facts.startup_grace_ends && self.after_rest_ms.is_none() {
                 self.after_rest_ms = facts.schedules_begin_ms();
             }
             self.memos.entry(facts.me.id).or_insert_with(|| own?.schedules.clone());
@@ -117,7 +118,7 @@ impl Restorer {
             timing.removal_silence() * u32::from(self.missing(view).next().is_some())
         };
         // During the grace period, non-voting members may still return with their snapshots.
-        (facts.now >= facts.rest_ends && facts.now.since(self.since?) >= timeout).then_some(false)
+        (facts.now >= facts.startup_grace_ends && facts.now.since(self.since?) >= timeout).then_some(false)
     }
 
     /// Whether a missing voter may know how an open run has ended. Hosts don't boot equally fast.
@@ -141,7 +142,8 @@ impl Restorer {
     //= docs/protocol.md#sc-8
     fn gap_end_ms(&self, facts: &Facts, from_ms: u64) -> u64 {
         planted!(GapsLastUntilRestore => return from_ms);
-        let waited_ms = u64::try_from(facts.now.since(facts.rest_ends).as_millis()).unwrap_or(u64::MAX);
+        let waited_ms =
+            u64::try_from(facts.now.since(facts.startup_grace_ends).as_millis()).unwrap_or(u64::MAX);
         // Use both estimates. Counting back relies on this clock's rate, and the stored reading is
         // wrong if a clock was corrected since.
         self.after_rest_ms

@@ -137,7 +137,7 @@ impl Spread<'_> {
     }
 
     fn candidate(&self, job: &Held<'_>, record: &Member, nth: usize) -> Option<(Host, &Candidacy)> {
-        let candidacy = self.requests.of(&record.id).candidates(record.job_place(job.role)?).get(nth)?;
+        let candidacy = self.requests.of(&record.id).candidates(record.job_index(job.role)?).get(nth)?;
         let host = candidacy
             .report
             .crontab

@@ -111,7 +111,7 @@ impl RoleTracker {
                 && last.key.is_some_and(|key| key.verifies(turn))
             {
                 self.released.insert(turn.role.clone(), turn.token);
-                self.look_now(facts);
+                self.recheck_now(facts);
             }
         }
     }
@@ -130,7 +130,7 @@ impl RoleTracker {
 
     /// Notes the roles that are `waiting` for the next view. `voted_at` says when this member voted
     /// for a change.
-    pub(crate) fn look(&mut self, facts: &Facts, waiting: Vec<String>, voted_at: Option<Timestamp>) {
+    pub(crate) fn recheck(&mut self, facts: &Facts, waiting: Vec<String>, voted_at: Option<Timestamp>) {
         self.is_due = facts.view.has_roles();
         let known = std::mem::take(&mut self.waiting);
         if !self.is_due {
@@ -153,13 +153,13 @@ impl RoleTracker {
     }
 
     /// Schedules an immediate recheck, if this member is a voter and the view has roles.
-    pub(crate) fn look_now(&mut self, facts: &Facts) {
+    pub(crate) fn recheck_now(&mut self, facts: &Facts) {
         if facts.view.has_roles() && facts.view.is_holder(&facts.me.id) {
             self.recheck_at = Some(facts.now);
         }
     }
 
-    /// When to call [`RoleTracker::look`] between two heartbeats.
+    /// When to call [`RoleTracker::recheck`] between two heartbeats.
     pub(crate) const fn poll_timeout(&self) -> Option<Timestamp> {
         self.recheck_at
     }
@@ -175,12 +175,12 @@ impl RoleTracker {
     }
 
     /// Makes the proposer check whether the previous cluster's schedules can be restored.
-    pub(crate) const fn look_at_memos(&mut self) {
+    pub(crate) const fn recheck_snapshots(&mut self) {
         self.is_due |= self.restorer.is_restoring();
     }
 
     /// Notes that the proposer has checked the roles.
-    pub(crate) const fn looked(&mut self) {
+    pub(crate) const fn rechecked(&mut self) {
         self.is_due = false;
     }
 
@@ -248,7 +248,7 @@ mod tests {
         let mut test = Fixture::new(3, &RoleWish::new("job"));
         let now = test.facts.now;
         test.tracker.recheck_at = Some(now + test.facts.timing().member_timeout);
-        test.tracker.look(&test.facts, Vec::new(), Some(now));
+        test.tracker.recheck(&test.facts, Vec::new(), Some(now));
         assert_eq!(test.tracker.poll_timeout(), Some(now + test.facts.timing().ask_interval()));
     }
 }

@@ -452,7 +452,7 @@ impl Turns {
             let sent = view.requests().of(&me.id).updates.get(role).and_then(|sent| sent.order);
             update.order.take_if(|order| Some(*order) == sent);
             update.ended.take_if(|(ended, _)| Some(*ended) != turn);
-            update.is_orphaned &= !self.asked.contains_key(role) && me.job_place(role).is_some();
+            update.is_orphaned &= !self.asked.contains_key(role) && me.job_index(role).is_some();
             update.forget = update.forget && view.can_forget(role);
             update.forgets_standbys = update.forgets_standbys && view.has_lost_standbys(role);
             *update != JobUpdate::default()

@@ -232,7 +232,7 @@ impl View {
     }
 
     /// Whether `other` has the same job rows.
-    pub(crate) fn has_same_marks(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_job_rows(&self, other: &Self) -> bool {
         let is_job_row = |row: &&Role| v2::is_job_row(&row.name);
         let (own, theirs) = (self.roles.apart_from(&other.roles), other.roles.apart_from(&self.roles));
         own.take_while(is_job_row).eq(theirs.take_while(is_job_row))
@@ -253,7 +253,7 @@ impl View {
     pub(crate) fn can_forget(&self, role: &str) -> bool {
         is_name(role)
             && self.remembered_job(role).is_some()
-            && self.records_having(Having::Roles).all(|m| m.job_place(role).is_none())
+            && self.records_having(Having::Roles).all(|m| m.job_index(role).is_none())
     }
 
     pub(crate) fn room_for_schedules(&self) -> usize {

@@ -186,7 +186,7 @@ fn unwanted<'a>(names: impl Iterator<Item = &'a str>, view: &View) -> BTreeSet<&
     // Members can't request job rows, so those need no search.
     let (job_rows, mut names): (BTreeSet<_>, BTreeSet<_>) = names.partition(|name| is_job_row(name));
     let is_named = |record: &Member, name: &str| {
-        [false, true].into_iter().any(|is_group| record.wish_place((is_group, name)).is_some())
+        [false, true].into_iter().any(|is_group| record.request_index((is_group, name)).is_some())
     };
     let mut records = view.records_having(Having::Roles);
     while !names.is_empty()

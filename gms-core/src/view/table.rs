@@ -168,7 +168,7 @@ pub(crate) fn shard_count<'a>(
     records: impl Iterator<Item = &'a Member> + Clone,
     group: &str,
 ) -> Option<u16> {
-    let count = |record: &Member| record.group_wish(group).map(|shards| shards.count);
+    let count = |record: &Member| record.group_request(group).map(|shards| shards.count);
     let owner = view.shards(group).find_map(|(_, role)| {
         let owner = role.member()?;
         records.clone().find(|record| record.id == owner).and_then(count)

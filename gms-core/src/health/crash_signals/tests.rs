@@ -214,7 +214,7 @@ fn looks_are_bounded_however_many_errors_are_forged() {
 fn the_isolated_and_the_sick_do_not_look() {
     for (isolated, sick) in [(true, false), (false, true)] {
         let mut test = resting(5, 2);
-        (test.isolated, test.sick) = (isolated, sick);
+        (test.isolated, test.hung) = (isolated, sick);
         test.watch_ends(WatchEnd::Broken);
         test.finds_nobody_at(4);
         assert!(test.lines_with("connect").is_empty());

@@ -9,7 +9,7 @@ fn at(millis: u64) -> Timestamp {
 
 /// Member `from` shows `view` and `accepted`, and echoes what was sent to it at `sent`.
 fn echo(contacts: &mut Contacts, from: u8, sent: u64, view: ViewId, accepted: Option<DigestTag>) {
-    let index = contacts.place_of(id(from).short()).unwrap();
+    let index = contacts.index_of(id(from).short()).unwrap();
     let number = contacts.at_mut(index).next_number(at(sent));
     let mut head = crate::testing::head(from, 0, &view_of(1), number);
     (head.view, head.accepted) = (view, accepted);

@@ -61,7 +61,7 @@ impl Health {
     /// Whether this member has proof against `member`, has not reported it yet, and may do so.
     //= docs/protocol.md#fd-34
     fn may_prove(&self, facts: &Facts, member: &MemberId) -> bool {
-        let may_report_again = self.awaits_proof(member) && !facts.isolated && !facts.sick;
+        let may_report_again = self.awaits_proof(member) && !facts.isolated && !facts.hung;
         facts.view.has(Feature::ProofOfDeath)
             && self.crash_signals.proof(member).is_ok()
             && (self.may_suspect(facts, member) || may_report_again)
@@ -154,7 +154,7 @@ impl Health {
     pub(super) fn answers_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
         let asked = self.pinged_all_at.filter(|at| facts.now.since(*at) < facts.timing().check_timeout)?;
         let until = |id: MemberId| {
-            let record = facts.contacts.get(&id).filter(|record| record.echoed(|_| true) < Some(asked))?;
+            let record = facts.contacts.get(&id).filter(|record| record.acked(|_| true) < Some(asked))?;
             let wait = if self.crash_signals.is_probing(&id) { PROOF_MAX } else { ANSWER_MAX };
             Some(
                 asked

@@ -106,7 +106,7 @@ impl Health {
     /// Refutes a suspect report about us, with heartbeats to the reporter and the coordinator.
     //= docs/protocol.md#fd-14
     pub(super) fn defend(&self, facts: &Facts, reporter: MemberId, out: &mut Outbox) {
-        if facts.sick {
+        if facts.hung {
             return;
         }
         let heartbeat = || DatagramBody::Heartbeat { answers: Answers::Nothing };

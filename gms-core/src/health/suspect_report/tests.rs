@@ -99,7 +99,7 @@ fn a_suspect_defends_itself() {
     assert_eq!(test.lines(), ["0 heartbeat to m2", "0 heartbeat to m0"]);
     test.hears_accusation(0, 1, &[3], Flags::default());
     assert_eq!(test.lines(), ["0 heartbeat to m0"]);
-    test.sick = true;
+    test.hung = true;
     test.hears_accusation(0, 2, &[3], Flags::default());
     assert!(test.lines().is_empty());
 }

@@ -139,7 +139,7 @@ impl QueuedJoiner {
     fn is_connected(&self, facts: &Facts) -> bool {
         let Some(connected) = self.connected else { return false };
         let Some(old) = self.old.filter(|old| facts.view.contains(old)) else { return true };
-        let contact = facts.contacts.get(&old).and_then(|record| record.contact_unmoved());
+        let contact = facts.contacts.get(&old).and_then(|record| record.real_last_contact());
         connected.target == old && contact.is_none_or(|at| at < connected.started)
     }
 

@@ -65,7 +65,7 @@ pub(super) fn of_joiner(facts: &Facts, joiner: &Member, since: Timestamp) -> Opt
 fn may_lower_version(facts: &Facts, joiner: &Member) -> bool {
     let common = facts.view.wire_versions().and(joiner.wire);
     let drops_jobs = !common.newest.has(Feature::Jobs) && facts.view.job_count() > 0;
-    facts.now < facts.rest_ends
+    facts.now < facts.startup_grace_ends
         && !common.is_empty()
         && common.newest >= facts.view.wire_floor()
         && !drops_jobs

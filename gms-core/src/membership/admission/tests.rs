@@ -91,7 +91,7 @@ impl World {
 
     /// A heartbeat of a member arrives.
     fn contact(&mut self, now: u64, n: u8) {
-        let place = self.facts.contacts.place_of(id(n).short()).unwrap();
+        let place = self.facts.contacts.index_of(id(n).short()).unwrap();
         let head = Head {
             cluster: self.facts.view.cluster().tag(),
             sender: id(n).short(),
@@ -105,7 +105,7 @@ impl World {
 
     /// A heartbeat of a member arrives that shows what was sent to it at `sent`.
     fn answer(&mut self, now: u64, n: u8, sent: u64) {
-        let place = self.facts.contacts.place_of(id(n).short()).unwrap();
+        let place = self.facts.contacts.index_of(id(n).short()).unwrap();
         let echoed = self.facts.contacts.at_mut(place).next_number(at(sent));
         let mut head = crate::testing::head(n, 0, &self.facts.view, now + 1);
         head.echo = Some(crate::message::Echo { number: echoed, age_us: 0 });
@@ -352,7 +352,7 @@ fn namesake_of_m1() -> Member {
 fn a_joiner_waits_for_its_namesakes_check() {
     let mut world = World::new(view_of(3));
     world.contact(900, 1);
-    assert_eq!(world.asked_by(1_000, &namesake_of_m1(), None), AfterJoin::LookAt(id(1)));
+    assert_eq!(world.asked_by(1_000, &namesake_of_m1(), None), AfterJoin::Check(id(1)));
     let actions = world.out.drain();
     world.heartbeat(1_010, 9, request_in(&actions));
     world.probe(1_010, probe_in(&actions).unwrap(), ProbeOutcome::Ok);
@@ -654,7 +654,7 @@ fn one_of_many(n: u32) -> Member {
 fn an_old_build_joins_only_during_the_rest() {
     let old = Member { wire: WireVersions { oldest: WireVersion(1), newest: WireVersion(1) }, ..member(9) };
     let mut facts = Facts::of(view_of(3), 0);
-    facts.rest_for(Duration::from_secs(1));
+    facts.set_startup_grace(Duration::from_secs(1));
     assert_eq!(rejection::of_joiner(facts.at(999), &old, at(999)), None);
     let late = rejection::of_joiner(facts.at(1_000), &old, at(999));
     assert!(matches!(late, Some(JoinRefusal::WireVersion { .. })), "{late:?}");

@@ -55,7 +55,7 @@ fn a_gap_is_asked_for_at_once() {
 //= docs/protocol.md#vw-18
 fn strangers_with_a_higher_number_are_asked() {
     let (mut facts, mut catch_up, mut out) = test();
-    catch_up.note_stranger(facts.at(100), ViewId(9), addr(7), id(7).short());
+    catch_up.note_non_member(facts.at(100), ViewId(9), addr(7), id(7).short());
     assert!(!catch_up.is_asked_of(id(7).short()));
     catch_up.handle_timeout(facts.at(120), &mut out);
     let actions = out.drain();

@@ -95,7 +95,7 @@ fn name(text: &str) -> SeedName {
 /// The members of the view that the process founds.
 fn founded(joining: &mut Joining) -> Vec<MemberId> {
     match joining.outcome() {
-        Some(JoinOutcome::Found(first)) => first.view.records().map(|m| m.id).collect(),
+        Some(JoinOutcome::Bootstrapped(first)) => first.view.records().map(|m| m.id).collect(),
         other => panic!("nothing founded: {other:?}"),
     }
 }
@@ -291,7 +291,7 @@ fn each_founding_waits_for_the_first_seat() {
     both_are_free(&mut test, 22_500);
     assert_eq!(test.joining.outcome(), None, "T/2 is not over");
     both_are_free(&mut test, 30_010);
-    assert!(matches!(test.joining.outcome(), Some(JoinOutcome::Found(_))), "2 T are");
+    assert!(matches!(test.joining.outcome(), Some(JoinOutcome::Bootstrapped(_))), "2 T are");
 }
 
 //= docs/protocol.md#vw-9

@@ -19,9 +19,9 @@ use crate::contacts::Contacts;
 use crate::facts::Facts;
 use crate::health::isolation::{self, Pending};
 use crate::membership::acceptor::Acceptor;
-use crate::membership::fence_requests::{RemovalVoteRequests, RemovalVoteState};
-use crate::membership::fence_votes::RemovalVotes;
 use crate::membership::proposer::ROUND_ZERO;
+use crate::membership::removal_vote_requests::{RemovalVoteRequests, RemovalVoteState};
+use crate::membership::removal_votes::RemovalVotes;
 use crate::message::{Answers, CheckId, FenceTarget, Flags, FrameBody, Head};
 use crate::outbox::{Action, Outbox};
 use crate::testing::{self, id, member};
@@ -163,7 +163,7 @@ impl World {
         let flags = Flags { isolated: !self.is_connected(setting), ..Flags::default() };
         let now = at(self.tick);
         let victim = Arc::make_mut(&mut self.peers[setting.victim]);
-        let Some(place) = victim.contacts.place_of(id(numbered(who)).short()) else { return false };
+        let Some(place) = victim.contacts.index_of(id(numbered(who)).short()) else { return false };
         let number = victim.contacts.at_mut(place).next_number(now);
         let mut head = victim.head(setting, setting.victim, who, number);
         head.flags = flags;
@@ -180,7 +180,7 @@ impl World {
         let now = at(self.tick);
         let peer = Arc::make_mut(&mut self.peers[who]);
         let Some(flight) = peer.from_victim.take() else { return false };
-        let Some(place) = peer.contacts.place_of(flight.head.sender) else { return false };
+        let Some(place) = peer.contacts.index_of(flight.head.sender) else { return false };
         let contact = peer.contacts.handle_datagram(place, &flight.head, Answers::Nothing, now);
         let facts = peer.facts(setting, who, now);
         peer.fences.handle_contact(&facts, &contact, &mut Outbox::default());
@@ -193,14 +193,14 @@ impl World {
         let now = at(self.tick);
         let peer = Arc::make_mut(&mut self.peers[who]);
         let victim = id(numbered(setting.victim));
-        let Some(place) = peer.contacts.place_of(victim.short()) else { return false };
+        let Some(place) = peer.contacts.index_of(victim.short()) else { return false };
         let number = peer.contacts.at_mut(place).next_number(now);
         let mut head = peer.head(setting, who, setting.victim, number);
-        let is_withheld = peer.fences.withholds_echo(&victim) && setting.flaw != Flaw::EchoAfterGrant;
+        let is_withheld = peer.fences.withholds_ack(&victim) && setting.flaw != Flaw::EchoAfterGrant;
         head.echo = match setting.flaw {
             _ if is_withheld => None,
-            Flaw::EchoUnnoted => peer.contacts.clone().take_echo(place, now),
-            _ => peer.contacts.take_echo(place, now),
+            Flaw::EchoUnnoted => peer.contacts.clone().take_ack(place, now),
+            _ => peer.contacts.take_ack(place, now),
         };
         if setting.flaw == Flaw::BlindTally {
             head.view = setting.views[0].id();
@@ -219,7 +219,7 @@ impl World {
         let now = at(self.tick);
         let Some(flight) = Arc::make_mut(&mut self.peers[who]).to_victim.take() else { return false };
         let victim = Arc::make_mut(&mut self.peers[setting.victim]);
-        let Some(place) = victim.contacts.place_of(flight.head.sender) else { return false };
+        let Some(place) = victim.contacts.index_of(flight.head.sender) else { return false };
         victim.contacts.handle_datagram(place, &flight.head, Answers::Nothing, now);
         self.encode(setting);
         true

@@ -40,7 +40,7 @@ impl SeedTable {
     }
 
     pub(super) fn poll_outsiders(&mut self, now: Timestamp, out: &mut Outbox) {
-        self.outsider_numbers().for_each(|number| self.ask_seat(now, number, out));
+        self.outsider_numbers().for_each(|number| self.poll_seat(now, number, out));
     }
 
     /// The seeds of the list, and then the outsiders.

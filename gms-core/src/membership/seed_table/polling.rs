@@ -41,8 +41,8 @@ pub(super) struct Polling {
     next_at: Timestamp,
     /// The number of rounds since the back-off was reset.
     rounds: u32,
-    /// Per seat, the earliest time at which [`SeedTable::ask_back`] may send again.
-    ask_back_from: [Timestamp; SEEDS_MAX],
+    /// Per seat, the earliest time at which [`SeedTable::poll_back`] may send again.
+    poll_back_from: [Timestamp; SEEDS_MAX],
 }
 
 impl Polling {
@@ -51,14 +51,14 @@ impl Polling {
             asked: VecDeque::new(),
             next_at: Timestamp::ZERO,
             rounds: 0,
-            ask_back_from: [Timestamp::ZERO; SEEDS_MAX],
+            poll_back_from: [Timestamp::ZERO; SEEDS_MAX],
         }
     }
 }
 
 impl SeedTable {
     /// Resets the back-off, and schedules the next round for `at`.
-    pub(crate) const fn ask_anew(&mut self, at: Timestamp) {
+    pub(crate) const fn restart_polling(&mut self, at: Timestamp) {
         (self.polling.next_at, self.polling.rounds) = (at, 0);
     }
 
@@ -86,7 +86,7 @@ impl SeedTable {
         let mut sent = Vec::new();
         let own = self.own_seat();
         for seat in (0..self.outsider_numbers().end).filter(|seat| Some(*seat) != own) {
-            self.ask_seat(now, seat, out);
+            self.poll_seat(now, seat, out);
             if on_streams {
                 sent.extend(self.poll_on_stream(asked(now, seat), out).map(|token| (token, seat)));
             }
@@ -96,20 +96,24 @@ impl SeedTable {
 
     /// Polls the seeds while this member is cut off from the majority.
     //= docs/protocol.md#st-6
-    pub(crate) fn look_around(&mut self, facts: &Facts, out: &mut Outbox) {
+    pub(crate) fn poll_if_isolated(&mut self, facts: &Facts, out: &mut Outbox) {
         if !facts.isolated {
             self.polling.rounds = 0;
         } else if facts.now >= self.polling.next_at {
             let timing = facts.timing();
             // Overloaded seeds isolate all members at once. In a large cluster, poll slowly so
             // that they can recover.
-            let wait = if facts.is_one_of_many() { timing.member_timeout / 2 } else { timing.ask_interval() };
+            let wait = if facts.is_non_voter_in_large_view() {
+                timing.member_timeout / 2
+            } else {
+                timing.ask_interval()
+            };
             // Only responses matter here, so delivery failures are not tracked.
             self.ask(facts.now, facts.now + wait, out);
         }
     }
 
-    /// When to call [`SeedTable::look_around`].
+    /// When to call [`SeedTable::poll_if_isolated`].
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<Timestamp> {
         facts.isolated.then_some(self.polling.next_at)
     }
@@ -117,7 +121,7 @@ impl SeedTable {
     /// Polls a seed's address after a non-member sent a request from it. The voter there may have
     /// restarted, but only a response to our own request proves that.
     //= docs/protocol.md#st-6
-    pub(crate) fn ask_back(
+    pub(crate) fn poll_back(
         &mut self,
         facts: &Facts,
         from: SocketAddr,
@@ -130,9 +134,9 @@ impl SeedTable {
         }
         let Some(seat) = self.seat_at(from) else { return };
         // Two members that ask each other back without a limit would never end.
-        if facts.now >= self.polling.ask_back_from[seat] {
-            self.polling.ask_back_from[seat] = facts.now + facts.timing().ask_interval();
-            self.ask_seat(facts.now, seat, out);
+        if facts.now >= self.polling.poll_back_from[seat] {
+            self.polling.poll_back_from[seat] = facts.now + facts.timing().ask_interval();
+            self.poll_seat(facts.now, seat, out);
             if on_stream {
                 self.poll_on_stream(asked(facts.now, seat), out);
             }
@@ -141,24 +145,24 @@ impl SeedTable {
 
     /// Polls vacant seats, and notifies the application of mismatched processes there.
     //= docs/protocol.md#st-5
-    pub(crate) fn ask_vacant_seats(&mut self, facts: &Facts, out: &mut Outbox) {
+    pub(crate) fn poll_vacant_seats(&mut self, facts: &Facts, out: &mut Outbox) {
         // A member reacts to a rival (a second cluster with our name) as its response arrives.
         // Keeping the flag would only make the status stale.
         self.polled_mut().for_each(|seed| seed.is_rival = false);
         if !facts.view.is_holder(&facts.me.id) {
             return;
         }
-        if facts.now < facts.rest_ends {
+        if facts.now < facts.startup_grace_ends {
             self.poll_outsiders(facts.now, out);
         }
         // If our own seed name now leads elsewhere, a process there may be waiting for our seat.
         //= docs/protocol.md#st-6
         let held = facts.me.seat.as_ref().and_then(|name| self.list.seat(name));
         if let Some(seat) = held.filter(|seat| self.own_seat() != Some(*seat)) {
-            self.ask_seat(facts.now, seat, out);
+            self.poll_seat(facts.now, seat, out);
         }
         for (seat, _) in facts.view.holders().enumerate().filter(|(_, holder)| holder.is_none()) {
-            self.ask_seat(facts.now, seat, out);
+            self.poll_seat(facts.now, seat, out);
             if let Some((seed, answer)) = self.take_mismatch(seat) {
                 out.event(Event::SeedMisfit { seed, answer });
             }
@@ -166,7 +170,7 @@ impl SeedTable {
     }
 
     /// Asks who is at one seat by datagram.
-    pub(crate) fn ask_seat(&mut self, now: Timestamp, seat: usize, out: &mut Outbox) {
+    pub(crate) fn poll_seat(&mut self, now: Timestamp, seat: usize, out: &mut Outbox) {
         let Some(addr) = self.polled().nth(seat).and_then(|seed| seed.addr) else { return };
         let asked = asked(now, seat);
         self.note_request(asked);

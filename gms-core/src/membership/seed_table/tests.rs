@@ -83,7 +83,7 @@ fn being_heard_is_not_answering() {
 //= docs/protocol.md#wr-9
 fn answers_to_questions_never_asked_change_nothing() {
     let mut table = table(0);
-    table.ask_seat(at(1_000), 1, &mut Outbox::default());
+    table.poll_seat(at(1_000), 1, &mut Outbox::default());
     let other = answer(ClusterInfo { cluster_name: "other".into(), ..stranger(1) }, 1, 1_000);
     let guesses = [asked(at(999), 1), asked(at(1_000), 2), Asked(other.asked.0 + 16), Asked(u64::MAX)];
     for asked in guesses {
@@ -213,7 +213,7 @@ fn an_answer_is_never_longer_than_its_question() {
             let mut table = SeedTable::new(&member(9), &cluster_name, &seeds, None);
             table.resolve(&[(seeds.names()[0].clone(), addr(0))]);
             let mut out = Outbox::default();
-            table.ask_seat(at(1_000), 0, &mut out);
+            table.poll_seat(at(1_000), 0, &mut out);
             let Some(Action::DatagramTo { body: mut question, .. }) = out.drain().pop() else { panic!() };
             let DatagramBody::FindCoordinator { padding, asked, .. } = &mut question else { panic!() };
             assert!(table.may_answer((&cluster_name, &seeds), *padding), "{} bytes", seeds.bytes());
@@ -389,7 +389,7 @@ fn an_isolated_crowd_asks_the_seeds_rarely() {
     for (size, me, again_at) in [(128, 5, 50), (129, 1, 50), (129, 5, 500)] {
         let facts = Facts { isolated: true, ..Facts::of(large_view(size, 3, 3), me) };
         let mut table = table(me);
-        table.look_around(&facts, &mut Outbox::default());
+        table.poll_if_isolated(&facts, &mut Outbox::default());
         assert_eq!(table.poll_timeout(&facts), Some(at(again_at)));
     }
 }

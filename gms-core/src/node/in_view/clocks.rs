@@ -24,7 +24,7 @@ impl InView {
     pub(super) fn handle_clock_answer(&mut self, info: &ClusterInfo) {
         if self.clock_poll.handle_answer(&mut self.facts, info) {
             // A run may have come due, or a new schedule may get its owner.
-            self.roles.look_now(&self.facts);
+            self.roles.recheck_now(&self.facts);
         }
     }
 

@@ -41,7 +41,7 @@ impl InView {
                 self.own_requests.begin(&self.facts, ChangeRequest::ChangeSeeds { change, confirmed });
             }
             Command::Recover { lost } => self.recover(&lost),
-            Command::SetSick(sick) => self.facts.sick = sick,
+            Command::SetSick(sick) => self.facts.hung = sick,
             Command::SetTags(tags) => self.own_requests.amend(&self.facts, |me| me.tags = tags),
             Command::LimitWire(limit) => {
                 let spoken = WireVersions::of_this_build().newest;
@@ -98,7 +98,7 @@ impl InView {
     /// Updates the record with the roles that the application wants.
     pub(in crate::node) fn want_roles(&mut self, turns: &Turns) {
         let record = self.own_requests.record(&self.facts);
-        if let Some(wishes) = turns.news(self.facts.now, &self.turn_facts(), record) {
+        if let Some(wishes) = turns.next_requests(self.facts.now, &self.turn_facts(), record) {
             self.own_requests.amend(&self.facts, |me| wishes.write(me));
             self.follow_schedules();
         }
@@ -168,7 +168,7 @@ impl InView {
             return CheckAnswer::Elsewhere;
         }
         //= docs/protocol.md#fd-28
-        if self.facts.sick { CheckAnswer::Sick } else { CheckAnswer::Ok }
+        if self.facts.hung { CheckAnswer::Sick } else { CheckAnswer::Ok }
     }
 
     /// Handles the offer of a vote: our address is about to be added to the seeds as `seat`.

@@ -34,7 +34,7 @@ impl InView {
         if self.leaving.is_decided() {
             return;
         }
-        let Some(index) = self.facts.contacts.place_of(head.sender) else {
+        let Some(index) = self.facts.contacts.index_of(head.sender) else {
             return self.handle_non_member(from, head, body, out);
         };
         self.channels.handle_datagram(&self.facts.contacts.at(index).id());
@@ -52,7 +52,7 @@ impl InView {
         if let Some(cause) = self.reason_to_drop(&datagram.head) {
             return out.drop_message(cause);
         }
-        if let Some(index) = self.facts.contacts.place_of(datagram.head.sender)
+        if let Some(index) = self.facts.contacts.index_of(datagram.head.sender)
             && datagram.head.wire.has(Feature::Notes)
             && !self.leaving.is_decided()
         {
@@ -155,7 +155,7 @@ impl InView {
     /// Handles the header of any datagram or frame from a member.
     pub(super) fn handle_contact(&mut self, contact: &Contact, head: &Head, out: &mut Outbox) {
         self.health.handle_contact(&self.facts, *contact, out);
-        self.agreement.fence_votes.handle_contact(&self.facts, contact, out);
+        self.agreement.removal_votes.handle_contact(&self.facts, contact, out);
         if !contact.fresh {
             return;
         }
@@ -169,7 +169,7 @@ impl InView {
         // A new member needs acks for its first lease, so don't make it wait for our next
         // heartbeat.
         if self.facts.contacts.get(&contact.from).is_some_and(|record| record.awaits_first_ack())
-            && !self.agreement.fence_votes.withholds_echo(&contact.from)
+            && !self.agreement.removal_votes.withholds_ack(&contact.from)
         {
             out.datagram(contact.from, DatagramBody::Heartbeat { answers: Answers::Nothing });
         }
@@ -191,9 +191,9 @@ impl InView {
             self.admission.handle_heartbeat_answer(&self.facts, head.sender, *request);
         }
         if head.view > self.facts.view.id() {
-            return self.catch_up.note_stranger(&self.facts, head.view, from, head.sender);
+            return self.catch_up.note_non_member(&self.facts, head.view, from, head.sender);
         }
-        self.views.tell_outsider(&self.facts, from, head, out);
+        self.views.notify_non_member(&self.facts, from, head, out);
     }
 }
 

@@ -66,7 +66,7 @@ impl InView {
                 // If our proposal is stuck, we may have to bootstrap a new cluster with the sender.
                 // That needs a working stream to it, so test one.
                 let on_stream = may_answer && !self.agreement.proposer.is_idle();
-                self.seeds.ask_back(&self.facts, from, *asker, on_stream, out);
+                self.seeds.poll_back(&self.facts, from, *asker, on_stream, out);
                 self.check_address(from, *asker, out);
             }
             DatagramBody::Coordinator(info) => self.handle_cluster_info(info, Channel::Datagram),
@@ -134,7 +134,7 @@ impl InView {
                 let body = self.welcome(&member.id);
                 out.reply(reply, member.id.short(), body);
             }
-            AfterJoin::LookAt(namesake) => {
+            AfterJoin::Check(namesake) => {
                 self.health.handle_name_wanted(&self.facts, namesake, out);
             }
         }
@@ -167,7 +167,7 @@ impl InView {
                 self.catch_up.note(&self.facts, other.view, None);
             } else {
                 let (address, id) = (other.endpoint.check_addr, other.coordinator.short());
-                self.catch_up.note_stranger(&self.facts, other.view, address, id);
+                self.catch_up.note_non_member(&self.facts, other.view, address, id);
             }
         }
         self.consider_abandoning_view();

@@ -47,7 +47,7 @@ impl InView {
         if self.leaving.is_decided() {
             return self.handle_while_departing(&head, &body, out);
         }
-        let Some(index) = self.facts.contacts.place_of(head.sender) else {
+        let Some(index) = self.facts.contacts.index_of(head.sender) else {
             return self.handle_non_member_frame(reply, head, body, out);
         };
         let contact = self.facts.contacts.handle_frame(index, &head, received_at);
@@ -99,15 +99,15 @@ impl InView {
             FrameBody::Fence { base, base_digest, members } => {
                 let is_base = self.check_base(from, base, base_digest, out);
                 if is_base && self.facts.view.is_holder(&self.facts.me.id) {
-                    self.agreement.fence_votes.handle_fence(&self.facts, from, &members, out);
+                    self.agreement.removal_votes.handle_fence(&self.facts, from, &members, out);
                 }
             }
             FrameBody::Fenced { base, member, check } if base == installed => {
-                self.agreement.fence_requests.handle_fenced(from, &member, check);
+                self.agreement.removal_vote_requests.handle_fenced(from, &member, check);
             }
             FrameBody::NotYet { base, member, check, left } if base == installed => {
                 let fence = (&member, check);
-                self.agreement.fence_requests.handle_not_yet(&self.facts, from, fence, left);
+                self.agreement.removal_vote_requests.handle_not_yet(&self.facts, from, fence, left);
             }
             FrameBody::Heard { base, member, .. } if base == installed => {
                 self.health.handle_heard(&self.facts, member, from, out);
@@ -135,7 +135,7 @@ impl InView {
             FrameBody::Installed { view } => self.handle_installed(from, view, out),
             FrameBody::ViewRequest { held } => {
                 if let Some(reply) = reply {
-                    self.views.answer_member(&self.facts, (from, reply), held, out);
+                    self.views.respond_to_member(&self.facts, (from, reply), held, out);
                 } else {
                     self.views.send_newer(&self.facts, from, held, out);
                 }

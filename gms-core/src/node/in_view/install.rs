@@ -114,7 +114,7 @@ impl InView {
         assert!(next.id() > self.facts.view.id(), "views never go back");
         let changes_nobody = change.is_some_and(Change::is_empty);
         if change.is_some_and(|change| !change.updated.is_empty()) {
-            self.agreement.fence_votes.linger(&self.facts);
+            self.agreement.removal_votes.linger(&self.facts);
         }
         self.agreement.end_view(&self.facts, changes_nobody);
         let old = std::mem::replace(&mut self.facts.view, next);
@@ -184,7 +184,7 @@ impl InView {
         }
         // A suspect's lease may still rest on acks from the previous voters.
         if is_new_seat || is_new_list {
-            self.agreement.delay_fence_votes(&self.facts);
+            self.agreement.delay_removal_votes(&self.facts);
         }
     }
 
@@ -211,13 +211,13 @@ impl InView {
         if held > self.facts.view.id() {
             return self.catch_up.note(&self.facts, held, None);
         }
-        self.views.answer_outsider(&self.facts, (&head, reply), held, out);
+        self.views.respond_to_non_member(&self.facts, (&head, reply), held, out);
     }
 
     /// Collects confirmations of the view in which this member has decided its own leave.
     pub(super) fn handle_while_departing(&mut self, head: &Head, body: &FrameBody, out: &mut Outbox) {
         if let (FrameBody::Installed { view }, Some(index)) =
-            (body, self.facts.contacts.place_of(head.sender))
+            (body, self.facts.contacts.index_of(head.sender))
         {
             let from = self.facts.contacts.at(index).id();
             self.handle_installed(from, *view, out);
@@ -240,7 +240,7 @@ impl InView {
             check_ends_before: &|limit| health.latest_check_end_before(&self.facts, limit),
         };
         let decided = self.agreement.advance(&self.facts, agenda, out);
-        self.roles.looked();
+        self.roles.rechecked();
         if let Some(change) = decided {
             self.decide(&change, out);
         }
@@ -278,7 +278,7 @@ impl InView {
         if next.contains(&me) {
             self.views.history.push(Some(decided.clone()));
             self.install(Arc::clone(&next), Some(change), out);
-            self.tell_decision(&old, &next, &decided, out);
+            self.announce_decision(&old, &next, &decided, out);
             if !change.left.is_empty() {
                 self.leaving.await_departures(departures);
                 self.handle_installed(me, next.id(), out);
@@ -286,7 +286,7 @@ impl InView {
                 self.stop_if_needed(out);
             }
         } else {
-            self.tell_decision(&old, &next, &decided, out);
+            self.announce_decision(&old, &next, &decided, out);
             if change.left.contains(&me) {
                 self.leaving.await_own_departure(&self.facts, departures);
             } else {
@@ -299,9 +299,9 @@ impl InView {
         }
     }
 
-    fn tell_decision(&mut self, old: &View, next: &View, decided: &Decided, out: &mut Outbox) {
+    fn announce_decision(&mut self, old: &View, next: &View, decided: &Decided, out: &mut Outbox) {
         let is_suspect = |id: &MemberId| self.health.is_suspect(id);
-        self.views.tell_decision(&self.facts, (old, next), decided, &is_suspect, out);
+        self.views.announce_decision(&self.facts, (old, next), decided, &is_suspect, out);
     }
 
     /// Counts a member's confirmation of a view that leavers wait for.

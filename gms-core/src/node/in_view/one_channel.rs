@@ -11,7 +11,7 @@
 
 use crate::event::ExclusionCause;
 use crate::member::MemberId;
-use crate::membership::letting_go;
+use crate::membership::abandon;
 use crate::message::{Answers, DatagramBody, FrameBody, Head, Installation, NoteBody};
 use crate::outbox::Outbox;
 use crate::roles;
@@ -92,8 +92,8 @@ impl InView {
             return;
         }
         let Some(silent_voters) = self.agreement.missing_voters(facts) else { return };
-        let condemned = letting_go::unable_to_work(facts, &self.seeds, self.health.verdicts());
-        if letting_go::is_wedged(facts, &self.seeds, &silent_voters)
+        let condemned = abandon::unable_to_work(facts, &self.seeds, self.health.verdicts());
+        if abandon::is_wedged(facts, &self.seeds, &silent_voters)
             && roles::has_idle_role(facts, &self.asked_records(), &self.roles, &condemned)
         {
             self.end.get_or_insert_with(|| End::Excluded(facts.view.id(), ExclusionCause::MajorityElsewhere));

@@ -67,7 +67,7 @@ impl InView {
     //= docs/protocol.md#st-10
     fn yield_to_larger_token(&mut self) {
         let facts = &self.facts;
-        if facts.now >= facts.rest_ends || !facts.view.is_holder(&facts.me.id) {
+        if facts.now >= facts.startup_grace_ends || !facts.view.is_holder(&facts.me.id) {
             return;
         }
         let known = self.past.token.max(facts.view.token());
@@ -79,7 +79,7 @@ impl InView {
 
     pub(super) fn fetch_snapshots(&mut self, out: &mut Outbox) {
         self.roles.restorer.fetch(&self.facts, self.heritage.memo.as_ref(), out);
-        self.roles.look_at_memos();
+        self.roles.recheck_snapshots();
     }
 
     pub(super) fn handle_snapshot_request(&self, from: MemberId, out: &mut Outbox) {
@@ -92,7 +92,7 @@ impl InView {
 
     pub(super) fn handle_memo(&mut self, from: MemberId, bytes: &[u8]) {
         self.roles.restorer.handle_memo(&self.facts, from, bytes);
-        self.roles.look_at_memos();
+        self.roles.recheck_snapshots();
     }
 
     /// Publishes that the schedules up to the token `synced` are on disk, if runs wait for that.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::memo::Heritage;
+use crate::memo::InheritedSnapshot;
 use crate::memo::durable::Storage;
 use crate::message::Ballot;
 use crate::roles::testing::Fixture;
@@ -48,7 +48,7 @@ fn memo(test: &Fixture, n: u8, vote: Option<&Change>) -> Memo {
     let view = &test.facts.view;
     let next = vote.map(|change| view.apply(change).unwrap());
     let vote = next.as_ref().map(|next| (next, Ballot { round: 0, place: 0 }));
-    Heritage::default().next(view.member(&id(n)).unwrap(), view, vote, true).unwrap()
+    InheritedSnapshot::default().next(view.member(&id(n)).unwrap(), view, vote, true).unwrap()
 }
 
 /// A new cluster whose members have brought these memos.
@@ -102,11 +102,11 @@ fn a_memo_from_before_a_downgrade_locks_no_older_member_out() {
 //= docs/protocol.md#sc-8
 fn founders_without_a_memo_wait_for_a_missing_seed_while_they_rest() {
     let mut new = cluster();
-    new.facts.rest_ends = new.facts.now + new.facts.timing().removal_silence();
+    new.facts.startup_grace_ends = new.facts.now + new.facts.timing().removal_silence();
     assert!(!new.tracker.restorer.awaits_memos(&new.facts), "all seeds are there");
     new.install(Change { left: vec![id(2)], ..new.empty() });
     assert!(new.tracker.restorer.awaits_memos(&new.facts));
-    new.facts.now = new.facts.rest_ends;
+    new.facts.now = new.facts.startup_grace_ends;
     assert!(!new.tracker.restorer.awaits_memos(&new.facts));
 }
 

@@ -43,7 +43,7 @@ impl Turns {
     /// Returns the requests for this member's next record, or `None` if `sent` already has them.
     //= docs/protocol.md#ro-2
     //= docs/protocol.md#ro-5
-    pub(crate) fn news(
+    pub(crate) fn next_requests(
         &self,
         now: Timestamp,
         facts: &TurnFacts<'_>,
@@ -88,7 +88,7 @@ impl Turns {
 
     /// Returns the requests to send with a join, so that the admitting view seldom needs a
     /// correction.
-    pub(crate) fn first_wishes(&self) -> Vec<RoleWish> {
+    pub(crate) fn join_requests(&self) -> Vec<RoleWish> {
         let wishes = self.wishes(|wanted| wanted.is_wanted && wanted.turn.is_none(), |_, _| false);
         // The cluster may run an old build, so requests with options follow after the join.
         let is_bare = |asked_as: &RequestOptions| {
@@ -104,7 +104,7 @@ impl Turns {
     /// Reduces `wish` so that it requests no more than `pending`. Returns whether anything is left.
     //= docs/protocol.md#ro-4
     fn narrow(&self, wish: &mut RoleWish, pending: &Member) -> bool {
-        let Some(index) = pending.wish_place(wish.key()) else { return false };
+        let Some(index) = pending.request_index(wish.key()) else { return false };
         if let (Some(shards), Some(sent)) = (&mut wish.shards, &pending.roles[index].shards) {
             if shards.count != sent.count {
                 return false;
@@ -218,7 +218,7 @@ fn defer_new_wishes(wishes: &mut Vec<RoleWish>, in_view: &Member, limit: usize) 
     if wishes.len() <= limit {
         return;
     }
-    let is_known = |wish: &RoleWish| in_view.wish_place(wish.key()).is_some();
+    let is_known = |wish: &RoleWish| in_view.request_index(wish.key()).is_some();
     let mut room = wishes.iter().filter(|wish| is_known(wish)).count()..limit;
     wishes.retain(|wish| is_known(wish) || room.next().is_some());
 }

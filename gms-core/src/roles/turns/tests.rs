@@ -60,7 +60,7 @@ impl Turns {
     /// The wishes that are news after a record with those `told`.
     fn new_wishes(&self, now: Timestamp, facts: &TurnFacts<'_>, told: &[RoleWish]) -> Option<Vec<RoleWish>> {
         let told = Member { roles: told.to_vec(), ..crate::testing::member(1) };
-        self.news(now, facts, &told).map(|wishes| wishes.list)
+        self.next_requests(now, facts, &told).map(|wishes| wishes.list)
     }
 }
 
@@ -226,7 +226,11 @@ fn no_turn_begins_behind_a_withdrawal() {
     let (test, withdrawal) = (Fixture::new(), crate::testing::member(1));
     let facts = TurnFacts { pending: Some(&withdrawal), ..test.facts() };
     let mut turns = test.turns.clone();
-    assert_eq!(turns.news(at(1_000), &facts, &withdrawal), None, "a newer record would hide the withdrawal");
+    assert_eq!(
+        turns.next_requests(at(1_000), &facts, &withdrawal),
+        None,
+        "a newer record would hide the withdrawal"
+    );
     turns.follow(at(1_000), Some(facts), &mut Vec::new());
     assert_eq!(turns.current("job"), None);
 }

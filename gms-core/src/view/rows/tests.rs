@@ -114,7 +114,7 @@ fn pages_answer_like_one_table() {
 #[test]
 fn two_views_differ_only_in_their_own_pages() {
     for (old, new) in history() {
-        assert_eq!(old.has_same_marks(&new), old.mark_rows() == new.mark_rows());
+        assert_eq!(old.has_same_job_rows(&new), old.mark_rows() == new.mark_rows());
         for (one, other) in [(&old, &new), (&new, &old)] {
             let roles = one.each_role().filter(|role| other.role(&role.name) != Some(role));
             assert!(one.roles_unlike(other).eq(roles));

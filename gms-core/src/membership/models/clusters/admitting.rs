@@ -110,11 +110,11 @@ impl World {
         let Some(service) = &self.processes[who].service else { return false };
         let is_decided = |p: &&Proposal| service.view.is_majority(|id| p.votes.contains(id));
         let Some(proposal) = service.proposal.as_ref().filter(is_decided) else { return false };
-        let (change, rest_ends) = (Arc::clone(&proposal.change), service.rest_ends);
+        let (change, startup_grace_ends) = (Arc::clone(&proposal.change), service.startup_grace_ends);
         let view = Arc::new(service.view.apply(&change).expect("a change of that view"));
         let now = at(self.tick);
         self.service_mut(who).install(now, &view);
-        change.joined.iter().for_each(|newcomer| self.invite(newcomer.id, &view, rest_ends));
+        change.joined.iter().for_each(|newcomer| self.invite(newcomer.id, &view, startup_grace_ends));
         true
     }
 

@@ -38,7 +38,7 @@ impl World {
             self.processes.iter().map(|p| self.code_of(setting, p, &mut names)).collect();
         let mut invitations = Vec::new();
         for i in &self.invitations {
-            let rest = ticks(i.rest_ends.since(at(self.tick)));
+            let rest = ticks(i.startup_grace_ends.since(at(self.tick)));
             let cluster = place(&mut names.clusters, i.view.cluster());
             invitations.push((i.host, cluster, names.tokens.binary_search(&i.view.token()), rest));
         }
@@ -105,7 +105,11 @@ impl World {
         let contact = left(service.heard_until(me, Timestamp::ZERO));
         let lease = self.may_ever_act(me, service).then(|| {
             let token = names.tokens.binary_search(&view.token());
-            (token, left(service.rest_ends), left(service.heard_until(me, service.rest_ends)))
+            (
+                token,
+                left(service.startup_grace_ends),
+                left(service.heard_until(me, service.startup_grace_ends)),
+            )
         });
         digest_of(&(place(&mut names.clusters, view.cluster()), alone_for, holders, contact, lease))
     }
@@ -134,19 +138,25 @@ impl World {
         let mut echoes = Vec::new();
         for record in view.holders().flatten().filter_map(|holder| contacts.get(&holder.id)) {
             let mut all_shown = Vec::new();
-            record.echoed(|shown| {
+            record.acked(|shown| {
                 all_shown.push(shown);
                 false
             });
             for shown in all_shown {
-                let sent = record.echoed(|other| other == shown).unwrap_or(Timestamp::ZERO);
+                let sent = record.acked(|other| other == shown).unwrap_or(Timestamp::ZERO);
                 let age = ticks(at(self.tick).since(sent));
                 // What an older view showed makes no difference.
                 let accepted = if shown.view >= view.id() { shown.accepted } else { None };
                 let accepted = accepted.map(|tag| place(&mut names.changes, tag));
                 let newer = shown.view.0.saturating_sub(view.id().0);
                 if age < ticks(view.timing().member_timeout) {
-                    echoes.push((number_of(&record.id()), newer, accepted, age, sent >= service.rest_ends));
+                    echoes.push((
+                        number_of(&record.id()),
+                        newer,
+                        accepted,
+                        age,
+                        sent >= service.startup_grace_ends,
+                    ));
                 }
             }
         }

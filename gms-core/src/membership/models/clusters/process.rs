@@ -24,16 +24,16 @@ pub(super) struct Service {
     pub(super) contacts: Contacts,
     /// When it installed its first view.
     began: Timestamp,
-    pub(super) rest_ends: Timestamp,
+    pub(super) startup_grace_ends: Timestamp,
     pub(super) acceptor: Acceptor,
     pub(super) proposal: Option<Proposal>,
 }
 
 impl Service {
-    pub(super) fn new(now: Timestamp, view: Arc<View>, rest_ends: Timestamp) -> Self {
+    pub(super) fn new(now: Timestamp, view: Arc<View>, startup_grace_ends: Timestamp) -> Self {
         let mut contacts = Contacts::default();
         contacts.install(&view, now);
-        Self { view, contacts, began: now, rest_ends, acceptor: Acceptor::default(), proposal: None }
+        Self { view, contacts, began: now, startup_grace_ends, acceptor: Acceptor::default(), proposal: None }
     }
 
     /// Takes the next view, as `node/in_view/install.rs` has it.
@@ -63,8 +63,8 @@ impl Service {
 
     /// Whether `me` may act, as `health/standing.rs` has it.
     pub(super) fn may_act(&self, now: Timestamp, me: &MemberId, flaw: Flaw) -> bool {
-        let since = if flaw == Flaw::OldEchoesEndRest { Timestamp::ZERO } else { self.rest_ends };
-        now >= self.rest_ends && self.heard_until(me, since) > now
+        let since = if flaw == Flaw::OldEchoesEndRest { Timestamp::ZERO } else { self.startup_grace_ends };
+        now >= self.startup_grace_ends && self.heard_until(me, since) > now
     }
 
     /// Sends a datagram to `by`, which reads it and answers. Reads the answer.
@@ -76,7 +76,7 @@ impl Service {
     }
 
     fn head(&mut self, now: Timestamp, from: &MemberId, to: &MemberId) -> Head {
-        let place = self.contacts.place_of(to.short()).expect("members write to members");
+        let place = self.contacts.index_of(to.short()).expect("members write to members");
         Head {
             cluster: self.view.cluster().tag(),
             sender: from.short(),
@@ -84,13 +84,13 @@ impl Service {
             view: self.view.id(),
             accepted: self.acceptor.accepted().map(|a| a.digest.tag()),
             number: self.contacts.at_mut(place).next_number(now),
-            echo: self.contacts.take_echo(place, now),
+            echo: self.contacts.take_ack(place, now),
             ..Head::default()
         }
     }
 
     fn read(&mut self, now: Timestamp, head: &Head) {
-        let place = self.contacts.place_of(head.sender).expect("members write to members");
+        let place = self.contacts.index_of(head.sender).expect("members write to members");
         self.contacts.handle_datagram(place, head, Answers::Nothing, now);
     }
 }
@@ -132,7 +132,7 @@ impl Process {
     /// Gives its view up and begins anew with another id.
     pub(super) fn let_go(&mut self, now: Timestamp, id: MemberId, flaw: Flaw) {
         let Some(service) = self.service.take() else { return };
-        self.past = self.past.after(now, &service.view, service.rest_ends);
+        self.past = self.past.after(now, &service.view, service.startup_grace_ends);
         if flaw == Flaw::ForgetsLeases {
             self.past.leases_end = Timestamp::ZERO;
         }

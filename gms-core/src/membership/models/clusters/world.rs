@@ -10,9 +10,9 @@ use super::process::{Process, Service};
 use super::setting::{Flaw, Setting, at};
 use crate::config::TimingOverrides;
 use crate::member::{ClusterId, Member, MemberId};
-use crate::membership::founding::Bootstrap;
+use crate::membership::abandon;
+use crate::membership::bootstrap::Bootstrap;
 use crate::membership::joiner::Joiner;
-use crate::membership::letting_go;
 use crate::membership::seed_table::{SeedTable, asked};
 use crate::outbox::Outbox;
 use crate::time::{Timestamp, WallClock};
@@ -25,7 +25,7 @@ pub(super) struct Invitation {
     pub(super) host: usize,
     pub(super) id: MemberId,
     pub(super) view: Arc<View>,
-    pub(super) rest_ends: Timestamp,
+    pub(super) startup_grace_ends: Timestamp,
 }
 
 /// All processes, one at each seat.
@@ -193,7 +193,7 @@ impl World {
         let Some(service) = &process.service else { return false };
         let seeds = self.answers(setting, who, of, self.tick);
         let alone_for = service.isolation(now, &process.me.id).lasted(now);
-        letting_go::reason(&process.facts(now, service), &seeds, true, alone_for).is_some()
+        abandon::reason(&process.facts(now, service), &seeds, true, alone_for).is_some()
             && self.let_go(setting, who)
     }
 
@@ -229,28 +229,29 @@ impl World {
             }
         }
         let Some(first) = first else { return false };
-        let (view, rest_ends) = (Arc::new(first.view), at(self.tick) + first.rest);
+        let (view, startup_grace_ends) = (Arc::new(first.view), at(self.tick) + first.rest);
         let ids: Vec<MemberId> = view.records().map(|m| m.id).filter(|id| *id != process.me.id).collect();
-        ids.into_iter().for_each(|id| self.invite(id, &view, rest_ends));
-        let service = Service::new(at(self.tick), view, rest_ends);
+        ids.into_iter().for_each(|id| self.invite(id, &view, startup_grace_ends));
+        let service = Service::new(at(self.tick), view, startup_grace_ends);
         Arc::make_mut(&mut self.processes[who]).service = Some(service);
         true
     }
 
     /// Sends a process its first view. Two are on their way to it at most; the oldest is lost.
-    pub(super) fn invite(&mut self, id: MemberId, view: &Arc<View>, rest_ends: Timestamp) {
+    pub(super) fn invite(&mut self, id: MemberId, view: &Arc<View>, startup_grace_ends: Timestamp) {
         let host = crate::membership::models::number_of(&id);
         let mut earlier = (0..self.invitations.len()).filter(|place| self.invitations[*place].host == host);
         if let (Some(oldest), Some(_)) = (earlier.next(), earlier.next()) {
             self.invitations.remove(oldest);
         }
-        self.invitations.push(Arc::new(Invitation { host, id, view: Arc::clone(view), rest_ends }));
+        self.invitations.push(Arc::new(Invitation { host, id, view: Arc::clone(view), startup_grace_ends }));
     }
 
     /// A first view arrives.
     pub(super) fn install(&mut self, place: usize) -> bool {
-        let Invitation { host, view, rest_ends, .. } = Invitation::clone(&self.invitations.remove(place));
-        let service = Service::new(at(self.tick), view, rest_ends);
+        let Invitation { host, view, startup_grace_ends, .. } =
+            Invitation::clone(&self.invitations.remove(place));
+        let service = Service::new(at(self.tick), view, startup_grace_ends);
         Arc::make_mut(&mut self.processes[host]).service = Some(service);
         self.drop_useless_invitations();
         true

@@ -41,13 +41,13 @@ impl World {
             peer.grants_from.saturating_sub(self.tick),
         ];
         if let Some(record) = peer.contacts.get(&victim) {
-            let is_withheld = peer.fences.withholds_echo(&victim);
-            let echo = record.clone().take_echo(now);
+            let is_withheld = peer.fences.withholds_ack(&victim);
+            let echo = record.clone().take_ack(now);
             let sent = echo.map(|e| peer.sent[usize::try_from(e.number).expect("few datagrams") - 1]);
             code.push(sent.map_or(lapse + 1, |sent| (self.tick - sent).min(lapse)));
             if setting.asks {
                 let received = echo.map(|e| Duration::from_micros(u64::from(e.age_us)));
-                let echoed = record.newest_echoed().map(|t| now.since(t));
+                let echoed = record.newest_acked().map(|t| now.since(t));
                 for age in [Some(record.silence(now)), received, echoed] {
                     code.push(age.map_or(setting.silence, |age| ticks(age, setting.silence)));
                 }
@@ -58,7 +58,7 @@ impl World {
         code.push(u64::from(!peer.fences.is_empty()));
         let heard = self.peers[setting.victim].contacts.get(&id(numbered(who)));
         for shown in shown(setting) {
-            let sent = heard.and_then(|r| r.echoed(|s| s == shown));
+            let sent = heard.and_then(|r| r.acked(|s| s == shown));
             code.push(sent.map_or(lapse, |sent| ticks(now.since(sent), lapse)));
         }
         for flight in [&peer.from_victim, &peer.to_victim] {

@@ -56,8 +56,8 @@ impl Fixture {
     }
 
     fn echo_given(&mut self, now: u64) -> bool {
-        let is_withheld = self.fences.withholds_echo(&id(SUSPECT));
-        !is_withheld && self.facts.contacts.take_echo(usize::from(SUSPECT), at(now)).is_some()
+        let is_withheld = self.fences.withholds_ack(&id(SUSPECT));
+        !is_withheld && self.facts.contacts.take_ack(usize::from(SUSPECT), at(now)).is_some()
     }
 }
 

@@ -30,7 +30,7 @@ struct Vote {
     granted_at: Option<Timestamp>,
     reported_heard: bool,
     /// Whether the suspect gets no more acks, so that its lease expires.
-    withholds_echo: bool,
+    withholds_ack: bool,
 }
 
 /// The removal votes requested from this member in its installed view.
@@ -90,7 +90,7 @@ impl RemovalVotes {
                 check_started,
                 granted_at: None,
                 reported_heard: false,
-                withholds_echo: false,
+                withholds_ack: false,
             };
             let vote = self.votes.entry(member).or_insert(new);
             if vote.proposer != proposer || vote.check != check {
@@ -119,7 +119,7 @@ impl RemovalVotes {
         if vote.is_granted() {
             return;
         }
-        vote.withholds_echo = false;
+        vote.withholds_ack = false;
         if newer {
             self.votes.remove(&contact.from);
         }
@@ -142,16 +142,16 @@ impl RemovalVotes {
 
     /// Whether this member must not ack messages from `id`.
     //= docs/protocol.md#vw-21
-    pub(crate) fn withholds_echo(&self, id: &MemberId) -> bool {
+    pub(crate) fn withholds_ack(&self, id: &MemberId) -> bool {
         planted!(EchoAfterGrant => return false);
-        self.votes.get(id).is_some_and(|vote| vote.withholds_echo) || self.lingering.contains_key(id)
+        self.votes.get(id).is_some_and(|vote| vote.withholds_ack) || self.lingering.contains_key(id)
     }
 
     /// Keeps withholding acks into the next view, until the proposer has had time to ask again.
     /// Otherwise frequent views, with one ack in each, would postpone the vote forever.
     //= docs/protocol.md#vw-21
     pub(crate) fn linger(&mut self, facts: &Facts) {
-        let suspects = self.votes.iter().filter(|(_, vote)| vote.withholds_echo);
+        let suspects = self.votes.iter().filter(|(_, vote)| vote.withholds_ack);
         self.lingering.extend(suspects.map(|(id, _)| (*id, facts.now + facts.timing().ask_interval())));
     }
 
@@ -188,10 +188,10 @@ impl RemovalVotes {
             out.frame(proposer, FrameBody::Heard { base, member, check });
         } else if vote.granted_at.is_some() || grantable <= facts.now {
             vote.granted_at.get_or_insert(facts.now);
-            vote.withholds_echo = true;
+            vote.withholds_ack = true;
             out.frame(proposer, FrameBody::Fenced { base, member, check });
         } else {
-            vote.withholds_echo |= should_stop_acks(facts, record);
+            vote.withholds_ack |= should_stop_acks(facts, record);
             let left = grantable.since(facts.now);
             out.frame(proposer, FrameBody::NotYet { base, member, check, left });
         }
@@ -203,7 +203,7 @@ impl RemovalVotes {
         facts.contacts.get(id).map_or(Timestamp::FAR_FUTURE, |record| {
             let silent = record.last_contact() + needed;
             planted!(EchoNotWaitedFor => return silent.max(self.may_grant_from));
-            let since = record.newest_echoed().map_or(silent, |echoed| silent.max(echoed + needed));
+            let since = record.newest_acked().map_or(silent, |echoed| silent.max(echoed + needed));
             since.max(self.may_grant_from)
         })
     }

@@ -7,7 +7,7 @@
 //!
 //! Silence may be only a partition, so the rules mostly rely on who responds at the seed addresses.
 //! A mistake costs only availability. One id never serves two clusters, and a new cluster waits
-//! out old leases in a startup grace period (until `rest_ends`).
+//! out old leases in a startup grace period (until `startup_grace_ends`).
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ pub(crate) fn reason(
     }
     // We bootstrapped before hearing of a working cluster with the same name. No member of ours
     // has acted yet, so give way.
-    if facts.now < facts.rest_ends && seeds.has_rival() {
+    if facts.now < facts.startup_grace_ends && seeds.has_rival() {
         return Some(ExclusionCause::OtherCluster);
     }
     if !facts.isolated {
