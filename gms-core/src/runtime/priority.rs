@@ -121,10 +121,9 @@ mod tests {
     use crate::transport::memory::MemoryNetwork;
 
     #[test]
+    #[ignore = "needs root"]
     fn only_a_willing_seed_of_many_rises() {
-        if thread::spawn(|| setpriority_process(None, NICE)).join().unwrap().is_err() {
-            return println!("skipped: needs CAP_SYS_NICE");
-        }
+        thread::spawn(|| setpriority_process(None, NICE)).join().unwrap().expect("needs CAP_SYS_NICE");
         for (is_wanted, size, me, before, after) in [
             (true, 17, 0, 0, NICE),
             (false, 17, 0, 0, 0),

@@ -1,6 +1,6 @@
 //! The kernel kills a process that holds a turn for too long. Each test runs its members in a child process.
 
-use std::io::{BufRead, BufReader, Write, stderr};
+use std::io::{BufRead, BufReader};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -32,7 +32,7 @@ fn in_child(wrapper: &[&str], work: impl AsyncFnOnce(MemoryNetwork)) -> Option<C
     }
     let mut command = Command::new("env");
     command.args(wrapper).arg(std::env::current_exe().unwrap());
-    command.args(["--exact", "--nocapture", std::thread::current().name().unwrap()]);
+    command.args(["--exact", "--include-ignored", "--nocapture", std::thread::current().name().unwrap()]);
     Some(command.env(IN_CHILD, "1").stdout(Stdio::piped()).spawn().unwrap())
 }
 
@@ -78,7 +78,7 @@ async fn member(network: &MemoryNetwork, n: u8) -> Gms {
     gms
 }
 
-#[test]
+#[gms_lab::test]
 fn a_frozen_owner_never_wakes() {
     let child = in_child(&[], async |network| {
         let (_seed, owner) = (member(&network, 0).await, member(&network, 1).await);
@@ -91,7 +91,7 @@ fn a_frozen_owner_never_wakes() {
     assert_eq!(fate_after_freeze(child), (true, vec!["freezing".into()]));
 }
 
-#[test]
+#[gms_lab::test]
 fn a_blocked_owner_dies_before_the_next_begins() {
     let child = in_child(&[], async |network| {
         let (seed, owner) = (member(&network, 0).await, member(&network, 1).await);
@@ -105,7 +105,7 @@ fn a_blocked_owner_dies_before_the_next_begins() {
     assert_eq!(fate(child, |_| ()), (true, vec!["first owner".into()]));
 }
 
-#[test]
+#[gms_lab::test]
 fn a_turn_stays_guarded_after_its_member_has_stopped() {
     let child = in_child(&[], async |network| {
         // The lease of a sole seed has no end.
@@ -120,7 +120,7 @@ fn a_turn_stays_guarded_after_its_member_has_stopped() {
     assert_eq!(fate(child, |_| ()), (true, vec!["owner".into()]));
 }
 
-#[test]
+#[gms_lab::test]
 fn renewed_dropped_and_untaken_turns_kill_nobody() {
     let child = in_child(&[], async |network| {
         let (_seed, owner) = (member(&network, 0).await, member(&network, 1).await);
@@ -145,7 +145,7 @@ async fn say_refusal(network: MemoryNetwork) {
     println!("> {why}");
 }
 
-#[test]
+#[gms_lab::test]
 fn a_refused_timer_is_an_error() {
     let child = in_child(&[], async |network| {
         setrlimit(Resource::RLIMIT_SIGPENDING, 0, 0).unwrap();
@@ -155,13 +155,10 @@ fn a_refused_timer_is_an_error() {
     assert!(fate(child, |_| ()).1[0].contains("timer_create failed"));
 }
 
-#[test]
+#[gms_lab::test]
+#[ignore = "needs user namespaces"]
 fn process_one_gets_an_error() {
     let unshare = ["unshare", "--user", "--pid", "--fork"];
-    let works = || Command::new("env").args(unshare).arg("true").output().is_ok_and(|it| it.status.success());
-    if std::env::var_os(IN_CHILD).is_none() && !works() {
-        return drop(writeln!(stderr(), "skipped kill_if_late in process 1: needs a PID namespace"));
-    }
     let Some(child) = in_child(&unshare, say_refusal) else { return };
     assert!(fate(child, |_| ()).1[0].contains("process 1"));
 }
