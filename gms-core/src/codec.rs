@@ -1,7 +1,7 @@
 //! Encodes and decodes the messages that members exchange.
 //!
 //! A *datagram* is a small message that may be lost, such as a heartbeat. A *frame* is a message
-//! for a reliable stream, such as a new membership view. Each has a header (`codec/head.rs`) and a
+//! for a reliable stream, such as a new membership view. Each has a header (`codec/header.rs`) and a
 //! body in bincode's standard configuration, whose first byte is the message's kind. A *note* is an
 //! auxiliary message with an extensible body. A *check* is a direct liveness probe, and has only a
 //! version byte for a header.
@@ -11,7 +11,7 @@
 //! trailing bytes and overlong integers, always sets a limit, and grows lists only as their
 //! elements arrive (`wire/decode.rs`).
 
-mod head;
+mod header;
 mod note;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -28,7 +28,7 @@ use crate::message::{
 };
 use crate::wire::WireVersion;
 use crate::wire::decode::decode;
-use head::{Family, Reader};
+use header::{Family, Reader};
 
 pub use crate::wire::decode::DecodeError;
 
@@ -68,7 +68,7 @@ pub enum EncodeError {
 /// [`EncodeError::TooLarge`]; `out` is as before.
 pub fn encode_datagram(datagram: &Datagram, out: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = out.len();
-    head::write(out, &datagram.head, Family::Datagram);
+    header::write(out, &datagram.head, Family::Datagram);
     if let DatagramBody::Heartbeat { answers } = datagram.body {
         write_heartbeat(out, answers);
         return Ok(());
@@ -87,7 +87,7 @@ pub fn decode_datagram(bytes: &[u8]) -> Result<Datagram, DecodeError> {
         return Err(DecodeError::TooLong(bytes.len()));
     }
     let mut reader = Reader::new(bytes);
-    let head = head::read(&mut reader, Family::Datagram)?;
+    let head = header::read(&mut reader, Family::Datagram)?;
     let body = match known_kind(&reader, DatagramBody::COUNT)? {
         HEARTBEAT_KIND => DatagramBody::Heartbeat { answers: read_heartbeat(&mut reader)? },
         _ => decode_rest::<_, { DATAGRAM_BYTES_MAX * CLAIM_FACTOR }>(reader.rest())?,
@@ -102,7 +102,7 @@ pub fn decode_datagram(bytes: &[u8]) -> Result<Datagram, DecodeError> {
 /// [`EncodeError::TooLarge`]; `out` is as before.
 pub fn encode_frame(frame: &Frame, out: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = out.len();
-    head::write(out, &frame.head, Family::Frame);
+    header::write(out, &frame.head, Family::Frame);
     append(&frame.body, out, start, FRAME_BYTES_MAX, frame.body.name())
 }
 
@@ -117,7 +117,7 @@ pub fn decode_frame(bytes: &[u8]) -> Result<Frame, DecodeError> {
         return Err(DecodeError::TooLong(bytes.len()));
     }
     let mut reader = Reader::new(bytes);
-    let head = head::read(&mut reader, Family::Frame)?;
+    let head = header::read(&mut reader, Family::Frame)?;
     known_kind(&reader, FrameBody::COUNT)?;
     let body: FrameBody = decode_rest::<_, { FRAME_BYTES_MAX * CLAIM_FACTOR }>(reader.rest())?;
     Ok(Frame { head, body })
@@ -131,7 +131,7 @@ pub fn decode_frame(bytes: &[u8]) -> Result<Frame, DecodeError> {
 #[doc(hidden)]
 pub fn encode_note(note: &Note, out: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = out.len();
-    head::write(out, &note.head, Family::Note);
+    header::write(out, &note.head, Family::Note);
     note::write(out, &note.body);
     if out.len() - start > FRAME_BYTES_MAX {
         out.truncate(start);
@@ -145,7 +145,7 @@ fn decode_note(bytes: &[u8]) -> Result<Note, DecodeError> {
         return Err(DecodeError::TooLong(bytes.len()));
     }
     let mut reader = Reader::new(bytes);
-    let head = head::read(&mut reader, Family::Note)?;
+    let head = header::read(&mut reader, Family::Note)?;
     Ok(Note { head, body: note::read(reader)? })
 }
 
@@ -156,7 +156,7 @@ fn decode_note(bytes: &[u8]) -> Result<Note, DecodeError> {
 /// Fails if `bytes` is not a valid message.
 #[doc(hidden)]
 pub fn decode_message(bytes: &[u8]) -> Result<Message, DecodeError> {
-    match head::family(bytes) {
+    match header::family(bytes) {
         Family::Datagram => decode_datagram(bytes).map(Message::Datagram),
         Family::Frame => decode_frame(bytes).map(Message::Frame),
         Family::Note => decode_note(bytes).map(Message::Note),
@@ -227,7 +227,7 @@ fn write_heartbeat(out: &mut Vec<u8>, answers: Answers) {
     };
     out.extend_from_slice(&[HEARTBEAT_KIND, variant]);
     if let Some(id) = id {
-        head::write_number(out, id);
+        header::write_number(out, id);
     }
 }
 

@@ -1,6 +1,6 @@
 //! The state machine of one non-blocking TCP connection.
 //!
-//! A connection has one purpose ([`Role`]). It carries *frames* (length-prefixed messages), or one
+//! A connection has one purpose ([`Purpose`]). It carries *frames* (length-prefixed messages), or one
 //! *check* (a liveness probe and its response), or it is a *watch*, which stays idle and reveals a
 //! crash by closing. The event loop calls [`Connection::drive`] when the socket is ready. That
 //! reads, decrypts, delivers whole messages to the inbox, and writes what is queued.
@@ -19,25 +19,25 @@ use gms_core::transport::{CheckHandle, FRAME_BYTES_MAX, Incoming, ReplyHandle};
 use mio::net::TcpStream;
 
 use crate::counters::Counters;
-use crate::crypto::stream::{REFUSAL, StreamCrypto};
+use crate::crypto::stream::{REJECTION, StreamCrypto};
 use crate::end::End;
 use crate::frames::Assembler;
 use crate::inbox::Room;
+use crate::iteration::Iteration;
 use crate::keys::KeyRing;
 use crate::limits::{CHECK_BYTES_MAX, Limits};
 use crate::outbox::{Outbox, Written};
-use crate::role::{CheckStage, LEAD_CHECK, LEAD_FRAMES, LEAD_PROOF, LEAD_WATCH, Role};
+use crate::purpose::{CheckStage, LEAD_CHECK, LEAD_FRAMES, LEAD_PROOF, LEAD_WATCH, Purpose};
 use crate::shared::Shared;
 use crate::socket;
-use crate::turn::Turn;
 
 /// A writer that encrypts into the stream, if the connection uses a key.
-struct Sealed<'a> {
+struct SealingWriter<'a> {
     crypto: &'a mut StreamCrypto,
     stream: &'a TcpStream,
 }
 
-impl Write for Sealed<'_> {
+impl Write for SealingWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.write_vectored(&[IoSlice::new(bytes)])
     }
@@ -53,7 +53,7 @@ impl Write for Sealed<'_> {
 
 /// The result of driving a connection that stays open.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Progress {
+pub(crate) enum DriveState {
     /// It waits for the socket to become ready.
     Waits,
     /// It has more to do, but this iteration's byte budget is spent.
@@ -71,7 +71,7 @@ pub(crate) struct Connection {
     pub(crate) peer: SocketAddr,
     /// Whether the peer opened the connection.
     pub(crate) incoming: bool,
-    pub(crate) role: Role,
+    pub(crate) purpose: Purpose,
     /// Not yet established.
     pub(crate) connecting: bool,
     crypto: StreamCrypto,
@@ -96,29 +96,30 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Creates a connection. [`Role::Fresh`] makes it incoming, and any other value outgoing.
+    /// Creates a connection. [`Purpose::Fresh`] makes it incoming, and any other value outgoing.
     pub(crate) fn new(
         serial: usize,
         stream: TcpStream,
         peer: SocketAddr,
-        role: Role,
+        purpose: Purpose,
         crypto: StreamCrypto,
         now: Timestamp,
         due: Timestamp,
     ) -> Self {
-        let incoming = matches!(role, Role::Fresh);
-        let outbox = match role {
-            Role::Fresh => Outbox::default(),
-            Role::Watch { handshake: None, .. } => Outbox::with_lead_alone(role.lead()),
-            _ => Outbox::with_lead(role.lead()),
+        let incoming = matches!(purpose, Purpose::Fresh);
+        let outbox = match purpose {
+            Purpose::Fresh => Outbox::default(),
+            Purpose::Watch { handshake: None, .. } => Outbox::with_lead_alone(purpose.lead()),
+            _ => Outbox::with_lead(purpose.lead()),
         };
-        let frame_bytes_max = if matches!(role, Role::Frames) { FRAME_BYTES_MAX } else { CHECK_BYTES_MAX };
+        let frame_bytes_max =
+            if matches!(purpose, Purpose::Frames) { FRAME_BYTES_MAX } else { CHECK_BYTES_MAX };
         Self {
             serial,
             stream,
             peer,
             incoming,
-            role,
+            purpose,
             connecting: !incoming,
             crypto,
             reader: Assembler::new(frame_bytes_max),
@@ -155,19 +156,19 @@ impl Connection {
 
     /// Returns the sort key for eviction when memory is short. The lowest goes first: unproven
     /// connections, and then the one that has spent longest on its current frame.
-    pub(crate) fn merit(&self) -> (bool, Timestamp) {
+    pub(crate) fn eviction_key(&self) -> (bool, Timestamp) {
         (self.proven, self.frame_awaited_since.unwrap_or(self.active_at))
     }
 
     /// Updates the counters for a connection that has closed.
     pub(crate) fn count_end(&self, end: &End, counters: &Counters) {
-        if matches!(self.role, Role::Probe { .. } | Role::Watch { .. }) {
+        if matches!(self.purpose, Purpose::Probe { .. } | Purpose::Watch { .. }) {
             return;
         }
         if matches!(end, End::TimedOut | End::Displaced(_) | End::Malformed | End::OtherKey(_)) {
             counters.connections_cut.add(1);
         }
-        let is_frames = matches!(self.role, Role::Frames);
+        let is_frames = matches!(self.purpose, Purpose::Frames);
         let is_awaited = !is_frames || self.frame_awaited_since.is_some();
         if self.incoming
             && let Some(reason) = end.drop_reason(is_awaited)
@@ -184,13 +185,13 @@ impl Connection {
     ///
     /// It reads first, so that it never writes a frame to a connection that the peer is known to
     /// have closed.
-    pub(crate) fn drive(&mut self, turn: &mut Turn, shared: &Shared) -> Result<Progress, End> {
-        if self.connecting && !self.finish_connecting(turn.now)? {
-            return Ok(Progress::Waits);
+    pub(crate) fn drive(&mut self, iteration: &mut Iteration, shared: &Shared) -> Result<DriveState, End> {
+        if self.connecting && !self.finish_connecting(iteration.now)? {
+            return Ok(DriveState::Waits);
         }
-        let read = self.read(turn, shared)?;
-        let written = self.write(turn, &shared.counters)?;
-        Ok(if written == Written::BudgetSpent { Progress::Again } else { read })
+        let read = self.read(iteration, shared)?;
+        let written = self.write(iteration, &shared.counters)?;
+        Ok(if written == Written::BudgetSpent { DriveState::Again } else { read })
     }
 
     fn finish_connecting(&mut self, now: Timestamp) -> Result<bool, End> {
@@ -210,27 +211,27 @@ impl Connection {
         Ok(true)
     }
 
-    fn read(&mut self, turn: &mut Turn, shared: &Shared) -> Result<Progress, End> {
-        self.hand_over(turn, shared)?;
+    fn read(&mut self, iteration: &mut Iteration, shared: &Shared) -> Result<DriveState, End> {
+        self.hand_over(iteration, shared)?;
         loop {
-            if !self.has_room(&turn.room) {
-                return Ok(Progress::Held);
+            if !self.has_room(&iteration.room) {
+                return Ok(DriveState::Held);
             }
-            if turn.budget == 0 {
-                return Ok(Progress::Again);
+            if iteration.budget == 0 {
+                return Ok(DriveState::Again);
             }
-            match self.stream.read(&mut turn.scratch) {
+            match self.stream.read(&mut iteration.scratch) {
                 Ok(0) => return Err(End::Eof),
                 Ok(n) => {
-                    turn.budget = turn.budget.saturating_sub(n);
-                    self.active_at = turn.now;
-                    self.crypto.read(&mut turn.scratch[..n], &mut self.reader)?;
-                    if matches!(self.role, Role::Fresh) {
-                        self.begin(turn.now)?;
+                    iteration.budget = iteration.budget.saturating_sub(n);
+                    self.active_at = iteration.now;
+                    self.crypto.read(&mut iteration.scratch[..n], &mut self.reader)?;
+                    if matches!(self.purpose, Purpose::Fresh) {
+                        self.read_purpose(iteration.now)?;
                     }
-                    self.hand_over(turn, shared)?;
+                    self.hand_over(iteration, shared)?;
                 }
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(Progress::Waits),
+                Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(DriveState::Waits),
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
                 Err(e) => return Err(End::Failed(e)),
             }
@@ -239,64 +240,64 @@ impl Connection {
 
     /// Returns whether the inbox has room for this connection's next message.
     fn has_room(&self, room: &Room) -> bool {
-        match self.role {
+        match self.purpose {
             // Always read the encryption handshake, because sending depends on it.
-            _ if self.crypto.is_awaiting_answer() => true,
-            Role::Fresh | Role::Check(CheckStage::Reading) => room.for_check(),
-            Role::Frames => room.for_frame(),
-            Role::Check(CheckStage::Asked | CheckStage::Answering)
-            | Role::Probe { .. }
-            | Role::Watch { .. }
-            | Role::Greeting
-            | Role::Watched { .. } => true,
+            _ if self.crypto.is_awaiting_response() => true,
+            Purpose::Fresh | Purpose::Check(CheckStage::Reading) => room.for_check(),
+            Purpose::Frames => room.for_frame(),
+            Purpose::Check(CheckStage::Asked | CheckStage::Answering)
+            | Purpose::Probe { .. }
+            | Purpose::Watch { .. }
+            | Purpose::Greeting
+            | Purpose::Watched { .. } => true,
         }
     }
 
     /// Reads the first byte of an incoming connection, which states its purpose.
-    fn begin(&mut self, now: Timestamp) -> Result<(), End> {
+    fn read_purpose(&mut self, now: Timestamp) -> Result<(), End> {
         let Some(lead) = self.reader.take_byte() else { return Ok(()) };
         match lead {
             LEAD_FRAMES => {
-                self.role = Role::Frames;
+                self.purpose = Purpose::Frames;
                 self.reader.set_frame_bytes_max(FRAME_BYTES_MAX);
                 self.frame_awaited_since = Some(now);
             }
-            LEAD_CHECK => self.role = Role::Check(CheckStage::Reading),
+            LEAD_CHECK => self.purpose = Purpose::Check(CheckStage::Reading),
             LEAD_WATCH => self.be_watched(None),
-            LEAD_PROOF => self.role = Role::Greeting,
+            LEAD_PROOF => self.purpose = Purpose::Greeting,
             _ => return Err(End::Malformed),
         }
         Ok(())
     }
 
     /// Processes the complete messages in the buffer, while the inbox has room.
-    fn hand_over(&mut self, turn: &mut Turn, shared: &Shared) -> Result<(), End> {
-        match &self.role {
-            Role::Fresh => Ok(()),
-            Role::Frames => self.hand_over_frames(turn, &shared.counters),
-            Role::Check(CheckStage::Reading) => {
-                if !turn.room.for_check() {
+    fn hand_over(&mut self, iteration: &mut Iteration, shared: &Shared) -> Result<(), End> {
+        match &self.purpose {
+            Purpose::Fresh => Ok(()),
+            Purpose::Frames => self.hand_over_frames(iteration, &shared.counters),
+            Purpose::Check(CheckStage::Reading) => {
+                if !iteration.room.for_check() {
                     return Ok(());
                 }
                 let Some(bytes) = self.reader.next_frame()? else { return Ok(()) };
                 if !self.reader.is_empty() {
                     return Err(End::Malformed);
                 }
-                self.role = Role::Check(CheckStage::Asked);
-                self.due = turn.now + shared.limits.unanswered_check;
-                turn.deliver(Incoming::Check {
+                self.purpose = Purpose::Check(CheckStage::Asked);
+                self.due = iteration.now + shared.limits.unanswered_check;
+                iteration.deliver(Incoming::Check {
                     from: self.peer,
                     handle: CheckHandle(self.serial as u64),
                     bytes,
                 });
                 Ok(())
             }
-            Role::Check(CheckStage::Asked | CheckStage::Answering) if self.reader.is_empty() => Ok(()),
-            Role::Check(CheckStage::Asked | CheckStage::Answering) => Err(End::Malformed),
-            Role::Watch { .. } => self.read_as_watcher(),
-            Role::Greeting => self.answer_watcher(shared),
-            Role::Watched { .. } => self.expect_silence(),
-            Role::Probe { .. } => match self.reader.next_frame()? {
+            Purpose::Check(CheckStage::Asked | CheckStage::Answering) if self.reader.is_empty() => Ok(()),
+            Purpose::Check(CheckStage::Asked | CheckStage::Answering) => Err(End::Malformed),
+            Purpose::Watch { .. } => self.read_as_watcher(),
+            Purpose::Greeting => self.answer_watcher(shared),
+            Purpose::Watched { .. } => self.expect_silence(),
+            Purpose::Probe { .. } => match self.reader.next_frame()? {
                 Some(_) if !self.reader.is_empty() => Err(End::Malformed),
                 Some(answer) => Err(End::Answered(answer)),
                 None => Ok(()),
@@ -304,39 +305,39 @@ impl Connection {
         }
     }
 
-    fn hand_over_frames(&mut self, turn: &mut Turn, counters: &Counters) -> Result<(), End> {
-        let mut awaited_since = self.frame_awaited_since.unwrap_or(turn.now);
-        while turn.room.for_frame() {
+    fn hand_over_frames(&mut self, iteration: &mut Iteration, counters: &Counters) -> Result<(), End> {
+        let mut awaited_since = self.frame_awaited_since.unwrap_or(iteration.now);
+        while iteration.room.for_frame() {
             let Some(bytes) = self.reader.next_frame()? else { break };
             counters.frames_received.add(1);
             self.proven = true;
-            awaited_since = turn.now;
+            awaited_since = iteration.now;
             let (from, reply) = (self.peer, ReplyHandle(self.serial as u64));
-            turn.deliver(Incoming::Frame { from, reply, received_at: turn.now, bytes });
+            iteration.deliver(Incoming::Frame { from, reply, received_at: iteration.now, bytes });
         }
         let between_frames = self.proven && self.buffered() == 0;
         self.frame_awaited_since = if between_frames { None } else { Some(awaited_since) };
         Ok(())
     }
 
-    fn write(&mut self, turn: &mut Turn, counters: &Counters) -> Result<Written, End> {
-        let before = turn.budget;
-        let is_frames = matches!(self.role, Role::Frames);
+    fn write(&mut self, iteration: &mut Iteration, counters: &Counters) -> Result<Written, End> {
+        let before = iteration.budget;
+        let is_frames = matches!(self.purpose, Purpose::Frames);
         let Self { crypto, stream, .. } = self;
-        let written = self.outbox.write(Sealed { crypto, stream }, &mut turn.budget, || {
+        let written = self.outbox.write(SealingWriter { crypto, stream }, &mut iteration.budget, || {
             if is_frames {
                 counters.frames_sent.add(1);
             }
         });
-        if turn.budget < before {
-            self.active_at = turn.now;
+        if iteration.budget < before {
+            self.active_at = iteration.now;
         }
         let written = match self.crypto.flush(&self.stream) {
             Ok(()) => written.map_err(End::Failed)?,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Written::Blocked,
             Err(error) => return Err(End::Failed(error)),
         };
-        if written == Written::All && matches!(self.role, Role::Check(CheckStage::Answering)) {
+        if written == Written::All && matches!(self.purpose, Purpose::Check(CheckStage::Answering)) {
             return Err(End::Finished);
         }
         Ok(written)
@@ -349,17 +350,17 @@ impl Connection {
 
     fn own_deadline(&self, limits: &Limits) -> Timestamp {
         let never = Timestamp::FAR_FUTURE;
-        match self.role {
-            Role::Fresh | Role::Check(CheckStage::Reading) if self.held => never,
-            Role::Fresh | Role::Greeting | Role::Check(_) | Role::Probe { .. } => self.due,
-            Role::Frames | Role::Watch { .. } if self.connecting => self.due,
+        match self.purpose {
+            Purpose::Fresh | Purpose::Check(CheckStage::Reading) if self.held => never,
+            Purpose::Fresh | Purpose::Greeting | Purpose::Check(_) | Purpose::Probe { .. } => self.due,
+            Purpose::Frames | Purpose::Watch { .. } if self.connecting => self.due,
             // We write nothing until the handshake response arrives, so the kernel would never
             // notice a vanished host.
-            Role::Frames if self.crypto.is_awaiting_answer() => self.due,
-            Role::Watch { handshake: Some(_), .. } => self.due,
-            Role::Watch { .. } | Role::Watched { .. } => never,
-            Role::Frames if self.held => never,
-            Role::Frames => match self.frame_awaited_since {
+            Purpose::Frames if self.crypto.is_awaiting_response() => self.due,
+            Purpose::Watch { handshake: Some(_), .. } => self.due,
+            Purpose::Watch { .. } | Purpose::Watched { .. } => never,
+            Purpose::Frames if self.held => never,
+            Purpose::Frames => match self.frame_awaited_since {
                 Some(since) => since + limits.half_frame,
                 None if !self.outbox.is_empty() => never,
                 None if self.incoming => self.active_at + limits.idle + limits.idle / 2,
@@ -376,14 +377,14 @@ impl Connection {
         }
         // Abandon a connection attempt that no frame waits for. The next frame then gets a new one,
         // instead of the kernel's slow SYN retries.
-        let useless = self.connecting && matches!(self.role, Role::Frames) && self.outbox.is_empty();
+        let useless = self.connecting && matches!(self.purpose, Purpose::Frames) && self.outbox.is_empty();
         useless.then_some(End::Finished)
     }
 
     /// Notifies the peer that its key was rejected, without blocking.
-    pub(crate) fn refuse(&mut self) {
+    pub(crate) fn reject(&mut self) {
         // If this is lost, the peer retries.
-        let _ = self.stream.write(&[REFUSAL]);
+        let _ = self.stream.write(&[REJECTION]);
     }
 
     /// Returns whether `keys` allow this connection's key, or its lack of one. Returns `false`
@@ -397,7 +398,7 @@ impl Connection {
         self.held = false;
         self.frame_awaited_since = self.frame_awaited_since.map(|_| now);
         self.active_at = now;
-        if matches!(self.role, Role::Fresh | Role::Check(CheckStage::Reading)) {
+        if matches!(self.purpose, Purpose::Fresh | Purpose::Check(CheckStage::Reading)) {
             self.due = now + limits.first_words;
         }
     }

@@ -17,13 +17,13 @@ use gms_net::batch::{self, BATCH};
 use gms_net::strangers;
 use mio::net::UdpSocket;
 
-use crate::crypto::datagrams::{Cause, Opened, WIRE_BYTES_MAX};
+use crate::crypto::datagrams::{DropCause, Opened, WIRE_BYTES_MAX};
+use crate::iteration::Iteration;
 #[cfg(target_os = "linux")]
-use crate::limits::ERRORS_PER_TURN;
-use crate::limits::{DATAGRAMS_PER_TURN, Limits};
-use crate::shared::{Sealed, Shared};
+use crate::limits::ERRORS_PER_ITERATION;
+use crate::limits::{DATAGRAMS_PER_ITERATION, Limits};
+use crate::shared::{SealedBatch, Shared};
 use crate::socket;
-use crate::turn::Turn;
 
 /// The extra byte distinguishes an oversized datagram from one that just fits.
 const BUFFER_BYTES: usize = WIRE_BYTES_MAX + 1;
@@ -55,17 +55,17 @@ impl DatagramReader {
 
     /// Reads until the socket is empty or this iteration's quota is used. Returns whether more may
     /// be waiting.
-    pub(crate) fn read(&mut self, turn: &mut Turn, shared: &Shared) -> bool {
+    pub(crate) fn read(&mut self, iteration: &mut Iteration, shared: &Shared) -> bool {
         let socket = shared.udp.read().unwrap_or_else(PoisonError::into_inner);
         let Some(socket) = socket.as_ref() else { return false };
-        for _ in 0..DATAGRAMS_PER_TURN / BATCH {
+        for _ in 0..DATAGRAMS_PER_ITERATION / BATCH {
             match self.batch.read(socket) {
                 Ok(has_more) => {
                     let received_at = clock::now();
                     #[cfg(target_os = "linux")]
                     shared.counters.receive_overflows.add(self.batch.take_overflows());
                     for (from, bytes) in self.batch.datagrams() {
-                        self.opener.take(received_at, from, bytes, turn, shared, socket);
+                        self.opener.take(received_at, from, bytes, iteration, shared, socket);
                     }
                     if !has_more {
                         return false;
@@ -94,13 +94,13 @@ impl DatagramReader {
     /// waiting.
     //= docs/protocol.md#fd-30
     #[cfg(target_os = "linux")]
-    pub(crate) fn read_errors(&mut self, turn: &mut Turn, shared: &Shared) -> bool {
+    pub(crate) fn read_errors(&mut self, iteration: &mut Iteration, shared: &Shared) -> bool {
         let socket = shared.udp.read().unwrap_or_else(PoisonError::into_inner);
         let Some(socket) = socket.as_ref() else { return false };
-        for _ in 0..ERRORS_PER_TURN {
+        for _ in 0..ERRORS_PER_ITERATION {
             match self.errors.read(socket) {
-                Ok(Some(to)) if turn.room.datagrams > 0 => {
-                    turn.deliver(Incoming::Unreachable { to: canonical(to) });
+                Ok(Some(to)) if iteration.room.datagrams > 0 => {
+                    iteration.deliver(Incoming::Unreachable { to: canonical(to) });
                 }
                 Ok(_) => {}
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
@@ -112,7 +112,7 @@ impl DatagramReader {
 
     /// Does nothing, because only Linux has an error queue.
     #[cfg(not(target_os = "linux"))]
-    pub(crate) const fn read_errors(&mut self, _turn: &mut Turn, _shared: &Shared) -> bool {
+    pub(crate) const fn read_errors(&mut self, _turn: &mut Iteration, _shared: &Shared) -> bool {
         false
     }
 }
@@ -134,7 +134,7 @@ impl Opener {
         received_at: Timestamp,
         from: SocketAddr,
         received: &mut [u8],
-        turn: &mut Turn,
+        iteration: &mut Iteration,
         shared: &Shared,
         socket: &UdpSocket,
     ) {
@@ -145,7 +145,7 @@ impl Opener {
         };
         if strangers::is_from_quic(received) {
             drop(DropReason::OtherTransport);
-            return shared.misfits().note_datagram(canonical(from), Misfit::Transport);
+            return shared.mismatches().note_datagram(canonical(from), Misfit::Transport);
         }
         if let Some(answer) = strangers::answer_to_quic(received) {
             drop(DropReason::OtherTransport);
@@ -164,12 +164,18 @@ impl Opener {
             let _ = socket::send_past_errors(|| socket.send_to(bytes, socket::for_socket(to, shared.mapped)));
         };
         match opened {
-            Opened::Message(message) if message.len() <= DATAGRAM_BYTES_MAX && turn.room.datagrams > 0 => {
+            Opened::Message(message)
+                if message.len() <= DATAGRAM_BYTES_MAX && iteration.room.datagrams > 0 =>
+            {
                 if self.chunk.capacity() < message.len() {
                     self.chunk.reserve(CHUNK_BYTES);
                 }
                 self.chunk.extend_from_slice(message);
-                turn.deliver(Incoming::Datagram { from, received_at, bytes: self.chunk.split().freeze() });
+                iteration.deliver(Incoming::Datagram {
+                    from,
+                    received_at,
+                    bytes: self.chunk.split().freeze(),
+                });
             }
             Opened::Message(message) if message.len() > DATAGRAM_BYTES_MAX => drop(DropReason::Malformed),
             Opened::Message(_) => drop(DropReason::Backlog),
@@ -179,10 +185,10 @@ impl Opener {
             }
             Opened::Introduction(bytes) => answer(from, &bytes),
             Opened::Reply(to, bytes) => answer(to, &bytes),
-            Opened::Dropped(Cause::Forged) => drop(DropReason::Forged),
-            Opened::Dropped(Cause::Replayed) => drop(DropReason::Replayed),
-            Opened::Dropped(Cause::Unanswered) => drop(DropReason::TooManyAnswers),
-            Opened::Dropped(Cause::OtherKey(theirs)) => {
+            Opened::Dropped(DropCause::Forged) => drop(DropReason::Forged),
+            Opened::Dropped(DropCause::Replayed) => drop(DropReason::Replayed),
+            Opened::Dropped(DropCause::Unanswered) => drop(DropReason::TooManyAnswers),
+            Opened::Dropped(DropCause::OtherKey(theirs)) => {
                 drop(DropReason::OtherKey);
                 shared.note_other_key(received_at, from, theirs);
             }
@@ -196,19 +202,19 @@ impl Opener {
 pub(crate) fn send(shared: &Shared, outgoing: &mut Vec<Outgoing>) -> Option<()> {
     let socket = shared.udp.read().unwrap_or_else(PoisonError::into_inner);
     let socket = socket.as_ref()?;
-    let Sealed { bytes, places } = &mut *shared.sealed.lock().unwrap_or_else(PoisonError::into_inner);
+    let SealedBatch { bytes, ranges } = &mut *shared.sealed.lock().unwrap_or_else(PoisonError::into_inner);
     for messages in outgoing.chunks(BATCH) {
         bytes.clear();
-        places.clear();
+        ranges.clear();
         let mut crypto = shared.datagram_crypto();
         for message in messages.iter().filter(|message| message.bytes.len() <= DATAGRAM_BYTES_MAX) {
             let start = bytes.len();
             crypto.seal(canonical(message.to), &message.bytes, bytes);
-            places.push((socket::for_socket(message.to, shared.mapped), start..bytes.len()));
+            ranges.push((socket::for_socket(message.to, shared.mapped), start..bytes.len()));
         }
         drop(crypto);
         let (sent, sent_bytes) =
-            batch::send(socket, places.len(), |n| (places[n].0, &bytes[places[n].1.clone()]));
+            batch::send(socket, ranges.len(), |n| (ranges[n].0, &bytes[ranges[n].1.clone()]));
         shared.counters.datagrams_sent.add(sent);
         shared.counters.datagram_bytes_sent.add(sent_bytes);
         shared.counters.datagrams_unsent.add(messages.len() - sent);

@@ -19,14 +19,14 @@ use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token, Waker};
 
 use crate::datagrams::DatagramReader;
+use crate::iteration::Iteration;
 use crate::keys::SharedRing;
 use crate::limits::{
-    ACCEPT_PAUSE, ACCEPTS_PER_TURN, EVENTS_PER_TURN, Limits, READ_BYTES, STREAM_BYTES_PER_TURN,
+    ACCEPT_PAUSE, ACCEPTS_PER_ITERATION, EVENTS_PER_ITERATION, Limits, READ_BYTES, STREAM_BYTES_PER_ITERATION,
 };
 use crate::shared::{Command, Shared};
 use crate::socket::Sockets;
 use crate::streams::Streams;
-use crate::turn::Turn;
 
 #[cfg(unix)]
 mod task;
@@ -47,7 +47,7 @@ pub(crate) struct EventLoop {
     datagrams: DatagramReader,
     streams: Streams,
     commands: Vec<Command>,
-    turn: Turn,
+    iteration: Iteration,
     /// Events are edge-triggered, so these flags remember the sources that are not drained yet.
     datagrams_left: bool,
     errors_left: bool,
@@ -57,7 +57,7 @@ pub(crate) struct EventLoop {
     /// Whether connections that were paused by a full inbox can resume.
     resumes: bool,
     /// Must be the last field: it signals the end after all others are dropped, even in a panic.
-    _ending: Ending,
+    _end_guard: EndGuard,
 }
 
 impl EventLoop {
@@ -76,7 +76,7 @@ impl EventLoop {
         let shared =
             Arc::new(Shared::new(sockets.udp, sockets.mapped, waker, limits, Arc::clone(&keys), sharing));
         let streams = Streams::new(poll.registry().try_clone()?, Arc::clone(&shared), keys, FIRST_CONNECTION);
-        let turn = Turn {
+        let iteration = Iteration {
             now: clock::now(),
             arrived: Vec::new(),
             room: shared.inbox.room(),
@@ -85,14 +85,14 @@ impl EventLoop {
         };
         Ok(Self {
             poll,
-            events: Events::with_capacity(EVENTS_PER_TURN),
+            events: Events::with_capacity(EVENTS_PER_ITERATION),
             listener: sockets.tcp,
-            _ending: Ending(Arc::clone(&shared)),
+            _end_guard: EndGuard(Arc::clone(&shared)),
             shared,
             datagrams,
             streams,
             commands: Vec::new(),
-            turn,
+            iteration,
             datagrams_left: true,
             errors_left: false,
             accepts_left: true,
@@ -114,7 +114,7 @@ impl EventLoop {
             }
             let deadline = if self.has_work() { Timestamp::ZERO } else { self.deadline() };
             let timeout = (deadline < Timestamp::FAR_FUTURE).then(|| deadline.since(clock::now()));
-            if let Err(error) = self.wait_and_turn(timeout) {
+            if let Err(error) = self.wait_and_iterate(timeout) {
                 self.fail(&error);
                 break;
             }
@@ -127,7 +127,7 @@ impl EventLoop {
         self.shared.inbox.end(TransportError::Failed(error.to_string()));
     }
 
-    fn wait_and_turn(&mut self, timeout: Option<Duration>) -> io::Result<()> {
+    fn wait_and_iterate(&mut self, timeout: Option<Duration>) -> io::Result<()> {
         match self.poll.poll(&mut self.events, timeout) {
             Err(e) if e.kind() == io::ErrorKind::Interrupted => return Ok(()),
             result => result?,
@@ -143,7 +143,7 @@ impl EventLoop {
                 Token(serial) => self.streams.mark_ready(serial),
             }
         }
-        self.resumes = self.take_turn();
+        self.resumes = self.iterate();
         Ok(())
     }
 
@@ -154,22 +154,22 @@ impl EventLoop {
             || self.errors_left
             || self.accepts_left
             || self.streams.has_ready()
-            || self.events.iter().count() == EVENTS_PER_TURN
+            || self.events.iter().count() == EVENTS_PER_ITERATION
     }
 
     /// Returns when the next timer is due.
     fn deadline(&self) -> Timestamp {
         let accept_again_at = self.accept_again_at.unwrap_or(Timestamp::FAR_FUTURE);
-        self.streams.deadline().min(accept_again_at).min(self.shared.misfits().due())
+        self.streams.deadline().min(accept_again_at).min(self.shared.mismatches().due())
     }
 
     /// Does one iteration's work. Returns whether paused connections can resume.
-    fn take_turn(&mut self) -> bool {
+    fn iterate(&mut self) -> bool {
         self.read_datagrams();
-        self.turn.budget = STREAM_BYTES_PER_TURN;
+        self.iteration.budget = STREAM_BYTES_PER_ITERATION;
         let now = clock::now();
-        self.turn.now = now;
-        if self.streams.has_held() && self.turn.room.for_both() {
+        self.iteration.now = now;
+        if self.streams.has_held() && self.iteration.room.for_both() {
             self.streams.release_held(now);
         }
         self.shared.take_commands(&mut self.commands);
@@ -177,25 +177,25 @@ impl EventLoop {
             self.streams.handle_command(now, command);
         }
         self.accept(now);
-        self.streams.drive_ready(&mut self.turn);
+        self.streams.drive_ready(&mut self.iteration);
         // Check deadlines after reading, so that data which arrived in time does not time out.
         self.streams.handle_timeout(now);
-        for (at, misfit) in self.shared.misfits().take_untold(now) {
-            if self.turn.room.datagrams > 0 {
-                self.turn.deliver(Incoming::Misfit { at, misfit });
+        for (at, misfit) in self.shared.mismatches().take_unreported(now) {
+            if self.iteration.room.datagrams > 0 {
+                self.iteration.deliver(Incoming::Misfit { at, misfit });
             }
         }
-        self.shared.inbox.deliver(&mut self.turn.arrived, self.streams.has_held())
+        self.shared.inbox.deliver(&mut self.iteration.arrived, self.streams.has_held())
     }
 
     /// Reads datagrams and ICMP errors, as the first part of an iteration.
     fn read_datagrams(&mut self) {
-        self.turn.room = self.shared.inbox.room();
+        self.iteration.room = self.shared.inbox.room();
         if self.datagrams_left {
-            self.datagrams_left = self.datagrams.read(&mut self.turn, &self.shared);
+            self.datagrams_left = self.datagrams.read(&mut self.iteration, &self.shared);
         }
         if self.errors_left {
-            self.errors_left = self.datagrams.read_errors(&mut self.turn, &self.shared);
+            self.errors_left = self.datagrams.read_errors(&mut self.iteration, &self.shared);
         }
     }
 
@@ -207,7 +207,7 @@ impl EventLoop {
         if self.accept_again_at.is_some() {
             self.accepts_left = false;
         }
-        let mut accepts = if self.accepts_left { ACCEPTS_PER_TURN } else { 0 };
+        let mut accepts = if self.accepts_left { ACCEPTS_PER_ITERATION } else { 0 };
         while accepts > 0 {
             accepts -= 1;
             match self.listener.accept() {
@@ -244,9 +244,9 @@ impl Drop for EventLoop {
 
 /// A guard that signals the end of the loop to all callers when it is dropped.
 #[derive(Debug)]
-struct Ending(Arc<Shared>);
+struct EndGuard(Arc<Shared>);
 
-impl Drop for Ending {
+impl Drop for EndGuard {
     fn drop(&mut self) {
         let shared = &self.0;
         let error = if std::thread::panicking() {

@@ -35,12 +35,12 @@ pub fn sealed(input: &[u8]) {
     let mut kept: Vec<Vec<u8>> = Vec::new();
     let (mut sent, mut taken) = (0_u32, BTreeSet::new());
     while let Some(step) = steps.byte() {
-        let place = usize::from(step & 1);
+        let index = usize::from(step & 1);
         let mut datagram = match step >> 1 & 3 {
             0 => {
                 sent += 1;
                 let message = Bytes::copy_from_slice(&sent.to_be_bytes());
-                ends[place].seal(address(1 - place), &message, &mut Vec::new()).to_vec()
+                ends[index].seal(address(1 - index), &message, &mut Vec::new()).to_vec()
             }
             1 => steps.some(usize::from(step >> 3)).to_vec(),
             _ => {
@@ -55,12 +55,12 @@ pub fn sealed(input: &[u8]) {
             kept.push(datagram);
             continue;
         }
-        let (from, length) = (address(usize::from(step >> 7) ^ place ^ 1), datagram.len());
-        match ends[place].open(Timestamp::ZERO, from, &mut datagram) {
+        let (from, length) = (address(usize::from(step >> 7) ^ index ^ 1), datagram.len());
+        match ends[index].open(Timestamp::ZERO, from, &mut datagram) {
             Opened::Message(message) => {
                 let number = u32::from_be_bytes(message.try_into().expect("a message that nobody sent"));
                 assert!((1..=sent).contains(&number), "a message that nobody sent");
-                assert!(taken.insert((place, number)), "a message was taken twice");
+                assert!(taken.insert((index, number)), "a message was taken twice");
             }
             Opened::Challenge(challenge) | Opened::Introduction(challenge) => {
                 assert!(challenge.len() <= length, "a stranger gets more than it sent");
@@ -124,8 +124,8 @@ fn address(n: usize) -> SocketAddr {
 
 fn end() -> DatagramCrypto {
     static SALTS: AtomicU64 = AtomicU64::new(1);
-    let draw = || Salt(SALTS.fetch_add(1, Ordering::Relaxed).to_be_bytes());
-    DatagramCrypto::new(ring(&[1]), draw, CHALLENGES)
+    let new_salt = || Salt(SALTS.fetch_add(1, Ordering::Relaxed).to_be_bytes());
+    DatagramCrypto::new(ring(&[1]), new_salt, CHALLENGES)
 }
 
 /// A cursor over the fuzzer's input.
@@ -145,17 +145,17 @@ impl<'a> Steps<'a> {
     }
 
     fn choice<'b, T>(&mut self, from: &'b [T]) -> Option<&'b T> {
-        let place = usize::from(self.byte()?);
-        from.len().checked_sub(1 + place % from.len().max(1)).and_then(|place| from.get(place))
+        let index = usize::from(self.byte()?);
+        from.len().checked_sub(1 + index % from.len().max(1)).and_then(|index| from.get(index))
     }
 
     /// Changes one byte, or cuts the end off.
     fn damage(&mut self, bytes: &mut Vec<u8>) {
-        let (Some(place), Some(change)) = (self.byte(), self.byte()) else { return };
-        let place = usize::from(place) % bytes.len().max(1);
-        match bytes.get_mut(place) {
+        let (Some(index), Some(change)) = (self.byte(), self.byte()) else { return };
+        let index = usize::from(index) % bytes.len().max(1);
+        match bytes.get_mut(index) {
             Some(byte) if change > 0 => *byte ^= change,
-            _ => bytes.truncate(place),
+            _ => bytes.truncate(index),
         }
     }
 }

@@ -39,16 +39,16 @@ mod event_loop;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
+mod iteration;
 mod keys;
 mod limits;
-mod misfits;
+mod mismatches;
 mod outbox;
-mod role;
+mod purpose;
 mod shared;
 mod socket;
 mod streams;
 mod transport;
-mod turn;
 
 #[cfg(target_os = "linux")]
 use gms_net::error_queue;

@@ -13,30 +13,30 @@ use gms_net::inbox::Room;
 ///
 /// At 0.3 µs each, they take about 0.1 ms. More would delay checks, and fewer would wake the reader
 /// several times for one round of heartbeats.
-pub(crate) const DATAGRAMS_PER_TURN: usize = 256;
+pub(crate) const DATAGRAMS_PER_ITERATION: usize = 256;
 
 /// Iterations before the loop yields to the protocol on a shared thread. They cover 2 s of
 /// heartbeats from a thousand members, so a member that was delayed does not mistake them for
 /// silent. A flood delays the protocol by 2 ms.
 #[cfg(unix)]
-pub(crate) const TURNS_IN_A_ROW: usize = 8;
+pub(crate) const ITERATIONS_IN_A_ROW: usize = 8;
 
 /// ICMP errors read per iteration. Losing 128 members at once takes two iterations.
 #[cfg(target_os = "linux")]
-pub(crate) const ERRORS_PER_TURN: usize = 64;
+pub(crate) const ERRORS_PER_ITERATION: usize = 64;
 
 /// Bytes moved over all connections per iteration. Copying them takes about 0.3 ms, so large frames
 /// hardly delay the timestamps of heartbeats.
-pub(crate) const STREAM_BYTES_PER_TURN: usize = 1 << 20;
+pub(crate) const STREAM_BYTES_PER_ITERATION: usize = 1 << 20;
 
 /// Size of one read from a connection. Larger reads gain nothing measurable.
 pub(crate) const READ_BYTES: usize = 64 << 10;
 
 /// Connections accepted per iteration, at about 10 µs each.
-pub(crate) const ACCEPTS_PER_TURN: usize = 64;
+pub(crate) const ACCEPTS_PER_ITERATION: usize = 64;
 
 /// Events taken from the kernel at a time.
-pub(crate) const EVENTS_PER_TURN: usize = 256;
+pub(crate) const EVENTS_PER_ITERATION: usize = 256;
 
 /// The pause in accepting when descriptors or memory run out. It avoids spinning, and is much
 /// shorter than a check's timeout.

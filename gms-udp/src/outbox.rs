@@ -17,7 +17,7 @@ use crate::limits::Limits;
 
 /// A queued frame. Its sender gets exactly one result.
 #[derive(Debug)]
-pub(crate) struct Queued {
+pub(crate) struct QueuedFrame {
     head: [u8; HEAD_BYTES],
     bytes: Bytes,
     deadline: Timestamp,
@@ -26,7 +26,7 @@ pub(crate) struct Queued {
     pub(crate) retried: bool,
 }
 
-impl Queued {
+impl QueuedFrame {
     /// Creates a frame whose result goes to `done`. Returns `None` if it is empty or longer than
     /// `max`.
     pub(crate) fn new(
@@ -52,7 +52,7 @@ impl Queued {
         }
     }
 
-    fn is_unwanted(&self) -> bool {
+    fn is_cancelled(&self) -> bool {
         self.done.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
 }
@@ -75,7 +75,7 @@ pub(crate) struct Outbox {
     lead: Option<u8>,
     /// Whether to write `lead` without waiting for a frame.
     alone: bool,
-    queue: VecDeque<Queued>,
+    queue: VecDeque<QueuedFrame>,
     /// How many bytes of the first frame were written, including its length prefix.
     begun: usize,
     bytes: usize,
@@ -98,7 +98,7 @@ impl Outbox {
 
     /// Queues a frame, or gives it back when the queue is full. One frame always fits an empty
     /// queue.
-    pub(crate) fn push(&mut self, frame: Queued, limits: &Limits) -> Result<(), Queued> {
+    pub(crate) fn push(&mut self, frame: QueuedFrame, limits: &Limits) -> Result<(), QueuedFrame> {
         let fits = self.queue.len() < limits.queue_frames && self.bytes + frame.len() <= limits.queue_bytes;
         if !fits && !self.queue.is_empty() {
             return Err(frame);
@@ -141,7 +141,7 @@ impl Outbox {
         mut on_sent: impl FnMut(),
     ) -> io::Result<Written> {
         loop {
-            while self.begun == 0 && self.queue.front().is_some_and(Queued::is_unwanted) {
+            while self.begun == 0 && self.queue.front().is_some_and(QueuedFrame::is_cancelled) {
                 self.pop();
             }
             let front = self.queue.front();
@@ -177,14 +177,14 @@ impl Outbox {
     }
 
     /// Empties the queue. Returns the partly written frame, if any, and the unwritten ones.
-    pub(crate) fn take_apart(&mut self) -> (Option<Queued>, Vec<Queued>) {
+    pub(crate) fn drain(&mut self) -> (Option<QueuedFrame>, Vec<QueuedFrame>) {
         let begun = if self.begun > 0 { self.pop() } else { None };
         self.begun = 0;
         self.bytes = 0;
         (begun, self.queue.drain(..).collect())
     }
 
-    fn pop(&mut self) -> Option<Queued> {
+    fn pop(&mut self) -> Option<QueuedFrame> {
         let frame = self.queue.pop_front()?;
         self.bytes -= frame.len();
         Some(frame)
@@ -217,17 +217,20 @@ mod tests {
         }
     }
 
-    fn frame(bytes: &'static [u8], deadline_ms: u64) -> (Queued, oneshot::Receiver<Result<(), SendFailure>>) {
-        let (done, fate) = oneshot::channel();
+    fn frame(
+        bytes: &'static [u8],
+        deadline_ms: u64,
+    ) -> (QueuedFrame, oneshot::Receiver<Result<(), SendFailure>>) {
+        let (done, result) = oneshot::channel();
         let deadline = Timestamp::from_millis(deadline_ms);
-        (Queued::new(Bytes::from_static(bytes), 100, deadline, Some(done)).unwrap(), fate)
+        (QueuedFrame::new(Bytes::from_static(bytes), 100, deadline, Some(done)).unwrap(), result)
     }
 
     #[test]
     fn frames_go_out_whole_behind_the_lead_however_little_is_taken_at_a_time() {
         for step in 1..12 {
             let mut outbox = Outbox::with_lead(b'F');
-            let (one, mut fate) = frame(b"one", 9);
+            let (one, mut result) = frame(b"one", 9);
             outbox.push(one, &Limits::default()).unwrap();
             outbox.push(frame(b"two", 9).0, &Limits::default()).unwrap();
             let mut sink = Sink { bytes: Vec::new(), step, room: 100 };
@@ -236,7 +239,7 @@ mod tests {
             assert_eq!(outbox.write(&mut sink, &mut budget, || sent += 1).unwrap(), Written::All);
             assert_eq!(sink.bytes, b"F\0\0\0\x03one");
             assert_eq!((budget, sent), (100 - 8, 1));
-            assert_eq!(fate.try_recv(), Ok(Ok(())));
+            assert_eq!(result.try_recv(), Ok(Ok(())));
         }
     }
 
@@ -257,7 +260,7 @@ mod tests {
         assert!(outbox.is_stuck(now));
         assert_eq!(two_fate.try_recv(), Ok(Err(SendFailure::TimedOut)));
         assert!(three_fate.try_recv().is_err(), "still queued");
-        let (begun, rest) = outbox.take_apart();
+        let (begun, rest) = outbox.drain();
         assert_eq!(begun.unwrap().len(), 3);
         assert_eq!(rest.len(), 1);
     }

@@ -25,15 +25,15 @@ use crate::crypto::random;
 use crate::inbox::Inbox;
 use crate::keys::{Protection, SharedRing};
 use crate::limits::{COMMAND_BYTES_MAX, COMMANDS_MAX, Limits};
-use crate::misfits::Misfits;
-use crate::outbox::Queued;
-use crate::role::Handshake;
+use crate::mismatches::Mismatches;
+use crate::outbox::QueuedFrame;
+use crate::purpose::Handshake;
 
 /// A caller's request to the event loop.
 #[derive(Debug)]
 pub(crate) enum Command {
     /// Send a frame, a message over TCP.
-    SendFrame { to: Destination, frame: Queued },
+    SendFrame { to: Destination, frame: QueuedFrame },
     /// Send a liveness check on a new connection.
     StartProbe {
         id: u64,
@@ -80,9 +80,9 @@ struct Commands {
 /// A reusable buffer for one batch of encoded datagrams, with the destination and byte range of
 /// each.
 #[derive(Debug, Default)]
-pub(crate) struct Sealed {
+pub(crate) struct SealedBatch {
     pub(crate) bytes: Vec<u8>,
-    pub(crate) places: Vec<(SocketAddr, Range<usize>)>,
+    pub(crate) ranges: Vec<(SocketAddr, Range<usize>)>,
 }
 
 /// Shared by the loop and every caller.
@@ -97,7 +97,7 @@ pub(crate) struct Shared {
     pub(crate) udp: RwLock<Option<UdpSocket>>,
     /// Whether the UDP socket is dual-stack, and needs IPv4-mapped addresses.
     pub(crate) mapped: bool,
-    pub(crate) sealed: Mutex<Sealed>,
+    pub(crate) sealed: Mutex<SealedBatch>,
     commands: Mutex<Commands>,
     waker: Waker,
     closing: AtomicBool,
@@ -105,10 +105,10 @@ pub(crate) struct Shared {
     wanted: AtomicBool,
     pub(crate) ended: Ended,
     ids: AtomicU64,
-    misfits: Mutex<Misfits>,
+    mismatches: Mutex<Mismatches>,
     /// Locked for at most one batch, and never while the kernel sends or receives.
     datagram_crypto: Mutex<DatagramCrypto>,
-    reports: Reports,
+    key_warnings: KeyWarnings,
 }
 
 impl Shared {
@@ -139,8 +139,8 @@ impl Shared {
             wanted: AtomicBool::new(false),
             ended: Ended::default(),
             ids: AtomicU64::new(0),
-            misfits: Mutex::default(),
-            reports: Reports::default(),
+            mismatches: Mutex::default(),
+            key_warnings: KeyWarnings::default(),
         }
     }
 
@@ -156,19 +156,19 @@ impl Shared {
         if !matches!(failure, SendFailure::Refused | SendFailure::Broken | SendFailure::TimedOut) {
             return failure;
         }
-        self.misfits().take_refusal(addr).unwrap_or(failure)
+        self.mismatches().take_rejection(addr).unwrap_or(failure)
     }
 
     /// Records and logs that `peer` uses a different key.
     pub(crate) fn note_other_key(&self, now: Timestamp, peer: SocketAddr, theirs: Protection) {
-        self.misfits().note_datagram(peer, Misfit::Key);
+        self.mismatches().note_datagram(peer, Misfit::Key);
         let has_key = self.datagram_crypto().keys().has_key();
-        self.reports.other_key(now, peer, theirs, has_key);
+        self.key_warnings.other_key(now, peer, theirs, has_key);
     }
 
     /// Locks the table of peers with a configuration mismatch.
-    pub(crate) fn misfits(&self) -> MutexGuard<'_, Misfits> {
-        self.misfits.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn mismatches(&self) -> MutexGuard<'_, Mismatches> {
+        self.mismatches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn commands(&self) -> MutexGuard<'_, Commands> {
@@ -176,7 +176,7 @@ impl Shared {
     }
 
     /// Returns a unique id for a probe or watch.
-    pub(crate) fn draw_id(&self) -> u64 {
+    pub(crate) fn new_id(&self) -> u64 {
         self.ids.fetch_add(1, Ordering::Relaxed)
     }
 
@@ -223,7 +223,7 @@ impl Shared {
     }
 
     /// Asks the loop to end.
-    pub(crate) fn ask_to_close(&self) {
+    pub(crate) fn request_close(&self) {
         self.closing.store(true, Ordering::Release);
         self.wake();
     }
@@ -250,25 +250,25 @@ impl Shared {
 }
 
 /// Minimum time between warnings, so that a hostile peer can't flood the log.
-const SAID_EVERY: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// When the last warning was logged.
 #[derive(Debug, Default)]
-pub(crate) struct Reports(Mutex<Option<Timestamp>>);
+pub(crate) struct KeyWarnings(Mutex<Option<Timestamp>>);
 
-impl Reports {
+impl KeyWarnings {
     /// Logs a rate-limited warning that `peer` uses a different key. `has_key` is whether this
     /// member has any.
     pub(crate) fn other_key(&self, now: Timestamp, peer: SocketAddr, theirs: Protection, has_key: bool) {
-        let mut said_at = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if said_at.is_none_or(|at| now.since(at) >= SAID_EVERY) {
-            *said_at = Some(now);
-            tracing::warn!(target: "gms::udp", %peer, "{}", sentence(theirs, has_key));
+        let mut logged_at = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged_at.is_none_or(|at| now.since(at) >= LOG_INTERVAL) {
+            *logged_at = Some(now);
+            tracing::warn!(target: "gms::udp", %peer, "{}", warning(theirs, has_key));
         }
     }
 }
 
-fn sentence(theirs: Protection, has_key: bool) -> String {
+fn warning(theirs: Protection, has_key: bool) -> String {
     match theirs {
         Protection::Insecure => {
             "refused a process that uses no key: if it belongs to this cluster, start it with this member's key file (--key)".into()

@@ -27,7 +27,7 @@ const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(5);
 
 /// Idle time before a TCP keepalive probe on a watch, the connection that a peer holds to detect
 /// our crash. A probe costs two small packets.
-const WATCH_ASKED_AFTER: Duration = Duration::from_secs(60);
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 
 /// Both sockets, bound to one port.
 #[derive(Debug)]
@@ -79,13 +79,13 @@ fn bind_tcp(addr: SocketAddr) -> io::Result<Socket> {
 }
 
 /// Disables Nagle's algorithm. Correctness does not depend on that, so errors are ignored.
-pub(crate) fn set_prompt(stream: &TcpStream) {
+pub(crate) fn set_nodelay(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
 }
 
 /// Sets `TCP_USER_TIMEOUT` where it exists. Outgoing liveness probes don't use it, because their
 /// caller sets the deadline.
-pub(crate) fn bound_silence(stream: &TcpStream) {
+pub(crate) fn set_user_timeout(stream: &TcpStream) {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     let _ = SockRef::from(stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX));
     #[cfg(not(any(target_os = "linux", target_os = "android")))]
@@ -94,8 +94,8 @@ pub(crate) fn bound_silence(stream: &TcpStream) {
 
 /// Enables TCP keepalive. Without it, an idle connection from a vanished host would stay open
 /// forever.
-pub(crate) fn notice_lost_host(stream: &TcpStream) {
-    let keepalive = TcpKeepalive::new().with_time(WATCH_ASKED_AFTER);
+pub(crate) fn enable_keepalive(stream: &TcpStream) {
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_IDLE);
     let _ = SockRef::from(stream).set_tcp_keepalive(&keepalive);
 }
 

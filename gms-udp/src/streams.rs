@@ -24,17 +24,17 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 
 use crate::admission::{Admission, Verdict};
-use crate::connection::{Connection, Progress};
+use crate::connection::{Connection, DriveState};
 use crate::crypto::random;
 use crate::crypto::stream::StreamCrypto;
 use crate::end::End;
+use crate::iteration::Iteration;
 use crate::keys::SharedRing;
 use crate::limits::CHECK_BYTES_MAX;
-use crate::outbox::Queued;
-use crate::role::{CheckStage, Role};
+use crate::outbox::QueuedFrame;
+use crate::purpose::{CheckStage, Purpose};
 use crate::shared::{Command, Shared};
 use crate::socket;
-use crate::turn::Turn;
 
 /// All connections, by serial number. Numbers are never reused, so a stale handle or event can't
 /// reach another connection.
@@ -140,12 +140,12 @@ impl Streams {
                 return;
             }
         }
-        socket::set_prompt(&stream);
-        socket::bound_silence(&stream);
+        socket::set_nodelay(&stream);
+        socket::set_user_timeout(&stream);
         let due = now + self.shared.limits.first_words;
-        let serial = self.draw_serial();
+        let serial = self.new_serial();
         let crypto = StreamCrypto::accepted(Arc::clone(&self.keys), random());
-        let connection = Connection::new(serial, stream, peer, Role::Fresh, crypto, now, due);
+        let connection = Connection::new(serial, stream, peer, Purpose::Fresh, crypto, now, due);
         if self.insert(serial, connection).is_ok() {
             self.admission.enter(peer.ip(), serial);
         }
@@ -162,13 +162,13 @@ impl Streams {
     }
 
     /// Drives each ready connection once, until this iteration's byte budget is spent.
-    pub(crate) fn drive_ready(&mut self, turn: &mut Turn) {
+    pub(crate) fn drive_ready(&mut self, iteration: &mut Iteration) {
         for _ in 0..self.ready.len() {
-            if turn.budget == 0 {
+            if iteration.budget == 0 {
                 break;
             }
             if let Some(serial) = self.ready.pop_front() {
-                self.drive(serial, turn);
+                self.drive(serial, iteration);
             }
         }
     }
@@ -219,7 +219,7 @@ impl Streams {
     pub(crate) fn close(&mut self) {
         for (_, mut connection) in mem::take(&mut self.connections) {
             connection.say_goodbye();
-            let (begun, rest) = connection.outbox.take_apart();
+            let (begun, rest) = connection.outbox.drain();
             if let Some(frame) = begun {
                 frame.settle(Err(SendFailure::Broken));
             }
@@ -229,12 +229,12 @@ impl Streams {
         }
     }
 
-    fn drive(&mut self, serial: usize, turn: &mut Turn) {
+    fn drive(&mut self, serial: usize, iteration: &mut Iteration) {
         let Some(connection) = self.connections.get_mut(&serial) else { return };
         connection.queued = false;
         let (was_proven, was_trusted) = (connection.proven, connection.is_trusted());
         let before = connection.memory();
-        let driven = connection.drive(turn, &self.shared);
+        let driven = connection.drive(iteration, &self.shared);
         self.memory = self.memory + connection.memory() - before;
         match driven {
             Ok(progress) => {
@@ -243,17 +243,17 @@ impl Streams {
                 } else if connection.proven && !was_proven {
                     self.admission.prove(connection.peer.ip(), serial);
                 }
-                if progress == Progress::Held && !connection.held {
+                if progress == DriveState::Held && !connection.held {
                     connection.held = true;
                     self.held.push(serial);
                 }
-                if progress == Progress::Again {
+                if progress == DriveState::Again {
                     self.mark_ready(serial);
                 }
                 self.arm(serial);
-                self.bound_memory(turn.now);
+                self.bound_memory(iteration.now);
             }
-            Err(end) => self.finish(turn.now, serial, end),
+            Err(end) => self.finish(iteration.now, serial, end),
         }
     }
 
@@ -262,21 +262,23 @@ impl Streams {
     fn bound_memory(&mut self, now: Timestamp) {
         while self.memory > self.shared.limits.buffered_bytes {
             let holders = self.connections.iter().filter(|(_, connection)| connection.buffered() > 0);
-            let Some((&serial, _)) = holders.min_by_key(|(_, connection)| connection.merit()) else { return };
+            let Some((&serial, _)) = holders.min_by_key(|(_, connection)| connection.eviction_key()) else {
+                return;
+            };
             self.finish(now, serial, End::Displaced(DropReason::TooManyBytes));
         }
     }
 
-    fn send_frame(&mut self, now: Timestamp, to: SocketAddr, frame: Queued) {
-        let refusal = self.shared.misfits().take_refusal(to);
-        if let Some(refusal) = refusal {
-            return frame.settle(Err(refusal));
+    fn send_frame(&mut self, now: Timestamp, to: SocketAddr, frame: QueuedFrame) {
+        let rejection = self.shared.mismatches().take_rejection(to);
+        if let Some(rejection) = rejection {
+            return frame.settle(Err(rejection));
         }
         if let Some(serial) = self.pool.get(&to) {
             return self.queue_frame(*serial, frame);
         }
         let due = now + self.shared.limits.connect;
-        match self.dial(now, to, Role::Frames, due) {
+        match self.dial(now, to, Purpose::Frames, due) {
             Ok(serial) => {
                 self.pool.insert(to, serial);
                 self.queue_frame(serial, frame);
@@ -285,9 +287,9 @@ impl Streams {
         }
     }
 
-    fn queue_frame(&mut self, serial: usize, frame: Queued) {
+    fn queue_frame(&mut self, serial: usize, frame: QueuedFrame) {
         match self.connections.get_mut(&serial) {
-            Some(connection) if matches!(connection.role, Role::Frames) => {
+            Some(connection) if matches!(connection.purpose, Purpose::Frames) => {
                 if let Err(frame) = connection.outbox.push(frame, &self.shared.limits) {
                     return frame.settle(Err(SendFailure::NotQueued));
                 }
@@ -300,14 +302,14 @@ impl Streams {
 
     fn answer_check(&mut self, now: Timestamp, serial: usize, answer: Bytes) {
         let Some(connection) = self.connections.get_mut(&serial) else { return };
-        if !matches!(connection.role, Role::Check(CheckStage::Asked)) {
+        if !matches!(connection.purpose, Purpose::Check(CheckStage::Asked)) {
             return;
         }
-        let Some(answer) = Queued::new(answer, CHECK_BYTES_MAX, Timestamp::FAR_FUTURE, None) else {
+        let Some(answer) = QueuedFrame::new(answer, CHECK_BYTES_MAX, Timestamp::FAR_FUTURE, None) else {
             self.shared.counters.frames_dropped.add(1);
             return self.finish(now, serial, End::Finished);
         };
-        connection.role = Role::Check(CheckStage::Answering);
+        connection.purpose = Purpose::Check(CheckStage::Answering);
         connection.due = now + self.shared.limits.first_words;
         // An empty queue takes any frame.
         let _ = connection.outbox.push(answer, &self.shared.limits);
@@ -315,7 +317,7 @@ impl Streams {
         self.arm(serial);
     }
 
-    fn draw_serial(&mut self) -> usize {
+    fn new_serial(&mut self) -> usize {
         let serial = self.next_serial;
         self.next_serial += 1;
         serial
@@ -360,21 +362,21 @@ impl Streams {
         }
         tracing::trace!(peer = %connection.peer, ?end, "connection ended");
         connection.count_end(&end, &self.shared.counters);
-        self.tell_of_keys(now, &mut connection, &end);
-        match &mut connection.role {
-            Role::Fresh | Role::Check(_) | Role::Greeting | Role::Watched { .. } => {}
-            Role::Watch { id, .. } => {
+        self.report_mismatch(now, &mut connection, &end);
+        match &mut connection.purpose {
+            Purpose::Fresh | Purpose::Check(_) | Purpose::Greeting | Purpose::Watched { .. } => {}
+            Purpose::Watch { id, .. } => {
                 self.waited_for.remove(id);
                 connection.report_watch(&end);
             }
-            Role::Probe { id, done } => {
+            Purpose::Probe { id, done } => {
                 self.waited_for.remove(id);
                 if let Some(done) = done.take() {
                     // The caller may have stopped waiting.
                     let _ = done.send(end.probe_reply(connection.connecting));
                 }
             }
-            Role::Frames => self.finish_frames(now, serial, connection, &end),
+            Purpose::Frames => self.finish_frames(now, serial, connection, &end),
         }
     }
 
@@ -387,7 +389,7 @@ impl Streams {
         }
         let failure = self.shared.why_failed(peer, end.send_failure(connection.connecting));
         let retry = !connection.incoming && !connection.connecting;
-        let (begun, rest) = connection.outbox.take_apart();
+        let (begun, rest) = connection.outbox.drain();
         drop(connection);
         if let Some(frame) = begun {
             frame.settle(Err(failure));
@@ -423,13 +425,13 @@ impl Streams {
     }
 
     /// Records a key or transport mismatch, and notifies the peer if we are the side that rejects.
-    fn tell_of_keys(&self, now: Timestamp, connection: &mut Connection, end: &End) {
+    fn report_mismatch(&self, now: Timestamp, connection: &mut Connection, end: &End) {
         match end {
             End::OtherKey(theirs) => {
-                connection.refuse();
+                connection.reject();
                 self.shared.note_other_key(now, connection.peer, *theirs);
             }
-            End::Refused(misfit) => self.shared.misfits().note_refusal(connection.peer, *misfit),
+            End::Refused(misfit) => self.shared.mismatches().note_rejection(connection.peer, *misfit),
             _ => {}
         }
     }

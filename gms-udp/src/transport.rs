@@ -26,8 +26,8 @@ use crate::error::BindError;
 use crate::event_loop::EventLoop;
 use crate::keys::{KeyRing, Protection, SharedRing};
 use crate::limits::{CHECK_BYTES_MAX, Limits};
-use crate::outbox::Queued;
-use crate::role::Handshake;
+use crate::outbox::QueuedFrame;
+use crate::purpose::Handshake;
 use crate::shared::{Command, Shared};
 use crate::socket::{self, RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES};
 
@@ -225,7 +225,7 @@ impl UdpTransport {
         handshake: Option<Handshake>,
     ) -> impl Future<Output = WatchReport> {
         let (done, end) = oneshot::channel();
-        let id = self.shared.draw_id();
+        let id = self.shared.new_id();
         // A rejected command drops its senders, which ends the watch.
         let running =
             self.shared.push(Command::StartWatch { id, address, handshake, done }).ok().map(|()| id);
@@ -297,11 +297,11 @@ impl Transport for UdpTransport {
     /// See [`Transport::send_frame`]. Dropping the future takes the frame back if none of it was
     /// written yet.
     async fn send_frame(&self, to: Destination, frame: Bytes, deadline: Duration) -> Result<(), SendFailure> {
-        let (done, fate) = oneshot::channel();
-        let frame = Queued::new(frame, FRAME_BYTES_MAX, clock::now() + deadline, Some(done))
+        let (done, result) = oneshot::channel();
+        let frame = QueuedFrame::new(frame, FRAME_BYTES_MAX, clock::now() + deadline, Some(done))
             .ok_or(SendFailure::NotQueued)?;
         self.shared.push(Command::SendFrame { to, frame }).map_err(|_| SendFailure::NotQueued)?;
-        fate.await.unwrap_or(Err(SendFailure::NotQueued))
+        result.await.unwrap_or(Err(SendFailure::NotQueued))
     }
 
     async fn probe(&self, address: SocketAddr, question: Bytes, deadline: Duration) -> ProbeReply {
@@ -309,7 +309,7 @@ impl Transport for UdpTransport {
             return ProbeReply::LocalFault;
         }
         let (done, reply) = oneshot::channel();
-        let id = self.shared.draw_id();
+        let id = self.shared.new_id();
         let deadline = clock::now() + deadline;
         if self.shared.push(Command::StartProbe { id, address, question, deadline, done }).is_err() {
             return ProbeReply::LocalFault;
@@ -358,14 +358,14 @@ impl Transport for UdpTransport {
     }
 
     async fn close(&self) {
-        self.shared.ask_to_close();
+        self.shared.request_close();
         self.shared.ended.wait().await;
     }
 }
 
 impl Drop for UdpTransport {
     fn drop(&mut self) {
-        self.shared.ask_to_close();
+        self.shared.request_close();
         // Wait, so that the port is free when `drop` returns.
         self.shared.ended.block();
     }

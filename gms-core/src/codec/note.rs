@@ -7,7 +7,7 @@
 //! unknown tag decodes to `Unknown`, which members ignore. So a new kind of note needs no new wire
 //! version.
 
-use super::head::{Reader, write_number};
+use super::header::{Reader, write_number};
 use crate::message::NoteBody;
 use crate::model::secret::{StoppedTurn, TurnSecret};
 use crate::token::Token;

@@ -252,7 +252,7 @@ fn nanoseconds_beyond_a_second_are_refused() {
 #[test]
 fn a_list_shorter_than_announced_is_refused() {
     let mut bytes = Vec::new();
-    head::write(&mut bytes, &head(), Family::Datagram);
+    header::write(&mut bytes, &head(), Family::Datagram);
     bytes.extend([2, 0, 253]);
     bytes.extend((u64::MAX >> 1).to_le_bytes());
     assert_eq!(decode_datagram(&bytes), Err(DecodeError::Truncated));

@@ -16,15 +16,16 @@ use socket2::SockRef;
 use super::Connection;
 use crate::end::End;
 use crate::limits::{CHECK_BYTES_MAX, Limits};
-use crate::outbox::Queued;
-use crate::role::{GOODBYE, Role};
+use crate::outbox::QueuedFrame;
+use crate::purpose::{GOODBYE, Purpose};
 use crate::shared::Shared;
 use crate::socket;
 
 impl Connection {
     /// Queues a handshake request or response.
     pub(crate) fn send_handshake(&mut self, bytes: &Handshake, limits: &Limits) {
-        let frame = Queued::new(Bytes::copy_from_slice(bytes), CHECK_BYTES_MAX, Timestamp::FAR_FUTURE, None);
+        let frame =
+            QueuedFrame::new(Bytes::copy_from_slice(bytes), CHECK_BYTES_MAX, Timestamp::FAR_FUTURE, None);
         // An empty queue takes any frame.
         let _ = self.outbox.push(frame.expect("a handshake is shorter than a check"), limits);
     }
@@ -46,13 +47,13 @@ impl Connection {
         // Protect it from eviction. Otherwise a flood of connections could remove the watch, and so
         // delay a failover.
         self.proven = guard.is_some();
-        self.role = Role::Watched { _guard: guard };
-        socket::notice_lost_host(&self.stream);
+        self.purpose = Purpose::Watched { _guard: guard };
+        socket::enable_keepalive(&self.stream);
     }
 
     /// Reads the handshake response if it is outstanding, and then a goodbye.
     pub(super) fn read_as_watcher(&mut self) -> Result<(), End> {
-        if let Role::Watch { handshake: awaited @ Some(_), .. } = &mut self.role {
+        if let Purpose::Watch { handshake: awaited @ Some(_), .. } = &mut self.purpose {
             let Some(answer) = self.reader.next_frame()? else { return Ok(()) };
             if let Some(handshake) = awaited.take() {
                 // The caller may have stopped waiting.
@@ -74,7 +75,7 @@ impl Connection {
             End::Eof if self.buffered() == 0 => watch::end_of_file(&SockRef::from(&self.stream)),
             _ => WatchReport::unproved(end.watch_end(self.connecting), NoProof::Reset),
         };
-        if let Role::Watch { done, .. } = &mut self.role
+        if let Purpose::Watch { done, .. } = &mut self.purpose
             && let Some(done) = done.take()
         {
             // The caller may have stopped waiting.
@@ -85,7 +86,7 @@ impl Connection {
     /// Notifies the watcher of a graceful close, without blocking.
     //= docs/protocol.md#fd-29
     pub(crate) fn say_goodbye(&mut self) {
-        if matches!(self.role, Role::Watched { .. }) {
+        if matches!(self.purpose, Purpose::Watched { .. }) {
             // If this is lost, the watcher rechecks this member.
             let _ = self.crypto.write(&[IoSlice::new(&[GOODBYE])], &self.stream);
         }

@@ -34,10 +34,10 @@ pub(crate) const LEAD_SEALED: u8 = gms_net::strangers::SEALED_DATAGRAM_LEAD;
 /// First byte of a challenge.
 const LEAD_CHALLENGE: u8 = LEAD_SEALED + 1;
 /// Size of the header: type byte, key fingerprint, sender's salt and counter.
-const HEAD_BYTES: usize = 1 + 2 + 8 + 4;
+const HEADER_BYTES: usize = 1 + 2 + 8 + 4;
 /// The overhead of sealing. The largest datagram just fits IPv6's minimum MTU of 1280 bytes: 1200 +
 /// 31 + 48 bytes of IP and UDP headers make 1279.
-pub(crate) const SEAL_BYTES: usize = HEAD_BYTES + TAG_BYTES;
+pub(crate) const SEAL_BYTES: usize = HEADER_BYTES + TAG_BYTES;
 /// The largest datagram on the wire.
 pub(crate) const WIRE_BYTES_MAX: usize = DATAGRAM_BYTES_MAX + SEAL_BYTES;
 /// Size of a challenge: type byte, salt, the counter of the challenged datagram, and tag.
@@ -97,12 +97,12 @@ pub(crate) enum Opened<'a> {
     /// The datagram was a challenge. Send this resealed message to this address.
     Reply(SocketAddr, Vec<u8>),
     /// It is dropped.
-    Dropped(Cause),
+    Dropped(DropCause),
 }
 
 /// Why a datagram is dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Cause {
+pub(crate) enum DropCause {
     /// Its sender uses a key that this transport does not have, or none.
     OtherKey(Protection),
     /// It is a duplicate, or too old.
@@ -117,7 +117,7 @@ pub(crate) enum Cause {
 #[derive(Debug)]
 pub(crate) struct DatagramCrypto {
     keys: SharedRing,
-    draw: fn() -> Salt,
+    new_salt: fn() -> Salt,
     salt: Salt,
     /// The counter of the last datagram that was sealed with this salt.
     sealed: u32,
@@ -127,21 +127,21 @@ pub(crate) struct DatagramCrypto {
     senders: Table<[u8; 10], Sender>,
     challenges_per_second: u32,
     /// The rate limiter that all unknown addresses share.
-    challenges_to_strangers: Answers,
+    challenges_to_unknown: Answers,
 }
 
 impl DatagramCrypto {
     /// Creates the state with a new salt from the given generator.
-    pub(crate) fn new(keys: SharedRing, draw: fn() -> Salt, challenges_per_second: u32) -> Self {
+    pub(crate) fn new(keys: SharedRing, new_salt: fn() -> Salt, challenges_per_second: u32) -> Self {
         Self {
             keys,
-            draw,
-            salt: draw(),
+            new_salt,
+            salt: new_salt(),
             sealed: 0,
             peers: Table::default(),
             senders: Table::default(),
             challenges_per_second,
-            challenges_to_strangers: Answers::new(challenges_per_second),
+            challenges_to_unknown: Answers::new(challenges_per_second),
         }
     }
 
@@ -189,7 +189,7 @@ impl DatagramCrypto {
             peer.sealed_since = self.sealed;
             datagram_key(key, self.salt, peer.salt)
         });
-        let body = buffer.len() + HEAD_BYTES;
+        let body = buffer.len() + HEADER_BYTES;
         buffer.push(LEAD_SEALED);
         buffer.extend_from_slice(&key.fingerprint().0.to_be_bytes());
         buffer.extend_from_slice(&self.salt.0);
@@ -215,8 +215,8 @@ impl DatagramCrypto {
             // Don't report random noise as a member without a key: the operator would search for it
             // in vain.
             let is_of_member = is_plain_datagram(bytes);
-            let insecure = Cause::OtherKey(Protection::Insecure);
-            return Opened::Dropped(if is_of_member { insecure } else { Cause::Forged });
+            let insecure = DropCause::OtherKey(Protection::Insecure);
+            return Opened::Dropped(if is_of_member { insecure } else { DropCause::Forged });
         }
         // Tracking the peers' keys is only useful if we have one.
         if self.keys.has_key() {
@@ -228,10 +228,10 @@ impl DatagramCrypto {
 
     //= docs/protocol.md#wr-3
     fn open_sealed<'a>(&mut self, now: Timestamp, from: SocketAddr, bytes: &'a mut [u8]) -> Opened<'a> {
-        let Some((head, sealed)) = bytes.split_first_chunk_mut::<HEAD_BYTES>() else {
-            return Opened::Dropped(Cause::Forged);
+        let Some((header, sealed)) = bytes.split_first_chunk_mut::<HEADER_BYTES>() else {
+            return Opened::Dropped(DropCause::Forged);
         };
-        let [_, a, b, s0, s1, s2, s3, s4, s5, s6, s7, c0, c1, c2, c3] = *head;
+        let [_, a, b, s0, s1, s2, s3, s4, s5, s6, s7, c0, c1, c2, c3] = *header;
         let fingerprint = Fingerprint(u16::from_be_bytes([a, b]));
         let (theirs, count) = (Salt([s0, s1, s2, s3, s4, s5, s6, s7]), u32::from_be_bytes([c0, c1, c2, c3]));
         let Some(key) = self.keys.find(fingerprint) else {
@@ -239,7 +239,7 @@ impl DatagramCrypto {
                 // The peer no longer uses the key that we recorded.
                 peer.heard = None;
             }
-            return Opened::Dropped(Cause::OtherKey(Protection::Key(fingerprint)));
+            return Opened::Dropped(DropCause::OtherKey(Protection::Key(fingerprint)));
         };
         let sender = [a, b, s0, s1, s2, s3, s4, s5, s6, s7];
         // We receive our own datagram if a seed's host name resolves to us. Open it without a
@@ -256,17 +256,19 @@ impl DatagramCrypto {
             opener.and_then(|opener| opener.open_in_place(nonce(count.into()), Aad::empty(), sealed).ok());
         let Some(message) = opened else {
             if is_own {
-                return Opened::Dropped(Cause::Forged);
+                return Opened::Dropped(DropCause::Forged);
             }
-            let head = (fingerprint, theirs, count);
-            return match self.challenge(now, from, head) {
-                Opened::Challenge(bytes) if self.is_first_contact(head, copy) => Opened::Introduction(bytes),
+            let header = (fingerprint, theirs, count);
+            return match self.challenge(now, from, header) {
+                Opened::Challenge(bytes) if self.is_first_contact(header, copy) => {
+                    Opened::Introduction(bytes)
+                }
                 other => other,
             };
         };
         if let Some(sender) = &mut known {
             if !sender.window.take(count) {
-                return Opened::Dropped(Cause::Replayed);
+                return Opened::Dropped(DropCause::Replayed);
             }
         } else if let Some(opener) = fresh {
             if self.senders.len() >= PEERS_MAX {
@@ -315,14 +317,14 @@ impl DatagramCrypto {
         from: SocketAddr,
         (fingerprint, theirs, count): (Fingerprint, Salt, u32),
     ) -> Opened<'static> {
-        let Some(key) = self.keys.find(fingerprint) else { return Opened::Dropped(Cause::Forged) };
+        let Some(key) = self.keys.find(fingerprint) else { return Opened::Dropped(DropCause::Forged) };
         // Each known address has its own limiter, so that a flood from one delays no other.
         let left = match self.peers.get_mut(&from) {
             Some(peer) => peer.challenges.get_or_insert_with(|| Answers::new(self.challenges_per_second)),
-            None => &mut self.challenges_to_strangers,
+            None => &mut self.challenges_to_unknown,
         };
         if !left.take(now) {
-            return Opened::Dropped(Cause::Unanswered);
+            return Opened::Dropped(DropCause::Unanswered);
         }
         let proof = challenge_key(key, theirs, self.salt);
         let proof = proof.seal_in_place_separate_tag(nonce(count.into()), Aad::empty(), &mut []);
@@ -337,7 +339,7 @@ impl DatagramCrypto {
     /// Learns a peer's salt from its challenge, and reseals the last message to it. A message is
     /// resent only once, or two processes at one address could cause an endless exchange.
     fn answer_challenge(&mut self, from: SocketAddr, bytes: &mut [u8]) -> Opened<'static> {
-        let forged = Opened::Dropped(Cause::Forged);
+        let forged = Opened::Dropped(DropCause::Forged);
         let Ok(challenge) = <&mut [u8; CHALLENGE_BYTES]>::try_from(bytes) else { return forged };
         let [_, s0, s1, s2, s3, s4, s5, s6, s7, c0, c1, c2, c3, proof @ ..] = challenge;
         let theirs = Salt([*s0, *s1, *s2, *s3, *s4, *s5, *s6, *s7]);
@@ -358,16 +360,16 @@ impl DatagramCrypto {
         let mut likely_first = self.peers.get_key_value(&from).into_iter().chain(&self.peers);
         let asked = likely_first.find_map(|(addr, peer)| is_last(peer).then_some(*addr));
         let to = asked.unwrap_or(from);
-        let Some(peer) = self.peers.get_mut(&to) else { return Opened::Dropped(Cause::Replayed) };
+        let Some(peer) = self.peers.get_mut(&to) else { return Opened::Dropped(DropCause::Replayed) };
         if peer.sealer.is_some() {
             // Ignore the challenge if we have switched salts since that datagram, or if its salt
             // was right and it was damaged in transit.
             if count < peer.sealed_since || theirs == peer.salt {
-                return Opened::Dropped(Cause::Replayed);
+                return Opened::Dropped(DropCause::Replayed);
             }
             (peer.salt, peer.sealer) = (theirs, None);
         }
-        let Some((_, message)) = peer.last.take() else { return Opened::Dropped(Cause::Replayed) };
+        let Some((_, message)) = peer.last.take() else { return Opened::Dropped(DropCause::Replayed) };
         let mut again = Vec::with_capacity(message.len() + SEAL_BYTES);
         self.seal_for(to, &message, &mut again, false);
         Opened::Reply(to, again)
@@ -375,7 +377,7 @@ impl DatagramCrypto {
 
     /// Picks a new salt. Each peer learns it from the challenge to its next datagram.
     fn change_salt(&mut self) {
-        (self.salt, self.sealed) = ((self.draw)(), 0);
+        (self.salt, self.sealed) = ((self.new_salt)(), 0);
         self.senders.clear();
         // Keep the addresses, so that each still gets its own rate limit in `challenge`.
         #[expect(clippy::disallowed_methods, reason = "the order does not matter")]

@@ -28,11 +28,11 @@ use crate::limits::READ_BYTES;
 const LEAD_SEALED: u8 = b'S';
 /// The whole response to a peer with a wrong or missing key. No plaintext response starts with this
 /// byte.
-pub(crate) const REFUSAL: u8 = b'R';
+pub(crate) const REJECTION: u8 = b'R';
 const RANDOM_BYTES: usize = 16;
 const GREETING_BYTES: usize = 1 + 1 + 2 + RANDOM_BYTES;
-const ANSWER_BYTES: usize = 1 + RANDOM_BYTES;
-const _: () = assert!(ANSWER_BYTES <= GREETING_BYTES, "no answer is longer than what it answers");
+const RESPONSE_BYTES: usize = 1 + RANDOM_BYTES;
+const _: () = assert!(RESPONSE_BYTES <= GREETING_BYTES, "no answer is longer than what it answers");
 /// Bytes of the length before each record.
 const LENGTH_BYTES: usize = 2;
 /// Bytes that a record adds.
@@ -55,16 +55,16 @@ pub(crate) type Random = [u8; RANDOM_BYTES];
 pub(crate) enum StreamFault {
     /// The peer rejected us, because it uses another key or transport.
     Refused(Misfit),
-    /// The peer's key is unknown or missing. The caller must send it [`REFUSAL`].
+    /// The peer's key is unknown or missing. The caller must send it [`REJECTION`].
     OtherKey(Protection),
     /// It is damaged or forged.
     Forged,
 }
 
 /// Returns the configuration mismatch that a response's first byte reports, if any.
-fn refusal(first: Option<&u8>) -> Option<Misfit> {
+fn rejection(first: Option<&u8>) -> Option<Misfit> {
     match *first? {
-        REFUSAL => Some(Misfit::Key),
+        REJECTION => Some(Misfit::Key),
         LEAD_QUIC => Some(Misfit::Transport),
         _ => None,
     }
@@ -72,13 +72,13 @@ fn refusal(first: Option<&u8>) -> Option<Misfit> {
 
 /// The cipher state of one direction.
 #[derive(Debug)]
-struct Half {
+struct Direction {
     key: LessSafeKey,
     /// The number of records so far, which is the next nonce.
     count: u64,
 }
 
-impl Half {
+impl Direction {
     /// Appends one record to `to`, with as much of `bytes` after the first `skip` as fits.
     fn seal(&mut self, bytes: &[IoSlice<'_>], mut skip: usize, to: &mut Vec<u8>) {
         let start = to.len() + LENGTH_BYTES;
@@ -110,8 +110,8 @@ impl Half {
 #[derive(Debug)]
 struct Channel {
     fingerprint: Fingerprint,
-    out: Half,
-    back: Half,
+    out: Direction,
+    back: Direction,
 }
 
 #[derive(Debug)]
@@ -177,7 +177,7 @@ impl StreamCrypto {
     }
 
     /// Whether the other end has not answered this one's greeting yet.
-    pub(crate) fn is_awaiting_answer(&self) -> bool {
+    pub(crate) fn is_awaiting_response(&self) -> bool {
         matches!(self.state, State::Greeted(..))
     }
 
@@ -185,7 +185,7 @@ impl StreamCrypto {
     //= docs/protocol.md#wr-3
     pub(crate) fn read(&mut self, mut bytes: &mut [u8], to: &mut Assembler) -> Result<(), StreamFault> {
         if matches!(self.state, State::PlainDialled) {
-            if let Some(misfit) = refusal(bytes.first()) {
+            if let Some(misfit) = rejection(bytes.first()) {
                 return Err(StreamFault::Refused(misfit));
             }
             self.state = State::Plain;
@@ -199,7 +199,7 @@ impl StreamCrypto {
                 // A real member sends nothing before our greeting.
                 State::Dialled(..) => return Err(StreamFault::Forged),
                 State::Accepted(..) => self.read_greeting(bytes, to)?,
-                State::Greeted(..) => self.read_answer(bytes)?,
+                State::Greeted(..) => self.read_response(bytes)?,
                 State::Sealed(_) => self.open_record(bytes, to)?,
             };
         }
@@ -229,7 +229,7 @@ impl StreamCrypto {
         };
         self.outgoing.push(LEAD_SEALED);
         self.outgoing.extend_from_slice(ours);
-        let (back, out) = halves(key, purpose, &theirs, ours);
+        let (back, out) = directions(key, purpose, &theirs, ours);
         self.state = State::Sealed(Box::new(Channel { fingerprint, out, back }));
         self.incoming = Vec::new();
         // A plain connection begins with its purpose, too.
@@ -238,15 +238,15 @@ impl StreamCrypto {
     }
 
     /// Reads the answer to the greeting, and returns what comes after it.
-    fn read_answer<'a>(&mut self, bytes: &'a mut [u8]) -> Result<&'a mut [u8], StreamFault> {
+    fn read_response<'a>(&mut self, bytes: &'a mut [u8]) -> Result<&'a mut [u8], StreamFault> {
         let State::Greeted(key, purpose, ours) = &self.state else { return Ok(bytes) };
-        let rest = keep(&mut self.incoming, ANSWER_BYTES, bytes);
+        let rest = keep(&mut self.incoming, RESPONSE_BYTES, bytes);
         match self.incoming.first() {
             Some(&LEAD_SEALED) | None => {}
-            first => return Err(refusal(first).map_or(StreamFault::Forged, StreamFault::Refused)),
+            first => return Err(rejection(first).map_or(StreamFault::Forged, StreamFault::Refused)),
         }
-        let Some([_, theirs @ ..]) = self.incoming.first_chunk::<ANSWER_BYTES>() else { return Ok(rest) };
-        let (out, back) = halves(key, *purpose, ours, theirs);
+        let Some([_, theirs @ ..]) = self.incoming.first_chunk::<RESPONSE_BYTES>() else { return Ok(rest) };
+        let (out, back) = directions(key, *purpose, ours, theirs);
         self.state = State::Sealed(Box::new(Channel { fingerprint: key.fingerprint(), out, back }));
         self.incoming = Vec::new();
         Ok(rest)
@@ -357,10 +357,10 @@ fn record_length(bytes: &[u8]) -> Result<Option<usize>, StreamFault> {
 }
 
 /// Derives the cipher states towards the acceptor and towards the dialler, in that order.
-fn halves(key: &Key, purpose: u8, dialler: &Random, acceptor: &Random) -> (Half, Half) {
+fn directions(key: &Key, purpose: u8, dialler: &Random, acceptor: &Random) -> (Direction, Direction) {
     let half = |towards: &[u8]| {
         let key = key.derive(&[b"gms stream", towards, &[purpose], dialler, acceptor]);
-        Half { key, count: 0 }
+        Direction { key, count: 0 }
     };
     (half(b"in"), half(b"out"))
 }

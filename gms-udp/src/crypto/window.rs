@@ -25,10 +25,10 @@ impl Window {
         let found = if number > self.0[WIDTH - 1] { Err(WIDTH) } else { self.0.binary_search(&number) };
         match found {
             Ok(_) | Err(0) => false,
-            Err(place) => {
+            Err(index) => {
                 // The smallest one falls out, and those up to the new one move down.
-                self.0.copy_within(1..place, 0);
-                self.0[place - 1] = number;
+                self.0.copy_within(1..index, 0);
+                self.0[index - 1] = number;
                 true
             }
         }

@@ -17,7 +17,7 @@ use tokio::io::unix::AsyncFd;
 use tokio::time::{Instant, sleep};
 
 use super::EventLoop;
-use crate::limits::TURNS_IN_A_ROW;
+use crate::limits::ITERATIONS_IN_A_ROW;
 
 const DATAGRAM_OR_ERROR: Interest = Interest::READABLE.add(Interest::ERROR);
 
@@ -32,19 +32,19 @@ fn register(fd: RawFd, interest: Interest) -> io::Result<AsyncFd<RawFd>> {
 impl EventLoop {
     /// Runs until the transport is closed.
     pub(crate) async fn run_as_task(mut self) {
-        if let Err(error) = self.turn_when_ready().await {
+        if let Err(error) = self.iterate_when_ready().await {
             self.fail(&error);
         }
     }
 
-    async fn turn_when_ready(&mut self) -> io::Result<()> {
+    async fn iterate_when_ready(&mut self) -> io::Result<()> {
         // The poller's descriptor is readable whenever one of its sockets is ready.
         let queue = register(self.poll.as_raw_fd(), Interest::READABLE)?;
         let udp = register(self.take_udp_from_queue()?, DATAGRAM_OR_ERROR)?;
         let (mut alarm, mut alarm_at) = (pin!(sleep(Duration::ZERO)), Timestamp::FAR_FUTURE);
-        let mut needs_turn = true;
+        let mut needs_iteration = true;
         while !self.shared.is_closing() {
-            if needs_turn && self.work_off()? {
+            if needs_iteration && self.run_iterations()? {
                 tokio::task::yield_now().await;
                 // Under constant load we never reach the `select!` that notices ICMP errors, so
                 // assume that there are some.
@@ -63,7 +63,7 @@ impl EventLoop {
                 alarm.as_mut().reset(Instant::now() + deadline.since(now));
                 alarm_at = deadline;
             }
-            needs_turn = true;
+            needs_iteration = true;
             tokio::select! {
                 biased;
                 // Clear readiness before the next iteration, so that an event during it is not
@@ -75,8 +75,8 @@ impl EventLoop {
                     (self.datagrams_left, self.errors_left) = (true, ready.ready().is_error());
                     ready.clear_ready();
                     self.read_datagrams();
-                    self.resumes = self.shared.inbox.deliver(&mut self.turn.arrived, self.streams.has_held());
-                    needs_turn = self.has_work();
+                    self.resumes = self.shared.inbox.deliver(&mut self.iteration.arrived, self.streams.has_held());
+                    needs_iteration = self.has_work();
                 }
             }
         }
@@ -93,12 +93,12 @@ impl EventLoop {
     }
 
     /// Runs a bounded number of iterations without blocking. Returns whether work is left.
-    fn work_off(&mut self) -> io::Result<bool> {
-        for _ in 0..TURNS_IN_A_ROW {
+    fn run_iterations(&mut self) -> io::Result<bool> {
+        for _ in 0..ITERATIONS_IN_A_ROW {
             // Always read datagrams first, so that later data or a close on a TCP connection can't
             // overtake them.
             self.datagrams_left = true;
-            self.wait_and_turn(Some(Duration::ZERO))?;
+            self.wait_and_iterate(Some(Duration::ZERO))?;
             if !self.has_work() {
                 return Ok(false);
             }

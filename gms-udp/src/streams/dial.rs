@@ -20,8 +20,8 @@ use crate::crypto::random;
 use crate::crypto::stream::StreamCrypto;
 use crate::end::End;
 use crate::limits::{CHECK_BYTES_MAX, OUTGOING_MAX};
-use crate::outbox::Queued;
-use crate::role::{Handshake, Role};
+use crate::outbox::QueuedFrame;
+use crate::purpose::{Handshake, Purpose};
 use crate::socket;
 
 impl Streams {
@@ -35,8 +35,8 @@ impl Streams {
         deadline: Timestamp,
         done: oneshot::Sender<ProbeReply>,
     ) {
-        let question = Queued::new(question, CHECK_BYTES_MAX, Timestamp::FAR_FUTURE, None);
-        let dialled = self.dial(now, to, Role::Probe { id, done: None }, deadline);
+        let question = QueuedFrame::new(question, CHECK_BYTES_MAX, Timestamp::FAR_FUTURE, None);
+        let dialled = self.dial(now, to, Purpose::Probe { id, done: None }, deadline);
         // Sending on `done` may fail, because the caller may have stopped waiting.
         let (Some(question), Ok(&serial)) = (question, dialled.as_ref()) else {
             let end = dialled.err().unwrap_or(End::Finished);
@@ -45,7 +45,7 @@ impl Streams {
         };
         self.waited_for.insert(id, serial);
         if let Some(connection) = self.connections.get_mut(&serial) {
-            connection.role = Role::Probe { id, done: Some(done) };
+            connection.purpose = Purpose::Probe { id, done: Some(done) };
             // An empty queue takes any frame.
             let _ = connection.outbox.push(question, &self.shared.limits);
         }
@@ -64,11 +64,11 @@ impl Streams {
     ) {
         let due = now + self.shared.limits.connect;
         let question = handshake.as_ref().map(|handshake| watch::question(handshake.member));
-        match self.dial(now, to, Role::Watch { id, handshake, done: None }, due) {
+        match self.dial(now, to, Purpose::Watch { id, handshake, done: None }, due) {
             Ok(serial) => {
                 self.waited_for.insert(id, serial);
                 let Some(connection) = self.connections.get_mut(&serial) else { return };
-                if let Role::Watch { done: waiting, .. } = &mut connection.role {
+                if let Purpose::Watch { done: waiting, .. } = &mut connection.purpose {
                     *waiting = Some(done);
                 }
                 if let Some(question) = question {
@@ -87,24 +87,24 @@ impl Streams {
         &mut self,
         now: Timestamp,
         to: SocketAddr,
-        role: Role,
+        purpose: Purpose,
         due: Timestamp,
     ) -> Result<usize, End> {
         if self.outgoing >= OUTGOING_MAX {
             return Err(End::Failed(io::Error::other("too many connections of our own")));
         }
-        let stream = match role {
-            Role::Watch { .. } => watch::connect(to).map(TcpStream::from_std),
+        let stream = match purpose {
+            Purpose::Watch { .. } => watch::connect(to).map(TcpStream::from_std),
             _ => TcpStream::connect(to),
         };
         let stream = stream.map_err(End::Failed)?;
-        socket::set_prompt(&stream);
-        if matches!(role, Role::Frames) {
-            socket::bound_silence(&stream);
+        socket::set_nodelay(&stream);
+        if matches!(purpose, Purpose::Frames) {
+            socket::set_user_timeout(&stream);
         }
-        let serial = self.draw_serial();
+        let serial = self.new_serial();
         let crypto = StreamCrypto::dialled(Arc::clone(&self.keys), random());
-        let connection = Connection::new(serial, stream, to, role, crypto, now, due);
+        let connection = Connection::new(serial, stream, to, purpose, crypto, now, due);
         self.insert(serial, connection).map_err(End::Failed)?;
         self.outgoing += 1;
         Ok(serial)

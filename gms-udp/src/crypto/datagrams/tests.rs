@@ -13,13 +13,13 @@ fn addr(n: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], n))
 }
 
-fn draw() -> Salt {
+fn new_salt() -> Salt {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     Salt(NEXT.fetch_add(1, Ordering::Relaxed).to_be_bytes())
 }
 
 fn with_keys(keys: &[u8]) -> DatagramCrypto {
-    DatagramCrypto::new(ring(keys), draw, ANSWERS)
+    DatagramCrypto::new(ring(keys), new_salt, ANSWERS)
 }
 
 fn seal(by: &mut DatagramCrypto, to: u16, message: &'static str) -> Vec<u8> {
@@ -114,7 +114,7 @@ fn what_was_recorded_altered_or_meant_for_another_does_not_open() {
     assert!(open(&mut c, A, &sealed).is_err(), "it was for B");
     assert!(open(&mut a, B, &sealed).is_err(), "it comes back to its sender");
     assert_eq!(open(&mut b, C, &sealed), Ok("two".into()), "an address is no proof, and none is needed");
-    assert_eq!(b.open(Timestamp::ZERO, addr(A), &mut sealed.clone()), Opened::Dropped(Cause::Replayed));
+    assert_eq!(b.open(Timestamp::ZERO, addr(A), &mut sealed.clone()), Opened::Dropped(DropCause::Replayed));
     let mut restarted = with_keys(&[1]);
     assert!(open(&mut restarted, A, &sealed).is_err());
 }
@@ -181,7 +181,7 @@ fn strangers_get_no_answer_and_holders_of_a_fingerprint_a_bounded_number() {
     let mut sealed = seal(&mut a, B, "one");
     for mut stranger in [sealed.clone(), b"\x01plain".to_vec()] {
         let opened = b.open(Timestamp::ZERO, addr(A), &mut stranger);
-        assert!(matches!(opened, Opened::Dropped(Cause::OtherKey(_))), "{opened:?}");
+        assert!(matches!(opened, Opened::Dropped(DropCause::OtherKey(_))), "{opened:?}");
     }
     let mut b = with_keys(&[1]);
     let answers = (0..ANSWERS * 2).filter(|_| open(&mut b, A, &sealed) != Err(None)).count();

@@ -74,8 +74,8 @@ fn both_ends_read_what_the_other_wrote_however_it_is_cut() {
         let mut written = 0;
         while written < long.len() {
             // As frames are written: in parts that have nothing to do with records.
-            let (head, body) = long[written..].split_at((long.len() - written).min(5));
-            written += a.crypto.write(&[IoSlice::new(head), IoSlice::new(body)], &mut a.kernel).unwrap();
+            let (header, body) = long[written..].split_at((long.len() - written).min(5));
+            written += a.crypto.write(&[IoSlice::new(header), IoSlice::new(body)], &mut a.kernel).unwrap();
         }
         let sent = a.sent();
         assert_eq!(sent.len(), long.len() + 4 * EXTRA_BYTES);
@@ -168,7 +168,7 @@ fn who_has_another_key_is_refused_and_told() {
         let (mut a, mut b) = ends(&[dialler], &[acceptor]);
         a.write(b"F").unwrap();
         assert_eq!(b.read(&a.sent()), Err(StreamFault::OtherKey(theirs)));
-        assert_eq!(a.read(&[REFUSAL]), Err(StreamFault::Refused(Misfit::Key)));
+        assert_eq!(a.read(&[REJECTION]), Err(StreamFault::Refused(Misfit::Key)));
     }
 }
 

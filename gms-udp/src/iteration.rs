@@ -8,7 +8,7 @@ use crate::inbox::Room;
 
 /// The remaining budgets of an iteration, and the messages that it has received.
 #[derive(Debug)]
-pub(crate) struct Turn {
+pub(crate) struct Iteration {
     pub(crate) now: Timestamp,
     pub(crate) arrived: Vec<Incoming>,
     /// The inbox's free capacity, less what `arrived` will take.
@@ -19,7 +19,7 @@ pub(crate) struct Turn {
     pub(crate) scratch: Box<[u8]>,
 }
 
-impl Turn {
+impl Iteration {
     /// Adds a message to the batch that goes to the inbox at the end of the iteration.
     pub(crate) fn deliver(&mut self, incoming: Incoming) {
         self.room.take(&incoming);

@@ -24,7 +24,7 @@ pub(crate) const GOODBYE: u8 = b'G';
 
 /// What a connection is for.
 #[derive(Debug)]
-pub(crate) enum Role {
+pub(crate) enum Purpose {
     /// Incoming, and the first byte has not arrived yet.
     Fresh,
     /// Carries frames both ways.
@@ -49,7 +49,7 @@ pub(crate) struct Handshake {
     pub(crate) done: oneshot::Sender<Result<(), NoProof>>,
 }
 
-impl Role {
+impl Purpose {
     /// Returns the first byte of a connection with this purpose.
     pub(crate) const fn lead(&self) -> u8 {
         match self {
