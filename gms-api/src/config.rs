@@ -102,7 +102,7 @@ pub struct Config {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Timing {
-    /// How long a member may be silent (T).
+    /// How long a member may be silent.
     pub member_timeout_ms: Millis,
     /// Time between heartbeats.
     pub heartbeat_interval_ms: Millis,

@@ -169,7 +169,7 @@ pub enum EventKind {
         /// Who cleared it.
         by: String,
     },
-    /// An owner was removed without proof of its death, so its roles wait for 1.25 T.
+    /// An owner was removed without proof of its death, so its roles wait for 1.25 member timeouts.
     #[non_exhaustive]
     TakeoverWaits {
         /// The former owner.

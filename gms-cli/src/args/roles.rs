@@ -99,7 +99,7 @@ Examples:
   gms jobs resume backup
   gms jobs resume --all
 
-The times that fell into the pause don't run. This also mends a schedule that
+The times that fell into the pause don't run. This also fixes a schedule that
 a wrong clock has moved into the future.";
 
 const ACK_EXAMPLES: &str = "\

@@ -132,7 +132,7 @@ impl Warning {
                 "if the seeds' clocks are right now, go on from the present with `gms jobs resume NAME`"
             }
             Self::ReloadRefused(_) => {
-                "mend the file before the next restart; the member reads it again by itself"
+                "fix the file before the next restart; the member reads it again by itself"
             }
             Self::SeedsLag(_) => "repair their --state-dir, or give them one",
             Self::CertificateExpiring { .. } | Self::CertificateExpired { .. } => {

@@ -68,7 +68,7 @@ impl Files {
         for refusal in refusals {
             tracing::error!("{refusal}");
             let what = format!("The last reload was refused: {refusal}.");
-            let next = "mend the file, and send SIGHUP again; with the package, run systemctl reload gms";
+            let next = "fix the file, and send SIGHUP again; with the package, run systemctl reload gms";
             remarks.warnings.push(warning("reload_refused", &what, next));
         }
         remarks
