@@ -144,7 +144,9 @@ impl Outages {
         if std::mem::replace(&mut self.site.versions, versions) == versions {
             return Ok(());
         }
-        self.calendar.begin_older_build(now());
+        if self.site.older_is_0_1_3 {
+            self.calendar.begin_older_build(now());
+        }
         self.until_confirmed(|this| this.site.limit_wire_version())?;
         self.wait(1.0)?;
         self.restart(PACKAGED, "a change of version")?;

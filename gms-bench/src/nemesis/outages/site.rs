@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -22,8 +23,6 @@ use crate::tell;
 
 /// What the report counts at the start of a process.
 pub(super) const KINDS: [&str; 3] = ["start of gms cron --at", "start of gms cron as a member", "priority"];
-/// The oldest wire version that has durable schedules.
-const OLDER_WIRE_VERSION: &str = "3";
 /// The exit code of a member that a cluster has refused.
 const REFUSED: i32 = 3;
 /// A member that has ended by itself is started again after this time.
@@ -37,6 +36,8 @@ pub(super) struct Site {
     secrets: Secrets,
     pub(super) crontab: Crontab,
     pub(super) older: Option<PathBuf>,
+    /// That release lacks wire version 4, and has known faults. Later ones get no exemption.
+    pub(super) older_is_0_1_3: bool,
     pub(super) versions: Versions,
     favourite: Option<usize>,
     options: Options,
@@ -92,12 +93,16 @@ impl Site {
         };
         let hosts = ALL.into_iter().map(host).collect::<io::Result<_>>().map_err(failed)?;
         let (secrets, journal) = (Secrets::create(&cluster, transport)?, cluster.folder.log("journal"));
+        let older = older.map(std::path::absolute).transpose().map_err(failed)?;
+        let version = older.as_ref().map(|gms| Command::new(gms).arg("--version").output());
+        let version = version.transpose().map_err(failed)?;
         let site = Self {
             hosts,
             cluster,
             secrets,
             crontab: Crontab::draw(options.seed, jobs),
-            older: older.map(std::path::absolute).transpose().map_err(failed)?,
+            older,
+            older_is_0_1_3: version.is_some_and(|version| version.stdout.starts_with(b"gms 0.1.3")),
             versions: Versions::default(),
             favourite: None,
             options: options.clone(),
@@ -154,7 +159,7 @@ impl Site {
 
     /// Keeps the cluster open to an older member while there is one. A limit ends with the member that has it.
     pub(super) fn limit_wire_version(&self) -> Result<(), Failure> {
-        let limit = if self.versions.has_older_member { OLDER_WIRE_VERSION } else { "newest" };
+        let limit = if self.versions.has_older_member && self.older_is_0_1_3 { "3" } else { "newest" };
         for place in
             ALL.into_iter().filter(|place| *place != PACKAGED && self.hosts[*place].start_at.is_some())
         {
