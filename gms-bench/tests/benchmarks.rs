@@ -1,4 +1,7 @@
 //! The real program measures a small cluster of real processes, and says what is wrong with bad usage.
+//!
+//! The tests judge the measuring, not the speed: a figure must fit what the protocol's timers or the
+//! report's other figures imply.
 
 // Its `#[test]` repeats a test that failed while the machine stalled.
 #[macro_use]
@@ -9,8 +12,17 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
+/// Any build fits in here, but a figure in pages, KiB or GiB does not.
+const MEMBER_MIB: std::ops::Range<f64> = 0.5..250.0;
+
 fn gms_bench(words: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_gms-bench")).args(words).output().expect("the program runs")
+}
+
+/// Returns the number in each further cell of the table's row that starts with `row`.
+fn figures(table: &str, row: &str) -> Vec<f64> {
+    let cells = table.lines().find_map(|line| line.strip_prefix(row)).expect(table);
+    cells.split('|').filter_map(|cell| cell.split_whitespace().next()?.parse().ok()).collect()
 }
 
 #[test]
@@ -49,8 +61,8 @@ fn a_killed_member_is_noticed_and_the_report_says_when() {
     assert_eq!(runs.len(), 4, "two repetitions over two transports");
     for run in runs {
         let noticed = &run["outcome"]["noticed"];
-        assert_eq!(noticed["survivors_s"].as_array().unwrap().len(), 2);
-        assert!(noticed["last_s"].as_f64().unwrap() > 0.0, "{run}");
+        let [a, b]: [f64; 2] = serde_json::from_value(noticed["survivors_s"].clone()).unwrap();
+        assert!(a.min(b) > 0.0 && noticed["last_s"] == a.max(b), "{run}");
         assert_eq!(noticed["views"], 1, "{run}");
     }
     assert!(std::fs::read_to_string(out.join("time-to-notice-3.svg")).unwrap().contains("</svg>"));
@@ -72,6 +84,9 @@ fn a_job_is_never_done_twice_at_once() {
     for fault in ["kill", "stop", "drain", "leave", "remove", "restart", "freeze", "guardians", "kill-tree"] {
         assert!(said.contains(&format!("| {fault} | 1 | ")), "{said}");
     }
+    // A drain waits for no timer. A freeze waits for the member timeout, less one heartbeat interval.
+    let [drain_ms, freeze_ms] = ["| drain | 1 |", "| freeze | 1 |"].map(|row| figures(&said, row)[0]);
+    assert!(drain_ms < freeze_ms && freeze_ms >= 800.0, "{said}");
 }
 
 #[test]
@@ -102,7 +117,11 @@ fn a_crowd_is_measured_beside_a_fan_out() {
         assert_eq!(gms["system"], system);
         let singles = if system == "program" { &["kill", "leave"][..] } else { &["kill"] };
         assert_eq!(faults, [singles, &["kill_coordinator", "kill_tenth"]].concat());
-        assert!(gms["member"]["private_mib"].as_f64().unwrap() > 0.0, "{gms}");
+        // None of these faults waits for the member timeout.
+        for pair in gms["noticed_s"].as_array().unwrap() {
+            assert!((1e-4..2.0).contains(&pair[1].as_f64().unwrap()), "{gms}");
+        }
+        assert!(MEMBER_MIB.contains(&gms["member"]["private_mib"].as_f64().unwrap()), "{gms}");
     }
 }
 
@@ -137,10 +156,11 @@ fn kills_are_measured_in_pairs() {
     let run = gms_bench(&["kills", "--repeats=1", "--baseline", env!("CARGO_BIN_EXE_gms-bench")]);
     let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
     assert!(run.status.success(), "{said}\n{complained}");
-    assert!(
-        said.contains("| 1 of 10 | baseline | 1 | ") && said.contains("| 3 of 10 | this build | 1 | "),
-        "{said}"
-    );
+    for row in ["| 1 of 10 | baseline | 1 |", "| 3 of 10 | this build | 1 |"] {
+        // One sample is both median and largest. A kill does not wait for the member timeout.
+        let ms = figures(&said, row);
+        assert!(ms[0] == ms[1] && (0.1..5000.0).contains(&ms[0]), "{said}");
+    }
 }
 
 #[test]
@@ -153,7 +173,11 @@ fn heartbeats_with_a_key_are_counted() {
         assert!(run.status.success(), "{run:?}");
         let report: Value = std::fs::read_to_string(dir.path().join("limits.json")).unwrap().parse().unwrap();
         let pair = &report[format!("{way}_with_key")][0];
-        assert!((0..2).all(|side| pair[side]["datagrams"].as_u64() > Some(0)), "{report}");
+        for side in [&pair[0], &pair[1]] {
+            let cpu_each = side["cpu_seconds"].as_f64().unwrap() / side["datagrams"].as_f64().unwrap();
+            // No kernel moves a datagram in 10 ns, and no build needs a millisecond.
+            assert!((1e-8..1e-3).contains(&cpu_each), "{report}");
+        }
     }
 }
 
@@ -163,7 +187,11 @@ fn followers_get_events_while_heartbeats_are_measured() {
     let run = gms_bench(&["followers", "--followers", "3", "--repeats", "1", "--time", "3s"]);
     let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
     assert!(run.status.success(), "{said}\n{complained}");
-    assert!(said.contains("\n| none | ") && said.contains("\n| 3 | "), "{said}");
+    for row in ["| none |", "| 3 |"] {
+        // 3 s hold 15 intervals of 200 ms, and a delay does not include its interval.
+        let cells = figures(&said, row);
+        assert!((8.0..=20.0).contains(&cells[0]) && cells[1] < 100.0 && cells[1..4].is_sorted(), "{said}");
+    }
 }
 
 #[test]
@@ -181,7 +209,8 @@ fn a_crontab_is_measured_beside_a_baseline() {
     };
     let mib =
         measure("--only=idle --idle=3 --idle-for=200ms --baseline", &[env!("CARGO_BIN_EXE_gms-bench")], 2);
-    assert!(mib.len() == 2 && mib.iter().all(|mib| *mib > 0.0), "{mib:?}");
+    assert!(mib.len() == 2 && mib.iter().all(|mib| MEMBER_MIB.contains(mib)), "{mib:?}");
+    assert!((0.5..2.0).contains(&(mib[0] / mib[1])), "both rows measure the same build: {mib:?}");
     if let Some(why) = gms_lab::Lab::obstacle() {
         // The test runner swallows what a passing test prints with the macros.
         return writeln!(std::io::stderr(), "\nskipped the bytes of a run: {why}").unwrap();
