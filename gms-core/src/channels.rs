@@ -29,7 +29,7 @@ use crate::view::View;
 use crate::wire::Feature;
 
 use pieces::Assembly;
-use segments::{Receiver, Sender};
+use segments::{Reassembler, Sender};
 
 /// Maximum number of members that warnings name.
 const WARNINGS_MAX: usize = 16;
@@ -45,7 +45,7 @@ struct ChannelState {
     unreached: Option<(Timestamp, Timestamp)>,
     assembly: Option<Assembly>,
     sender: Option<Sender>,
-    receiver: Option<Receiver>,
+    receiver: Option<Reassembler>,
 }
 
 /// The members with a channel in doubt.
@@ -180,7 +180,7 @@ impl Channels {
             state
                 .unreached
                 .take_if(|(_, last)| age(*last) > timing.short_silence() + timing.heartbeat_interval);
-            state.assembly.take_if(|assembly| age(assembly.began) > timing.member_timeout);
+            state.assembly.take_if(|assembly| age(assembly.started_at) > timing.member_timeout);
             state.sender.take_if(|sender| age(sender.advanced_at) > timing.member_timeout);
             state.receiver.take_if(|receiver| age(receiver.advanced_at) > timing.member_timeout);
             let is_over = matches!(

@@ -100,7 +100,7 @@ impl Clients {
         }
         if !request.waits {
             let deadline = now + node.member_timeout() / 2;
-            self.attempts.insert(id, Attempt { version: node.ask_for_fresh_view(), deadline });
+            self.attempts.insert(id, Attempt { version: node.request_fresh_view(), deadline });
         }
         let name = request.name.clone();
         let queue = self.queues.entry(name.clone()).or_insert_with(|| Queue::new(&request));
@@ -110,7 +110,7 @@ impl Clients {
         queue.claims.push(id);
         if queue.claims.len() == 1 {
             // Request the name at once, so that it counts towards the limit for the next claim.
-            queue.ask(node, &self.claims, &name);
+            queue.request_role(node, &self.claims, &name);
         }
         if queue.is_own_role {
             // An own role is notified only of turns and conflicts. Force one recheck of the view,
@@ -249,7 +249,7 @@ impl Clients {
         claim.waits_until = None;
         let name = claim.request.name.clone();
         // Update the request at once, or the member could win back a turn that it gives up.
-        self.queues.entry(name.clone()).and_modify(|queue| queue.ask(node, &self.claims, &name));
+        self.queues.entry(name.clone()).and_modify(|queue| queue.request_role(node, &self.claims, &name));
         self.give_up(node, id, &[]);
     }
 
@@ -523,7 +523,7 @@ impl Clients {
             let mut served = queue.offer(now, node, &mut self.claims);
             served.extend(queue.even_out(node, &mut self.claims));
             queue.count_standby(now, node, &mut self.claims);
-            queue.ask(node, &self.claims, &name);
+            queue.request_role(node, &self.claims, &name);
             for id in served {
                 self.attempts.remove(&id);
                 self.announce(id);

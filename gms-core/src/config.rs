@@ -97,7 +97,7 @@ impl Timing {
 
     /// Returns how often a process outside a cluster polls the seeds. A response stays valid for
     /// T/4, so four in a row may be lost.
-    pub(crate) fn ask_interval(&self) -> Duration {
+    pub(crate) fn request_interval(&self) -> Duration {
         (self.member_timeout / 20).clamp(Duration::from_millis(10), Duration::from_secs(1))
     }
 

@@ -102,7 +102,7 @@ impl Contacts {
     /// Sets which members send us heartbeats (`None` for all). Returns the new senders.
     //= docs/protocol.md#lv-4
     pub(crate) fn expect(&mut self, indices: Option<Vec<usize>>, now: Timestamp) -> Vec<MemberId> {
-        let mut begin = Vec::new();
+        let mut start = Vec::new();
         let mut touched: Vec<usize> = match (&self.expected, &indices) {
             (Some(old), Some(new)) => old.iter().chain(new).copied().collect(),
             _ => (0..self.records.len()).collect(),
@@ -112,11 +112,11 @@ impl Contacts {
             let record = &mut self.records[index];
             let is_expected = indices.as_ref().is_none_or(|indices| indices.binary_search(&index).is_ok());
             if record.expect(is_expected, now) {
-                begin.push(record.id());
+                start.push(record.id());
             }
         }
         self.expected = indices;
-        begin
+        start
     }
 
     /// Returns the index and record of each member that sends us heartbeats, in view order.
@@ -154,16 +154,16 @@ impl Contacts {
     pub(crate) fn handle_datagram(
         &mut self,
         index: usize,
-        head: &Head,
+        header: &Head,
         answers: Answers,
         received_at: Timestamp,
     ) -> Contact {
-        self.records[index].handle_datagram(head, self.installed, answers, received_at)
+        self.records[index].handle_datagram(header, self.installed, answers, received_at)
     }
 
     /// Records the header of a frame (a message on a stream) from the member at `index`.
-    pub(crate) fn handle_frame(&mut self, index: usize, head: &Head, received_at: Timestamp) -> Contact {
-        self.records[index].handle_frame(head, self.installed, received_at)
+    pub(crate) fn handle_frame(&mut self, index: usize, header: &Head, received_at: Timestamp) -> Contact {
+        self.records[index].handle_frame(header, self.installed, received_at)
     }
 
     /// Moves every last contact by a pause of this process, at most to `now`.

@@ -194,16 +194,18 @@ impl Engine {
         // Start from the largest token on disk. Tokens also version the seed list, and must keep
         // growing even if the clock was set back.
         let token = setup.stored_seeds.as_ref().map_or(Token::NONE, SeedList::stamp).max(setup.stored_token);
-        let mut memo = setup.stored_memo.clone();
+        let mut snapshot = setup.stored_memo.clone();
         let token = token.max(
-            memo.as_ref().map_or(Token::NONE, |memo| Token(memo.token.0 + TOKEN_HEADROOM).min(Token::MAX)),
+            snapshot
+                .as_ref()
+                .map_or(Token::NONE, |snapshot| Token(snapshot.token.0 + TOKEN_HEADROOM).min(Token::MAX)),
         );
-        let leases_end = memo.as_ref().map_or(Timestamp::ZERO, |memo| now + memo.rest);
+        let leases_end = snapshot.as_ref().map_or(Timestamp::ZERO, |snapshot| now + snapshot.rest);
         let mut past = Past { token, seeds: setup.stored_seeds.clone(), leases_end, ..Past::default() };
-        for (role, entry) in memo.iter_mut().flat_map(|memo| memo.results.drain(..)) {
+        for (role, entry) in snapshot.iter_mut().flat_map(|snapshot| snapshot.results.drain(..)) {
             past.turns.keep_result(&role, entry);
         }
-        let mut engine = Self::with_past(now, setup, (past, memo), id, seed)?;
+        let mut engine = Self::with_past(now, setup, (past, snapshot), id, seed)?;
         engine.node.note_start();
         Ok(engine)
     }
@@ -211,15 +213,15 @@ impl Engine {
     fn with_past(
         now: Timestamp,
         mut setup: Setup,
-        (past, memo): (Past, Option<Memo>),
+        (past, snapshot): (Past, Option<Memo>),
         id: MemberId,
         seed: u64,
     ) -> Result<Self, SetupError> {
         let mut record = setup.record(id)?;
-        record.set_extension(memo.as_ref().map(Memo::summary).as_ref());
+        record.set_extension(snapshot.as_ref().map(Memo::summary).as_ref());
         let mut node =
             Node::new(setup.config.clone(), record.clone(), past, seed, now).map_err(SetupError::Config)?;
-        (node.members_max, node.memo) = (setup.members_max, memo);
+        (node.members_max, node.last_snapshot) = (setup.members_max, snapshot);
         node.set_turn_key(setup.turn_key);
         let store = SeedStore {
             is_empty: setup.stored_seeds.is_none(),
@@ -256,7 +258,8 @@ impl Engine {
         if self.makes_own_list() && self.has_moved() {
             past.seeds = None;
         }
-        let first = Self::with_past(now, self.setup.clone(), (past, self.node.memo.clone()), id, seed)?;
+        let first =
+            Self::with_past(now, self.setup.clone(), (past, self.node.last_snapshot.clone()), id, seed)?;
         Ok(Self {
             clients: std::mem::take(&mut self.clients),
             store: self.store.clone(),
@@ -339,8 +342,9 @@ impl Engine {
 
     fn write_snapshot(&mut self) {
         if self.setup.stores_seeds {
-            self.outputs
-                .extend(self.snapshot_store.poll(&self.node).map(|memo| Output::StoreMemo(Box::new(memo))));
+            self.outputs.extend(
+                self.snapshot_store.poll(&self.node).map(|snapshot| Output::StoreMemo(Box::new(snapshot))),
+            );
         }
     }
 

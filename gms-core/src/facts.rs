@@ -90,8 +90,8 @@ impl Facts {
     }
 
     /// Returns the start time for a job schedule without history, if a majority's clocks agree.
-    pub(crate) fn schedules_begin_ms(&self) -> Option<u64> {
-        Some(self.clocks().beginning_us()? / 1_000)
+    pub(crate) fn schedules_start_ms(&self) -> Option<u64> {
+        Some(self.clocks().schedules_start_us()? / 1_000)
     }
 
     fn clocks(&self) -> Clocks {

@@ -122,10 +122,10 @@ impl Memo {
 
     /// Whether this snapshot differs enough from `stored` to be written to disk.
     pub(crate) fn outdates(&self, stored: &Self) -> bool {
-        fn content(memo: &Memo) -> impl PartialEq {
-            let schedules = memo.schedules.as_ref();
+        fn content(snapshot: &Memo) -> impl PartialEq {
+            let schedules = snapshot.schedules.as_ref();
             let schedules = schedules.map(|it| (it.seeds, &it.seat, it.is_durable, it.was_durable, &it.rows));
-            (&memo.timing, memo.rest, memo.wire, schedules)
+            (&snapshot.timing, snapshot.rest, snapshot.wire, schedules)
         }
         content(self) != content(stored) || self.token.0.abs_diff(stored.token.0) >= TOKEN_HEADROOM / 2
     }
@@ -139,12 +139,12 @@ impl Memo {
 
     /// Decodes a snapshot, and rejects implausible values. Later builds may append fields.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (mut memo, results): (Self, Vec<Vec<u8>>) =
+        let (mut snapshot, results): (Self, Vec<Vec<u8>>) =
             read_large_value(bytes).or_else(|| Some((read_large_value(bytes)?, Vec::new())))?;
         let updates = results.iter().filter_map(|bytes| v2::read_update(bytes));
-        memo.results = updates.filter_map(|(role, update)| Some((role, update.entry?))).collect();
-        let is_plausible = memo.token <= Token::MAX && memo.rest <= MEMBER_TIMEOUT_MAX * 2;
-        (is_plausible && memo.timing.validate().is_ok()).then_some(memo)
+        snapshot.results = updates.filter_map(|(role, update)| Some((role, update.entry?))).collect();
+        let is_plausible = snapshot.token <= Token::MAX && snapshot.rest <= MEMBER_TIMEOUT_MAX * 2;
+        (is_plausible && snapshot.timing.validate().is_ok()).then_some(snapshot)
     }
 }
 
@@ -204,7 +204,7 @@ fn seeds_of(view: &View) -> Option<SeedsTag> {
 /// The snapshot with which an incarnation started, and how much of it still applies.
 #[derive(Debug, Default)]
 pub(crate) struct InheritedSnapshot {
-    pub(crate) memo: Option<Memo>,
+    pub(crate) snapshot: Option<Memo>,
     /// Whether the member has had a lease, which shows that those of earlier clusters are over.
     has_acted: bool,
     /// Whether this cluster's schedules have taken the place of the inherited ones.
@@ -212,8 +212,8 @@ pub(crate) struct InheritedSnapshot {
 }
 
 impl InheritedSnapshot {
-    pub(crate) fn new(memo: Option<Memo>) -> Self {
-        Self { memo, ..Self::default() }
+    pub(crate) fn new(snapshot: Option<Memo>) -> Self {
+        Self { snapshot, ..Self::default() }
     }
 
     pub(crate) fn follow(&mut self, view: &View, has_lease: bool, is_restoring: bool) {
@@ -240,19 +240,19 @@ impl InheritedSnapshot {
         let is_own = self.is_outdated || newest.has_own_schedules();
         if !has_joined && !is_own {
             // The bootstrap may have failed, so keep the old snapshot.
-            return self.memo.clone();
+            return self.snapshot.clone();
         }
-        let inherited = self.memo.as_ref();
+        let inherited = self.snapshot.as_ref();
         let still_binding = if self.has_acted { None } else { inherited };
-        let older_rest = still_binding.map_or(Duration::ZERO, |memo| memo.rest);
+        let older_grace = still_binding.map_or(Duration::ZERO, |snapshot| snapshot.rest);
         let own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
         Some(Memo {
             token: view.token(),
             timing: view.timing().clone(),
-            rest: view.timing().removal_silence().max(older_rest),
+            rest: view.timing().removal_silence().max(older_grace),
             // Until the grace period is over, members of an older version may still return.
             wire: still_binding
-                .map_or_else(|| view.wire_version(), |memo| memo.wire.min(view.wire_version())),
+                .map_or_else(|| view.wire_version(), |snapshot| snapshot.wire.min(view.wire_version())),
             schedules: own.or_else(|| inherited?.schedules.clone()),
             results: Vec::new(),
         })

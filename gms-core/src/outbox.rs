@@ -106,7 +106,7 @@ impl Outbox {
     }
 
     /// Passes another member's request or response to the application.
-    pub(crate) fn told(&mut self, from: MemberId, body: NoteBody) {
+    pub(crate) fn deliver_note(&mut self, from: MemberId, body: NoteBody) {
         self.output(Output::Told { from, body });
     }
 

@@ -37,16 +37,16 @@ pub(crate) fn owners_time(cluster: Duration, own: Duration, tolerance: Duration)
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reading {
     pub(crate) voter: MemberId,
-    pub(crate) asked_at: Timestamp,
+    pub(crate) requested_at: Timestamp,
     /// Bounds on the voter's clock, which it read at some point during the round trip.
     earliest: WallClock,
     latest: WallClock,
 }
 
 impl Reading {
-    pub(crate) const fn new(voter: MemberId, unix_us: u64, asked_at: Timestamp, now: Timestamp) -> Self {
-        let (earliest, latest) = (WallClock::new(unix_us, now), WallClock::new(unix_us, asked_at));
-        Self { voter, asked_at, earliest, latest }
+    pub(crate) const fn new(voter: MemberId, unix_us: u64, requested_at: Timestamp, now: Timestamp) -> Self {
+        let (earliest, latest) = (WallClock::new(unix_us, now), WallClock::new(unix_us, requested_at));
+        Self { voter, requested_at, earliest, latest }
     }
 
     /// Estimates the voter's clock at `now`.
@@ -68,7 +68,7 @@ impl SeatClocks {
     pub(crate) fn in_sync(view: &View) -> Self {
         let reading = |voter| Reading {
             voter,
-            asked_at: Timestamp::FAR_FUTURE,
+            requested_at: Timestamp::FAR_FUTURE,
             earliest: WallClock::default(),
             latest: WallClock::new(u64::MAX, Timestamp::ZERO),
         };
@@ -81,7 +81,7 @@ impl SeatClocks {
 
     /// Stores a reading, unless one from a later request has already arrived.
     pub(crate) fn record(&mut self, seat: &SeedName, reading: Reading) {
-        if self.get(seat).is_none_or(|known| known.asked_at <= reading.asked_at) {
+        if self.get(seat).is_none_or(|known| known.requested_at <= reading.requested_at) {
             self.0.insert(seat.clone(), reading);
         }
     }
@@ -111,7 +111,7 @@ impl SeatClocks {
                 return Some(own_us);
             }
             let reading =
-                self.get(seat).filter(|it| now.since(it.asked_at) < timing.member_timeout * KEPT_FOR);
+                self.get(seat).filter(|it| now.since(it.requested_at) < timing.member_timeout * KEPT_FOR);
             reading.map(|reading| reading.unix_us(now, own_us))
         });
         let mut clocks = Clocks::new(now, own_us, quorum::needed(view.seats()), timing);
@@ -160,7 +160,7 @@ impl Clocks {
 
     /// Returns a start time for a schedule without history, late enough to repeat no run.
     //= docs/protocol.md#sc-12
-    pub(crate) fn beginning_us(&self) -> Option<u64> {
+    pub(crate) fn schedules_start_us(&self) -> Option<u64> {
         // One of the agreeing clocks is right, and no right clock is more than T ahead of it.
         Some(self.latest_agreed()?.saturating_add(self.margin_us))
     }

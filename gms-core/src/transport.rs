@@ -295,8 +295,8 @@ impl Transport for Box<dyn Transport> {
         (**self).probe(address, question, deadline).await
     }
 
-    async fn answer_check(&self, handle: CheckHandle, answer: Bytes) {
-        (**self).answer_check(handle, answer).await;
+    async fn answer_check(&self, handle: CheckHandle, response: Bytes) {
+        (**self).answer_check(handle, response).await;
     }
 
     async fn watch(&self, address: SocketAddr) -> WatchEnd {

@@ -29,7 +29,7 @@ use crate::seeds::{SeedList, SeedName};
 use crate::token::Token;
 use crate::wire::{Feature, WireVersion, WireVersions};
 
-use members::Members;
+use members::MemberPages;
 use rows::Rows;
 use table::Role;
 
@@ -121,7 +121,7 @@ pub struct View {
     /// The seed that the last change of the list removed: it may still start with the old list.
     retired_seed: Option<SeedName>,
     coordinator: MemberId,
-    members: Members,
+    members: MemberPages,
     #[serde(skip)]
     index: Arc<Index>,
 }
@@ -178,7 +178,7 @@ impl View {
             roles: Arc::default(),
             retired_seed: None,
             coordinator,
-            members: Members::default(),
+            members: MemberPages::default(),
             index: Arc::default(),
         };
         let mut first = Change::empty(&nobody, coordinator);

@@ -35,7 +35,7 @@ use crate::clients::ClaimId;
 use crate::time::Timestamp;
 
 use claim::OpenClaim;
-use context::{Context, MemberState, Reading, Sent};
+use context::{Context, MemberState, SentRequest, WallClockSample};
 use job::WorkerJob;
 
 pub use crate::model::crontab::{CRONTAB_PREFIX, CrontabReport};
@@ -91,7 +91,7 @@ impl Worker {
         self.cx.now = self.cx.now.max(now);
         match input {
             Input::Timeout => {}
-            Input::Clock(ms) => self.cx.clock = Reading(ms, now),
+            Input::Clock(ms) => self.cx.clock = WallClockSample(ms, now),
             Input::Add(id, spec) => self.add(id, spec),
             Input::Stop => {
                 let first = *self.cx.stopped_at.get_or_insert(now);
@@ -205,13 +205,13 @@ impl Worker {
     }
 
     /// Applies the response to a session's renewal.
-    fn renewed(&mut self, sent: &Sent, renewal: &Renewal, renewed: Renewed) {
+    fn renewed(&mut self, sent: &SentRequest, renewal: &Renewal, renewed: Renewed) {
         let (now, member) = (self.cx.now, &mut self.cx.members[sent.member]);
         let session = &mut member.session;
         let is_current = renewal.session == session.number;
         (session.heard_at, session.latency) = (now, now.since(sent.at + renewal.wait));
         if is_current {
-            member.cluster_time = renewed.cluster_time_ms.map(|ms| Reading(ms, now));
+            member.cluster_time = renewed.cluster_time_ms.map(|ms| WallClockSample(ms, now));
             let is_scan_due = now.since(session.scanned_at) >= member.member_timeout / 16;
             session.handle_response();
             if renewed.valid_for.is_some() || is_scan_due {
@@ -233,7 +233,7 @@ impl Worker {
 
     /// Extends the turns that a session's response omits because they are unchanged. An idle job
     /// only gets a new timer.
-    fn extend_all(&mut self, sent: &Sent, renewed: &Renewed) {
+    fn extend_all(&mut self, sent: &SentRequest, renewed: &Renewed) {
         let shown: BTreeSet<ClaimId> = renewed.claims.iter().map(|(id, _)| *id).collect();
         let (now, mut earliest, mut running) = (self.cx.now, Timestamp::FAR_FUTURE, Vec::new());
         for (id, job) in &mut self.jobs {
@@ -258,7 +258,7 @@ impl Worker {
         running.into_iter().for_each(|id| self.update(id, |_, _| {}));
     }
 
-    fn renewal_failed(&mut self, sent: &Sent, renewal: &Renewal, error: &Obstacle) {
+    fn renewal_failed(&mut self, sent: &SentRequest, renewal: &Renewal, error: &Obstacle) {
         let (now, member) = (self.cx.now, &mut self.cx.members[sent.member]);
         let session = &mut member.session;
         if renewal.session == session.number {

@@ -30,7 +30,7 @@ pub(crate) fn cut(id: u64, message: &[u8]) -> impl Iterator<Item = NoteBody> {
 /// The pieces received so far of one member's newest message.
 #[derive(Debug)]
 pub(super) struct Assembly {
-    pub(super) began: Timestamp,
+    pub(super) started_at: Timestamp,
     id: u64,
     pieces: Vec<Option<Vec<u8>>>,
 }
@@ -45,7 +45,8 @@ pub(super) fn add(slot: &mut Option<Assembly>, now: Timestamp, piece: NoteBody) 
         return codec::decode_message(&bytes).ok();
     }
     slot.take_if(|older| older.id < id);
-    let assembly = slot.get_or_insert_with(|| Assembly { began: now, id, pieces: vec![None; count.into()] });
+    let assembly =
+        slot.get_or_insert_with(|| Assembly { started_at: now, id, pieces: vec![None; count.into()] });
     if assembly.id != id || assembly.pieces.len() != usize::from(count) {
         return None;
     }

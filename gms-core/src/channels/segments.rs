@@ -98,7 +98,7 @@ fn count_for(bytes: usize) -> u16 {
 
 /// The segments received so far of one member's newest long message.
 #[derive(Debug)]
-pub(super) struct Receiver {
+pub(super) struct Reassembler {
     /// When its last segment came.
     pub(super) advanced_at: Timestamp,
     id: u64,
@@ -108,14 +108,18 @@ pub(super) struct Receiver {
 }
 
 /// Returns the message that `segment` completes. A segment of a newer message discards older ones.
-pub(super) fn add(slot: &mut Option<Receiver>, now: Timestamp, segment: NoteBody) -> Option<Vec<u8>> {
+pub(super) fn add(slot: &mut Option<Reassembler>, now: Timestamp, segment: NoteBody) -> Option<Vec<u8>> {
     let NoteBody::Segment { id, index, count, bytes } = segment else { return None };
     if index >= count || count > count_for(FRAME_BYTES_MAX) || bytes.len() > SEGMENT_BYTES {
         return None;
     }
     slot.take_if(|older| older.id < id);
-    let receiver =
-        slot.get_or_insert_with(|| Receiver { advanced_at: now, id, count, segments: Some(BTreeMap::new()) });
+    let receiver = slot.get_or_insert_with(|| Reassembler {
+        advanced_at: now,
+        id,
+        count,
+        segments: Some(BTreeMap::new()),
+    });
     if (receiver.id, receiver.count) != (id, count) {
         return None;
     }

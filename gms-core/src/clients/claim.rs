@@ -210,7 +210,7 @@ pub(super) fn valid_turn(now: Timestamp, node: &Node, role: &str) -> Option<Toke
 
 /// Whether this member has been asked to hand the role over.
 pub(super) fn is_wanted_elsewhere(node: &Node, role: &str) -> bool {
-    node.turns().held(role).is_some_and(|(_, is_asked)| is_asked)
+    node.turns().held(role).is_some_and(|(_, is_requested)| is_requested)
 }
 
 /// When a client's work in one turn must have stopped, by the client's clock.

@@ -155,7 +155,7 @@ impl Queue {
         let recalled =
             self.claims.iter().flat_map(|id| claims[id].leases.values()).filter(|lease| lease.is_recalled);
         (0..recalled.count() + self.returning(node, claims)).for_each(|_| give_one(&mut loads));
-        let mut asked = Vec::new();
+        let mut requested = Vec::new();
         while let Some((load, id)) = loads.pop_last()
             && loads.first().is_some_and(|(fewest, _)| load > fewest + 1)
         {
@@ -166,10 +166,10 @@ impl Queue {
                 lease.is_recalled = true;
                 give_one(&mut loads);
                 loads.insert((load - 1, id));
-                asked.push(id);
+                requested.push(id);
             }
         }
-        asked
+        requested
     }
 
     /// How many shards the view gives to this member that no client has yet.
@@ -184,13 +184,13 @@ impl Queue {
     /// client that is gone.
     pub(super) fn rerank(&mut self, node: &mut Node, claims: &Claims, name: &str) {
         if self.is_ranked {
-            self.ask(node, claims, name);
+            self.request_role(node, claims, name);
         }
     }
 
     /// Makes the node request `name` for the client that holds it, or else for the next in line.
     //= docs/protocol.md#cl-7
-    pub(super) fn ask(&mut self, node: &mut Node, claims: &Claims, name: &str) {
+    pub(super) fn request_role(&mut self, node: &mut Node, claims: &Claims, name: &str) {
         let Some(first) = self.holders.values().chain(&self.claims).next() else { return };
         let weight =
             self.shards.map_or(0, |_| self.waiting(claims).count()).try_into().expect("claims are limited");

@@ -66,7 +66,7 @@ impl StoppedTurns {
             }
         }
         if !turns.is_empty() {
-            node.tell_stopped(now, &turns);
+            node.report_stopped(now, &turns);
         }
     }
 }

@@ -174,7 +174,7 @@ fn an_abandoned_locks_turn_goes_to_no_client() {
     let client = server.open(ClaimRequest::role("job").options(RoleOptions::new().priority(-1))).unwrap();
     // The node begins the turn, and the task gives up before the turn is offered.
     for (name, queue) in &mut server.clients.queues {
-        queue.ask(&mut server.node, &server.clients.claims, name);
+        queue.request_role(&mut server.node, &server.clients.claims, name);
     }
     while server.node.turn("job").is_none() {
         server.now = server.now + Duration::from_millis(1);
@@ -246,7 +246,7 @@ fn a_schedule_holds_until_its_candidates_go() {
     let mut server = Server::new();
     let [daily, hourly] = ["daily", "hourly"].map(|text| server.apply(RoleOptions::new().schedule(text)));
     let bare = server.apply(RoleOptions::new());
-    let begins_ms = server.mark("job").unwrap().since_ms + 6_250;
+    let starts_ms = server.mark("job").unwrap().since_ms + 6_250;
     server.report(daily, Some(Unfit::Pausing));
     server.release(daily, &server.turns(daily));
     assert_eq!(server.mark("job").unwrap().cause, Some(Cause::Failed));
@@ -257,7 +257,7 @@ fn a_schedule_holds_until_its_candidates_go() {
     server.clients.close(&mut server.node, daily);
     server.run(MOMENT);
     let from_ms = server.state(hourly).turns[0].progress.unwrap().from_ms;
-    assert_eq!(from_ms, begins_ms);
+    assert_eq!(from_ms, starts_ms);
 }
 
 #[test]

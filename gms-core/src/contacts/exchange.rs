@@ -164,23 +164,23 @@ impl Exchange {
         fresh
     }
 
-    /// Records the ack in `head`, and returns what it proves.
-    pub(super) fn handle_ack(&mut self, head: &Head, installed: ViewId, at: Timestamp) -> Option<Proof> {
-        let echo = head.echo?;
-        let known = echo.number > self.before_first
-            && echo.number <= self.last_number
-            && self.last_number - echo.number < SENT_MEMORY as u64;
+    /// Records the ack in `header`, and returns what it proves.
+    pub(super) fn handle_ack(&mut self, header: &Head, installed: ViewId, at: Timestamp) -> Option<Proof> {
+        let ack = header.echo?;
+        let known = ack.number > self.before_first
+            && ack.number <= self.last_number
+            && self.last_number - ack.number < SENT_MEMORY as u64;
         if !known {
             return None;
         }
-        let sent = self.sent[self.slot(echo.number)];
-        let held = Duration::from_micros(u64::from(echo.age_us));
-        if echo.number > self.newest_ack_number {
-            self.newest_ack_number = echo.number;
+        let sent = self.sent[self.slot(ack.number)];
+        let held = Duration::from_micros(u64::from(ack.age_us));
+        if ack.number > self.newest_ack_number {
+            self.newest_ack_number = ack.number;
             self.link.measure_rtt(at.since(sent).saturating_sub(held));
         }
-        self.sample_outbound_loss(echo.number, at);
-        let shown = Shown { view: head.view, accepted: head.accepted };
+        self.sample_outbound_loss(ack.number, at);
+        let shown = Shown { view: header.view, accepted: header.accepted };
         planted!(EchoCountsFromArrival => self.remember_ack(Acked { shown, sent: at }, installed));
         self.remember_ack(Acked { shown, sent }, installed);
         Some(Proof { sent, uncounted: held.mul_f32(SLOWEST_CLOCK).saturating_sub(at.since(sent)) })

@@ -135,13 +135,13 @@ impl Record {
     //= docs/protocol.md#fd-5
     //= docs/protocol.md#lv-4
     pub(crate) fn expect(&mut self, expected: bool, now: Timestamp) -> bool {
-        let begins = expected && !self.expected;
-        if begins {
+        let starts = expected && !self.expected;
+        if starts {
             self.since = now;
             self.last_contact = now;
         }
         self.expected = expected;
-        begins
+        starts
     }
 
     /// Whether the two members may leave each other out of most rounds of heartbeats.
@@ -254,43 +254,48 @@ impl Record {
     //= docs/protocol.md#fd-3
     pub(crate) fn handle_datagram(
         &mut self,
-        head: &Head,
+        header: &Head,
         installed: ViewId,
         answers: Answers,
         received_at: Timestamp,
     ) -> Contact {
-        let fresh = self.exchange_mut().take_number(head.number, received_at);
-        planted!(StaleIsContact => return self.handle_header(head, installed, answers, true, received_at));
-        self.handle_header(head, installed, answers, fresh, received_at)
+        let fresh = self.exchange_mut().take_number(header.number, received_at);
+        planted!(StaleIsContact => return self.handle_header(header, installed, answers, true, received_at));
+        self.handle_header(header, installed, answers, fresh, received_at)
     }
 
     /// Records a frame from the peer. Frames are numbered separately from datagrams.
-    pub(crate) fn handle_frame(&mut self, head: &Head, installed: ViewId, received_at: Timestamp) -> Contact {
-        let fresh = self.exchange_mut().take_frame_number(head.number);
-        self.handle_header(head, installed, Answers::Nothing, fresh, received_at)
+    pub(crate) fn handle_frame(
+        &mut self,
+        header: &Head,
+        installed: ViewId,
+        received_at: Timestamp,
+    ) -> Contact {
+        let fresh = self.exchange_mut().take_frame_number(header.number);
+        self.handle_header(header, installed, Answers::Nothing, fresh, received_at)
     }
 
     fn handle_header(
         &mut self,
-        head: &Head,
+        header: &Head,
         installed: ViewId,
         answers: Answers,
         fresh: bool,
         at: Timestamp,
     ) -> Contact {
-        let counts = fresh && !head.flags.isolated && !head.flags.sick;
+        let counts = fresh && !header.flags.isolated && !header.flags.sick;
         let exchange = self.exchange_mut();
         let mut proof = None;
         if fresh {
-            proof = exchange.handle_ack(head, installed, at);
-            exchange.flags = Some(head.flags);
-            exchange.newest_view = exchange.newest_view.max(head.view);
+            proof = exchange.handle_ack(header, installed, at);
+            exchange.flags = Some(header.flags);
+            exchange.newest_view = exchange.newest_view.max(header.view);
         }
         if counts {
             exchange.real_last_contact = exchange.real_last_contact.max(Some(at));
             exchange.proved = exchange.proved.max(proof.map(|proof| proof.sent));
             self.last_contact = self.last_contact.max(at);
         }
-        Contact { from: self.id, at, counts, fresh, flags: head.flags, answers, proof }
+        Contact { from: self.id, at, counts, fresh, flags: header.flags, answers, proof }
     }
 }

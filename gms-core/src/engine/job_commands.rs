@@ -20,12 +20,12 @@ pub struct OrderId(u64);
 #[derive(Debug, Default)]
 pub(super) struct JobCommands {
     count: u64,
-    pending: Vec<Pending>,
-    pub(super) answers: VecDeque<(OrderId, Result<Progress, OrderError>)>,
+    pending: Vec<PendingCommand>,
+    pub(super) responses: VecDeque<(OrderId, Result<Progress, OrderError>)>,
 }
 
 #[derive(Debug)]
-struct Pending {
+struct PendingCommand {
     id: OrderId,
     role: String,
     /// Whether the command should rewind a schedule that a wrong clock has moved into the future.
@@ -39,7 +39,7 @@ impl JobCommands {
     pub(super) fn add(&mut self, role: &str, rewinds: bool, deadline: Timestamp) -> OrderId {
         self.count += 1;
         let id = OrderId(self.count);
-        self.pending.push(Pending { id, role: role.to_owned(), rewinds, deadline, committed: None });
+        self.pending.push(PendingCommand { id, role: role.to_owned(), rewinds, deadline, committed: None });
         id
     }
 
@@ -52,7 +52,7 @@ impl JobCommands {
                 None if now >= command.deadline => Err(OrderError::Unconfirmed),
                 None => return true,
             };
-            self.answers.push_back((command.id, result));
+            self.responses.push_back((command.id, result));
             false
         });
     }
@@ -62,7 +62,7 @@ impl JobCommands {
     }
 }
 
-impl Pending {
+impl PendingCommand {
     /// Returns the command's result, or `None` while it is not yet committed and safe.
     fn result(&mut self, node: &Node) -> Option<Result<Progress, OrderError>> {
         let Some(view) = node.view() else { return Some(Err(OrderError::Unconfirmed)) };

@@ -90,8 +90,8 @@ impl Engine {
         confirmed: Vec<SeedName>,
     ) -> Result<(), SeedsError> {
         self.can_command(&self.record.id)?;
-        if let Some(refusal) = self.node.refuses_seeds(&change, &confirmed) {
-            return Err(refusal.into());
+        if let Some(rejection) = self.node.refuses_seeds(&change, &confirmed) {
+            return Err(rejection.into());
         }
         self.handle(now, Input::Command(Command::ChangeSeeds { change, confirmed }));
         Ok(())
@@ -108,8 +108,8 @@ impl Engine {
         if !self.is_running() {
             return Err(CommandError::NotNow.into());
         }
-        if let Some(refusal) = self.node.refuses_recovery(now, &lost) {
-            return Err(refusal.into());
+        if let Some(rejection) = self.node.refuses_recovery(now, &lost) {
+            return Err(rejection.into());
         }
         self.handle(now, Input::Command(Command::Recover { lost }));
         Ok(())
@@ -118,8 +118,8 @@ impl Engine {
     /// Asks the cluster to move a role to another member.
     pub fn move_role(&mut self, now: Timestamp, role: String, to: MemberId) -> Result<(), MoveError> {
         self.can_command(&self.record.id)?;
-        if let Some(refusal) = self.node.refuses_move(&role, &to) {
-            return Err(refusal.into());
+        if let Some(rejection) = self.node.refuses_move(&role, &to) {
+            return Err(rejection.into());
         }
         self.handle(now, Input::Command(Command::MoveRole { role, to }));
         Ok(())
@@ -185,7 +185,7 @@ impl Engine {
 
     /// Returns the next result of a job command, as of the last [`Engine::advance`].
     pub fn poll_order(&mut self) -> Option<(OrderId, Result<Progress, OrderError>)> {
-        self.job_commands.answers.pop_front()
+        self.job_commands.responses.pop_front()
     }
 
     /// Queues a client for a role. The caller must use each `id` only once.

@@ -20,7 +20,7 @@ use crate::view::View;
 /// Tracks the snapshot writes since the member last joined.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotStore {
-    /// The view and the result of [`Node::memo_stage`] at the last poll.
+    /// The view and the result of [`Node::snapshot_stage`] at the last poll.
     seen: Option<(Arc<View>, (bool, bool))>,
     /// The snapshot last requested for a view.
     wanted: Option<Memo>,
@@ -45,7 +45,7 @@ impl SnapshotStore {
             Some(snapshot) => snapshot,
             None if results.is_empty() || results == self.results => return None,
             None if view.is_some() => self.wanted.clone()?,
-            None => node.current_memo().or_else(|| node.memo.clone())?.for_disk(),
+            None => node.current_snapshot().or_else(|| node.last_snapshot.clone())?.for_disk(),
         };
         self.results.clone_from(&results);
         Some(Memo { results, ..snapshot })
@@ -54,7 +54,7 @@ impl SnapshotStore {
     /// Returns a snapshot if the view has changed in a way that must reach the disk.
     //= docs/protocol.md#st-17
     fn poll_view(&mut self, node: &Node) -> Option<Memo> {
-        let (view, stage) = (node.view()?, node.memo_stage());
+        let (view, stage) = (node.view()?, node.snapshot_stage());
         let (old, old_stage) = self.seen.replace((Arc::clone(view), stage)).unzip();
         // Most views only change locks, and must not cost a copy of all schedules. The last
         // condition keeps the stored token within the headroom that a restart adds to it.
@@ -68,7 +68,7 @@ impl SnapshotStore {
         if old_stage == Some(stage) && old.as_ref().is_some_and(is_same) {
             return None;
         }
-        let snapshot = node.current_memo()?.for_disk();
+        let snapshot = node.current_snapshot()?.for_disk();
         let has_schedules = stage.1 && snapshot.schedules.is_some();
         // Scheduled runs may wait for the first write with this cluster's schedules, and for each
         // later change to them.

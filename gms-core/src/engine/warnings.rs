@@ -95,8 +95,8 @@ impl Engine {
         let voted_in =
             self.node.view().filter(|view| view.is_holder(&self.record.id) && !self.setup.stores_seeds);
         let adopted = voted_in.map(|view| view.timing().member_timeout).filter(|adopted| *adopted > own);
-        let memo = self.store.snapshot_error.clone().map(Warning::MemoNotStored);
-        [seeds, memo, adopted.map(Warning::TimingNotStored)].into_iter().flatten().collect()
+        let snapshot = self.store.snapshot_error.clone().map(Warning::MemoNotStored);
+        [seeds, snapshot, adopted.map(Warning::TimingNotStored)].into_iter().flatten().collect()
     }
 }
 

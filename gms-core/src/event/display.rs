@@ -49,7 +49,7 @@ fn sentence(event: &Event) -> String {
         E::RoleAcquired { role, token } => format!("owns the role {}, with token {token}", label(role)),
         E::RoleLost { role, .. } => format!("does not own the role {} any more", label(role)),
         E::HandoverAsked { role, .. } => format!("is to hand the role {} over", label(role)),
-        E::Waiting { refusal: Some(refusal), .. } => format!("waiting to join: {refusal}"),
+        E::Waiting { refusal: Some(rejection), .. } => format!("waiting to join: {rejection}"),
         E::Waiting { seeds, .. } => format!("waiting to join: {}", advice(seeds)),
         E::ClockDiffers { seed, by } => format!("the clock of seed {seed} differs by {} ms", by.as_millis()),
         E::SeedMisfit { seed, answer } => format!("seed {seed} {answer}"),

@@ -24,7 +24,7 @@ impl fmt::Display for SeedAnswer {
             Self::OtherSeeds(seeds) => write!(f, "has other seeds: {seeds}"),
             Self::Coordinator(addr) => write!(f, "is in a cluster with coordinator {addr}"),
             Self::OtherCluster(name) => write!(f, "belongs to cluster {name:?}"),
-            Self::Misfit(misfit) => misfit.fmt(f),
+            Self::Misfit(mismatch) => mismatch.fmt(f),
         }
     }
 }
@@ -36,24 +36,24 @@ impl fmt::Display for JoinFailure {
         let tenths = u64::try_from(self.tried_for.as_millis() / 100).unwrap_or(u64::MAX);
         let tried = Duration::from_millis(tenths.saturating_mul(100));
         match &self.refusal {
-            Some(refusal) => write!(f, "could not join the cluster: {refusal}")?,
+            Some(rejection) => write!(f, "could not join the cluster: {rejection}")?,
             None => write!(f, "could not join a cluster in {tried:?}: {}", advice(&self.seeds))?,
         }
-        self.seeds.iter().try_for_each(|(seed, answer)| write!(f, "\n  seed {seed} {answer}"))
+        self.seeds.iter().try_for_each(|(seed, response)| write!(f, "\n  seed {seed} {response}"))
     }
 }
 
 /// Explains why a process has not joined although it was not rejected, and what to do.
 pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
-    if let Some((seed, answer)) = seeds.iter().find(|(_, answer)| answer.is_misfit()) {
-        return advice_on_mismatch(seed, answer);
+    if let Some((seed, response)) = seeds.iter().find(|(_, response)| response.is_misfit()) {
+        return advice_on_mismatch(seed, response);
     }
-    if let Some((seed, answer)) = seeds.iter().find(|(_, answer)| *answer == SeedAnswer::TwoProcesses) {
+    if let Some((seed, response)) = seeds.iter().find(|(_, response)| *response == SeedAnswer::TwoProcesses) {
         return format!(
-            "seed {seed} {answer}: give each process a name of its own, so that neither takes the other's seat"
+            "seed {seed} {response}: give each process a name of its own, so that neither takes the other's seat"
         );
     }
-    let is_mine = |(_, answer): &&(SeedName, SeedAnswer)| *answer == SeedAnswer::ThisProcess;
+    let is_mine = |(_, response): &&(SeedName, SeedAnswer)| *response == SeedAnswer::ThisProcess;
     let mine: Vec<&str> = seeds.iter().filter(is_mine).map(|(seed, _)| seed.as_str()).collect();
     if mine.len() > 1 {
         return format!(
@@ -61,7 +61,7 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
             mine.join(", ")
         );
     }
-    let coordinator = seeds.iter().find_map(|(_, answer)| match answer {
+    let coordinator = seeds.iter().find_map(|(_, response)| match response {
         SeedAnswer::Coordinator(addr) => Some(addr),
         _ => None,
     });
@@ -70,7 +70,7 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
             "the coordinator at {coordinator} did not let this member in: check that it runs and that the two reach each other"
         );
     }
-    let up = seeds.iter().filter(|(_, answer)| answer.is_from_process()).count();
+    let up = seeds.iter().filter(|(_, response)| response.is_from_process()).count();
     let needed = quorum::needed(seeds.len());
     if up < needed {
         return format!(
@@ -92,12 +92,12 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
 }
 
 /// Explains how to fix a configuration mismatch with `seed`.
-fn advice_on_mismatch(seed: &SeedName, answer: &SeedAnswer) -> String {
-    let change = match answer {
+fn advice_on_mismatch(seed: &SeedName, response: &SeedAnswer) -> String {
+    let change = match response {
         SeedAnswer::OtherCluster(name) => format!("start this member with the cluster name {name:?}"),
         SeedAnswer::OtherSeeds(_) => {
             return format!(
-                "seed {seed} {answer}: give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`; if that seed is \
+                "seed {seed} {response}: give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`; if that seed is \
                  off for good, restart this member"
             );
         }
@@ -108,7 +108,7 @@ fn advice_on_mismatch(seed: &SeedName, answer: &SeedAnswer) -> String {
         SeedAnswer::Misfit(Misfit::Key) => String::from("give both the same key file (--key)"),
         _ => String::from("start this member with the transport of the others"),
     };
-    format!("seed {seed} {answer}: {change}, or correct --join")
+    format!("seed {seed} {response}: {change}, or correct --join")
 }
 
 impl fmt::Display for StopReason {

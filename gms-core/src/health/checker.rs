@@ -108,25 +108,26 @@ pub(super) fn start(
     rng: &mut Rng,
     out: &mut Outbox,
 ) {
-    let is_doubtful =
-        |peer: &Peer| peer.is_suspect() || peer.accusations.is_any_in_force() || peer.final_check.is_some();
+    let is_doubtful = |peer: &Peer| {
+        peer.is_suspect() || peer.suspect_reports.is_any_in_force() || peer.final_check.is_some()
+    };
     let mut barred: BTreeSet<MemberId> = found.iter().map(|(id, _)| *id).collect();
     barred.extend(peers.those(is_doubtful));
     for (suspect, reason) in found {
         out.event(Event::FinalCheckStarted { member: facts.subject(suspect), reason: *reason });
-        let accusations = suspect_report::reports_about(facts, peers, suspect);
-        if !accusations.is_empty() {
+        let reports = suspect_report::reports_about(facts, peers, suspect);
+        if !reports.is_empty() {
             // Reports start at most one check per suspect and check timeout.
             peers.of_mut(*suspect).next_check_at = facts.now + facts.timing().check_timeout;
         }
         for check in peers.iter_mut().filter_map(|(_, peer)| peer.final_check.as_mut()) {
             check.replace_verifier(facts, suspect, &barred, rng, out);
         }
-        let mut check = FinalCheck::new(facts, (*suspect, *reason), is_official, accusations, &barred, rng);
+        let mut check = FinalCheck::new(facts, (*suspect, *reason), is_official, reports, &barred, rng);
         if facts.now < peers.of(suspect).unwatched_until {
             check.handle_watcher_died(facts);
         }
-        check.ask(facts, out);
+        check.send_requests(facts, out);
         peers.continue_final_checks(check.due(facts));
         peers.of_mut(*suspect).final_check = Some(Box::new(check));
     }
@@ -134,9 +135,9 @@ pub(super) fn start(
 
 /// Adds a suspect report to the running check, if any, which makes that check official.
 //= docs/protocol.md#fd-24
-pub(super) fn add_report(facts: &Facts, peers: &mut Peers, suspect: &MemberId, accusation: &SuspectReport) {
+pub(super) fn add_report(facts: &Facts, peers: &mut Peers, suspect: &MemberId, report: &SuspectReport) {
     if let Some(check) = peers.known(suspect).and_then(|peer| peer.final_check.as_mut()) {
-        check.add_report(facts, accusation.clone());
+        check.add_report(facts, report.clone());
         let due = check.due(facts);
         peers.continue_final_checks(due);
     }
@@ -204,7 +205,7 @@ pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox)
 pub(super) fn handle_view_installed(facts: &Facts, peers: &mut Peers) {
     for (_, peer) in peers.iter_mut() {
         // A single refused connection is enough only while no third member could confirm it.
-        peer.verdict = peer.verdict.take().filter(|v| facts.view.len() <= 2 || !v.rests_on_one_refusal);
+        peer.verdict = peer.verdict.take().filter(|v| facts.view.len() <= 2 || !v.relies_on_one_refusal);
         if let Some(check) = &mut peer.final_check {
             check.handle_view_installed(facts);
         }

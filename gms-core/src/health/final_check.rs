@@ -45,7 +45,7 @@ pub(super) struct FinalCheck {
     request: HeartbeatRequest,
     /// Whether the verdict may remove the suspect, rather than only inform a user.
     is_official: bool,
-    accusations: Vec<SuspectReport>,
+    suspect_reports: Vec<SuspectReport>,
     more_accusations: u32,
     /// The user commands that wait for the verdict.
     tokens: Vec<CommandToken>,
@@ -71,18 +71,18 @@ impl FinalCheck {
         facts: &Facts,
         (suspect, reason): (MemberId, Reason),
         is_official: bool,
-        accusations: Vec<SuspectReport>,
+        reports: Vec<SuspectReport>,
         barred: &BTreeSet<MemberId>,
         rng: &mut Rng,
     ) -> Self {
         let is_barred = |id: &MemberId| barred.contains(id);
-        let chosen = verifiers::choose(facts, &suspect, &accusations, &is_barred, verifiers::WANTED, rng);
+        let chosen = verifiers::choose(facts, &suspect, &reports, &is_barred, verifiers::WANTED, rng);
         let id = CheckId(rng.u64(..));
         let mut check = Self {
             id,
             request: HeartbeatRequest::new(facts, rng, suspect, reason),
             is_official,
-            accusations: Vec::new(),
+            suspect_reports: Vec::new(),
             more_accusations: 0,
             tokens: Vec::new(),
             late_from: facts.now + facts.timing().removal_silence(),
@@ -94,8 +94,8 @@ impl FinalCheck {
             is_unreachable: false,
             has_lost_watcher: false,
         };
-        for accusation in accusations {
-            check.add(accusation);
+        for report in reports {
+            check.add(report);
         }
         check
     }
@@ -117,28 +117,28 @@ impl FinalCheck {
     }
 
     /// Adds a suspect report to the running check, which makes the check official.
-    pub(super) fn add_report(&mut self, facts: &Facts, accusation: SuspectReport) {
+    pub(super) fn add_report(&mut self, facts: &Facts, report: SuspectReport) {
         self.is_official = true;
-        self.add(accusation);
+        self.add(report);
         self.consider_grace(facts);
     }
 
     /// Adds a report to the evidence. A repeat only matters if it now has proof of death.
-    fn add(&mut self, accusation: SuspectReport) {
-        if let Some(known) = self.accusations.iter_mut().find(|a| a.by == accusation.by) {
-            if accusation.reason == Reason::Disconnected {
-                known.reason = accusation.reason;
+    fn add(&mut self, report: SuspectReport) {
+        if let Some(known) = self.suspect_reports.iter_mut().find(|a| a.by == report.by) {
+            if report.reason == Reason::Disconnected {
+                known.reason = report.reason;
             }
             return;
         }
-        if self.accusations.len() == ACCUSATIONS_MAX {
+        if self.suspect_reports.len() == ACCUSATIONS_MAX {
             self.more_accusations = self.more_accusations.saturating_add(1);
             // Proof of death must be in the evidence, however many reports came first.
-            if accusation.reason == Reason::Disconnected {
-                self.accusations[ACCUSATIONS_MAX - 1] = accusation;
+            if report.reason == Reason::Disconnected {
+                self.suspect_reports[ACCUSATIONS_MAX - 1] = report;
             }
         } else {
-            self.accusations.push(accusation);
+            self.suspect_reports.push(report);
         }
     }
 
@@ -153,18 +153,18 @@ impl FinalCheck {
 
     /// Sends a heartbeat request, a probe and the requests to the verifiers.
     //= docs/protocol.md#fd-19
-    pub(super) fn ask(&mut self, facts: &Facts, out: &mut Outbox) {
+    pub(super) fn send_requests(&mut self, facts: &Facts, out: &mut Outbox) {
         // Send nothing once the grace period has started. Over QUIC the recheck needs an ICMP
         // error, and kernels rate-limit those.
         if self.outcome == Some(ProbeOutcome::Sick) || self.grace_ends.is_some() {
             self.request.skip(facts.now);
             return;
         }
-        let ask_verifiers = self.request.sent < ATTEMPTS;
-        self.request.ask(facts.now, out);
+        let needs_verifiers = self.request.sent < ATTEMPTS;
+        self.request.send(facts.now, out);
         self.start_probe(facts, out);
-        if ask_verifiers {
-            self.verifiers.ask(out);
+        if needs_verifiers {
+            self.verifiers.send_requests(out);
         }
     }
 
@@ -181,7 +181,7 @@ impl FinalCheck {
         out: &mut Outbox,
     ) {
         if self.outcome != Some(ProbeOutcome::Sick) && self.grace_ends.is_none() {
-            self.verifiers.replace(facts, verifier, &self.accusations, barred, rng, out);
+            self.verifiers.replace(facts, verifier, &self.suspect_reports, barred, rng, out);
         }
     }
 
@@ -189,7 +189,7 @@ impl FinalCheck {
     pub(super) fn is_alive_by(&self, contact: &Contact) -> bool {
         // A suspect that can't hear us acks nothing. But no network holds a datagram until
         // `late_from`, so a message that arrives later is recent too.
-        self.request.is_answered_by(contact) || contact.counts && contact.at >= self.late_from
+        self.request.matches_response(contact) || contact.counts && contact.at >= self.late_from
     }
 
     /// Records a verifier's finding. Returns whether `by` is a verifier of this check.
@@ -312,7 +312,7 @@ impl FinalCheck {
         let last = facts
             .contacts
             .get(&self.request.target)
-            .map_or(facts.now, |r| r.silent_since(self.request.began));
+            .map_or(facts.now, |r| r.silent_since(self.request.started_at));
         let silence = facts.timing().removal_silence();
         planted!(VerdictBeforeR => return self.request.ends.max(last));
         self.request.ends.max(last + silence)
@@ -329,7 +329,7 @@ impl FinalCheck {
             self.recheck(facts, out);
         }
         if facts.now >= self.request.next_at {
-            self.ask(facts, out);
+            self.send_requests(facts, out);
         }
     }
 
@@ -349,14 +349,14 @@ impl FinalCheck {
     /// Ends with a verdict.
     pub(super) fn end(self, facts: &Facts, verdict: Verdict, out: &mut Outbox) -> CheckResult {
         let record = facts.contacts.get(&self.request.target);
-        let last = record.map_or(facts.now, |r| r.silent_since(self.request.began));
+        let last = record.map_or(facts.now, |r| r.silent_since(self.request.started_at));
         let evidence = Arc::new(Evidence {
             checker: facts.me.id,
             reason: self.request.reason,
-            accusations: self.accusations.iter().map(|a| a.record(facts.now)).collect(),
+            accusations: self.suspect_reports.iter().map(|a| a.record(facts.now)).collect(),
             more_accusations: self.more_accusations,
             silent_for: facts.now.since(last),
-            check_took: facts.now.since(self.request.began),
+            check_took: facts.now.since(self.request.started_at),
             requests_sent: self.request.sent,
             probe: self.outcome,
             verifiers: self.verifiers.reports().to_vec(),
@@ -366,9 +366,9 @@ impl FinalCheck {
         let in_force = (verdict != Verdict::Alive).then(|| VerdictInForce {
             evidence: Arc::clone(&evidence),
             check: self.id,
-            began: self.request.began,
+            started_at: self.request.started_at,
             request: self.request.id,
-            rests_on_one_refusal: self.rests_on_one_refusal(facts, verdict),
+            relies_on_one_refusal: self.relies_on_one_refusal(facts, verdict),
             late_from: self.late_from,
         });
         CheckResult {

@@ -35,7 +35,7 @@ pub(crate) struct Heartbeats {
     /// View indices of the recipients, or `None` for all members.
     recipients: Option<Vec<usize>>,
     /// Members that already got their next heartbeat, as a response to theirs.
-    answered: BTreeSet<MemberId>,
+    responded_to: BTreeSet<MemberId>,
     /// Whether the view has distant members.
     has_distant: bool,
     /// Rounds since distant members were last included. `None` makes the next round include them.
@@ -50,7 +50,7 @@ impl Heartbeats {
             staggers,
             starts_staggering: staggers,
             recipients: None,
-            answered: BTreeSet::new(),
+            responded_to: BTreeSet::new(),
             has_distant: false,
             rounds_skipped: None,
         }
@@ -60,7 +60,7 @@ impl Heartbeats {
     pub(crate) fn hurry(&mut self, now: Timestamp) {
         self.at = now;
         self.rounds_skipped = None;
-        self.answered.clear();
+        self.responded_to.clear();
     }
 
     /// Returns whether to respond to a heartbeat from `from` now, and skip it in the next round.
@@ -68,20 +68,20 @@ impl Heartbeats {
     /// A voter's round would wake a thousand members at once. The sender is already awake, and it
     /// gets a fresher ack this way.
     //= docs/protocol.md#lv-10
-    pub(crate) fn answers(&mut self, facts: &Facts, from: MemberId) -> bool {
+    pub(crate) fn responds_to(&mut self, facts: &Facts, from: MemberId) -> bool {
         reach::is_large(&facts.view)
             && !self.staggers
             && facts.view.is_holder(&facts.me.id)
             && !facts.view.is_holder(&from)
             // A second heartbeat in one interval arrives just before our round, so leave it to
             // that.
-            && !self.answered.remove(&from)
-            && self.answered.insert(from)
+            && !self.responded_to.remove(&from)
+            && self.responded_to.insert(from)
     }
 
     /// Takes the members that this round skips because they already got a response.
-    pub(crate) fn take_answered(&mut self) -> BTreeSet<MemberId> {
-        std::mem::take(&mut self.answered)
+    pub(crate) fn take_responded_to(&mut self) -> BTreeSet<MemberId> {
+        std::mem::take(&mut self.responded_to)
     }
 
     /// Whether this round skips distant members. Staggered rounds don't, as they detect crashes.
@@ -177,7 +177,7 @@ impl Heartbeats {
         }
         self.starts_staggering = self.staggers;
         self.rounds_skipped = None;
-        self.answered.clear();
+        self.responded_to.clear();
         // If no member waits, delay the round: n² heartbeats would slow down the view's delivery.
         self.at = if only_losses || is_bystander {
             self.at.min(facts.now + facts.timing().heartbeat_interval / 10)

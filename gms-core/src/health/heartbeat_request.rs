@@ -30,7 +30,7 @@ pub(super) struct HeartbeatRequest {
     pub(super) target: MemberId,
     pub(super) reason: Reason,
     pub(super) id: RequestId,
-    pub(super) began: Timestamp,
+    pub(super) started_at: Timestamp,
     pub(super) ends: Timestamp,
     /// The time between two requests.
     pub(super) step: Duration,
@@ -50,7 +50,7 @@ impl HeartbeatRequest {
             target,
             reason,
             id: RequestId(rng.u64(..)),
-            began: facts.now,
+            started_at: facts.now,
             ends: facts.now + span,
             step: span / u32::from(ATTEMPTS),
             next_at: facts.now,
@@ -62,7 +62,7 @@ impl HeartbeatRequest {
 
     /// Restarts the request under the same id.
     pub(super) fn restart(&mut self, facts: &Facts) {
-        self.began = facts.now;
+        self.started_at = facts.now;
         self.ends = facts.now + facts.timing().check_timeout;
         self.next_at = facts.now;
         self.sent = 0;
@@ -70,7 +70,7 @@ impl HeartbeatRequest {
 
     /// Sends the request in a datagram, and schedules the next one.
     //= docs/protocol.md#fd-8
-    pub(super) fn ask(&mut self, now: Timestamp, out: &mut Outbox) {
+    pub(super) fn send(&mut self, now: Timestamp, out: &mut Outbox) {
         let Self { target, id: request, reason, .. } = *self;
         out.datagram(target, DatagramBody::HeartbeatRequest { target, request, reason });
         self.skip(now);
@@ -109,8 +109,8 @@ impl HeartbeatRequest {
     }
 
     /// Whether `contact` shows that the member was alive after the request started.
-    pub(super) fn is_answered_by(&self, contact: &Contact) -> bool {
-        is_proof_of_life(contact, self.began, self.id)
+    pub(super) fn matches_response(&self, contact: &Contact) -> bool {
+        is_proof_of_life(contact, self.started_at, self.id)
     }
 
     /// Extends the deadlines by the time for which this process was paused.
@@ -140,14 +140,14 @@ pub(super) fn finding(facts: &Facts, outcome: ProbeOutcome) -> Option<Finding> {
     }
 }
 
-/// Whether a message shows that its sender was alive after `began`.
+/// Whether a message shows that its sender was alive after `started_at`.
 //= docs/protocol.md#fd-20
-pub(super) fn is_proof_of_life(contact: &Contact, began: Timestamp, request: RequestId) -> bool {
-    let answered = contact.answers == Answers::Request(request);
-    let heard_since = contact.sent_after().is_some_and(|sent| sent >= began);
+pub(super) fn is_proof_of_life(contact: &Contact, started_at: Timestamp, request: RequestId) -> bool {
+    let responded = contact.answers == Answers::Request(request);
+    let heard_since = contact.sent_after().is_some_and(|sent| sent >= started_at);
     // A hung (`sick`) sender never counts. One that has lost its quorum does: the votes to remove
     // it may be the cause, and then nothing else could refute the verdict.
-    contact.fresh && !contact.flags.sick && (answered || heard_since)
+    contact.fresh && !contact.flags.sick && (responded || heard_since)
 }
 
 #[cfg(test)]
@@ -159,23 +159,23 @@ mod tests {
 
     #[test]
     fn what_proves_life_table() {
-        let began = Timestamp::from_millis(50);
-        let asked = RequestId(3);
-        let sick = Flags { sick: true, ..Flags::default() };
+        let started_at = Timestamp::from_millis(50);
+        let requested = RequestId(3);
+        let is_hung = Flags { sick: true, ..Flags::default() };
         let isolated = Flags { isolated: true, ..Flags::default() };
         let other = Answers::Request(RequestId(4));
         // answers, fresh, flags, sent after (ms), proof?
         let table = [
-            (Answers::Request(asked), true, Flags::default(), None, true),
-            (Answers::Request(asked), true, isolated, None, true),
-            (Answers::Request(asked), true, sick, None, false),
-            (Answers::Request(asked), false, Flags::default(), None, false),
+            (Answers::Request(requested), true, Flags::default(), None, true),
+            (Answers::Request(requested), true, isolated, None, true),
+            (Answers::Request(requested), true, is_hung, None, false),
+            (Answers::Request(requested), false, Flags::default(), None, false),
             (other, true, Flags::default(), None, false),
             (Answers::Nothing, true, Flags::default(), Some(50), true),
             (Answers::Nothing, true, Flags::default(), Some(49), false),
             (Answers::Nothing, true, isolated, Some(60), true),
             (Answers::Nothing, true, isolated, Some(49), false),
-            (Answers::Nothing, true, sick, Some(60), false),
+            (Answers::Nothing, true, is_hung, Some(60), false),
             (Answers::Nothing, false, Flags::default(), Some(60), false),
         ];
         for (answers, fresh, flags, sent_after, expected) in table {
@@ -189,7 +189,7 @@ mod tests {
                 proof: sent_after
                     .map(|sent| Proof { sent: Timestamp::from_millis(sent), uncounted: Duration::ZERO }),
             };
-            assert_eq!(is_proof_of_life(&contact, began, asked), expected, "{contact:?}");
+            assert_eq!(is_proof_of_life(&contact, started_at, requested), expected, "{contact:?}");
         }
     }
 }

@@ -68,7 +68,7 @@ pub(crate) struct Isolation {
     until: Timestamp,
     updated_at: Timestamp,
     /// When this member came into its first view.
-    began: Timestamp,
+    started_at: Timestamp,
     ever_connected: bool,
     is_reported: bool,
 }
@@ -85,9 +85,15 @@ pub(crate) enum IsolationChange {
 }
 
 impl Isolation {
-    /// The state of a member whose first view was installed at `began`.
-    pub(crate) const fn new(began: Timestamp) -> Self {
-        Self { until: Timestamp::ZERO, updated_at: began, began, ever_connected: false, is_reported: false }
+    /// The state of a member whose first view was installed at `started_at`.
+    pub(crate) const fn new(started_at: Timestamp) -> Self {
+        Self {
+            until: Timestamp::ZERO,
+            updated_at: started_at,
+            started_at,
+            ever_connected: false,
+            is_reported: false,
+        }
     }
 
     /// Sets when contact lapses. Returns the resulting change of state, if any.
@@ -124,7 +130,7 @@ impl Isolation {
 
     /// For how long there has been no contact; zero while there is.
     pub(crate) fn lasted(&self, now: Timestamp) -> Duration {
-        now.since(self.until.max(self.began))
+        now.since(self.until.max(self.started_at))
     }
 
     /// Whether contact lapses within T/4, which is the time to request acks explicitly.
@@ -133,13 +139,13 @@ impl Isolation {
         self.until <= now + timing.member_timeout / 4
     }
 
-    /// Returns when to update next: every `ask_every` during the last T/4, and when contact lapses.
-    pub(crate) fn poll_timeout(&self, timing: &Timing, ask_every: Duration) -> Option<Timestamp> {
+    /// Returns when to update next: every `request_every` during the last T/4, and when contact lapses.
+    pub(crate) fn poll_timeout(&self, timing: &Timing, request_every: Duration) -> Option<Timestamp> {
         if !self.ever_connected || self.is_reported || self.until == Timestamp::FAR_FUTURE {
             return None;
         }
         let runs_out = self.until - timing.member_timeout / 4;
-        Some(runs_out.max(self.updated_at + ask_every).min(self.until))
+        Some(runs_out.max(self.updated_at + request_every).min(self.until))
     }
 }
 

@@ -84,7 +84,7 @@ impl Health {
         if let Answers::Accusation(id) = contact.answers
             && contact.fresh
         {
-            self.suspicions.handle_answer(id);
+            self.suspicions.handle_response(id);
         }
         if let Some(ended) = checker::handle_contact(facts, &mut self.peers, &contact, out) {
             self.conclude(facts, ended, contact.from, out);
@@ -129,7 +129,7 @@ impl Health {
         facts: &Facts,
         from: MemberId,
         flags: Flags,
-        accusation: AccusationId,
+        report_id: AccusationId,
         requests: &[SuspectRequest],
         out: &mut Outbox,
     ) {
@@ -142,8 +142,8 @@ impl Health {
         for request in requests {
             if request.member != from && facts.is_other(&request.member) {
                 reported.push(request.member);
-                let accusations = &mut self.peers.of_mut(request.member).accusations;
-                if accusations.note(facts.now, (from, accusation), request, is_credible) {
+                let reports = &mut self.peers.of_mut(request.member).suspect_reports;
+                if reports.note(facts.now, (from, report_id), request, is_credible) {
                     self.announce(facts, request.member, from, request.reason, request.silent_for, out);
                 }
             }
@@ -152,9 +152,9 @@ impl Health {
             return;
         }
         //= docs/protocol.md#fd-15
-        out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Accusation(accusation) });
+        out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Accusation(report_id) });
         for member in reported {
-            let report = self.peers.of(&member).accusations.in_force().find(|a| a.by == from).cloned();
+            let report = self.peers.of(&member).suspect_reports.in_force().find(|a| a.by == from).cloned();
             if let Some(report) = report {
                 checker::add_report(facts, &mut self.peers, &member, &report);
             }
@@ -365,7 +365,7 @@ impl Health {
         let further = if reach::is_large(&facts.view) {
             self.reports_expected_until(facts)
         } else {
-            self.answers_expected_until(facts)
+            self.responses_expected_until(facts)
         };
         removal::proof_expected_until(facts, &self.peers).max(further)
     }
@@ -380,7 +380,7 @@ impl Health {
         let peer = self.peers.of(id);
         if peer.final_check.is_some() {
             MemberStatus::Checking
-        } else if peer.is_suspect() || peer.accusations.is_any_in_force() {
+        } else if peer.is_suspect() || peer.suspect_reports.is_any_in_force() {
             MemberStatus::Suspect
         } else if peer.check.is_some() {
             MemberStatus::Checking
@@ -390,9 +390,9 @@ impl Health {
     }
 
     /// Returns the start of the oldest suspicion, ours or reported, that no checker has resolved.
-    pub(crate) fn unanswered_since(&self) -> Option<Timestamp> {
+    pub(crate) fn awaits_response_since(&self) -> Option<Timestamp> {
         let peers = self.peers.iter().map(|(_, peer)| peer);
-        let since = |peer: &Peer| [peer.suspicion.map(|s| s.since), peer.accusations.credible_since()];
+        let since = |peer: &Peer| [peer.suspicion.map(|s| s.since), peer.suspect_reports.credible_since()];
         peers.flat_map(since).flatten().min()
     }
 
@@ -447,10 +447,10 @@ impl Health {
         self.suspicions.raise(facts, &mut self.peers, &mut self.rng, members, (reason, replaced_by));
         let is_acting = self.is_acting_checker(facts);
         for id in members {
-            let Some(accusation) = suspect_report::own_report(facts, &self.peers, id) else { continue };
-            self.announce(facts, *id, facts.me.id, reason, accusation.silent_for, out);
+            let Some(report) = suspect_report::own_report(facts, &self.peers, id) else { continue };
+            self.announce(facts, *id, facts.me.id, reason, report.silent_for, out);
             if is_acting {
-                checker::add_report(facts, &mut self.peers, id, &accusation);
+                checker::add_report(facts, &mut self.peers, id, &report);
             }
         }
         self.peers.reconsider();
@@ -497,7 +497,7 @@ impl Health {
     //= docs/protocol.md#fd-32
     fn end_suspicion(&mut self, facts: &Facts, member: MemberId, by: MemberId, out: &mut Outbox) {
         let Some(peer) = self.peers.known(&member) else { return };
-        peer.accusations.clear();
+        peer.suspect_reports.clear();
         let was_announced = std::mem::take(&mut peer.is_announced);
         if peer.suspicion.take().is_some() {
             self.suspicions.drop_empty_rounds(&self.peers);

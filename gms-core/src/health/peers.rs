@@ -26,7 +26,7 @@ pub(super) struct Peer {
     /// Why this member suspects it.
     pub(super) suspicion: Option<Suspicion>,
     /// Other members' suspect reports about it.
-    pub(super) accusations: ReceivedReports,
+    pub(super) suspect_reports: ReceivedReports,
     /// Whether the application was told that it is suspected, and not yet that it is cleared.
     pub(super) is_announced: bool,
     /// When it was last cleared, until it has been heard for long enough.
@@ -59,7 +59,7 @@ impl Peer {
         Self {
             check: None,
             suspicion: None,
-            accusations: ReceivedReports::new(),
+            suspect_reports: ReceivedReports::new(),
             is_announced: false,
             clearing: None,
             final_check: None,
@@ -82,8 +82,8 @@ impl Peer {
     /// Whether the record can be dropped.
     fn is_blank(&self, now: Timestamp) -> bool {
         let is_checked = self.check.is_some() || self.final_check.is_some() || self.probe_retry.is_some();
-        let is_remembered = self.clearing.is_some() || !self.accusations.is_empty();
-        let is_told = self.is_announced || self.is_link_degraded;
+        let is_remembered = self.clearing.is_some() || !self.suspect_reports.is_empty();
+        let is_reported = self.is_announced || self.is_link_degraded;
         let waits = [
             self.next_probe_at,
             self.next_check_at,
@@ -91,7 +91,7 @@ impl Peer {
             self.next_name_check_at,
             self.unwatched_until,
         ];
-        !(self.is_suspect() || is_checked || is_remembered || is_told)
+        !(self.is_suspect() || is_checked || is_remembered || is_reported)
             && waits.into_iter().all(|from| from <= now)
     }
 
@@ -221,7 +221,7 @@ impl Peers {
     /// Drops empty records, to keep the scan after each message short.
     pub(super) fn drop_blank(&mut self, now: Timestamp, timing: &Timing) {
         self.records.retain(|_, peer| {
-            peer.accusations.expire(now, timing.member_timeout);
+            peer.suspect_reports.expire(now, timing.member_timeout);
             !peer.is_blank(now)
         });
     }
@@ -229,7 +229,7 @@ impl Peers {
     /// Drops the reports of removed members, and takes their records out. Returns those records.
     pub(super) fn handle_view_installed(&mut self, view: &View) -> Vec<Peer> {
         let dropped = self.records.extract_if(.., |id, _| !view.contains(id)).map(|(_, peer)| peer).collect();
-        self.records.values_mut().for_each(|peer| peer.accusations.handle_view_installed(view));
+        self.records.values_mut().for_each(|peer| peer.suspect_reports.handle_view_installed(view));
         self.reconsider();
         dropped
     }

@@ -162,7 +162,7 @@ impl QuorumState {
         planted!(StoppedClockUnnoticed => return false);
         let proof = contact.proof.filter(|proof| proof.sent >= self.acks_count_from);
         let uncounted = proof.map_or(Duration::ZERO, |proof| proof.uncounted);
-        let has_stopped = uncounted > facts.timing().ask_interval();
+        let has_stopped = uncounted > facts.timing().request_interval();
         if has_stopped {
             self.acks_count_from = facts.now;
             out.event(Event::Paused { lasted: uncounted });
@@ -182,8 +182,8 @@ impl QuorumState {
         //= docs/protocol.md#lv-8
         let is_patient = facts.is_non_voter_in_large_view() && self.renews_from.is_none();
         let timing = facts.timing();
-        let ask_every = if is_patient { timing.member_timeout / 8 } else { timing.ask_interval() };
-        [self.isolation.poll_timeout(timing, ask_every), grace_ends].into_iter().flatten().min()
+        let request_every = if is_patient { timing.member_timeout / 8 } else { timing.request_interval() };
+        [self.isolation.poll_timeout(timing, request_every), grace_ends].into_iter().flatten().min()
     }
 }
 

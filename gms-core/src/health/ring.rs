@@ -31,7 +31,7 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
         if facts.now >= check.ends {
             ended.push(*id);
         } else if facts.now >= check.next_at && check.sent < ATTEMPTS {
-            check.ask(facts.now, out);
+            check.send(facts.now, out);
         }
     }
     let failed: Vec<MemberId> = ended.iter().copied().filter(|id| has_failed(facts, peers, id)).collect();
@@ -48,7 +48,7 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
             // We may not suspect the silent member, so keep checking it.
             Some(check) if is_watched => {
                 check.restart(facts);
-                check.ask(facts.now, out);
+                check.send(facts.now, out);
             }
             _ => *check = None,
         }
@@ -116,7 +116,7 @@ fn next_check(peers: &Peers) -> Timestamp {
 
 fn start_check(facts: &Facts, peers: &mut Peers, id: MemberId, rng: &mut Rng, out: &mut Outbox) {
     let mut check = HeartbeatRequest::new(facts, rng, id, Reason::Silent);
-    check.ask(facts.now, out);
+    check.send(facts.now, out);
     peers.of_mut(id).check = Some(check);
 }
 
@@ -158,8 +158,8 @@ fn check_silent_successors(facts: &Facts, peers: &mut Peers, first: usize, rng: 
 /// Whether `id` is not yet a suspect, and was neither heard nor cleared since its check started.
 //= docs/protocol.md#fd-10
 fn has_failed(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
-    let began = peers.of(id).check.as_ref().map_or(Timestamp::ZERO, |check| check.began);
-    let heard = facts.contacts.get(id).is_none_or(|record| peers.watched_since(record) > began);
+    let started_at = peers.of(id).check.as_ref().map_or(Timestamp::ZERO, |check| check.started_at);
+    let heard = facts.contacts.get(id).is_none_or(|record| peers.watched_since(record) > started_at);
     !heard && !peers.is_suspect(id)
 }
 
@@ -178,7 +178,7 @@ pub(super) fn would_hear(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
     let mut fell_silent = record.last_contact() + facts.timing().member_timeout / 2;
     if let (false, Some(check)) = (record.is_expected(), &peers.of(id).check) {
         // It sends us no heartbeats, so its silence only counts from the start of the check.
-        fell_silent = fell_silent.max(check.began);
+        fell_silent = fell_silent.max(check.started_at);
     }
     let is_heard_since = |m: &Member| {
         m.id != *id

@@ -29,7 +29,7 @@ struct OutgoingReport {
     id: AccusationId,
     repeat_at: Timestamp,
     /// Whether a checker has acked the report since it was last sent.
-    is_answered: bool,
+    has_response: bool,
 }
 
 /// Returns our own suspicion of `id` in the form of a report.
@@ -47,7 +47,7 @@ pub(super) fn own_report(facts: &Facts, peers: &Peers, id: &MemberId) -> Option<
 /// Returns all reports in force about `id`, our own first.
 pub(super) fn reports_about(facts: &Facts, peers: &Peers, id: &MemberId) -> Vec<SuspectReport> {
     let own = own_report(facts, peers, id);
-    own.into_iter().chain(peers.of(id).accusations.in_force().cloned()).collect()
+    own.into_iter().chain(peers.of(id).suspect_reports.in_force().cloned()).collect()
 }
 
 /// The reports that this member keeps sending.
@@ -71,15 +71,15 @@ impl Suspicions {
         for id in members {
             peers.of_mut(*id).suspicion = Some(Suspicion { since: facts.now, reason, replaced_by, round });
         }
-        self.rounds.push(OutgoingReport { id: round, repeat_at: facts.now, is_answered: false });
+        self.rounds.push(OutgoingReport { id: round, repeat_at: facts.now, has_response: false });
         self.drop_empty_rounds(peers);
     }
 
     /// Records a checker's ack of a report.
     //= docs/protocol.md#fd-15
-    pub(super) fn handle_answer(&mut self, accusation: AccusationId) {
-        if let Some(round) = self.rounds.iter_mut().find(|r| r.id == accusation) {
-            round.is_answered = true;
+    pub(super) fn handle_response(&mut self, report: AccusationId) {
+        if let Some(round) = self.rounds.iter_mut().find(|r| r.id == report) {
+            round.has_response = true;
         }
     }
 
@@ -129,7 +129,7 @@ impl OutgoingReport {
     /// Sends the report to the voters. In a small view all members get it, so each can explain a
     /// check.
     fn send(&mut self, facts: &Facts, peers: &Peers, requests: &[SuspectRequest], out: &mut Outbox) {
-        let by_frame = !self.is_answered;
+        let by_frame = !self.has_response;
         let is_small = facts.view.len() <= EVERYONE_VIEW_MAX;
         let is_recipient = |id: &MemberId| {
             !facts.is_me(id) && !peers.is_suspect(id) && (is_small || facts.view.is_holder(id))
@@ -140,7 +140,7 @@ impl OutgoingReport {
                 out.frame(to, FrameBody::SuspectMembers { accusation: self.id, requests: requests.to_vec() });
             }
         }
-        self.is_answered = false;
+        self.has_response = false;
     }
 }
 

@@ -27,10 +27,10 @@ pub(crate) struct VerdictInForce {
     /// The final check.
     pub(crate) check: CheckId,
     /// When that started.
-    pub(crate) began: Timestamp,
+    pub(crate) started_at: Timestamp,
     pub(crate) request: RequestId,
     /// Whether only our own connection was refused. That is enough only in a cluster of two.
-    pub(crate) rests_on_one_refusal: bool,
+    pub(crate) relies_on_one_refusal: bool,
     /// Messages that arrive from this time on must have been sent after the check started.
     pub(crate) late_from: Timestamp,
 }
@@ -40,7 +40,7 @@ impl VerdictInForce {
     pub(super) fn is_refuted_by(&self, contact: &Contact) -> bool {
         // A late arrival refutes only `Silent`: a dead process's kernel may still deliver data.
         let is_late = contact.counts && contact.at >= self.late_from;
-        is_proof_of_life(contact, self.began, self.request)
+        is_proof_of_life(contact, self.started_at, self.request)
             || is_late && self.evidence.verdict == Verdict::Silent
     }
 }

@@ -69,7 +69,7 @@ impl Verifications {
         }
         let request = HeartbeatRequest::new(facts, rng, suspect, Reason::Silent);
         let mut verification = Verification { checker, check, request, finding: None, is_hung: false };
-        verification.ask(facts, out);
+        verification.send_requests(facts, out);
         self.running.push(verification);
     }
 
@@ -81,7 +81,7 @@ impl Verifications {
     /// Reports the sender as alive if it sent the message after its verification started.
     pub(super) fn handle_contact(&mut self, contact: &Contact, out: &mut Outbox) {
         for v in self.running.iter_mut().filter(|v| v.request.target == contact.from) {
-            if v.request.is_answered_by(contact) {
+            if v.request.matches_response(contact) {
                 v.find(Finding::Alive, out);
             }
         }
@@ -117,7 +117,7 @@ impl Verifications {
             if facts.now >= v.request.ends && v.finding.is_none() {
                 v.find(Finding::Silent, out);
             } else if facts.now < v.request.ends && facts.now >= v.request.next_at {
-                v.ask(facts, out);
+                v.send_requests(facts, out);
             }
         }
         self.end(|v| facts.now >= v.request.ends, out);
@@ -143,12 +143,12 @@ impl Verifications {
 
 impl Verification {
     /// Sends a heartbeat request and opens a connection, unless the finding is final.
-    fn ask(&mut self, facts: &Facts, out: &mut Outbox) {
+    fn send_requests(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.is_hung || self.finding == Some(Finding::Alive) || self.request.sent == ATTEMPTS {
             self.request.skip(facts.now);
             return;
         }
-        self.request.ask(facts.now, out);
+        self.request.send(facts.now, out);
         if self.finding.is_none() {
             self.request.connect(facts, self.request.ends.since(facts.now), out);
         }

@@ -52,7 +52,7 @@ pub(crate) fn reason(
     }
     let is_elsewhere = |cluster| cluster != view.cluster();
     let mut members = seeds.occupants(facts.now, timing).filter_map(|o| o.info.membership.as_ref());
-    if alone_for >= timing.ask_interval() && members.any(|m| !m.isolated && is_elsewhere(m.cluster)) {
+    if alone_for >= timing.request_interval() && members.any(|m| !m.isolated && is_elsewhere(m.cluster)) {
         return Some(ExclusionCause::OtherCluster);
     }
     let is_stuck = alone_for >= timing.member_timeout && view.is_holder(&facts.me.id);
@@ -78,8 +78,8 @@ pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[Membe
     let holders = view.holders().enumerate().filter(|(seat, _)| free.iter().all(|o| o.seat != *seat));
     let votes = |holder: &Member| facts.is_me(&holder.id) || !silent_voters.contains(&holder.id);
     let voters = holders.filter(|(_, holder)| holder.is_some_and(votes)).count();
-    let founders = free.iter().filter(|o| seeds.responds_on_both(facts.now, facts.timing(), o)).count();
-    !quorum::is_majority(voters, view.seats()) && quorum::is_majority(voters + founders, view.seats())
+    let bootstrappers = free.iter().filter(|o| seeds.responds_on_both(facts.now, facts.timing(), o)).count();
+    !quorum::is_majority(voters, view.seats()) && quorum::is_majority(voters + bootstrappers, view.seats())
 }
 
 /// Returns the failed members that certainly can't work on a role (a job or lock) any more.

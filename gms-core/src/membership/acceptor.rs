@@ -33,15 +33,15 @@ pub(crate) struct Acceptor {
 
 impl Acceptor {
     /// Handles phase 1 ([`FrameBody::Promise`] on the wire): promises to accept no lower ballot,
-    /// and reports the last accepted change. Returns `None` if `asker` may not use `ballot`.
+    /// and reports the last accepted change. Returns `None` if `requester` may not use `ballot`.
     pub(crate) fn handle_prepare(
         &mut self,
         view: &View,
-        asker: &MemberId,
+        requester: &MemberId,
         ballot: Ballot,
     ) -> Option<FrameBody> {
         // Round 0 has no phase 1, because nothing can have been accepted before it.
-        if !is_ballot_of(view, asker, ballot) || ballot.round == 0 {
+        if !is_ballot_of(view, requester, ballot) || ballot.round == 0 {
             return None;
         }
         let base = view.id();
@@ -61,13 +61,13 @@ impl Acceptor {
         &mut self,
         now: Timestamp,
         view: &View,
-        asker: &MemberId,
+        requester: &MemberId,
         ballot: Ballot,
         change: Change,
     ) -> Option<FrameBody> {
         // Only one proposer may skip phase 1, or two could have different changes accepted in round
         // 0.
-        if !is_ballot_of(view, asker, ballot) || (ballot.round == 0 && ballot.place != 0) {
+        if !is_ballot_of(view, requester, ballot) || (ballot.round == 0 && ballot.place != 0) {
             return None;
         }
         let makes = view.apply(&change).ok()?;
@@ -131,9 +131,9 @@ impl Acceptor {
     }
 }
 
-/// Whether `asker` is a voter and `ballot` carries its rank in the coordinator succession.
-fn is_ballot_of(view: &View, asker: &MemberId, ballot: Ballot) -> bool {
-    view.office_place(asker).and_then(|place| u32::try_from(place).ok()) == Some(ballot.place)
+/// Whether `requester` is a voter and `ballot` carries its rank in the coordinator succession.
+fn is_ballot_of(view: &View, requester: &MemberId, ballot: Ballot) -> bool {
+    view.office_place(requester).and_then(|index| u32::try_from(index).ok()) == Some(ballot.place)
 }
 
 #[cfg(test)]

@@ -96,7 +96,7 @@ pub(crate) struct Admissible {
 
 /// A joiner that asked a member that can't admit it.
 #[derive(Clone, Copy, Debug)]
-struct Waiting {
+struct WaitingJoiner {
     joiner: MemberId,
     since: Timestamp,
     last: Timestamp,
@@ -107,7 +107,7 @@ struct Waiting {
 pub(crate) struct Admission {
     rng: Rng,
     queue: Vec<QueuedJoiner>,
-    waiting: Vec<Waiting>,
+    waiting: Vec<WaitingJoiner>,
     reported: VecDeque<(MemberId, JoinRefusal)>,
     /// The end of the current batching delay for non-voting joiners.
     batch_until: Option<Timestamp>,
@@ -182,7 +182,7 @@ impl Admission {
 
     /// Handles a non-member's response to a heartbeat request.
     //= docs/protocol.md#vw-12
-    pub(crate) fn handle_heartbeat_answer(&mut self, facts: &Facts, sender: ShortId, request: RequestId) {
+    pub(crate) fn handle_heartbeat_response(&mut self, facts: &Facts, sender: ShortId, request: RequestId) {
         for candidate in self.queue.iter_mut().filter(|c| c.member.id.short() == sender) {
             candidate.handle_heartbeat(facts, request);
         }
@@ -283,10 +283,10 @@ impl Admission {
     /// Returns when the oldest pending join arrived, so that an idle coordinator can be replaced.
     /// At other members, a join is pending if the joiner came back after being redirected.
     //= docs/protocol.md#st-8
-    pub(crate) fn oldest_unanswered(&self, facts: &Facts) -> Option<Timestamp> {
+    pub(crate) fn oldest_pending_request(&self, facts: &Facts) -> Option<Timestamp> {
         let proved = self.queue.iter().filter(|c| c.is_proved(facts)).map(|c| c.arrived);
         let timeout = facts.timing().member_timeout;
-        let returned = |w: &&Waiting| w.last > w.since && facts.now.since(w.last) <= timeout;
+        let returned = |w: &&WaitingJoiner| w.last > w.since && facts.now.since(w.last) <= timeout;
         proved.chain(self.waiting.iter().filter(returned).map(|w| w.since)).min()
     }
 
@@ -355,7 +355,7 @@ impl Admission {
         if let Some(waiting) = self.waiting.iter_mut().find(|w| w.joiner == joiner) {
             waiting.last = facts.now;
         } else if self.waiting.len() < WAITING_MAX {
-            self.waiting.push(Waiting { joiner, since: facts.now, last: facts.now });
+            self.waiting.push(WaitingJoiner { joiner, since: facts.now, last: facts.now });
         }
     }
 }
@@ -364,7 +364,7 @@ impl Admission {
 //= docs/protocol.md#st-11
 fn batch_delay(facts: &Facts) -> Duration {
     let steps = facts.view.len().div_ceil(MEMBERS_PER_DELAY_STEP).min(4);
-    facts.timing().ask_interval() * u32::try_from(steps).expect("at most 4")
+    facts.timing().request_interval() * u32::try_from(steps).expect("at most 4")
 }
 
 fn reject(reply: ReplyHandle, recipient: ShortId, reason: JoinRefusal, out: &mut Outbox) {

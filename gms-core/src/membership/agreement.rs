@@ -100,14 +100,14 @@ impl Agreement {
         let target = |(id, verdict): &(&MemberId, &VerdictInForce)| FenceTarget {
             member: **id,
             check: verdict.check,
-            age: facts.now.since(verdict.began),
+            age: facts.now.since(verdict.started_at),
         };
         agenda.verdicts.iter().filter(is_wanted).map(target).collect()
     }
 
     /// Handles a voter's rejection of a ballot.
-    pub(crate) fn handle_refused(&mut self, facts: &Facts, ballot: Ballot, why: &Refusal) {
-        self.proposer.handle_refused(facts, ballot, why, &mut self.rng);
+    pub(crate) fn handle_rejected(&mut self, facts: &Facts, ballot: Ballot, why: &Refusal) {
+        self.proposer.handle_rejected(facts, ballot, why, &mut self.rng);
     }
 
     /// Returns the voters that have not responded, once the proposer has been stuck for R.
@@ -127,7 +127,7 @@ impl Agreement {
     fn symptoms(&self, facts: &Facts) -> Symptoms {
         Symptoms {
             accepted: self.acceptor.accepted().map(|a| a.since),
-            fenced: self.removal_votes.oldest_grant(),
+            voted_at: self.removal_votes.oldest_grant(),
             isolated_among_many: facts.isolated && facts.hears_majority,
         }
     }

@@ -133,7 +133,7 @@ impl Cluster {
                     }
                     FrameBody::Accepted { ballot, .. } => machine.handle_accepted(sender, ballot),
                     FrameBody::Refused { ballot, why, .. } => {
-                        machine.handle_refused(facts.at(self.millis), ballot, &why, &mut self.rng);
+                        machine.handle_rejected(facts.at(self.millis), ballot, &why, &mut self.rng);
                     }
                     other => panic!("nobody sends {}", other.name()),
                 }

@@ -51,7 +51,7 @@ pub(super) struct Bootstrap {
     /// When to recheck.
     due: Option<Timestamp>,
     /// When to repeat the join requests.
-    ask_at: Timestamp,
+    next_request_at: Timestamp,
     /// Why the last attempt left a seed out as too old.
     pub(super) outdated: Option<JoinRefusal>,
 }
@@ -112,11 +112,11 @@ impl Bootstrap {
             }
             Some(_) if is_complete => now,
             // Wait for stragglers, or for the view of an earlier seed that has just bootstrapped.
-            Some(first_since) => first_since + timing.ask_interval(),
+            Some(first_since) => first_since + timing.request_interval(),
             None => since + step_in_delay,
         };
         if now < due {
-            self.due = Some(due.min(self.ask_at));
+            self.due = Some(due.min(self.next_request_at));
             return None;
         }
         // Leave out seeds whose wire version is too old for the previous cluster's schedules.
@@ -128,7 +128,7 @@ impl Bootstrap {
         self.outdated =
             old.first().map(|it| JoinRefusal::WireVersion { joiner: it.member.wire, cluster: floor });
         if !quorum::is_majority(members.len(), seeds.list().len()) {
-            self.due = Some(self.ask_at);
+            self.due = Some(self.next_request_at);
             return None;
         }
         let leases = free.iter().map(|o| o.info.lease_left);
@@ -141,10 +141,10 @@ impl Bootstrap {
 
     /// Sends join requests to the other free seeds, so that any of them can include this process.
     fn send_joins(&mut self, now: Timestamp, joiner: &Joiner, free: &[Occupant<'_>], out: &mut Outbox) {
-        if now < self.ask_at {
+        if now < self.next_request_at {
             return;
         }
-        self.ask_at = now + joiner.timing.ask_interval();
+        self.next_request_at = now + joiner.timing.request_interval();
         for occupant in free {
             if let Some(to) = joiner.seeds.address(occupant.seat) {
                 joiner.send_join(to, occupant.info.sender, joiner.seeds.list().clone(), out);

@@ -44,8 +44,8 @@ struct MissingView {
     shown: ViewId,
     /// The member that showed it.
     by: Option<MemberId>,
-    ask_at: Timestamp,
-    asked: bool,
+    next_request_at: Timestamp,
+    awaits_response: bool,
 }
 
 impl CatchUp {
@@ -54,14 +54,14 @@ impl CatchUp {
     pub(crate) fn note(&mut self, facts: &Facts, shown: ViewId, by: Option<MemberId>) {
         planted!(BehindForEver => return);
         let interval = facts.timing().heartbeat_interval;
-        let ask_at = facts.now
+        let next_request_at = facts.now
             + if facts.is_non_voter_in_large_view() { interval / 2 } else { REQUEST_DELAY.min(interval / 4) };
         match &mut self.wanted {
             Some(wanted) => {
                 wanted.by = by.or(wanted.by);
                 wanted.shown = wanted.shown.max(shown);
             }
-            None => self.wanted = Some(MissingView { shown, by, ask_at, asked: false }),
+            None => self.wanted = Some(MissingView { shown, by, next_request_at, awaits_response: false }),
         }
     }
 
@@ -72,12 +72,12 @@ impl CatchUp {
     }
 
     /// Sends the first request without delay, because received changes have left a gap.
-    pub(crate) fn ask_now(&mut self, facts: &Facts, shown: ViewId, by: MemberId, out: &mut Outbox) {
+    pub(crate) fn request_now(&mut self, facts: &Facts, shown: ViewId, by: MemberId, out: &mut Outbox) {
         self.note(facts, shown, Some(by));
         if let Some(wanted) = &mut self.wanted
-            && !wanted.asked
+            && !wanted.awaits_response
         {
-            wanted.ask_at = facts.now;
+            wanted.next_request_at = facts.now;
         }
         self.handle_timeout(facts, out);
     }
@@ -86,15 +86,15 @@ impl CatchUp {
     //= docs/protocol.md#vw-18
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
         let Some(wanted) = &mut self.wanted else { return };
-        if wanted.ask_at > facts.now {
+        if wanted.next_request_at > facts.now {
             return;
         }
-        wanted.ask_at = facts.now + facts.timing().retry_interval();
+        wanted.next_request_at = facts.now + facts.timing().retry_interval();
         let held = facts.view.id();
         // A member this far behind gets a full view. In a large cluster it starts with its ring
         // neighbours, to keep that load off the voters.
         let is_far = wanted.shown.0.saturating_sub(held.0) > CHANGES_PER_RESPONSE as u64;
-        let starts_near = reach::spreads_views(&facts.view) && is_far && !wanted.asked;
+        let starts_near = reach::spreads_views(&facts.view) && is_far && !wanted.awaits_response;
         let shown_by = wanted.by.filter(|by| !starts_near && facts.view.contains(by) && !facts.is_me(by));
         let to = match shown_by {
             Some(by) => {
@@ -106,7 +106,7 @@ impl CatchUp {
                 round_robin(facts, self.attempt - 1)
             }
         };
-        if wanted.asked && !is_far {
+        if wanted.awaits_response && !is_far {
             // Our connection to the last peer may be cut, and our lease would expire before we had
             // tried each member. So ask every voter that is ahead.
             let is_ahead = |id: &MemberId| facts.contacts.get(id).is_some_and(|r| r.newest_view() > held);
@@ -115,7 +115,7 @@ impl CatchUp {
                 out.frame(voter.id, FrameBody::ViewRequest { held });
             }
         }
-        let is_repeated = std::mem::replace(&mut wanted.asked, true);
+        let is_repeated = std::mem::replace(&mut wanted.awaits_response, true);
         if let Some(to) = to {
             if is_repeated {
                 out.repeat_to(to);
@@ -158,17 +158,17 @@ impl CatchUp {
 
     /// When to ask.
     pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
-        self.wanted.as_ref().map(|w| w.ask_at)
+        self.wanted.as_ref().map(|w| w.next_request_at)
     }
 
     /// Whether a request is outstanding, so that a full view may be accepted.
-    pub(crate) fn is_asked(&self) -> bool {
-        self.wanted.as_ref().is_some_and(|w| w.asked)
+    pub(crate) fn is_requested(&self) -> bool {
+        self.wanted.as_ref().is_some_and(|w| w.awaits_response)
     }
 
     /// Whether a request to this non-member is outstanding.
-    pub(crate) fn is_asked_of(&self, non_member: ShortId) -> bool {
-        self.is_asked() && self.non_member.is_some_and(|(_, id)| id == non_member)
+    pub(crate) fn is_requested_from(&self, non_member: ShortId) -> bool {
+        self.is_requested() && self.non_member.is_some_and(|(_, id)| id == non_member)
     }
 
     /// Stops requesting once the missing view is installed.

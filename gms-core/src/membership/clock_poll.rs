@@ -46,7 +46,13 @@ struct Awaited {
 
 impl Awaited {
     /// Sends the request as a datagram, and returns it as a frame for use on a stream.
-    fn ask(&mut self, voter: &Member, asked: Asked, seeds: &SeedTable, out: &mut Outbox) -> FrameBody {
+    fn send_request(
+        &mut self,
+        voter: &Member,
+        asked: Asked,
+        seeds: &SeedTable,
+        out: &mut Outbox,
+    ) -> FrameBody {
         self.open.truncate(OPEN_MAX - 1);
         self.open.push_front(asked);
         let (datagram, frame) = seeds.requests_to_member(asked);
@@ -103,28 +109,29 @@ impl ClockPoll {
         &mut self,
         facts: &Facts,
         seeds: &SeedTable,
-        (asker, request): (MemberId, Asked),
+        (requester, request): (MemberId, Asked),
         out: &mut Outbox,
     ) {
         let is_new = seat_of(request) == AFTER_STEP && self.is_on();
-        let Some(voter) = other_voters(facts).find(|voter| is_new && voter.id == asker) else { return };
+        let Some(voter) = other_voters(facts).find(|voter| is_new && voter.id == requester) else { return };
         let next_at = facts.now + facts.timing().retry_interval();
-        let awaited = self.awaited.entry(asker).or_insert_with(|| Awaited { next_at, ..Awaited::default() });
+        let awaited =
+            self.awaited.entry(requester).or_insert_with(|| Awaited { next_at, ..Awaited::default() });
         // Never `AFTER_STEP`, or two voters with stepped clocks would poll each other forever.
         let asked = asked(facts.now, PLAIN);
         awaited.since = time_of(asked);
-        awaited.ask(voter, asked, seeds, out);
+        awaited.send_request(voter, asked, seeds, out);
     }
 
     /// Records the clock in a response. Returns whether the response belongs to this poll.
-    pub(crate) fn handle_answer(&mut self, facts: &mut Facts, info: &ClusterInfo) -> bool {
+    pub(crate) fn handle_response(&mut self, facts: &mut Facts, info: &ClusterInfo) -> bool {
         let awaited = self.awaited.get_mut(&info.sender).filter(|it| it.open.contains(&info.asked));
         let seat = facts.view.member(&info.sender).and_then(|voter| voter.seat.as_ref());
         let Some((awaited, seat)) = awaited.zip(seat) else { return false };
-        let asked_at = time_of(info.asked);
-        facts.seat_clocks.record(seat, Reading::new(info.sender, info.unix_us, asked_at, facts.now));
-        awaited.stepped_at.take_if(|at| seat_of(info.asked) == AFTER_STEP && asked_at >= *at);
-        if asked_at >= awaited.since && awaited.stepped_at.is_none() {
+        let requested_at = time_of(info.asked);
+        facts.seat_clocks.record(seat, Reading::new(info.sender, info.unix_us, requested_at, facts.now));
+        awaited.stepped_at.take_if(|at| seat_of(info.asked) == AFTER_STEP && requested_at >= *at);
+        if requested_at >= awaited.since && awaited.stepped_at.is_none() {
             self.awaited.remove(&info.sender);
         }
         true
@@ -141,7 +148,7 @@ impl ClockPoll {
             return;
         }
         let step_us = facts.clock.unix_us(now).abs_diff(self.last_step.unix_us(now));
-        let has_stepped = u128::from(step_us) > timing.ask_interval().as_micros();
+        let has_stepped = u128::from(step_us) > timing.request_interval().as_micros();
         if has_stepped || *round_at <= now {
             *round_at = now + timing.member_timeout * ROUND_EVERY;
             for voter in other_voters(facts) {
@@ -157,7 +164,7 @@ impl ClockPoll {
             awaited.next_at = now + timing.retry_interval();
             let Some(voter) = facts.view.member(id) else { continue };
             let tag = if awaited.stepped_at.is_some() { AFTER_STEP } else { PLAIN };
-            let frame = awaited.ask(voter, asked(now, tag), seeds, out);
+            let frame = awaited.send_request(voter, asked(now, tag), seeds, out);
             awaited.tries = awaited.tries.wrapping_add(1);
             // Datagrams to this voter may be blocked, so sometimes try a stream too.
             if awaited.tries % 4 == 2 {

@@ -64,8 +64,8 @@ pub(crate) struct Joining {
     last_response_at: Option<Timestamp>,
     /// The least time between two requests; zero unless the seeds answer slowly.
     back_off: Duration,
-    sent: Sent,
-    refusal: Option<JoinRefusal>,
+    sent: SentFrames,
+    rejection: Option<JoinRefusal>,
     /// The last `Waiting` event, kept to suppress duplicates.
     last_notified: Option<Event>,
     notify_at: Timestamp,
@@ -111,8 +111,8 @@ impl Joining {
             request: None,
             last_response_at: None,
             back_off: Duration::ZERO,
-            sent: Sent::default(),
-            refusal: None,
+            sent: SentFrames::default(),
+            rejection: None,
             last_notified: None,
             notify_at: now + NOTIFY_AFTER,
             reported_skew: false,
@@ -240,11 +240,11 @@ impl Joining {
     }
 
     /// Handles a rejection. Joining fails unless a retry may succeed.
-    pub(crate) fn handle_join_refused(&mut self, now: Timestamp, reason: &JoinRefusal, out: &mut Outbox) {
+    pub(crate) fn handle_join_rejected(&mut self, now: Timestamp, reason: &JoinRefusal, out: &mut Outbox) {
         if self.is_over {
             return;
         }
-        self.refusal = Some(reason.clone());
+        self.rejection = Some(reason.clone());
         // `Unreachable` counts as no response. Another coordinator may be able to reach us, so the
         // other seeds must learn that we are waiting.
         if !matches!(reason, JoinRefusal::Unreachable(_)) {
@@ -300,16 +300,16 @@ impl Joining {
     /// join, or be the first view of a cluster with our seeds.
     //= docs/protocol.md#st-5
     pub(crate) fn accepts(&self, now: Timestamp, view: &View) -> bool {
-        let is_asked = self.request.is_some_and(|request| request.cluster == view.cluster());
+        let is_requested = self.request.is_some_and(|request| request.cluster == view.cluster());
         let seeds = &self.joiner.seeds;
         let is_first = view.number() == 1 && view.seeds().has_names_of(seeds.list()) && !seeds.has_rival();
         view.cluster_name() == self.joiner.cluster_name
-            && (is_asked || is_first)
+            && (is_requested || is_first)
             && view
                 .member(&self.joiner.me.id)
                 .is_some_and(|m| m.name == self.joiner.me.name && m.endpoint == self.joiner.me.endpoint)
             && view.is_plausible()
-            && (is_asked
+            && (is_requested
                 || !bootstrap::is_outdated(view) && !bootstrap::can_do_better(now, &self.joiner, view))
     }
 
@@ -328,7 +328,7 @@ impl Joining {
         }
         self.joiner.me.seat = self.joiner.seeds.own_name().cloned();
         if now >= self.joiner.seeds.next_round_at() {
-            self.ask(now, out);
+            self.send_requests(now, out);
         }
         if self.joiner.seeds.best_cluster(now, &self.joiner.timing).is_some() {
             self.bootstrap.cancel();
@@ -343,12 +343,12 @@ impl Joining {
     fn adopt(&mut self, now: Timestamp, list: &SeedList) {
         self.joiner.seeds.adopt(now, list);
         // The seed indexes of earlier frames refer to the old list.
-        self.sent = Sent::default();
+        self.sent = SentFrames::default();
     }
 
     /// The cluster that this process asked to be let in.
     #[cfg(test)]
-    pub(super) fn asked_cluster(&self) -> Option<ClusterId> {
+    pub(super) fn requested_cluster(&self) -> Option<ClusterId> {
         self.request.map(|request| request.cluster)
     }
 
@@ -356,7 +356,7 @@ impl Joining {
         // If our stored list differs from `--join`, give those seeds time to respond. A sole seed
         // would otherwise bootstrap at once.
         //= docs/protocol.md#st-16
-        let is_early = now.since(self.started) < self.joiner.timing.ask_interval() * 2;
+        let is_early = now.since(self.started) < self.joiner.timing.request_interval() * 2;
         if is_early && self.joiner.seeds.outsiders().next().is_some() {
             return self.bootstrap.cancel();
         }
@@ -367,13 +367,16 @@ impl Joining {
     }
 
     /// Polls every seed. A seed polls more often, because bootstrapping needs fresh responses.
-    fn ask(&mut self, now: Timestamp, out: &mut Outbox) {
-        let longest =
-            if self.joiner.me.seat.is_some() { self.joiner.timing.ask_interval() } else { POLL_INTERVAL_MAX };
+    fn send_requests(&mut self, now: Timestamp, out: &mut Outbox) {
+        let longest = if self.joiner.me.seat.is_some() {
+            self.joiner.timing.request_interval()
+        } else {
+            POLL_INTERVAL_MAX
+        };
         let wait = POLL_INTERVAL_MIN.saturating_mul(1 << self.joiner.seeds.rounds().min(8)).min(longest);
         let wait = wait.max(self.back_off);
         let next_at = now + wait * 3 / 4 + (wait / 2).mul_f64(self.rng.f64());
-        let sent = self.joiner.seeds.ask(now, next_at, out);
+        let sent = self.joiner.seeds.send_requests(now, next_at, out);
         self.sent.remember(sent.into_iter().map(|(token, seat)| (token, Purpose::Seed(seat))));
     }
 
@@ -383,7 +386,7 @@ impl Joining {
             return;
         }
         self.notify_at = now + NOTIFY_AFTER;
-        let seeds = self.joiner.seeds.answers(now);
+        let seeds = self.joiner.seeds.responses(now);
         let waiting = Event::Waiting {
             refusal: self.rejection_to_report(&seeds).or_else(|| self.bootstrap.outdated.clone()),
             seeds,
@@ -397,15 +400,15 @@ impl Joining {
     /// Returns the last rejection, unless it would mislead. With mismatched transport settings,
     /// the cluster reports us as unreachable, but the mismatch is the real cause.
     fn rejection_to_report(&self, seeds: &[(SeedName, SeedAnswer)]) -> Option<JoinRefusal> {
-        let is_misfit = seeds.iter().any(|(_, answer)| matches!(answer, SeedAnswer::Misfit(_)));
+        let is_mismatch = seeds.iter().any(|(_, response)| matches!(response, SeedAnswer::Misfit(_)));
         let is_known_better =
-            |refusal: &&JoinRefusal| is_misfit && matches!(refusal, JoinRefusal::Unreachable(_));
-        self.refusal.as_ref().filter(|refusal| !is_known_better(refusal)).cloned()
+            |rejection: &&JoinRefusal| is_mismatch && matches!(rejection, JoinRefusal::Unreachable(_));
+        self.rejection.as_ref().filter(|rejection| !is_known_better(rejection)).cloned()
     }
 
     fn fail(&mut self, now: Timestamp) {
         self.is_over = true;
-        let seeds = self.joiner.seeds.answers(now);
+        let seeds = self.joiner.seeds.responses(now);
         self.outcome = Some(JoinOutcome::Failed(JoinFailure {
             refusal: self.rejection_to_report(&seeds),
             seeds,
@@ -450,7 +453,7 @@ impl Joining {
         let seeds = if info.seeds.is_near(own) { own.clone() } else { info.seeds.clone() };
         let best = best.clone();
         let first = *self.first_cluster_at.get_or_insert(now);
-        let again = match self.refusal {
+        let again = match self.rejection {
             // Retry slowly: nothing changes until a process is restarted with other settings.
             Some(JoinRefusal::Seeds { .. } | JoinRefusal::SeatTaken(_)) => self.joiner.timing.member_timeout,
             _ => self.joiner.timing.retry_interval().max(AGAIN_MIN).max(self.back_off),
@@ -539,11 +542,11 @@ enum Purpose {
 
 /// The newest frames sent.
 #[derive(Debug, Default)]
-struct Sent {
+struct SentFrames {
     frames: VecDeque<(FrameToken, Purpose)>,
 }
 
-impl Sent {
+impl SentFrames {
     fn remember(&mut self, sent: impl IntoIterator<Item = (FrameToken, Purpose)>) {
         self.frames.extend(sent);
         let surplus = self.frames.len().saturating_sub(SENT_MAX);

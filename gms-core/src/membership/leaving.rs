@@ -52,7 +52,7 @@ impl Leaving {
 
     /// Starts leaving. Returns `false` if this member was already leaving.
     //= docs/protocol.md#vw-14
-    pub(crate) fn begin(&mut self, facts: &mut Facts) -> bool {
+    pub(crate) fn start(&mut self, facts: &mut Facts) -> bool {
         let is_new = self.deadline.is_none();
         if is_new {
             let timeout = self.timeout.unwrap_or_else(|| facts.timing().member_timeout);

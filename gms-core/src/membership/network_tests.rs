@@ -139,7 +139,7 @@ impl Net {
             .values()
             .map(|p| match &p.phase {
                 Phase::InView(view, _) => Some(view.cluster()),
-                Phase::Joining(joining) => joining.asked_cluster(),
+                Phase::Joining(joining) => joining.requested_cluster(),
             })
             .collect();
         let [Some(cluster)] = clusters.into_iter().collect::<Vec<_>>()[..] else { return None };

@@ -66,7 +66,7 @@ pub(crate) struct Proposer {
     back_off_until: Timestamp,
     busy_since: Option<Timestamp>,
     /// When the phase under way began.
-    asked_at: Timestamp,
+    requested_at: Timestamp,
 }
 
 /// The coordinator's first ballot, which needs no phase 1.
@@ -82,7 +82,7 @@ impl Proposer {
             retry_at: None,
             back_off_until: Timestamp::ZERO,
             busy_since: None,
-            asked_at: Timestamp::ZERO,
+            requested_at: Timestamp::ZERO,
         }
     }
 
@@ -156,7 +156,7 @@ impl Proposer {
     }
 
     /// Handles a rejection. If a higher ballot caused it, backs off and starts over.
-    pub(crate) fn handle_refused(
+    pub(crate) fn handle_rejected(
         &mut self,
         facts: &Facts,
         ballot: Ballot,
@@ -199,7 +199,7 @@ impl Proposer {
     /// of a phase they all look silent.
     //= docs/protocol.md#st-6
     pub(crate) fn are_votes_overdue(&self, facts: &Facts) -> bool {
-        facts.now.since(self.asked_at) >= facts.timing().member_timeout / 2
+        facts.now.since(self.requested_at) >= facts.timing().member_timeout / 2
     }
 
     /// Who has not voted in the ballot under way.
@@ -270,7 +270,7 @@ impl Proposer {
         self.highest = Some(ballot);
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
-        self.asked_at = facts.now;
+        self.requested_at = facts.now;
         self.stage = Stage::Preparing { ballot, promised: BTreeMap::new() };
         self.send(facts, out);
     }
@@ -278,7 +278,7 @@ impl Proposer {
     fn start_phase_2(&mut self, facts: &Facts, ballot: Ballot, change: Change, out: &mut Outbox) {
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
-        self.asked_at = facts.now;
+        self.requested_at = facts.now;
         self.stage = Stage::Accepting { ballot, change: Arc::new(change), accepted: BTreeSet::new() };
         self.send(facts, out);
     }

@@ -33,9 +33,9 @@ pub(crate) fn list_without(
         return Err(RecoveryRefusal::NotNeeded);
     }
     let is_up = |name: &SeedName| table.is_up(now, name);
-    let answering = pick(lost, &is_up);
-    if !answering.is_empty() {
-        return Err(RecoveryRefusal::Answering(answering));
+    let responding = pick(lost, &is_up);
+    if !responding.is_empty() {
+        return Err(RecoveryRefusal::Answering(responding));
     }
     let left = pick(list.names(), &|name| !lost.contains(name));
     if left.is_empty() {

@@ -86,7 +86,7 @@ impl RemovalVoteRequests {
     }
 
     /// Records a granted vote.
-    pub(crate) fn handle_fenced(&mut self, from: MemberId, member: &MemberId, check: CheckId) {
+    pub(crate) fn handle_vote_granted(&mut self, from: MemberId, member: &MemberId, check: CheckId) {
         if let Some(requested) = self.requested.get_mut(member).filter(|a| a.check == check)
             && !requested.granted.contains(&from)
         {
@@ -138,7 +138,7 @@ impl RemovalVoteRequests {
         // Responses arrive one by one. `Pending` lets the proposer batch several removals.
         let until = requested.response_deadline(facts);
         let may = |m: &MemberId| {
-            granted(m) || m != member && !requested.later.contains(m) && self.is_to_be_asked(facts, m)
+            granted(m) || m != member && !requested.later.contains(m) && self.needs_request(facts, m)
         };
         let soon = until > facts.now && facts.view.is_majority(may);
         if soon { RemovalVoteState::Pending(until) } else { RemovalVoteState::Open }
@@ -152,17 +152,17 @@ impl RemovalVoteRequests {
         planted!(NoFences => return true);
         planted!(SuspectVotes => return true);
         let span = facts.timing().removal_silence();
-        let may_answer = |id: &MemberId| {
+        let may_respond = |id: &MemberId| {
             let is_silent = || facts.contacts.get(id).is_none_or(|record| record.silence(facts.now) >= span);
             id != suspect && (facts.is_me(id) || !is_silent() || is_heard(facts, id))
         };
-        self.requested.contains_key(suspect) || facts.view.is_majority(may_answer)
+        self.requested.contains_key(suspect) || facts.view.is_majority(may_respond)
     }
 
     /// Whether to request votes from `id`. A voter that is itself a suspect is skipped, unless we
     /// still hear it: one whose application hangs, or that is half cut off, can still vote.
     //= docs/protocol.md#st-4
-    fn is_to_be_asked(&self, facts: &Facts, id: &MemberId) -> bool {
+    fn needs_request(&self, facts: &Facts, id: &MemberId) -> bool {
         !self.requested.contains_key(id) || is_heard(facts, id)
     }
 
@@ -201,7 +201,7 @@ impl RemovalVoteRequests {
                     age: facts.now.since(requested.check_started),
                 })
                 .collect();
-            if members.is_empty() || !self.is_to_be_asked(facts, &to) {
+            if members.is_empty() || !self.needs_request(facts, &to) {
                 continue;
             }
             self.retry_at = Some(facts.now + facts.timing().retry_interval());

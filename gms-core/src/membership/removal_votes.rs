@@ -68,7 +68,7 @@ impl RemovalVotes {
 
     /// Responds to a vote request with `Fenced` (granted), `NotYet` or `Heard` for each suspect.
     //= docs/protocol.md#vw-20
-    pub(crate) fn handle_fence(
+    pub(crate) fn handle_vote_request(
         &mut self,
         facts: &Facts,
         proposer: MemberId,
@@ -152,7 +152,7 @@ impl RemovalVotes {
     //= docs/protocol.md#vw-21
     pub(crate) fn linger(&mut self, facts: &Facts) {
         let suspects = self.votes.iter().filter(|(_, vote)| vote.withholds_ack);
-        self.lingering.extend(suspects.map(|(id, _)| (*id, facts.now + facts.timing().ask_interval())));
+        self.lingering.extend(suspects.map(|(id, _)| (*id, facts.now + facts.timing().request_interval())));
     }
 
     /// Cancels all votes, because a newer view is installed.
@@ -203,7 +203,7 @@ impl RemovalVotes {
         facts.contacts.get(id).map_or(Timestamp::FAR_FUTURE, |record| {
             let silent = record.last_contact() + needed;
             planted!(EchoNotWaitedFor => return silent.max(self.may_grant_from));
-            let since = record.newest_acked().map_or(silent, |echoed| silent.max(echoed + needed));
+            let since = record.newest_acked().map_or(silent, |acked| silent.max(acked + needed));
             since.max(self.may_grant_from)
         })
     }

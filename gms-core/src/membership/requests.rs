@@ -178,7 +178,7 @@ impl OwnRequests {
     //= docs/protocol.md#vw-15
     //= docs/protocol.md#ro-8
     //= docs/protocol.md#st-12
-    pub(crate) fn begin(&mut self, facts: &Facts, request: ChangeRequest) {
+    pub(crate) fn start(&mut self, facts: &Facts, request: ChangeRequest) {
         self.open.add(facts, request);
         self.retry_at = Some(facts.now);
     }
@@ -200,7 +200,7 @@ impl OwnRequests {
     /// Requests an update to the next version of `record`, even if its content is unchanged.
     pub(crate) fn update(&mut self, facts: &Facts, mut record: Member) {
         record.version = record.version.wrapping_add(1);
-        self.begin(facts, ChangeRequest::Update(Arc::new(record)));
+        self.start(facts, ChangeRequest::Update(Arc::new(record)));
     }
 
     /// Returns the pending record, and since when an update has been pending.
@@ -218,7 +218,7 @@ impl OwnRequests {
         let request = why.map(|why| ChangeRequest::Unfinished { base: facts.view.id(), why });
         match request {
             Some(request) if self.open.is_finish_due() => self.open.add(facts, request),
-            Some(request) => self.begin(facts, request),
+            Some(request) => self.start(facts, request),
             None => self.open.0.retain(|(_, request)| !matches!(request, ChangeRequest::Unfinished { .. })),
         }
     }
@@ -230,17 +230,17 @@ impl OwnRequests {
             return;
         }
         self.retry_at = (!self.open.is_empty()).then(|| facts.now + facts.timing().retry_interval());
-        let asks_all = self.all_at.is_some_and(|at| at <= facts.now);
-        if asks_all || self.open.is_empty() || self.all_at.is_none() {
+        let sends_to_all = self.all_at.is_some_and(|at| at <= facts.now);
+        if sends_to_all || self.open.is_empty() || self.all_at.is_none() {
             self.all_at = self.retry_at;
         }
         self.retry_at = self.retry_at.min(self.all_at);
-        for to in facts.view.office().map(|m| m.id).filter(|id| asks_all || *id == coordinator) {
-            self.ask(facts, to, out);
+        for to in facts.view.office().map(|m| m.id).filter(|id| sends_to_all || *id == coordinator) {
+            self.send_request(facts, to, out);
         }
     }
 
-    fn ask(&self, facts: &Facts, to: MemberId, out: &mut Outbox) {
+    fn send_request(&self, facts: &Facts, to: MemberId, out: &mut Outbox) {
         let has_update = self.open.updates().next().is_some();
         for (since, request) in &self.open.0 {
             let is_early = facts.now.since(*since) < facts.timing().retry_interval();

@@ -34,7 +34,9 @@ pub struct Target {
 pub(crate) fn next_step(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusal> {
     use SeedChangeRefusal::{Absent, NoMajority, Unstored};
     match plan(facts, target) {
-        Err(refusal @ (Absent(_) | NoMajority { .. } | Unstored(_))) => Ok(SeedProgress::Waiting(refusal)),
+        Err(rejection @ (Absent(_) | NoMajority { .. } | Unstored(_))) => {
+            Ok(SeedProgress::Waiting(rejection))
+        }
         result => result,
     }
 }

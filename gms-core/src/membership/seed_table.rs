@@ -164,7 +164,7 @@ impl SeedTable {
 
     /// Handles our own request arriving here, which shows that the seed's name is ours.
     pub(crate) fn handle_own_question(&mut self, asked: Asked) {
-        let is_own = self.has_asked(asked) && time_of(asked) >= self.numbered_at;
+        let is_own = self.has_sent_request(asked) && time_of(asked) >= self.numbered_at;
         if is_own && let Some(seed) = self.seeds.get_mut(seat_of(asked)) {
             seed.led_back = Some(time_of(asked));
         }
@@ -174,7 +174,7 @@ impl SeedTable {
     /// Returns whether `info` responds to one of our requests.
     //= docs/protocol.md#wr-9
     pub(crate) fn record(&mut self, now: Timestamp, info: &ClusterInfo) -> bool {
-        let is_response = self.has_asked(info.asked);
+        let is_response = self.has_sent_request(info.asked);
         if info.sender != self.me && is_plausible(info) && (is_response || info.asked == Asked::default()) {
             self.take(now, info);
         }
@@ -200,7 +200,7 @@ impl SeedTable {
         let seed = self.polled_mut().nth(seat_of(info.asked));
         let Some(seed) = seed.filter(is_new) else { return };
         seed.led_elsewhere = Some(asked);
-        seed.answered_at = now;
+        seed.responded_at = now;
         let cluster = info.membership.as_ref().map(|membership| membership.cluster);
         seed.responder = Some(Responder { asked, id: info.sender, cluster });
         seed.heard = heard;
@@ -231,30 +231,30 @@ impl SeedTable {
 
     /// Records a refused connection or a configuration mismatch. Other failures prove nothing.
     pub(crate) fn record_failure(&mut self, now: Timestamp, seat: usize, failure: SendFailure) {
-        let answer = match failure {
+        let response = match failure {
             SendFailure::Refused => SeedAnswer::Refused,
-            SendFailure::Misfit(misfit) => SeedAnswer::Misfit(misfit),
+            SendFailure::Misfit(mismatch) => SeedAnswer::Misfit(mismatch),
             _ => return,
         };
         if let Some(seed) = self.polled_mut().nth(seat).filter(|seed| !seed.is_me()) {
-            seed.answer = answer;
-            seed.answered_at = now;
+            seed.answer = response;
+            seed.responded_at = now;
             seed.heard = None;
             seed.is_rival = false;
         }
     }
 
     /// Notes "port unreachable" for the status. It can be forged, so the last response is kept.
-    pub(crate) fn note_refusal(&mut self, now: Timestamp, to: SocketAddr) {
+    pub(crate) fn note_rejection(&mut self, now: Timestamp, to: SocketAddr) {
         for seed in self.seeds.iter_mut().filter(|seed| seed.addr == Some(to) && !seed.is_me()) {
-            (seed.answer, seed.answered_at) = (SeedAnswer::Refused, now);
+            (seed.answer, seed.responded_at) = (SeedAnswer::Refused, now);
         }
     }
 
     /// Notes a configuration mismatch at this address, for the status only.
-    pub(crate) fn note_misfit(&mut self, now: Timestamp, at: SocketAddr, misfit: Misfit) {
+    pub(crate) fn note_mismatch(&mut self, now: Timestamp, at: SocketAddr, mismatch: Misfit) {
         for seed in self.seeds.iter_mut().filter(|seed| seed.addr == Some(at) && !seed.is_me()) {
-            seed.misfit = Some((now, misfit));
+            seed.mismatch = Some((now, mismatch));
         }
     }
 
@@ -345,13 +345,13 @@ impl SeedTable {
     /// Whether every other seed has a result, even a failure such as "connection refused".
     pub(crate) fn all_responded(&self) -> bool {
         let own = self.own_seat();
-        let answered =
+        let responded =
             |(seat, seed): (usize, &Seed)| Some(seat) == own || seed.answer != SeedAnswer::NoAnswer;
-        self.seeds.iter().enumerate().all(answered)
+        self.seeds.iter().enumerate().all(responded)
     }
 
     /// Each seed and what it last answered.
-    pub(crate) fn answers(&self, now: Timestamp) -> Vec<(SeedName, SeedAnswer)> {
+    pub(crate) fn responses(&self, now: Timestamp) -> Vec<(SeedName, SeedAnswer)> {
         let own = self.own_name();
         let is_me = |seed: &Seed| Some(&seed.name) == own || self.leads_here(seed);
         let answer = |seed: &Seed| match seed {

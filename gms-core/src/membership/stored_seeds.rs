@@ -32,27 +32,27 @@ pub(crate) fn may_adopt(me: &Member, own: &SeedList, newer: &SeedList) -> bool {
 
 /// Whether a joiner with the list `own` adopts the distant list of a working cluster.
 //= docs/protocol.md#st-16
-pub(crate) fn follows(me: &Member, own: &SeedList, answer: &ClusterInfo) -> bool {
-    let list = &answer.seeds;
+pub(crate) fn follows(me: &Member, own: &SeedList, response: &ClusterInfo) -> bool {
+    let list = &response.seeds;
     // Any host can bootstrap alone by mistake. It must not attract the real cluster's members.
     let is_doubtful = own.is_decided() && list.len() == 1;
     me.stores_seeds()
-        && answer.membership.as_ref().is_some_and(|membership| !membership.isolated)
+        && response.membership.as_ref().is_some_and(|membership| !membership.isolated)
         && is_distant(own, list)
         && !is_doubtful
 }
 
 /// Whether a sole seed abandons its new cluster during the startup grace period, because a
-/// discovery request shows that it belongs to the larger list `asked_with`.
+/// discovery request shows that it belongs to the larger list `requested_with`.
 //= docs/protocol.md#st-16
-pub(crate) fn yields(facts: &Facts, own: &SeedList, asked_with: &SeedList) -> bool {
+pub(crate) fn yields(facts: &Facts, own: &SeedList, requested_with: &SeedList) -> bool {
     facts.me.stores_seeds()
         && !own.is_decided()
         && facts.now < facts.startup_grace_ends
         && facts.view.seats() == 1
         && facts.view.is_holder(&facts.me.id)
-        && asked_with.len() > 1
-        && is_distant(own, asked_with)
+        && requested_with.len() > 1
+        && is_distant(own, requested_with)
 }
 
 /// Whether a list from outside is newer than `own`, more than one step away, and means the same
@@ -89,8 +89,8 @@ mod tests {
         assert!(follows(&me, &list(3, 0), &working(list(1, 9))));
         assert!(follows(&me, &list(3, 5), &working(list(5, 9))));
         let free = ClusterInfo { seeds: list(5, 9), ..stranger(0) };
-        for answer in [working(list(1, 9)), working(list(5, 4)), isolated(working(list(5, 9))), free] {
-            assert!(!follows(&me, &list(3, 5), &answer), "{answer:?}");
+        for response in [working(list(1, 9)), working(list(5, 4)), isolated(working(list(5, 9))), free] {
+            assert!(!follows(&me, &list(3, 5), &response), "{response:?}");
         }
     }
 

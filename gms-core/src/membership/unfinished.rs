@@ -25,7 +25,7 @@ pub(crate) struct Symptoms {
     /// When it accepted a change.
     pub(crate) accepted: Option<Timestamp>,
     /// When it granted the oldest removal vote still in force.
-    pub(crate) fenced: Option<Timestamp>,
+    pub(crate) voted_at: Option<Timestamp>,
     /// Whether it is isolated and hears a majority all the same.
     pub(crate) isolated_among_many: bool,
 }
@@ -59,7 +59,7 @@ impl Unfinished {
         let older = |at: Option<Timestamp>, span| at.is_some_and(|at| now.since(at) > span);
         if older(symptoms.accepted, timing.check_timeout) {
             Some(UnfinishedReason::Accepted)
-        } else if older(symptoms.fenced, timeout) {
+        } else if older(symptoms.voted_at, timeout) {
             Some(UnfinishedReason::Fenced)
         } else if older(self.isolated_since, timeout) {
             Some(UnfinishedReason::Isolated)
@@ -85,7 +85,7 @@ impl Unfinished {
     }
 
     fn is_held(&self, symptoms: Symptoms) -> bool {
-        symptoms.fenced.is_some() || symptoms.isolated_among_many || self.isolated_since.is_some()
+        symptoms.voted_at.is_some() || symptoms.isolated_among_many || self.isolated_since.is_some()
     }
 }
 
@@ -94,15 +94,15 @@ mod tests {
     use super::*;
     use crate::testing::timing;
 
-    const NOTHING: Symptoms = Symptoms { accepted: None, fenced: None, isolated_among_many: false };
+    const NOTHING: Symptoms = Symptoms { accepted: None, voted_at: None, isolated_among_many: false };
 
     fn at(millis: u64) -> Timestamp {
         Timestamp::from_millis(millis)
     }
 
-    /// The first heartbeat, from `begin` on, at which a view is due.
-    fn due(unfinished: &mut Unfinished, begin: u64, symptoms: Symptoms) -> Option<(u64, UnfinishedReason)> {
-        let beats = (begin..begin + 20_000).step_by(50);
+    /// The first heartbeat, from `start` on, at which a view is due.
+    fn due(unfinished: &mut Unfinished, start: u64, symptoms: Symptoms) -> Option<(u64, UnfinishedReason)> {
+        let beats = (start..start + 20_000).step_by(50);
         beats.into_iter().find_map(|now| Some((now, unfinished.update(at(now), &timing(), symptoms)?)))
     }
 
@@ -110,10 +110,10 @@ mod tests {
     //= docs/protocol.md#vw-23
     fn unfinished_views_make_another_due() {
         let mut unfinished = Unfinished::default();
-        let fenced = Symptoms { fenced: Some(at(1_000)), ..NOTHING };
+        let voted = Symptoms { voted_at: Some(at(1_000)), ..NOTHING };
         assert_eq!(due(&mut unfinished, 1_000, NOTHING), None);
-        assert_eq!(due(&mut unfinished, 1_000, fenced), Some((2_300, UnfinishedReason::Fenced)));
-        let accepted = Symptoms { accepted: Some(at(1_000)), ..fenced };
+        assert_eq!(due(&mut unfinished, 1_000, voted), Some((2_300, UnfinishedReason::Fenced)));
+        let accepted = Symptoms { accepted: Some(at(1_000)), ..voted };
         assert_eq!(due(&mut unfinished, 1_000, accepted), Some((1_300, UnfinishedReason::Accepted)));
         let isolated = Symptoms { isolated_among_many: true, ..NOTHING };
         let mut unfinished = Unfinished::default();
@@ -127,30 +127,30 @@ mod tests {
         let mut now = 1_000;
         let mut waits = Vec::new();
         for _ in 0..5 {
-            let fenced = Symptoms { fenced: Some(at(now)), ..NOTHING };
-            let (asked, _) = due(&mut unfinished, now, fenced).unwrap();
+            let voted = Symptoms { voted_at: Some(at(now)), ..NOTHING };
+            let (asked, _) = due(&mut unfinished, now, voted).unwrap();
             waits.push(asked - now);
-            unfinished.handle_view_installed(fenced, true);
+            unfinished.handle_view_installed(voted, true);
             now = asked;
         }
         assert_eq!(waits, [1_300, 2_550, 5_050, 10_050, 10_050]);
         unfinished.handle_view_installed(NOTHING, false);
-        let fenced = Symptoms { fenced: Some(at(now)), ..NOTHING };
-        assert_eq!(due(&mut unfinished, now, fenced).unwrap().0 - now, 1_300, "that view changed somebody");
+        let voted = Symptoms { voted_at: Some(at(now)), ..NOTHING };
+        assert_eq!(due(&mut unfinished, now, voted).unwrap().0 - now, 1_300, "that view changed somebody");
     }
 
     #[test]
     fn patience_ends_with_four_t_without_fences() {
         let mut unfinished = Unfinished::default();
         for (quiet, waits) in [(3_900, 2_550), (4_100, 1_300)] {
-            let fenced = Symptoms { fenced: Some(at(1_000)), ..NOTHING };
+            let voted = Symptoms { voted_at: Some(at(1_000)), ..NOTHING };
             unfinished = Unfinished { held_at: at(1_000), ..unfinished };
             unfinished.in_vain = 0;
-            unfinished.handle_view_installed(fenced, true);
+            unfinished.handle_view_installed(voted, true);
             unfinished.update(at(1_000 + quiet), &timing(), NOTHING);
-            let begin = 1_000 + quiet;
-            let fenced = Symptoms { fenced: Some(at(begin)), ..NOTHING };
-            assert_eq!(due(&mut unfinished, begin, fenced).unwrap().0 - begin, waits);
+            let start = 1_000 + quiet;
+            let voted = Symptoms { voted_at: Some(at(start)), ..NOTHING };
+            assert_eq!(due(&mut unfinished, start, voted).unwrap().0 - start, waits);
         }
     }
 }

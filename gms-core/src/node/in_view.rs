@@ -178,10 +178,10 @@ impl InView {
                 self.health.handle_watch_ended(&self.facts, watch, report, out);
             }
             Input::Unreachable { to } => {
-                self.seeds.note_refusal(self.facts.now, canonical(to));
+                self.seeds.note_rejection(self.facts.now, canonical(to));
                 self.health.handle_unreachable(&self.facts, canonical(to), out);
             }
-            Input::Misfit { at, misfit } => self.seeds.note_misfit(self.facts.now, canonical(at), misfit),
+            Input::Misfit { at, misfit } => self.seeds.note_mismatch(self.facts.now, canonical(at), misfit),
             // Requests are retried until they get a response, so a lost one needs no handling.
             Input::FrameFailed { .. } => {}
             Input::CheckAsked { .. } | Input::AddressChanged(_) | Input::Update(_) | Input::Timeout => {
@@ -344,8 +344,8 @@ impl InView {
         self.facts.doubts_coordinator = self.channels.doubts(&self.facts.view.coordinator().id);
         let undone = [
             self.requests.oldest(),
-            self.health.unanswered_since(),
-            self.admission.oldest_unanswered(&self.facts),
+            self.health.awaits_response_since(),
+            self.admission.oldest_pending_request(&self.facts),
         ];
         let undone_since = undone.into_iter().flatten().min();
         self.facts.passed_over = succession::count_passed_over(&self.facts, undone_since);
@@ -361,13 +361,13 @@ impl InView {
         let facts = &self.facts;
         if facts.view.is_holder(&facts.me.id) {
             self.roles.absences.report_owners(facts, out);
-            let waiting = roles::waiting_roles(facts, &self.asked_records(), &self.roles);
+            let waiting = roles::waiting_roles(facts, &self.requested_records(), &self.roles);
             self.roles.recheck(facts, waiting, self.agreement.acceptor.accepted().map(|vote| vote.since));
         }
     }
 
     /// A change with the new records that members have asked for.
-    fn asked_records(&self) -> Change {
+    fn requested_records(&self) -> Change {
         let updated = self.requests.updates().cloned().collect();
         Change { updated, ..Change::empty(&self.facts.view, self.facts.me.id) }
     }
@@ -431,7 +431,7 @@ impl InView {
         let lease = self.quorum_state.lease(now);
         let quorum = quorum_watch::report(&self.facts, |id| self.health.is_suspect(id));
         let seeds =
-            self.facts.view.holders().zip(self.seeds.answers(now)).map(|(voter, (name, answer))| SeedRow {
+            self.facts.view.holders().zip(self.seeds.responses(now)).map(|(voter, (name, answer))| SeedRow {
                 member: voter.map(|m| m.name.clone()),
                 // A seed with another cluster key may be heard here, although it can't hear us.
                 is_reachable: !(quorum.unreachable.contains(&name)

@@ -50,7 +50,7 @@ pub struct Node {
     /// ones.
     pub(crate) members_max: usize,
     /// The snapshot of the last cluster, kept here outside a view. The engine sets it too.
-    pub(crate) memo: Option<Memo>,
+    pub(crate) last_snapshot: Option<Memo>,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
@@ -111,7 +111,7 @@ impl Node {
         Ok(Self {
             config,
             members_max: usize::MAX,
-            memo: None,
+            last_snapshot: None,
             me,
             now,
             rng,
@@ -182,13 +182,13 @@ impl Node {
     }
 
     /// The snapshot of the installed view.
-    pub(crate) fn current_memo(&self) -> Option<Memo> {
+    pub(crate) fn current_snapshot(&self) -> Option<Memo> {
         let Phase::InView(member) = &self.phase else { return None };
-        member.memo(false)
+        member.build_snapshot(false)
     }
 
     /// Whether the member has had a lease, and whether its snapshot has this cluster's schedules.
-    pub(crate) fn memo_stage(&self) -> (bool, bool) {
+    pub(crate) fn snapshot_stage(&self) -> (bool, bool) {
         let Phase::InView(member) = &self.phase else { return (false, false) };
         member.heritage.stage()
     }
@@ -228,7 +228,7 @@ impl Node {
         if let Input::Update(update) = input {
             return self.update(now, update);
         }
-        self.begin(now);
+        self.start_step(now);
         self.is_in_batch &= !matches!(input, Input::Timeout);
         match (input, &mut self.phase) {
             // Role requests pass to the next incarnation, so record them in every phase.
@@ -238,13 +238,14 @@ impl Node {
             (Input::Timeout, Phase::InView(_)) => self.handle_timeout_in_view(),
             (Input::Timeout, Phase::Joining(joining)) => joining.handle_timeout(self.now, &mut self.out),
             (Input::CheckAsked { handle, request }, Phase::InView(member)) => {
-                self.out.answer_check(handle, member.check_answer(&request));
+                self.out.answer_check(handle, member.check_response(&request));
             }
             //= docs/protocol.md#st-11
             (Input::CheckAsked { handle, request }, Phase::Joining(_)) => {
                 let me = self.me.id;
-                let answer = if request.target == me { CheckAnswer::Joining } else { CheckAnswer::Other(me) };
-                self.out.answer_check(handle, answer);
+                let response =
+                    if request.target == me { CheckAnswer::Joining } else { CheckAnswer::Other(me) };
+                self.out.answer_check(handle, response);
             }
             (input, Phase::InView(member)) => member.handle_input(input, &mut self.out),
             (input, Phase::Joining(_)) => self.handle_joining(input),
@@ -263,7 +264,7 @@ impl Node {
             }
             Update::MemoStored(outcome) => {
                 if let (Ok(token), Phase::InView(member)) = (outcome, &mut self.phase) {
-                    member.handle_memo_stored(token);
+                    member.handle_snapshot_stored(token);
                 }
             }
             Update::SeedsStored(outcome) => {
@@ -304,7 +305,7 @@ impl Node {
         self.next
     }
 
-    fn begin(&mut self, now: Timestamp) {
+    fn start_step(&mut self, now: Timestamp) {
         debug_assert!(now >= self.now, "time goes back: {now:?} after {:?}", self.now);
         self.now = now.max(self.now);
         self.out.forget_dropped();
@@ -392,7 +393,7 @@ impl Node {
     fn end(&mut self, state: State) {
         self.me = self.me().clone();
         if let Phase::InView(member) = &self.phase {
-            self.memo = member.memo(true);
+            self.last_snapshot = member.build_snapshot(true);
         }
         self.phase = Phase::Stopped(state, self.past());
     }
@@ -425,7 +426,7 @@ impl Node {
         };
         let mut member = InView::new(self.now, &self.config, joining.joiner, first, self.rng.u64(..));
         member.admission.members_max = self.members_max;
-        member.heritage = InheritedSnapshot::new(self.memo.take());
+        member.heritage = InheritedSnapshot::new(self.last_snapshot.take());
         self.phase = Phase::InView(Box::new(member));
         self.handle_timeout_in_view();
     }
@@ -463,7 +464,7 @@ impl Node {
                     }
                     //= docs/protocol.md#fd-5
                     DatagramBody::HeartbeatRequest { target, request, .. } if target == self.me.id => {
-                        self.answer_as_joiner(from, &datagram.head, request);
+                        self.respond_as_joiner(from, &datagram.head, request);
                     }
                     _ if datagram.head.cluster != ClusterTag::NONE
                         && datagram.head.recipient != self.me.id.short() =>
@@ -478,7 +479,7 @@ impl Node {
                 joining.handle_frame_failed(self.now, token, failure, &mut self.out);
             }
             Input::Misfit { at, misfit } => {
-                joining.joiner.seeds.note_misfit(self.now, canonical(at), misfit);
+                joining.joiner.seeds.note_mismatch(self.now, canonical(at), misfit);
             }
             Input::Command(Command::SeedAddresses(found)) => {
                 joining.handle_seed_addresses(self.now, &found, &mut self.out);
@@ -524,7 +525,7 @@ impl Node {
                 self.out.drop_message(DropCause::OtherRecipient);
             }
             FrameBody::JoinRefused { reason } => {
-                joining.handle_join_refused(self.now, &reason, &mut self.out);
+                joining.handle_join_rejected(self.now, &reason, &mut self.out);
             }
             FrameBody::Admitted { giver, endpoint, .. } => {
                 joining.handle_admitted(self.now, giver, endpoint, &mut self.out);
@@ -551,7 +552,7 @@ impl Node {
     /// Returns the names to query: the seeds in use, plus configured ones if the lists have
     /// diverged.
     #[cfg(feature = "runtime")]
-    pub(crate) fn asked_names(&self) -> Vec<SeedName> {
+    pub(crate) fn polled_names(&self) -> Vec<SeedName> {
         let table = match &self.phase {
             Phase::Joining(joining) => Some(&joining.joiner.seeds),
             Phase::InView(member) => Some(&member.seeds),
@@ -588,7 +589,7 @@ impl Node {
         now: Timestamp,
         target: Target,
     ) -> Option<Result<SeedProgress, SeedChangeRefusal>> {
-        self.begin(now);
+        self.start_step(now);
         let Phase::InView(member) = &mut self.phase else { return None };
         let progress = member.step_seeds(target, &mut self.out);
         self.settle();
@@ -610,8 +611,8 @@ impl Node {
             unreachable: seeds.names().to_vec(),
         };
         let answers = match &self.phase {
-            Phase::Joining(joining) => joining.joiner.seeds.answers(now),
-            Phase::InView(member) => member.seeds.answers(now),
+            Phase::Joining(joining) => joining.joiner.seeds.responses(now),
+            Phase::InView(member) => member.seeds.responses(now),
             Phase::Stopped(..) => Vec::new(),
         };
         let row = |(name, answer)| SeedRow { name, member: None, is_reachable: false, answer };

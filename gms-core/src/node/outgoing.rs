@@ -28,7 +28,7 @@ const OUTPUTS_KEPT: usize = AUTO_RECIPIENTS_VIEW_MAX + 32;
 
 /// Which counter a header's number comes from.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Counter {
+enum HeaderCounter {
     Datagram,
     Stream,
 }
@@ -52,7 +52,9 @@ impl Node {
         while let Some(action) = self.out.pop() {
             let output = match action {
                 Action::Datagram { to, body } => {
-                    let Some((addr, head)) = self.member_header(&to, Counter::Datagram) else { continue };
+                    let Some((addr, head)) = self.member_header(&to, HeaderCounter::Datagram) else {
+                        continue;
+                    };
                     self.send_datagram(addr, Datagram { head, body });
                     continue;
                 }
@@ -71,13 +73,13 @@ impl Node {
                     continue;
                 }
                 Action::Frame { to, body, token } => {
-                    let Some((addr, head)) = self.member_header(&to, Counter::Stream) else { continue };
+                    let Some((addr, head)) = self.member_header(&to, HeaderCounter::Stream) else { continue };
                     let frame = Frame { head, body };
                     self.also_in_datagrams(&frame);
                     self.stream(Destination::Address(addr.check_addr), frame, token)
                 }
                 Action::FrameInDatagram { to, body } => {
-                    let Some((to, head)) = self.member_header(&to, Counter::Stream) else { continue };
+                    let Some((to, head)) = self.member_header(&to, HeaderCounter::Stream) else { continue };
                     Output::SendFrameInDatagram { to, frame: Box::new(Frame { head, body }) }
                 }
                 Action::FrameTo { to, recipient, body, token } => {
@@ -118,16 +120,16 @@ impl Node {
     /// Sends a round of heartbeats. It bypasses the action queue, as the hot path of a large view.
     //= docs/protocol.md#fd-4
     pub(super) fn send_heartbeats(&mut self) {
-        let mut head = self.base_header(ShortId::default());
+        let mut header = self.base_header(ShortId::default());
         let Phase::InView(member) = &mut self.phase else { return };
         let view = std::sync::Arc::clone(&member.facts.view);
         let few = member.recipients().map(<[usize]>::to_vec);
-        let answered = member.heartbeats.take_answered();
-        head.wire = view.wire_version();
+        let responded_to = member.heartbeats.take_responded_to();
+        header.wire = view.wire_version();
         let all = if few.is_none() { 0..view.len() } else { 0..0 };
         for index in few.unwrap_or_default().into_iter().chain(all) {
             let m = view.at(index);
-            if m.member.id == self.me.id || answered.contains(&m.member.id) {
+            if m.member.id == self.me.id || responded_to.contains(&m.member.id) {
                 continue;
             }
             let is_doubted = member.channels.doubts_datagrams(&member.facts, index);
@@ -138,11 +140,11 @@ impl Node {
             {
                 continue;
             }
-            head.recipient = m.member.id.short();
-            head.echo = member.take_ack(index);
-            head.number = member.facts.contacts.at_mut(index).next_number(self.now);
+            header.recipient = m.member.id.short();
+            header.echo = member.take_ack(index);
+            header.number = member.facts.contacts.at_mut(index).next_number(self.now);
             let body = DatagramBody::Heartbeat { answers: Answers::Nothing };
-            let datagram = Datagram { head: head.clone(), body };
+            let datagram = Datagram { head: header.clone(), body };
             let copy = is_doubted.then(|| Box::new(datagram.clone()));
             self.outputs.push_back(Output::Send { to: m.member.endpoint.addr, datagram });
             let (to, deadline) = (m.member.endpoint.check_addr, view.timing().member_timeout);
@@ -153,7 +155,7 @@ impl Node {
 
     /// Responds to a heartbeat request during admission. A joiner has no cluster id, so it uses the
     /// sender's.
-    pub(super) fn answer_as_joiner(&mut self, to: SocketAddr, asked: &Head, request: RequestId) {
+    pub(super) fn respond_as_joiner(&mut self, to: SocketAddr, asked: &Head, request: RequestId) {
         let mut head = self.base_header(asked.sender);
         head.cluster = asked.cluster;
         let body = DatagramBody::Heartbeat { answers: Answers::Request(request) };
@@ -182,9 +184,9 @@ impl Node {
     }
 
     /// The recipient, if it is a member whose streams are in doubt.
-    fn without_streams(&self, head: &Head) -> Option<(MemberId, Endpoint)> {
+    fn without_streams(&self, header: &Head) -> Option<(MemberId, Endpoint)> {
         let Phase::InView(member) = &self.phase else { return None };
-        let to = member.facts.view.by_short(head.recipient)?;
+        let to = member.facts.view.by_short(header.recipient)?;
         member.channels.doubts_streams(&member.facts, &to.id).then_some((to.id, to.endpoint))
     }
 
@@ -254,19 +256,19 @@ impl Node {
     }
 
     /// Returns the endpoint and next header for `to`, or `None` if it is not a member.
-    fn member_header(&mut self, to: &MemberId, counter: Counter) -> Option<(Endpoint, Head)> {
-        let mut head = self.base_header(to.short());
+    fn member_header(&mut self, to: &MemberId, counter: HeaderCounter) -> Option<(Endpoint, Head)> {
+        let mut header = self.base_header(to.short());
         let Phase::InView(member) = &mut self.phase else { return None };
         let index = member.facts.contacts.index_of(to.short())?;
         let endpoint = Some(member.facts.view.at(index)).filter(|m| m.member.id == *to)?.member.endpoint;
-        head.wire = member.facts.view.wire_version();
-        head.echo = member.take_ack(index);
+        header.wire = member.facts.view.wire_version();
+        header.echo = member.take_ack(index);
         let record = member.facts.contacts.at_mut(index);
-        head.number = match counter {
-            Counter::Datagram => record.next_number(self.now),
-            Counter::Stream => record.next_frame_number(),
+        header.number = match counter {
+            HeaderCounter::Datagram => record.next_number(self.now),
+            HeaderCounter::Stream => record.next_frame_number(),
         };
-        Some((endpoint, head))
+        Some((endpoint, header))
     }
 
     /// Builds the header of a frame for an address or connection. It is numbered if it goes to a
@@ -276,19 +278,19 @@ impl Node {
             Phase::InView(member) => member.facts.view.by_short(recipient).map(|m| m.id),
             Phase::Joining(_) | Phase::Stopped(..) => None,
         };
-        let known = member.and_then(|id| self.member_header(&id, Counter::Stream));
-        known.map_or_else(|| self.base_header(recipient), |(_, head)| head)
+        let known = member.and_then(|id| self.member_header(&id, HeaderCounter::Stream));
+        known.map_or_else(|| self.base_header(recipient), |(_, header)| header)
     }
 
     /// Builds a header without a sequence number or ack, as non-members get it.
     fn base_header(&self, recipient: ShortId) -> Head {
-        let mut head = Head { sender: self.me.id.short(), recipient, ..Head::default() };
+        let mut header = Head { sender: self.me.id.short(), recipient, ..Head::default() };
         if let Phase::InView(member) = &self.phase {
-            head.cluster = member.facts.view.cluster().tag();
-            head.view = member.facts.view.id();
-            head.accepted = member.accepted_tag();
-            head.flags = member.flags();
+            header.cluster = member.facts.view.cluster().tag();
+            header.view = member.facts.view.id();
+            header.accepted = member.accepted_tag();
+            header.flags = member.flags();
         }
-        head
+        header
     }
 }

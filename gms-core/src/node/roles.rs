@@ -117,7 +117,7 @@ impl Node {
     pub(crate) fn apply_role_requests(&mut self, now: Timestamp) -> bool {
         let is_due = self.followed.is_outdated;
         if is_due {
-            self.begin(now);
+            self.start_step(now);
             self.settle();
         }
         is_due
@@ -130,17 +130,17 @@ impl Node {
     }
 
     /// Forwards clients' reports that they have stopped working in `turns`.
-    pub(crate) fn tell_stopped(&mut self, now: Timestamp, turns: &[StoppedTurn]) {
-        self.begin(now);
+    pub(crate) fn report_stopped(&mut self, now: Timestamp, turns: &[StoppedTurn]) {
+        self.start_step(now);
         if let Phase::InView(member) = &mut self.phase {
-            member.tell_stopped(turns, &mut self.out);
+            member.report_stopped(turns, &mut self.out);
         }
         self.settle();
     }
 
     /// Asks for a view that is decided after this call. It will have a newer version of this
     /// member's record than the one returned.
-    pub(crate) fn ask_for_fresh_view(&mut self) -> u32 {
+    pub(crate) fn request_fresh_view(&mut self) -> u32 {
         let version = match &self.phase {
             Phase::InView(member) => record_version(member),
             Phase::Joining(_) | Phase::Stopped(..) => self.me().version,
@@ -162,7 +162,7 @@ impl Node {
     /// For how long no view has taken this member's newest record.
     pub(crate) fn record_waited(&self) -> Duration {
         let Phase::InView(member) = &self.phase else { return Duration::ZERO };
-        member.record_asked_at().map_or(Duration::ZERO, |since| self.now.since(since))
+        member.record_requested_at().map_or(Duration::ZERO, |since| self.now.since(since))
     }
 
     /// Returns the cluster's member timeout, or the configured one outside a view.

@@ -124,7 +124,7 @@ pub(super) fn is_heard(facts: &Facts, id: &MemberId, span: Duration) -> bool {
 fn is_missed_here(facts: &Facts, owner: &MemberId) -> bool {
     // Wait slightly longer than a removal for silence does, so that one view both removes a lost
     // host and reassigns its roles.
-    let span = facts.timing().removal_silence() + facts.timing().ask_interval();
+    let span = facts.timing().removal_silence() + facts.timing().request_interval();
     !facts.isolated && !is_heard(facts, owner, span)
 }
 

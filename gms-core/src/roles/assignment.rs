@@ -298,8 +298,8 @@ impl<'a> Assigner<'a> {
     /// Returns the target of the role's planned handover, if that member would still take it.
     //= docs/protocol.md#ro-8
     fn successor(&self, role: &Role, moves: &[Move]) -> Option<MemberId> {
-        let asked = moves.iter().find(|wanted| wanted.role == role.name).map(|wanted| wanted.to);
-        asked.or(role.to).filter(|to| {
+        let requested = moves.iter().find(|wanted| wanted.role == role.name).map(|wanted| wanted.to);
+        requested.or(role.to).filter(|to| {
             self.facts.view.member_after(self.change, to).is_some_and(|m| self.suits(m, &role.name))
         })
     }
@@ -386,9 +386,9 @@ impl<'a> Assigner<'a> {
     /// cluster's snapshots nor for the clocks.
     fn suits(&self, member: &Member, role: &str) -> bool {
         //= docs/protocol.md#sc-8
-        let awaits_memos = self.tracker.restorer.awaits_memos(self.facts)
+        let awaits_snapshots = self.tracker.restorer.awaits_snapshots(self.facts)
             && member.job_index(role).is_some_and(|index| member.is_scheduled_at(index));
-        !awaits_memos
+        !awaits_snapshots
             && self.would_take(member, role)
             && !(member.job_index(role).is_some() && self.awaits_clocks(role))
     }
@@ -402,7 +402,7 @@ impl<'a> Assigner<'a> {
         };
         let mark = self.facts.view.job_state(role).filter(|mark| mark.progress.is_some());
         mark.is_none_or(|mark| mark.schedule.as_deref() != Some(schedule))
-            && self.facts.schedules_begin_ms().is_none()
+            && self.facts.schedules_start_ms().is_none()
     }
 
     fn would_take(&self, member: &Member, role: &str) -> bool {

@@ -47,7 +47,7 @@ struct Reconciler<'a> {
     view: &'a View,
     crontabs: BTreeMap<u32, Crontab<'a>>,
     /// Every requested job, with the crontab lines of its candidates.
-    asked: BTreeMap<&'a str, Vec<Line>>,
+    requested: BTreeMap<&'a str, Vec<Line>>,
     changes: BTreeMap<String, Option<(Class, RoleMark)>>,
 }
 
@@ -64,14 +64,14 @@ pub(super) fn follow(view: &View, change: &Change, changes: Vec<JobChange>, now_
     }
     let overlap_ms = (view.timing().member_timeout * OVERLAP).as_millis().try_into().unwrap_or(u64::MAX);
     crontabs.values_mut().for_each(|it| it.versions.observe(&it.live, now_ms, overlap_ms));
-    let mut asked = BTreeMap::<_, Vec<_>>::new();
+    let mut requested = BTreeMap::<_, Vec<_>>::new();
     for record in &records {
         for role in record.jobs() {
-            asked.entry(role).or_default().extend(lines(record, &requests, role));
+            requested.entry(role).or_default().extend(lines(record, &requests, role));
         }
     }
     let changes = changes.into_iter().map(|it| (it.role, it.state)).collect();
-    let mut next = Reconciler { view, crontabs, asked, changes };
+    let mut next = Reconciler { view, crontabs, requested, changes };
     next.follow_jobs();
     next.write_versions(now_ms);
     next.changes.into_iter().map(|(role, state)| JobChange { role, state }).collect()
@@ -157,7 +157,7 @@ impl Reconciler<'_> {
         // A job that never had an owner gets its first mark when its last candidate crashes.
         let last_line = |role| Some(view.records().find_map(|m| lines(m, view.requests(), role).next())?.1);
         for (role, before) in known.chain(new.iter().map(|role| (role, last_line(role.as_str())))) {
-            let lines = self.asked.get(role.as_str());
+            let lines = self.requested.get(role.as_str());
             let after = lines.map_or(before, |lines| self.newest(lines, before));
             let is_dropped =
                 lines.is_none() && after.is_some_and(|it| self.drops(role, it) || view.is_dropped(role));
@@ -204,7 +204,7 @@ impl Reconciler<'_> {
             let is_in_copy = |(_, line): &Line| {
                 (line.crontab, line.version) == (origin.crontab, copy.version) && files.is_valid(line.file)
             };
-            let count = || self.asked.values().filter(|lines| lines.iter().any(is_in_copy)).count();
+            let count = || self.requested.values().filter(|lines| lines.iter().any(is_in_copy)).count();
             crontab.versions.succeeds(*copy, origin.version)
                 && files.is_valid(origin.file)
                 // A host that is starting or stopping requests only some of its jobs.
@@ -218,10 +218,10 @@ impl Reconciler<'_> {
     //= docs/protocol.md#sc-20
     fn write_versions(&mut self, now_ms: u64) {
         for Crontab { role, versions, .. } in std::mem::take(&mut self.crontabs).into_values() {
-            let (state, is_asked) = (self.state(role), self.asked.contains_key(role));
-            let was_asked = self.view.records_having(Having::Roles).any(|m| m.job_index(role).is_some());
-            let is_kept = is_asked || was_asked;
-            let class = if is_asked { Class::Job } else { Class::Orphan };
+            let (state, is_requested) = (self.state(role), self.requested.contains_key(role));
+            let was_requested = self.view.records_having(Having::Roles).any(|m| m.job_index(role).is_some());
+            let is_kept = is_requested || was_requested;
+            let class = if is_requested { Class::Job } else { Class::Orphan };
             let is_written = state.is_some_and(|(old, mark)| {
                 old == Class::Schedule || old == class && mark.versions.as_deref() == Some(&versions)
             });

@@ -63,7 +63,7 @@ struct Site<'a> {
 
 /// A host's name, and a member that runs there.
 #[derive(Clone, Copy)]
-struct Host<'a> {
+struct NamedHost<'a> {
     name: &'a str,
     member: Option<&'a Member>,
 }
@@ -95,7 +95,7 @@ impl<'a> Failover<'a> {
         let view = self.view()?;
         let first = self.fit(view, role).next().or_else(|| owner(view, role))?;
         let is_needed = |name: &&str| {
-            let host = Host::named(view, name);
+            let host = NamedHost::named(view, name);
             self.fit(view, role).all(|site| host.carries(site))
         };
         [first.member.name.as_str(), first.host].into_iter().find(is_needed)
@@ -109,7 +109,7 @@ impl<'a> Failover<'a> {
         };
         let seat = SeedName::parse(name).ok().and_then(|seed| view.seeds().seat(&seed));
         let holder = seat.and_then(|seat| view.holders().nth(seat)?);
-        let host = Host::named(view, holder.map_or(name, |it| &it.name));
+        let host = NamedHost::named(view, holder.map_or(name, |it| &it.name));
         let jobs = view.job_names();
         // A member may run on its clients' host under another name, so count its vote as lost too.
         let mut serving = BTreeSet::new();
@@ -188,7 +188,7 @@ impl<'a> Failover<'a> {
     }
 }
 
-impl<'a> Host<'a> {
+impl<'a> NamedHost<'a> {
     fn named(view: &'a View, name: &'a str) -> Self {
         Self { name, member: view.records().find(|member| member.name == name) }
     }

@@ -49,7 +49,7 @@ pub(crate) fn job_rows(
     let (view, mut jobs) = (&facts.view, update_jobs(facts, change, moves));
     let mut terms = view.terms();
     if let Some((restored, inherited)) =
-        restorer.restored(facts, next_token(view), facts.schedules_begin_ms())
+        restorer.restored(facts, next_token(view), facts.schedules_start_ms())
     {
         // The sort is stable, so an inherited crontab takes the place of a new one.
         jobs.splice(..0, restorer.crontabs());
@@ -152,9 +152,9 @@ impl NextJobs<'_> {
         let is_wanted = self.records.iter().any(is_job);
         let is_orphaned = !is_wanted && inputs.quitters.iter().any(is_lost);
         let named = inputs.change.and_then(|change| change.owner);
-        let begins = self.records.iter().any(|m| named == Some(Owner::Member(m.id)) && is_job(m));
+        let starts = self.records.iter().any(|m| named == Some(Owner::Member(m.id)) && is_job(m));
         let new = || RoleMark { since_ms: clock_ms(self.facts), ..RoleMark::default() };
-        let mut mark = view.role_mark(role).or_else(|| (begins || is_orphaned).then(new))?;
+        let mut mark = view.role_mark(role).or_else(|| (starts || is_orphaned).then(new))?;
         mark.progress = mark.progress.map(|old| self.take_late_result(old, role, inputs).unwrap_or(old));
         if let Some(owner) = view.owner_record(role).filter(is_job) {
             // The result comes first, so the next owner never sees a finished run as running.
@@ -176,7 +176,7 @@ impl NextJobs<'_> {
                 may_spread && change.to.is_some() && self.moves.iter().all(|it| it.role != role);
         }
         mark.progress.iter_mut().for_each(|progress| self.apply_commands(progress, role, inputs));
-        if begins {
+        if starts {
             self.start_turn(&mut mark, role);
         }
         let forgets = inputs.updates.values().any(|update| update.forgets_standbys);
@@ -214,7 +214,7 @@ impl NextJobs<'_> {
                 && progress.has_orders
             {
                 let mut now_ms = clock_ms(self.facts);
-                if order == AnyOrder::Resume && self.facts.schedules_begin_ms().is_none() {
+                if order == AnyOrder::Resume && self.facts.schedules_start_ms().is_none() {
                     // The clock may be what is wrong, and going back would repeat runs.
                     now_ms = now_ms.max(progress.through_ms()).max(progress.from_ms);
                 }
@@ -271,12 +271,12 @@ impl NextJobs<'_> {
         if schedule == mark.schedule {
             return;
         }
-        let begins_ms = self.facts.schedules_begin_ms().unwrap_or(mark.since_ms);
-        let mut progress = Progress { from_ms: begins_ms, ..Progress::default() };
+        let starts_ms = self.facts.schedules_start_ms().unwrap_or(mark.since_ms);
+        let mut progress = Progress { from_ms: starts_ms, ..Progress::default() };
         if let Some(old) = mark.progress {
             progress = old;
             progress.change_schedule(mark.since_ms);
-            planted!(ChangesDropDueSlots => (progress.from_ms, progress.next_ms) = (begins_ms.max(old.through_ms()), None));
+            planted!(ChangesDropDueSlots => (progress.from_ms, progress.next_ms) = (starts_ms.max(old.through_ms()), None));
         }
         mark.progress = schedule.as_ref().map(|_| progress.renewed(self.token()));
         mark.schedule = schedule;

@@ -18,8 +18,8 @@ impl Move {
     /// Whether the move is still possible, and `view` has not yet asked the owner to hand over.
     //= docs/protocol.md#ro-8
     pub(crate) fn is_open(&self, view: &View) -> bool {
-        let is_asked = view.role(&self.role).is_some_and(|role| role.to == Some(self.to));
-        !is_asked && can_move(view, &self.role, &self.to) == Ok(self.turn)
+        let is_requested = view.role(&self.role).is_some_and(|role| role.to == Some(self.to));
+        !is_requested && can_move(view, &self.role, &self.to) == Ok(self.turn)
     }
 }
 

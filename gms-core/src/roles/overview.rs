@@ -115,9 +115,9 @@ impl View {
     /// Returns whether `role` is a job: a member asks for it other than as a lock, or the cluster
     /// remembers it.
     pub fn is_job(&self, role: &str) -> bool {
-        let asks =
+        let is_requesting =
             |record: &Member| record.cover(role).is_some_and(|(index, _)| !record.kind_at(index).is_lock);
-        self.records_having(Having::Roles).any(asks) || self.job_state(role).is_some()
+        self.records_having(Having::Roles).any(is_requesting) || self.job_state(role).is_some()
     }
 
     /// Returns the name of the group, if `role` is a shard.

@@ -177,8 +177,8 @@ impl View {
     ///
     /// A member lists up to eight of its clients. The owner lists the one that has the role first.
     pub fn candidacies(&self, role: &str) -> Vec<(&Member, Candidacy)> {
-        let asking = self.records().filter_map(|m| Some((m, m.cover(role)?.0)));
-        asking
+        let requesting = self.records().filter_map(|m| Some((m, m.cover(role)?.0)));
+        requesting
             .flat_map(|(m, index)| {
                 self.requests()
                     .of(&m.id)

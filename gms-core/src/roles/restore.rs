@@ -34,16 +34,16 @@ const DURABLE_WAIT: u32 = 60;
 pub(crate) struct Restorer {
     /// When this member first saw that the cluster is restoring.
     since: Option<Timestamp>,
-    memos: BTreeMap<MemberId, Option<Schedules>>,
+    snapshots: BTreeMap<MemberId, Option<Schedules>>,
     has_requested: bool,
     /// The time from which a new schedule would have run, read right after the grace period.
-    after_rest_ms: Option<u64>,
+    after_grace_ms: Option<u64>,
 }
 
 impl Restorer {
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
         self.since = facts.view.is_restoring_schedules().then(|| self.since.unwrap_or(facts.now));
-        self.memos.retain(|id, _| self.since.is_some() && facts.view.contains(id));
+        self.snapshots.retain(|id, _| self.since.is_some() && facts.view.contains(id));
     }
 
     pub(crate) const fn is_restoring(&self) -> bool {
@@ -52,7 +52,7 @@ impl Restorer {
 
     /// Whether scheduled jobs must still wait for owners. The first owner would make the snapshot
     /// of a late voter obsolete.
-    pub(super) fn awaits_memos(&self, facts: &Facts) -> bool {
+    pub(super) fn awaits_snapshots(&self, facts: &Facts) -> bool {
         let view = &facts.view;
         let is_new =
             facts.now < facts.startup_grace_ends && view.has(Feature::Memos) && !view.has_own_schedules();
@@ -62,10 +62,10 @@ impl Restorer {
     /// Requests the missing snapshots. `own` is this member's.
     pub(crate) fn fetch(&mut self, facts: &Facts, own: Option<&Memo>, out: &mut Outbox) {
         if self.is_restoring() && facts.view.is_holder(&facts.me.id) {
-            if facts.now >= facts.startup_grace_ends && self.after_rest_ms.is_none() {
-                self.after_rest_ms = facts.schedules_begin_ms();
+            if facts.now >= facts.startup_grace_ends && self.after_grace_ms.is_none() {
+                self.after_grace_ms = facts.schedules_start_ms();
             }
-            self.memos.entry(facts.me.id).or_insert_with(|| own?.schedules.clone());
+            self.snapshots.entry(facts.me.id).or_insert_with(|| own?.schedules.clone());
             let is_repeated = std::mem::replace(&mut self.has_requested, true);
             for member in self.missing(&facts.view) {
                 if is_repeated {
@@ -76,9 +76,9 @@ impl Restorer {
         }
     }
 
-    pub(crate) fn handle_memo(&mut self, facts: &Facts, from: MemberId, bytes: &[u8]) {
+    pub(crate) fn handle_snapshot(&mut self, facts: &Facts, from: MemberId, bytes: &[u8]) {
         if self.is_restoring() && self.missing(&facts.view).any(|member| member.id == from) {
-            self.memos.insert(from, Memo::decode(bytes).and_then(|memo| memo.schedules));
+            self.snapshots.insert(from, Memo::decode(bytes).and_then(|snapshot| snapshot.schedules));
         }
     }
 
@@ -88,7 +88,7 @@ impl Restorer {
         let token = |m: &Member| Summary::of(m).filter(|it| it.has_schedules).map(|it| it.token);
         let witness = view.records().max_by_key(|m| token(m)).filter(|m| !view.is_holder(&m.id));
         let sources = view.office().filter(|m| Summary::of(m).is_some()).chain(witness);
-        sources.filter(|m| !self.memos.contains_key(&m.id))
+        sources.filter(|m| !self.snapshots.contains_key(&m.id))
     }
 
     /// Returns `true` if the schedules continue, `false` if they restart, and `None` while it is
@@ -100,8 +100,8 @@ impl Restorer {
         // without waiting for them.
         let is_durable = newest.is_some_and(|newest| newest.is_durable);
         let is_intact = |holder: &&Member| {
-            let memo = self.memos.get(&holder.id).and_then(Option::as_ref);
-            memo.is_some_and(|memo| memo.is_intact(holder, view, is_durable))
+            let snapshot = self.snapshots.get(&holder.id).and_then(Option::as_ref);
+            snapshot.is_some_and(|snapshot| snapshot.is_intact(holder, view, is_durable))
         };
         let intact = view.office().filter(is_intact).count();
         planted!(OneMemoIsEnough => if intact > 0 { return Some(true) });
@@ -146,14 +146,14 @@ impl Restorer {
             u64::try_from(facts.now.since(facts.startup_grace_ends).as_millis()).unwrap_or(u64::MAX);
         // Use both estimates. Counting back relies on this clock's rate, and the stored reading is
         // wrong if a clock was corrected since.
-        self.after_rest_ms
+        self.after_grace_ms
             .map_or(from_ms, |read_ms| read_ms.clamp(from_ms.saturating_sub(waited_ms), from_ms))
     }
 
     /// Returns the crontab versions in the newest snapshot.
     pub(super) fn crontabs(&self) -> impl Iterator<Item = JobChange> {
-        let newest = self.memos.values().flatten().max_by_key(|memo| memo.rank());
-        newest.into_iter().flat_map(|memo| &memo.rows).filter_map(|row| JobChange::read_crontab(row))
+        let newest = self.snapshots.values().flatten().max_by_key(|snapshot| snapshot.rank());
+        newest.into_iter().flat_map(|snapshot| &snapshot.rows).filter_map(|row| JobChange::read_crontab(row))
     }
 
     /// Returns the schedules and their durability setting for the view with this token, once the
@@ -165,9 +165,9 @@ impl Restorer {
         from_ms: Option<u64>,
     ) -> Option<(Vec<JobChange>, Terms)> {
         self.since?;
-        let mut memos: Vec<&Schedules> = self.memos.values().flatten().collect();
-        memos.sort_by_key(|memo| std::cmp::Reverse(memo.rank()));
-        let gap_until = if self.is_intact(facts, memos.first().copied())? {
+        let mut snapshots: Vec<&Schedules> = self.snapshots.values().flatten().collect();
+        snapshots.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.rank()));
+        let gap_until = if self.is_intact(facts, snapshots.first().copied())? {
             None
         } else {
             Some(self.gap_end_ms(facts, from_ms?))
@@ -176,10 +176,12 @@ impl Restorer {
         // may have run jobs, unless a majority of the snapshots is trusted. The snapshot of a voter
         // that was down meanwhile is then just as stale.
         //= docs/protocol.md#sc-9
-        let trusted = memos.iter().filter(|memo| memo.is_from_seat() && !memo.is_distrusted()).count();
-        let is_stale = memos.iter().any(|memo| memo.is_distrusted() && !memos[0].succeeds(memo))
-            && !quorum::is_majority(trusted, facts.view.seats());
-        let jobs = merge(&memos).into_iter().map(|(role, mut mark)| {
+        let trusted =
+            snapshots.iter().filter(|snapshot| snapshot.is_from_seat() && !snapshot.is_distrusted()).count();
+        let is_stale =
+            snapshots.iter().any(|snapshot| snapshot.is_distrusted() && !snapshots[0].succeeds(snapshot))
+                && !quorum::is_majority(trusted, facts.view.seats());
+        let jobs = merge(&snapshots).into_iter().map(|(role, mut mark)| {
             if is_stale {
                 let progress = mark.progress.map(Progress::history);
                 mark = RoleMark {
@@ -202,8 +204,8 @@ impl Restorer {
             }
             JobChange { role: role.to_owned(), state: Some((Class::Schedule, mark)) }
         });
-        let is_durable = memos.first().is_some_and(|newest| newest.is_durable);
-        let since = if memos.iter().any(|memo| memo.was_durable) { token } else { Token::NONE };
+        let is_durable = snapshots.first().is_some_and(|newest| newest.is_durable);
+        let since = if snapshots.iter().any(|snapshot| snapshot.was_durable) { token } else { Token::NONE };
         Some((jobs.filter(JobChange::fits).take(SCHEDULES_MAX).collect(), Terms { is_durable, since }))
     }
 }
@@ -212,10 +214,11 @@ impl Restorer {
 ///
 /// The newest need not be the furthest. A cluster that ran nothing can leave the largest token, if
 /// it was bootstrapped with a clock that was ahead.
-fn merge<'a>(memos: &[&'a Schedules]) -> BTreeMap<&'a str, RoleMark> {
-    let jobs = |memo: &&'a Schedules| memo.rows.iter().filter_map(|row| JobChange::read_schedule(row));
-    let mut marks: BTreeMap<_, _> = memos.iter().take(1).flat_map(jobs).collect();
-    for (role, other) in memos.iter().skip(1).flat_map(jobs) {
+fn merge<'a>(snapshots: &[&'a Schedules]) -> BTreeMap<&'a str, RoleMark> {
+    let jobs =
+        |snapshot: &&'a Schedules| snapshot.rows.iter().filter_map(|row| JobChange::read_schedule(row));
+    let mut marks: BTreeMap<_, _> = snapshots.iter().take(1).flat_map(jobs).collect();
+    for (role, other) in snapshots.iter().skip(1).flat_map(jobs) {
         let known = marks.get_mut(role).and_then(|mark| mark.progress.as_mut());
         if let Some((known, other)) =
             known.zip(other.progress).filter(|(known, other)| other.reach() > known.reach())

@@ -28,7 +28,7 @@ const HANDOVER_MS: u64 = 750;
 
 /// A member, and a hash of the host of one of its candidates. Client programs on several hosts may
 /// take jobs through one member.
-type Host = (MemberId, u32);
+type HostKey = (MemberId, u32);
 
 /// How many scheduled candidates each member has, and since when. A host that keeps restarting
 /// would cut runs short.
@@ -76,7 +76,8 @@ impl Spread<'_> {
         let mut moves = Vec::new();
         let applies = jobs.len() > 1 && self.facts.view.has(Feature::Crontabs);
         let Some(now_ms) = applies.then(|| self.facts.cluster_time_ms()).flatten() else { return moves };
-        let (mut loads, mut leaving) = (BTreeMap::<Host, usize>::new(), BTreeMap::<MemberId, usize>::new());
+        let (mut loads, mut leaving) =
+            (BTreeMap::<HostKey, usize>::new(), BTreeMap::<MemberId, usize>::new());
         for job in jobs {
             let next =
                 job.to.and_then(|to| self.successor(job, self.record(to)?)).or_else(|| self.holder(job));
@@ -87,7 +88,7 @@ impl Spread<'_> {
             let may_move = leaving[&job.owner] < MOVES_MAX
                 && self.facts.view.job_state(job.role).is_some_and(|mark| self.may_move(mark, now_ms));
             let Some((from, own)) = may_move.then(|| self.holder(job)).flatten() else { continue };
-            let load = |host: &Host| loads.get(host).copied().unwrap_or(0);
+            let load = |host: &HostKey| loads.get(host).copied().unwrap_or(0);
             let takers = self.records.iter().filter_map(|record| {
                 let (host, candidacy) = self.successor(job, record)?;
                 (load(&host) + 1 < load(&from) && is_as_good(candidacy, own) && may_take(record, job.role))
@@ -126,17 +127,17 @@ impl Spread<'_> {
         self.records.iter().copied().find(|record| record.id == id)
     }
 
-    fn holder(&self, job: &Held<'_>) -> Option<(Host, &Candidacy)> {
+    fn holder(&self, job: &Held<'_>) -> Option<(HostKey, &Candidacy)> {
         self.candidate(job, self.record(job.owner)?, 0)
     }
 
     /// Returns the candidate that gets the job if it moves to this member. At the owner that is the
     /// second client, because the first goes to the end of the queue.
-    fn successor(&self, job: &Held<'_>, record: &Member) -> Option<(Host, &Candidacy)> {
+    fn successor(&self, job: &Held<'_>, record: &Member) -> Option<(HostKey, &Candidacy)> {
         self.candidate(job, record, usize::from(record.id == job.owner))
     }
 
-    fn candidate(&self, job: &Held<'_>, record: &Member, nth: usize) -> Option<(Host, &Candidacy)> {
+    fn candidate(&self, job: &Held<'_>, record: &Member, nth: usize) -> Option<(HostKey, &Candidacy)> {
         let candidacy = self.requests.of(&record.id).candidates(record.job_index(job.role)?).get(nth)?;
         let host = candidacy
             .report

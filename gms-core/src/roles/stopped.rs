@@ -50,8 +50,8 @@ fn proof(view: &View, crashed: &Crashed, role: &str) -> Result<(), NoProof> {
     }
     // Evidence can outlive a view. Ignore reporters that have left, because they may have been old
     // builds.
-    let mut accusations = crashed.evidence.accusations.iter().filter(|a| view.contains(&a.by));
-    if accusations.any(|a| a.reason == Reason::Disconnected) { Ok(()) } else { Err(NoProof::Unreported) }
+    let mut reports = crashed.evidence.accusations.iter().filter(|a| view.contains(&a.by));
+    if reports.any(|a| a.reason == Reason::Disconnected) { Ok(()) } else { Err(NoProof::Unreported) }
 }
 
 /// Whether `member` has `role` for a client, which may outlive it.

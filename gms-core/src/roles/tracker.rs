@@ -146,7 +146,7 @@ impl RoleTracker {
             && self.is_settled(facts, ViewId::NONE.next())
             && facts.view.each_role().all(|role| is_calm(facts, role));
         // A recheck that was planned for a scheduled run may be a whole member timeout away.
-        let latest = facts.now + facts.timing().ask_interval();
+        let latest = facts.now + facts.timing().request_interval();
         let planned = self.recheck_at.filter(|at| *at > facts.now);
         let soon = (!is_calm).then(|| planned.map_or(latest, |at| at.min(latest)));
         self.recheck_at = soon.into_iter().chain(next_slot_due(facts)).min();
@@ -249,6 +249,6 @@ mod tests {
         let now = test.facts.now;
         test.tracker.recheck_at = Some(now + test.facts.timing().member_timeout);
         test.tracker.recheck(&test.facts, Vec::new(), Some(now));
-        assert_eq!(test.tracker.poll_timeout(), Some(now + test.facts.timing().ask_interval()));
+        assert_eq!(test.tracker.poll_timeout(), Some(now + test.facts.timing().request_interval()));
     }
 }

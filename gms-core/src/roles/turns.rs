@@ -41,7 +41,7 @@ struct HeldTurn {
     /// When it ended. The application may still be at work.
     ended: Option<Timestamp>,
     /// Whether the application was asked to hand over.
-    is_asked: bool,
+    is_requested: bool,
 }
 
 /// One role that the application wants, or wanted once.
@@ -66,7 +66,7 @@ pub struct Turns {
     /// The groups that it wants a share of.
     groups: BTreeMap<String, Group>,
     /// The single roles and the groups that it asks for now.
-    asked: BTreeMap<String, RequestOptions>,
+    requested: BTreeMap<String, RequestOptions>,
     /// Claimed roles whose turn started, ended or should be handed over, until `Clients` polls
     /// them.
     changed: BTreeSet<String>,
@@ -144,13 +144,13 @@ impl Turns {
     /// Requests a role.
     pub(crate) fn take(&mut self, role: &str) {
         self.roles.entry(role.to_owned()).or_default().is_wanted = true;
-        self.asked.entry(role.to_owned()).or_default();
+        self.requested.entry(role.to_owned()).or_default();
     }
 
     /// Sets the options of a requested role or group.
-    pub(crate) fn set_options(&mut self, name: &str, asked_as: RequestOptions) {
-        if let Some(asked) = self.asked.get_mut(name) {
-            *asked = asked_as;
+    pub(crate) fn set_options(&mut self, name: &str, requested_as: RequestOptions) {
+        if let Some(requested) = self.requested.get_mut(name) {
+            *requested = requested_as;
         }
     }
 
@@ -172,7 +172,7 @@ impl Turns {
     /// Requests a share of a group of shards.
     pub(crate) fn take_shards(&mut self, group: &str, count: u16) {
         self.groups.insert(group.to_owned(), Group { count, is_closed: false });
-        self.asked.entry(group.to_owned()).or_default();
+        self.requested.entry(group.to_owned()).or_default();
         for (role, wanted) in self.roles.range_mut(shard_names(group)) {
             wanted.is_wanted |= shard_of(role).is_some_and(|(of, shard)| of == group && shard < count);
         }
@@ -199,7 +199,7 @@ impl Turns {
             }
         }
         self.groups.remove(name);
-        self.asked.remove(name);
+        self.requested.remove(name);
     }
 
     /// Gives a turn up, once the application has stopped working in it.
@@ -211,10 +211,15 @@ impl Turns {
         if turn.ended.is_none() && !self.kind(role).is_lock {
             events.push(Event::RoleLost { role: role.to_owned(), token });
         }
-        if let Some(asked_as) = self.asked.get(role).filter(|asked_as| !asked_as.kind.is_lock) {
+        if let Some(requested_as) = self.requested.get(role).filter(|requested_as| !requested_as.kind.is_lock)
+        {
             // If the view still names a turn that has ended, the lease ran out.
             let lapsed = turn.ended.map(|_| Cause::Unreachable);
-            self.blame(role, token, lapsed.or_else(|| asked_as.options.candidate.candidacy.report.cause()));
+            self.blame(
+                role,
+                token,
+                lapsed.or_else(|| requested_as.options.candidate.candidacy.report.cause()),
+            );
         }
     }
 
@@ -226,16 +231,17 @@ impl Turns {
         let taken = facts.as_ref().map(TurnFacts::taken).unwrap_or_default();
         let safe = facts.map_or(Token::NONE, |facts| facts.view.safe_revision());
         for (role, wanted) in &mut self.roles {
-            let kind = || kind_of(&self.asked, wish_name(&self.groups, role));
+            let kind = || kind_of(&self.requested, wish_name(&self.groups, role));
             let before = events.len();
             wanted.follow(
                 now,
-                (role, kind, self.asked.get(role)),
+                (role, kind, self.requested.get(role)),
                 if taken.contains(role.as_str()) { None } else { facts },
                 safe,
                 events,
             );
-            let is_claimed = || self.asked.get(wish_name(&self.groups, role)).is_some_and(|it| it.is_claimed);
+            let is_claimed =
+                || self.requested.get(wish_name(&self.groups, role)).is_some_and(|it| it.is_claimed);
             if events.len() > before && (kind() != Kind::default() || is_claimed()) {
                 self.changed.insert(role.clone());
                 if kind().is_lock {
@@ -280,12 +286,12 @@ impl Turns {
 
     /// How many single roles and groups are asked for.
     pub(crate) fn names(&self) -> usize {
-        self.asked.len()
+        self.requested.len()
     }
 
     /// Whether a role or group has its name or a shard in common with one that is asked for.
     pub(crate) fn overlaps(&self, wish: (&str, Option<u16>)) -> bool {
-        overlaps(&self.asked, |_| None, wish) || overlaps(&self.groups, |group| Some(group.count), wish)
+        overlaps(&self.requested, |_| None, wish) || overlaps(&self.groups, |group| Some(group.count), wish)
     }
 
     /// The name under which `role` is asked for: its own, or that of its group.
@@ -294,13 +300,13 @@ impl Turns {
     }
 
     fn kind(&self, name: &str) -> Kind {
-        kind_of(&self.asked, name)
+        kind_of(&self.requested, name)
     }
 
     /// Returns the turn in `role` that is not given up, even if it has ended, and whether a
     /// handover is requested.
     pub(crate) fn held(&self, role: &str) -> Option<(Token, bool)> {
-        self.roles.get(role)?.turn.map(|turn| (turn.token, turn.is_asked))
+        self.roles.get(role)?.turn.map(|turn| (turn.token, turn.is_requested))
     }
 
     /// Returns the active turn in `role`.
@@ -332,8 +338,8 @@ impl Turns {
 
     /// Stores a health report of the member's own application.
     pub(crate) fn report(&mut self, role: &str, report: Report) {
-        if let Some(asked_as) = self.asked.get_mut(role) {
-            asked_as.options.candidate.set_report(report);
+        if let Some(requested_as) = self.requested.get_mut(role) {
+            requested_as.options.candidate.set_report(report);
         }
     }
 
@@ -422,7 +428,7 @@ impl Turns {
 
     /// When the application's candidates begin to preempt.
     pub(crate) fn preemptions(&self) -> impl Iterator<Item = Timestamp> {
-        self.asked.values().filter_map(|asked_as| asked_as.options.candidate.preempts_at())
+        self.requested.values().filter_map(|requested_as| requested_as.options.candidate.preempts_at())
     }
 
     fn update(&mut self, role: &str) -> &mut JobUpdate {
@@ -434,11 +440,11 @@ impl Turns {
     fn follow_reports(&mut self, now: Timestamp, facts: Option<TurnFacts<'_>>) {
         let me = facts.and_then(|facts| facts.view.member(&facts.me));
         let is_able = facts.is_some_and(|facts| facts.lease.is_some()) && me.is_some_and(|me| !me.drains);
-        for (role, asked_as) in
-            self.asked.iter_mut().filter(|(_, t)| t.options.candidate.preempt_after.is_some())
+        for (role, requested_as) in
+            self.requested.iter_mut().filter(|(_, t)| t.options.candidate.preempt_after.is_some())
         {
             let waits = self.roles.get(role).is_some_and(|wanted| wanted.turn.is_none());
-            asked_as.options.candidate.count_standby(now, is_able && waits);
+            requested_as.options.candidate.count_standby(now, is_able && waits);
         }
         let Some((TurnFacts { view, .. }, me)) = facts.zip(me) else {
             // The last incarnation's record may have reached a view, and a command must not apply
@@ -452,7 +458,7 @@ impl Turns {
             let sent = view.requests().of(&me.id).updates.get(role).and_then(|sent| sent.order);
             update.order.take_if(|order| Some(*order) == sent);
             update.ended.take_if(|(ended, _)| Some(*ended) != turn);
-            update.is_orphaned &= !self.asked.contains_key(role) && me.job_index(role).is_some();
+            update.is_orphaned &= !self.requested.contains_key(role) && me.job_index(role).is_some();
             update.forget = update.forget && view.can_forget(role);
             update.forgets_standbys = update.forgets_standbys && view.has_lost_standbys(role);
             *update != JobUpdate::default()
@@ -473,8 +479,8 @@ fn wish_name<'a>(groups: &BTreeMap<String, Group>, role: &'a str) -> &'a str {
     shard.map_or(role, |(group, _)| group)
 }
 
-fn kind_of(asked: &BTreeMap<String, RequestOptions>, name: &str) -> Kind {
-    asked.get(name).map(|asked_as| asked_as.kind).unwrap_or_default()
+fn kind_of(requested: &BTreeMap<String, RequestOptions>, name: &str) -> Kind {
+    requested.get(name).map(|requested_as| requested_as.kind).unwrap_or_default()
 }
 
 impl Wanted {
@@ -483,7 +489,7 @@ impl Wanted {
     fn follow(
         &mut self,
         now: Timestamp,
-        (role, kind, asked_as): (&str, impl Fn() -> Kind, Option<&RequestOptions>),
+        (role, kind, requested_as): (&str, impl Fn() -> Kind, Option<&RequestOptions>),
         facts: Option<TurnFacts<'_>>,
         safe: Token,
         events: &mut Vec<Event>,
@@ -501,8 +507,8 @@ impl Wanted {
             events.push(Event::RoleLost { role: role.to_owned(), token: turn.token });
         }
         let Some((facts, (token, lease))) = facts.zip(owned) else { return };
-        let is_scheduled =
-            asked_as.is_some_and(|it| it.candidacies().iter().any(|candidacy| candidacy.schedule.is_some()));
+        let is_scheduled = requested_as
+            .is_some_and(|it| it.candidacies().iter().any(|candidacy| candidacy.schedule.is_some()));
         let progress = if is_scheduled { facts.view.progress(role, token) } else { None };
         //= docs/protocol.md#sc-9
         let unsafe_progress = progress.filter(|progress| progress.revision > safe);
@@ -512,23 +518,24 @@ impl Wanted {
         if self.may_start(token) && unsafe_progress.is_none() {
             // The proposer may have judged by an older report or schedule.
             let schedule = facts.view.job_state(role).and_then(|mark| mark.schedule.as_deref());
-            let is_eligible = asked_as.is_none_or(|asked_as| asked_as.is_eligible(schedule));
+            let is_eligible = requested_as.is_none_or(|requested_as| requested_as.is_eligible(schedule));
             if !is_eligible || facts.is_withdrawn(role, token) || !facts.is_marked(role, kind()) {
                 self.done = self.done.max(token);
                 return;
             }
-            self.turn = Some(HeldTurn { me: facts.me, token, lease, ended: None, is_asked: false });
+            self.turn = Some(HeldTurn { me: facts.me, token, lease, ended: None, is_requested: false });
             events.push(Event::RoleAcquired { role: role.to_owned(), token });
         }
-        let is_unfit = asked_as.is_some_and(|asked_as| asked_as.candidacies()[0].report.unfit.is_some());
+        let is_unfit =
+            requested_as.is_some_and(|requested_as| requested_as.candidacies()[0].report.unfit.is_some());
         // An owner that hands over before it has seen its run would waste an attempt.
         let awaits_run = unsafe_progress.and_then(|it| it.running).is_some_and(|run| run.turn == token);
         //= docs/protocol.md#ro-8
-        if let Some(turn) = self.turn.as_mut().filter(|turn| turn.ended.is_none() && !turn.is_asked)
+        if let Some(turn) = self.turn.as_mut().filter(|turn| turn.ended.is_none() && !turn.is_requested)
             && !awaits_run
             && (is_unfit || facts.is_wanted_elsewhere(role))
         {
-            turn.is_asked = true;
+            turn.is_requested = true;
             events.push(Event::HandoverAsked { role: role.to_owned(), token });
         }
     }

@@ -336,7 +336,7 @@ impl Builder {
         let mut setup = self.complete_setup()?;
         let state_dir = self.in_state_dir(StateDir::open)?;
         setup.stored_seeds = state_dir.as_ref().and_then(|dir| dir.stored.clone());
-        setup.stored_memo = state_dir.as_ref().and_then(|dir| dir.memo.clone());
+        setup.stored_memo = state_dir.as_ref().and_then(|dir| dir.snapshot.clone());
         let configured = setup.config.seeds.clone();
         let lookup = if self.prefers_ipv4 { resolve::ipv4_first_lookup() } else { resolve::system_lookup() };
         let bound = transport.endpoint();

@@ -16,7 +16,7 @@ use crate::clients::{
 use crate::engine::{ClaimCall, ClaimRelease};
 use crate::roles::{Entry, Report};
 use crate::runtime::handle::Gms;
-use crate::runtime::request::{ClaimHandle, ClaimUpdate, ClientCall, Listener, Request, Requests};
+use crate::runtime::request::{ClaimHandle, ClaimUpdate, ClientCall, Listener, Request, RequestQueue};
 use crate::token::Token;
 
 impl Gms {
@@ -195,7 +195,7 @@ impl ClientClaim {
     async fn call(&self, turns: usize, call: ClaimCall) -> ClaimUpdate {
         let call = |reply| ClientCall::Call { id: self.claim.id, call, reply };
         match self.claim.requests.call(turns + self.size()?, call).await {
-            Some(answer @ (Ok(_) | Err(ClaimError::Options(_) | ClaimError::Address(_)))) => answer,
+            Some(response @ (Ok(_) | Err(ClaimError::Options(_) | ClaimError::Address(_)))) => response,
             // The engine forgets an ended claim at once, so only the update channel has the reason.
             Some(Err(_)) | None => Err(self.ended().await),
         }
@@ -210,7 +210,7 @@ impl ClientClaim {
 #[derive(Debug)]
 pub struct ClientSession {
     id: SessionId,
-    requests: Requests,
+    requests: RequestQueue,
     has_updates: watch::Receiver<bool>,
 }
 

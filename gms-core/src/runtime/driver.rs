@@ -40,7 +40,7 @@ use crate::runtime::events::{EventSink, EventStream};
 use crate::runtime::handle::Gms;
 use crate::runtime::priority::SeedPriority;
 use crate::runtime::questions::Questions;
-use crate::runtime::request::{Grant, GrantSender, Listener, Reply, Request, Requests};
+use crate::runtime::request::{Grant, GrantSender, Listener, Reply, Request, RequestQueue};
 use crate::runtime::resolve::Resolver;
 use crate::runtime::shared::{Published, Shared};
 use crate::runtime::state_dir::Write;
@@ -143,7 +143,7 @@ impl Driver {
         let shared = Arc::new(shared);
         shared.counters.incarnations.add_one();
         let (sender, requests) = mpsc::unbounded_channel();
-        let gms = Gms::new(cluster, Arc::clone(&shared), Requests::new(sender));
+        let gms = Gms::new(cluster, Arc::clone(&shared), RequestQueue::new(sender));
         let driver = Self {
             engine,
             rng,
@@ -568,12 +568,14 @@ impl Driver {
             }
             Output::Event(event) if self.is_lock_traffic(&event) => {}
             Output::Event(event) => self.announce(now, event),
-            Output::CommandDone { token, result } => self.answer_command(token, result),
+            Output::CommandDone { token, result } => self.respond_to_command(token, result),
             // Sending can't fail: the writer thread runs until this sender is dropped.
             Output::StoreSeeds(list) => {
                 drop(self.state_writer.as_ref().map(|to| to.send(Write::Seeds(list))))
             }
-            Output::StoreMemo(memo) => drop(self.state_writer.as_ref().map(|to| to.send(Write::Memo(memo)))),
+            Output::StoreMemo(snapshot) => {
+                drop(self.state_writer.as_ref().map(|to| to.send(Write::Memo(snapshot))))
+            }
             Output::Claim(id, state) => self.notify_listener(now, id, state),
             Output::Ended(reason) => self.node_ended(now, reason),
             Output::Stopped(reason) => drop(self.ended.get_or_insert(reason)),

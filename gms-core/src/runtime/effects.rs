@@ -33,7 +33,7 @@ const FRAMES_RESERVED: usize = 8;
 /// The limit on bytes in flight: a whole view for each of a thousand members.
 const FRAME_BYTES_IN_FLIGHT_MAX: usize = 256 << 20;
 /// The limit on check responses in flight. A checker retries if its request is dropped.
-const ANSWERS_IN_FLIGHT_MAX: usize = 1024;
+const RESPONSES_IN_FLIGHT_MAX: usize = 1024;
 /// How far a transport may overrun a deadline before the call is cancelled.
 const SLACK: Duration = Duration::from_millis(100);
 /// How long to keep a watch that can't prove a death because of [`NoProof::NotShared`].
@@ -68,7 +68,7 @@ pub(super) struct Effects {
     frames: usize,
     frames_to: BTreeMap<Destination, usize>,
     frame_bytes: usize,
-    answers: usize,
+    responses: usize,
     /// Frames that could not be queued. They are reported in the next iteration.
     rejected: Vec<Completion>,
     /// This iteration's encoded datagrams, concatenated.
@@ -88,7 +88,7 @@ impl Effects {
             frames: 0,
             frames_to: BTreeMap::new(),
             frame_bytes: 0,
-            answers: 0,
+            responses: 0,
             rejected: Vec::new(),
             datagrams: Vec::new(),
             ranges: Vec::new(),
@@ -210,8 +210,9 @@ impl Effects {
         let transport = Arc::clone(&self.transport);
         let request = Bytes::from(codec::encode_check_request(&target.request));
         let task = self.tasks.spawn(async move {
-            let asked = transport.probe(target.address, request, deadline);
-            let reply = timeout(deadline.saturating_add(SLACK), asked).await.unwrap_or(ProbeReply::TimedOut);
+            let requested = transport.probe(target.address, request, deadline);
+            let reply =
+                timeout(deadline.saturating_add(SLACK), requested).await.unwrap_or(ProbeReply::TimedOut);
             let outcome = outcome_of(&reply, &target.request);
             Done::Probe { probe, report: Completion::ProbeDone { probe, target, outcome } }
         });
@@ -246,15 +247,15 @@ impl Effects {
     }
 
     /// Responds to a check in the background. Returns `false` if too many responses are in flight.
-    pub(super) fn answer_check(&mut self, handle: CheckHandle, answer: &CheckAnswer) -> bool {
-        if self.answers >= ANSWERS_IN_FLIGHT_MAX {
+    pub(super) fn answer_check(&mut self, handle: CheckHandle, response: &CheckAnswer) -> bool {
+        if self.responses >= RESPONSES_IN_FLIGHT_MAX {
             return false;
         }
-        self.answers += 1;
+        self.responses += 1;
         let transport = Arc::clone(&self.transport);
-        let answer = Bytes::from(codec::encode_check_answer(answer));
+        let response = Bytes::from(codec::encode_check_answer(response));
         self.tasks.spawn(async move {
-            transport.answer_check(handle, answer).await;
+            transport.answer_check(handle, response).await;
             Done::Answer
         });
         true
@@ -316,7 +317,7 @@ impl Effects {
             Done::Probe { probe, report } => self.probes.remove(&probe).map(|_| report),
             Done::Watch { watch, report } => self.watches.remove(&watch).map(|_| report),
             Done::Answer => {
-                self.answers -= 1;
+                self.responses -= 1;
                 None
             }
         }

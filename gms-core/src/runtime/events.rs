@@ -155,14 +155,14 @@ impl std::fmt::Debug for EventStream {
     }
 }
 
-type Receiver = broadcast::Receiver<BufferedEvent>;
-type Received = (Result<BufferedEvent, RecvError>, Receiver);
+type EventReceiver = broadcast::Receiver<BufferedEvent>;
+type Received = (Result<BufferedEvent, RecvError>, EventReceiver);
 /// The wrapper and the bounds keep the auto traits that released programs may rely on.
 type Receiving = AssertUnwindSafe<Pin<Box<dyn Future<Output = Received> + Send + Sync>>>;
 
 /// Waits for one event. A broadcast receiver can't be polled, so this future owns it and hands it
 /// back.
-fn receive(mut receiver: Receiver) -> Receiving {
+fn receive(mut receiver: EventReceiver) -> Receiving {
     AssertUnwindSafe(Box::pin(async move { (receiver.recv().await, receiver) }))
 }
 

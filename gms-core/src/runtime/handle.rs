@@ -18,8 +18,8 @@ use crate::runtime::errors::JoinError;
 use crate::runtime::events::EventStream;
 use crate::runtime::lease::Lease;
 use crate::runtime::members::MemberStream;
-use crate::runtime::questions::{self, AskError, Inbox, Question};
-use crate::runtime::request::{Request, Requests};
+use crate::runtime::questions::{self, AskError, Question, QuestionInbox};
+use crate::runtime::request::{Request, RequestQueue};
 use crate::runtime::shared::{Published, Shared};
 use crate::runtime::stats::Stats;
 use crate::runtime::warnings::{certificates, similar_roles};
@@ -39,25 +39,25 @@ use crate::wire::{Feature, WireVersion, WireVersions};
 /// background. Call [`leave`](Self::leave) to wait for that.
 #[derive(Clone, Debug)]
 pub struct Gms {
-    inner: Arc<Inner>,
+    inner: Arc<HandleState>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct HandleState {
     cluster: String,
     shared: Arc<Shared>,
-    requests: Requests,
+    requests: RequestQueue,
 }
 
-impl Drop for Inner {
+impl Drop for HandleState {
     fn drop(&mut self) {
         self.requests.send(Request::Leave);
     }
 }
 
 impl Gms {
-    pub(super) fn new(cluster: String, shared: Arc<Shared>, requests: Requests) -> Self {
-        Self { inner: Arc::new(Inner { cluster, shared, requests }) }
+    pub(super) fn new(cluster: String, shared: Arc<Shared>, requests: RequestQueue) -> Self {
+        Self { inner: Arc::new(HandleState { cluster, shared, requests }) }
     }
 
     /// Returns the name of the cluster, even before the member has joined it.
@@ -416,10 +416,10 @@ impl Gms {
                 return Err(AskError::OldWire);
             }
         }
-        let (answer, answered) = oneshot::channel();
+        let (answer, responded) = oneshot::channel();
         self.inner.requests.send(Request::Ask { member, question, answer });
-        let answered = tokio::time::timeout(timeout, self.inner.requests.unless_stopped(answered)).await;
-        answered.map_err(|_| AskError::TimedOut)?.map_err(|_| AskError::Stopped)
+        let responded = tokio::time::timeout(timeout, self.inner.requests.unless_stopped(responded)).await;
+        responded.map_err(|_| AskError::TimedOut)?.map_err(|_| AskError::Stopped)
     }
 
     /// Returns a receiver for the requests that members send with [`Gms::ask`]. It closes when the
@@ -431,12 +431,12 @@ impl Gms {
         let (queue, questions) = mpsc::channel(questions::WAITING_MAX);
         let requests = self.inner.requests.clone();
         let send_note = Arc::new(move |to, body| requests.send(Request::SendNote(to, body)));
-        self.inner.requests.send(Request::TakeQuestions(Inbox(queue, send_note)));
+        self.inner.requests.send(Request::TakeQuestions(QuestionInbox(queue, send_note)));
         questions
     }
 
     /// Returns the shared state and the request queue, from which other handles are built.
-    pub(super) fn parts(&self) -> (&Arc<Shared>, &Requests) {
+    pub(super) fn parts(&self) -> (&Arc<Shared>, &RequestQueue) {
         (&self.inner.shared, &self.inner.requests)
     }
 

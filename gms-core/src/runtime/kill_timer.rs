@@ -66,18 +66,18 @@ impl TimerState {
 }
 
 #[derive(Default)]
-struct Inner {
+struct SharedTimer {
     state: Mutex<TimerState>,
     changed: Condvar,
 }
 
-impl std::fmt::Debug for Inner {
+impl std::fmt::Debug for SharedTimer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Inner").field("armed", &self.lock().armed).finish_non_exhaustive()
+        f.debug_struct("SharedTimer").field("armed", &self.lock().armed).finish_non_exhaustive()
     }
 }
 
-impl Inner {
+impl SharedTimer {
     fn lock(&self) -> MutexGuard<'_, TimerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -111,7 +111,7 @@ impl Inner {
 
 /// A member's timer. It costs nothing until [`KillTimer::start`].
 #[derive(Debug, Default)]
-pub(super) struct KillTimer(Arc<Inner>);
+pub(super) struct KillTimer(Arc<SharedTimer>);
 
 impl KillTimer {
     /// Creates the kernel's timer, unless that is done.
@@ -183,7 +183,7 @@ impl Drop for KillTimer {
 /// Keeps one turn on the timer. Once it is dropped, that turn can no longer kill the process.
 #[derive(Debug)]
 pub(super) struct Guard {
-    timer: Arc<Inner>,
+    timer: Arc<SharedTimer>,
     number: u64,
 }
 

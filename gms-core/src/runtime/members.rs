@@ -40,14 +40,14 @@ pub struct MemberStream {
     /// What the reader knows once it has taken all of `unread`.
     known: Option<Arc<View>>,
     unread: VecDeque<MemberChange>,
-    waiting: Option<Waiting>,
+    waiting: Option<NextViews>,
 }
 
 type Views = watch::Receiver<Option<Arc<View>>>;
-type Waiting = Pin<Box<dyn Future<Output = Option<Views>> + Send + Sync>>;
+type NextViews = Pin<Box<dyn Future<Output = Option<Views>> + Send + Sync>>;
 
 /// Waits for another view. A receiver can't be polled, so this future owns it and hands it back.
-fn wait(mut views: Views) -> Waiting {
+fn wait(mut views: Views) -> NextViews {
     Box::pin(async move { views.changed().await.is_ok().then_some(views) })
 }
 

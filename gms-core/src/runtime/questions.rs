@@ -75,9 +75,9 @@ impl std::fmt::Debug for Question {
 }
 
 /// The application's queue of incoming requests, and the function that sends its responses.
-pub(super) struct Inbox(pub(super) mpsc::Sender<Question>, pub(super) NoteSender);
+pub(super) struct QuestionInbox(pub(super) mpsc::Sender<Question>, pub(super) NoteSender);
 
-impl std::fmt::Debug for Inbox {
+impl std::fmt::Debug for QuestionInbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Inbox")
     }
@@ -86,33 +86,35 @@ impl std::fmt::Debug for Inbox {
 /// The event loop's state for incoming and outgoing requests.
 #[derive(Debug, Default)]
 pub(super) struct Questions {
-    pub(super) inbox: Option<Inbox>,
-    asked: BTreeMap<(MemberId, u64), oneshot::Sender<Vec<u8>>>,
+    pub(super) inbox: Option<QuestionInbox>,
+    pending: BTreeMap<(MemberId, u64), oneshot::Sender<Vec<u8>>>,
     last_id: u64,
 }
 
 impl Questions {
     /// Registers a caller that waits for `member`'s response, and returns the request to send.
-    pub(super) fn ask(
+    pub(super) fn register(
         &mut self,
         member: MemberId,
         bytes: Vec<u8>,
-        answer: oneshot::Sender<Vec<u8>>,
+        response: oneshot::Sender<Vec<u8>>,
     ) -> NoteBody {
-        self.asked.retain(|_, waiting| !waiting.is_closed());
+        self.pending.retain(|_, waiting| !waiting.is_closed());
         self.last_id += 1;
-        self.asked.insert((member, self.last_id), answer);
+        self.pending.insert((member, self.last_id), response);
         NoteBody::Ask { id: self.last_id, bytes }
     }
 
     /// Delivers a request or response. Drops it if it has no receiver, or the queue is full.
     pub(super) fn handle_note(&mut self, from: MemberId, body: NoteBody) {
         match (body, &self.inbox) {
-            (NoteBody::Ask { id, bytes }, Some(Inbox(queue, send_note))) if bytes.len() <= BYTES_MAX => {
+            (NoteBody::Ask { id, bytes }, Some(QuestionInbox(queue, send_note)))
+                if bytes.len() <= BYTES_MAX =>
+            {
                 drop(queue.try_send(Question { from, bytes, id, send_note: NoteSender::clone(send_note) }));
             }
             (NoteBody::Answer { id, bytes }, _) if bytes.len() <= BYTES_MAX => {
-                drop(self.asked.remove(&(from, id)).map(|waiting| waiting.send(bytes)));
+                drop(self.pending.remove(&(from, id)).map(|waiting| waiting.send(bytes)));
             }
             _ => {}
         }

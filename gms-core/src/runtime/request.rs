@@ -28,7 +28,7 @@ use crate::membership::seed_plan::Target;
 use crate::message::NoteBody;
 use crate::roles::{AnyOrder, Progress};
 use crate::runtime::lease::Lease;
-use crate::runtime::questions::Inbox;
+use crate::runtime::questions::QuestionInbox;
 use crate::runtime::shared::Shared;
 use crate::runtime::watchdog_state::WatchdogState;
 use crate::seeds::SeedProgress;
@@ -102,7 +102,7 @@ pub(super) enum Request {
         answer: oneshot::Sender<Vec<u8>>,
     },
     SendNote(MemberId, NoteBody),
-    TakeQuestions(Inbox),
+    TakeQuestions(QuestionInbox),
     AddWatchdog(Arc<WatchdogState>),
     Wake,
     Leave,
@@ -116,14 +116,14 @@ pub(super) enum Request {
 pub(super) type Tags = Vec<(String, String)>;
 
 /// Turns, each by its role and token.
-type Turns = Vec<(String, Token)>;
+type TurnTokens = Vec<(String, Token)>;
 
 /// A request about a claim. Other programs can cause these as often as they like.
 #[derive(Debug)]
 pub(super) enum ClientCall {
     Open { id: ClaimId, request: ClaimRequest, listener: Listener },
     Call { id: ClaimId, call: ClaimCall, reply: Reply<ClaimUpdate> },
-    Release { id: ClaimId, how: ClaimRelease, reply: Reply<Turns> },
+    Release { id: ClaimId, how: ClaimRelease, reply: Reply<TurnTokens> },
     Active { role: String, reply: Reply<Option<Token>> },
     OpenSession { id: SessionId, has_updates: watch::Sender<bool> },
     RenewSession { id: SessionId, renewal: Renewal, reply: Reply<Option<Renewed>> },
@@ -140,13 +140,13 @@ pub(super) struct ClaimHandle {
     is_own_role: bool,
     pub(super) kill_if_late: bool,
     pub(super) shared: Arc<Shared>,
-    pub(super) requests: Requests,
+    pub(super) requests: RequestQueue,
 }
 
 impl ClaimHandle {
     /// Opens a claim whose updates go to `listener`.
     pub(super) fn open(
-        (shared, requests): (&Arc<Shared>, &Requests),
+        (shared, requests): (&Arc<Shared>, &RequestQueue),
         request: ClaimRequest,
         permit: Option<OwnedSemaphorePermit>,
         listener: impl FnOnce(&Arc<Self>) -> Listener,
@@ -167,7 +167,7 @@ impl ClaimHandle {
 
     /// Opens a claim for this process, and returns the channel of its turns too.
     pub(super) fn open_own(
-        parts: (&Arc<Shared>, &Requests),
+        parts: (&Arc<Shared>, &RequestQueue),
         request: ClaimRequest,
         permit: Option<OwnedSemaphorePermit>,
     ) -> (Arc<Self>, Grants) {
@@ -340,16 +340,16 @@ impl<T> Reply<T> {
 
 /// The queue from handles, watchdogs and roles to the driver.
 #[derive(Clone, Debug)]
-pub(super) struct Requests {
+pub(super) struct RequestQueue {
     queue: mpsc::UnboundedSender<Request>,
     client_permits: Arc<Semaphore>,
 }
 
 // The handles that hold this are unwind safe, and a panic leaves a semaphore's count intact.
-impl std::panic::UnwindSafe for Requests {}
-impl std::panic::RefUnwindSafe for Requests {}
+impl std::panic::UnwindSafe for RequestQueue {}
+impl std::panic::RefUnwindSafe for RequestQueue {}
 
-impl Requests {
+impl RequestQueue {
     pub(super) fn new(queue: mpsc::UnboundedSender<Request>) -> Self {
         Self { queue, client_permits: Arc::new(Semaphore::new(CLIENT_CALLS_MAX as usize)) }
     }
@@ -370,7 +370,7 @@ impl Requests {
     ) -> Result<T, CommandError> {
         let (reply, result) = oneshot::channel();
         self.send(request(Reply(reply)));
-        self.answer(result).await.ok_or(CommandError::Stopped)
+        self.wait_for_reply(result).await.ok_or(CommandError::Stopped)
     }
 
     /// Waits for a permit, and then for the result of a call that covers `turns` turns. Returns
@@ -398,10 +398,10 @@ impl Requests {
     }
 
     /// Waits for the driver's reply, or returns `None` if none will come.
-    async fn answer<T>(&self, mut result: oneshot::Receiver<T>) -> Option<T> {
+    async fn wait_for_reply<T>(&self, mut result: oneshot::Receiver<T>) -> Option<T> {
         tokio::select! {
             biased;
-            answer = &mut result => answer.ok(),
+            response = &mut result => response.ok(),
             // A request that races with the driver's end can stay queued as long as any sender
             // exists. `result` alone would then never complete.
             () = self.queue.closed() => result.try_recv().ok(),
@@ -416,7 +416,7 @@ mod tests {
     #[tokio::test]
     async fn a_flood_of_calls_waits_outside_the_queue() {
         let (sender, receiver) = mpsc::unbounded_channel();
-        let requests = Requests::new(sender);
+        let requests = RequestQueue::new(sender);
         for _ in 0..1_000 {
             // Each caller gives up at once.
             tokio::select! {
@@ -431,13 +431,13 @@ mod tests {
     #[tokio::test]
     async fn nobody_waits_for_a_loop_that_ended() {
         let (sender, receiver) = mpsc::unbounded_channel();
-        let requests = Requests::new(sender);
+        let requests = RequestQueue::new(sender);
         // As if the request had been sent in the moment of the end, and were still in the queue.
         let (_kept, result) = oneshot::channel::<()>();
         drop(receiver);
-        assert_eq!(requests.answer(result).await, None);
+        assert_eq!(requests.wait_for_reply(result).await, None);
         let (done, result) = oneshot::channel();
         done.send(1).expect("the result is awaited");
-        assert_eq!(requests.answer(result).await, Some(1));
+        assert_eq!(requests.wait_for_reply(result).await, Some(1));
     }
 }

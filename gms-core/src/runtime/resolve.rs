@@ -291,9 +291,9 @@ mod tests {
 
     #[tokio::test]
     async fn names_are_resolved_beside_and_again_when_asked() {
-        let answers = Arc::new(Mutex::new(vec![vec![addr("10.0.0.3:1")], vec![addr("10.0.0.2:1")]]));
+        let responses = Arc::new(Mutex::new(vec![vec![addr("10.0.0.3:1")], vec![addr("10.0.0.2:1")]]));
         let lookup: Lookup = Arc::new(move |name, _| match name {
-            "known" => Ok(answers.lock().unwrap().pop().unwrap_or_default()),
+            "known" => Ok(responses.lock().unwrap().pop().unwrap_or_default()),
             _ => Err(io::Error::other("no such name")),
         });
         let mut resolver = Resolver::new(LocalAddresses::at(addr("10.0.0.9:1")), lookup);

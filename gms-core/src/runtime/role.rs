@@ -190,7 +190,7 @@ impl Gms {
         let (_, requests) = self.parts();
         let timeout = self.view().ok_or(CommandError::NotNow)?.timing().member_timeout;
         tokio::select! {
-            answer = requests.request(|reply| Request::Order { role, order, reply }) => answer?,
+            response = requests.request(|reply| Request::Order { role, order, reply }) => response?,
             () = alarm::sleep(timeout) => Err(OrderError::Unconfirmed),
         }
     }

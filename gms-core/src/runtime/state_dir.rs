@@ -23,7 +23,7 @@ use crate::clock;
 use crate::io::Update;
 use crate::memo::Memo;
 use crate::runtime::durable;
-use crate::runtime::request::{Request, Requests};
+use crate::runtime::request::{Request, RequestQueue};
 use crate::seeds::SeedList;
 
 use snapshot_files::SnapshotFiles;
@@ -57,7 +57,7 @@ pub(super) struct StateDir {
     file: PathBuf,
     cluster: String,
     pub(super) stored: Option<SeedList>,
-    pub(super) memo: Option<Memo>,
+    pub(super) snapshot: Option<Memo>,
     snapshot_files: SnapshotFiles,
     /// Whether another release may have used the directory last. Its traces stay until we have
     /// written a snapshot.
@@ -90,20 +90,20 @@ impl StateDir {
             own => (Some(own?), old),
         };
         let stored = read(&dir, cluster)?;
-        let (snapshot_files, mut memo) = SnapshotFiles::open(&dir, cluster);
+        let (snapshot_files, mut snapshot) = SnapshotFiles::open(&dir, cluster);
         let format = read_format(&dir.join(FORMAT_FILE));
         //= docs/protocol.md#sc-9
         if (locks.1.is_some() || format > Some(FORMAT))
-            && let Some(memo) = &mut memo
+            && let Some(snapshot) = &mut snapshot
         {
-            memo.distrust();
+            snapshot.distrust();
         }
         let is_foreign = locks.1.is_some() || format != Some(FORMAT);
         Ok(Self {
             file: dir.join(SEEDS_FILE),
             cluster: cluster.into(),
             stored,
-            memo,
+            snapshot,
             snapshot_files,
             is_foreign,
             locks,
@@ -112,7 +112,11 @@ impl StateDir {
 
     /// Starts the thread that writes. It reports each result to the driver, and ends with the
     /// sender.
-    pub(super) fn start(self, configured: &SeedList, driver: Requests) -> io::Result<mpsc::Sender<Write>> {
+    pub(super) fn start(
+        self,
+        configured: &SeedList,
+        driver: RequestQueue,
+    ) -> io::Result<mpsc::Sender<Write>> {
         if let Some(seeds) = self.stored.as_ref().filter(|stored| !stored.has_names_of(configured)) {
             tracing::warn!(target: "gms::stored_seeds", %seeds, file = %self.file.display(), "the stored seeds win: in case the file is lost, set --join to what `gms seeds` shows on a working member");
         }
@@ -123,10 +127,10 @@ impl StateDir {
         Ok(writer)
     }
 
-    fn run_writer(mut self, writes: &mpsc::Receiver<Write>, driver: &Requests) {
-        let (mut list, mut memo) = (None, None);
+    fn run_writer(mut self, writes: &mpsc::Receiver<Write>, driver: &RequestQueue) {
+        let (mut list, mut snapshot) = (None, None);
         loop {
-            let wait = if list.is_some() || memo.is_some() { WRITE_RETRY } else { Duration::MAX };
+            let wait = if list.is_some() || snapshot.is_some() { WRITE_RETRY } else { Duration::MAX };
             let first = match writes.recv_timeout(wait) {
                 Err(RecvTimeoutError::Disconnected) => return,
                 first => first.ok(),
@@ -136,13 +140,13 @@ impl StateDir {
             for write in first.into_iter().chain(writes.try_iter()) {
                 match write {
                     Write::Seeds(newer) => list = Some(newer),
-                    Write::Memo(newer) => memo = Some(newer),
+                    Write::Memo(newer) => snapshot = Some(newer),
                     Write::Flush(done) => flushes.push(done),
                 }
             }
             // Write the snapshot first, so that `gms seeds set` also waits for the schedules. A
             // value whose write fails stays for the retry.
-            memo.take_if(|memo| self.write_snapshot(memo, driver));
+            snapshot.take_if(|snapshot| self.write_snapshot(snapshot, driver));
             list.take_if(|list| {
                 let written = durable::replace(&self.file, &format::write(&self.cluster, list));
                 let is_written = written.is_ok();
@@ -158,9 +162,9 @@ impl StateDir {
 
     /// Writes the snapshot and reports the result to the driver. Returns whether both copies are on
     /// disk.
-    fn write_snapshot(&mut self, memo: &Memo, driver: &Requests) -> bool {
+    fn write_snapshot(&mut self, snapshot: &Memo, driver: &RequestQueue) -> bool {
         let report = |outcome| driver.send(Request::Update(Update::MemoStored(outcome)));
-        let written = self.snapshot_files.write(memo, || report(Ok(memo.token())));
+        let written = self.snapshot_files.write(snapshot, || report(Ok(snapshot.token())));
         if written.is_ok() && self.is_foreign && self.locks.0.is_some() {
             // If this fails, the next start distrusts a good snapshot, which is safe.
             let _ = fs::remove_file(self.file.with_file_name(OLD_LOCK_FILE));

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::runtime::request::{Request, Requests};
+use crate::runtime::request::{Request, RequestQueue};
 use crate::runtime::watchdog_state::WatchdogState;
 
 /// Ties the member's health to the application's: feed it more often than its timeout.
@@ -17,12 +17,12 @@ use crate::runtime::watchdog_state::WatchdogState;
 #[derive(Debug)]
 pub struct Watchdog {
     state: Arc<WatchdogState>,
-    requests: Requests,
+    requests: RequestQueue,
 }
 
 impl Watchdog {
     /// Creates a freshly fed watchdog, and registers it with the event loop.
-    pub(super) fn new(timeout: Duration, requests: &Requests) -> Self {
+    pub(super) fn new(timeout: Duration, requests: &RequestQueue) -> Self {
         let state = Arc::new(WatchdogState::new(timeout));
         requests.send(Request::AddWatchdog(Arc::clone(&state)));
         Self { state, requests: requests.clone() }
@@ -61,7 +61,7 @@ mod tests {
 
     fn watched() -> (Watchdog, Watchdogs, UnboundedReceiver<Request>) {
         let (requests, mut receiver) = unbounded_channel();
-        let dog = Watchdog::new(TIMEOUT, &Requests::new(requests));
+        let dog = Watchdog::new(TIMEOUT, &RequestQueue::new(requests));
         assert!(receiver.try_recv().is_ok(), "the loop learns of it");
         let mut watch = Watchdogs::default();
         watch.add(Arc::clone(&dog.state));

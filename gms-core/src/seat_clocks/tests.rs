@@ -45,11 +45,12 @@ impl<'a> Model<'a> {
     }
 
     fn ask(&mut self) {
-        let asked_at = self.now;
-        self.now = asked_at + ROUND_TRIP;
+        let requested_at = self.now;
+        self.now = requested_at + ROUND_TRIP;
         for (host, voter) in self.view.records().enumerate().skip(1).filter(|(n, _)| !self.is_lost[*n]) {
             let early = if host % 2 == 0 { ROUND_TRIP.as_micros() as i64 } else { 0 };
-            let reading = Reading::new(voter.id, self.time(self.errors[host] - early), asked_at, self.now);
+            let reading =
+                Reading::new(voter.id, self.time(self.errors[host] - early), requested_at, self.now);
             self.known.record(voter.seat.as_ref().unwrap(), reading);
         }
         let clocks = self.clocks();
@@ -89,7 +90,7 @@ impl<'a> Model<'a> {
 
     fn keeps_promises(&self, lost: usize) -> bool {
         let clocks = self.clocks();
-        let (time, begins) = (clocks.cluster_time_us().unwrap(), clocks.beginning_us());
+        let (time, begins) = (clocks.cluster_time_us().unwrap(), clocks.schedules_start_us());
         let latest_right = self.time(t_us() / 2);
         let is_on_time = time >= self.time(-(ROUND_TRIP.as_micros() as i64)) && begins.is_some();
         time <= latest_right
@@ -123,10 +124,10 @@ fn a_lost_seats_wrong_reading_would_do_harm() {
 fn clocks_in_sync_give_exactly_the_own_time() {
     let view = view_with(3, 3, timing());
     let mut model = Model::new(&view, &[0; 3]);
-    assert_eq!((model.clocks().cluster_time_us(), model.clocks().beginning_us()), (None, None));
+    assert_eq!((model.clocks().cluster_time_us(), model.clocks().schedules_start_us()), (None, None));
     model.ask();
     assert_eq!(model.clocks().cluster_time_us(), Some(model.time(0)));
-    assert_eq!(model.clocks().beginning_us(), Some(model.time(t_us() * 5 / 4)));
+    assert_eq!(model.clocks().schedules_start_us(), Some(model.time(t_us() * 5 / 4)));
 }
 
 #[test]
@@ -146,7 +147,7 @@ fn a_lost_seat_outvotes_a_slow_clock_for_a_while() {
         model.errors = errors.to_vec();
         model.ask();
         let clocks = model.clocks();
-        assert_eq!((clocks.cluster_time_us(), clocks.beginning_us()), (Some(model.time(-HOUR)), None));
+        assert_eq!((clocks.cluster_time_us(), clocks.schedules_start_us()), (Some(model.time(-HOUR)), None));
         assert_eq!((clocks.own_error_us(true), clocks.own_error_us(false)), (Some(own_error), Some(0)));
     }
 }

@@ -33,7 +33,7 @@ impl fmt::Display for SeedProgress {
             Self::Changing(SeedChange::Add(seed)) => write!(f, "the cluster has not added {seed} yet"),
             Self::Changing(SeedChange::Remove(seed)) => write!(f, "the cluster has not removed {seed} yet"),
             Self::Settling => f.write_str("members are still joining"),
-            Self::Waiting(refusal) => refusal.fmt(f),
+            Self::Waiting(rejection) => rejection.fmt(f),
         }
     }
 }

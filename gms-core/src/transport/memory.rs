@@ -243,11 +243,11 @@ impl Transport for MemoryTransport {
             }
             Err(_) => return ProbeReply::Refused,
         };
-        let (answer, answered) = oneshot::channel();
+        let (response, responded) = oneshot::channel();
         let handle = {
             let mut hub = self.network.hub();
             let handle = CheckHandle(hub.handle());
-            hub.checks.insert(handle, answer);
+            hub.checks.insert(handle, response);
             if hub.checks.len() > HANDLES_MAX {
                 hub.checks.pop_first();
             }
@@ -256,18 +256,18 @@ impl Transport for MemoryTransport {
         if inbox.put(Incoming::Check { from: self.addr, handle, bytes: question }).is_err() {
             return ProbeReply::Refused;
         }
-        match timeout(deadline, answered).await {
+        match timeout(deadline, responded).await {
             Ok(Ok(bytes)) => ProbeReply::Answer(bytes),
             Ok(Err(_)) => ProbeReply::Reset,
             Err(_) => ProbeReply::TimedOut,
         }
     }
 
-    async fn answer_check(&self, handle: CheckHandle, answer: Bytes) {
-        let asker = self.network.hub().checks.remove(&handle);
-        if let Some(asker) = asker {
+    async fn answer_check(&self, handle: CheckHandle, response: Bytes) {
+        let requester = self.network.hub().checks.remove(&handle);
+        if let Some(requester) = requester {
             // Sending fails only if the prober has stopped waiting.
-            let _ = asker.send(answer);
+            let _ = requester.send(response);
         }
     }
 

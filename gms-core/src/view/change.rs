@@ -11,7 +11,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::decoded::RequestTable;
-use super::members::{Edit, Members};
+use super::members::{Edit, MemberPages};
 use super::table::{Owner, RoleChange};
 use super::{Digest, View, ViewId, ViewMember};
 use crate::evidence::Evidence;
@@ -281,7 +281,7 @@ impl View {
             roles: Arc::clone(&self.roles),
             retired_seed: self.retired_seed.clone(),
             coordinator: self.coordinator,
-            members: Members::default(),
+            members: MemberPages::default(),
             index: Arc::clone(&self.index),
         }
     }
@@ -290,7 +290,7 @@ impl View {
     /// member or an earlier joiner.
     fn invalid_joiner<'a>(
         &self,
-        kept: &Members,
+        kept: &MemberPages,
         gone: &[usize],
         joiners: &'a [Arc<Member>],
     ) -> Option<&'a Member> {

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::decoded::RequestTable;
-use super::members::{Having, Members};
+use super::members::{Having, MemberPages};
 use crate::member::{MemberId, ShortId};
 use crate::seeds::SeedList;
 use crate::wire::WireVersions;
@@ -29,7 +29,7 @@ pub(crate) struct Index {
 
 impl Index {
     /// The index of a view of `members`.
-    pub(super) fn new(members: &Members, seeds: &SeedList, coordinator: &MemberId) -> Self {
+    pub(super) fn new(members: &MemberPages, seeds: &SeedList, coordinator: &MemberId) -> Self {
         Self::default().next(&[], members, seeds, coordinator)
     }
 
@@ -38,31 +38,31 @@ impl Index {
     pub(super) fn next(
         &self,
         gone: &[usize],
-        members: &Members,
+        members: &MemberPages,
         seeds: &SeedList,
         coordinator: &MemberId,
     ) -> Self {
         let mut holders = vec![None; seeds.len()].into_boxed_slice();
-        let mut office = Vec::new();
+        let mut succession = Vec::new();
         for (position, record) in members.having(Having::Seat) {
             let position = position as u32;
             let seat = record.seat.as_ref().and_then(|name| seeds.seat(name));
             if let Some(slot @ None) = seat.map(|seat| &mut holders[seat]) {
                 *slot = Some(position);
-                let at = if record.id == *coordinator { 0 } else { office.len() };
-                office.insert(at, position);
+                let at = if record.id == *coordinator { 0 } else { succession.len() };
+                succession.insert(at, position);
             }
         }
         Self {
             by_short: self.by_short_after(gone, members),
             holders,
-            office: office.into(),
+            office: succession.into(),
             wire: members.wire(),
             requests: self.requests.clone(),
         }
     }
 
-    fn by_short_after(&self, gone: &[usize], members: &Members) -> Arc<[(ShortId, u32)]> {
+    fn by_short_after(&self, gone: &[usize], members: &MemberPages) -> Arc<[(ShortId, u32)]> {
         let kept = self.by_short.len() - gone.len();
         if gone.is_empty() && kept == members.len() {
             return Arc::clone(&self.by_short);

@@ -93,9 +93,9 @@ impl Row for ViewMember {
 pub(super) type Edit<'a> = (usize, Option<&'a Arc<Member>>);
 
 /// The list, oldest first.
-pub(super) type Members = Pages<ViewMember>;
+pub(super) type MemberPages = Pages<ViewMember>;
 
-impl Members {
+impl MemberPages {
     /// Returns the records with the property `what`, and their indexes.
     pub(super) fn having(&self, what: Having) -> impl Iterator<Item = (usize, &Member)> + Clone {
         let rows = self.iter_where(move |page| page.has[what as usize]);
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn pages_behave_like_one_list() {
         let mut rng = fastrand::Rng::with_seed(1);
-        let (mut pages, mut plain) = (Members::default(), Vec::<ViewMember>::new());
+        let (mut pages, mut plain) = (MemberPages::default(), Vec::<ViewMember>::new());
         for _ in 0..300 {
             let new: Vec<_> =
                 plain.iter().map(|it| Arc::new(Member { version: 1, ..(*it.member).clone() })).collect();
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn a_change_copies_one_page() {
-        let list = Members::default().with((0..250).map(row));
+        let list = MemberPages::default().with((0..250).map(row));
         assert_eq!(list.edited(&[]).apart_from(&list).count(), 0);
         assert_eq!(list.edited(&[(100, None)]).apart_from(&list).count(), ViewMember::PAGE_MAX - 1);
     }

@@ -167,9 +167,9 @@ impl View {
     /// Returns the roles whose owner is draining or was asked to hand them over.
     #[cfg(any(test, feature = "runtime"))]
     pub(crate) fn handovers(&self) -> impl Iterator<Item = &Role> {
-        let asked = self.roles_where(|page| page.has_handover).filter(|role| role.to.is_some());
+        let requested = self.roles_where(|page| page.has_handover).filter(|role| role.to.is_some());
         let drained = self.records_having(Having::Drains).flat_map(|record| self.roles_of(record.id));
-        asked.chain(drained.filter(|role| role.to.is_none()))
+        requested.chain(drained.filter(|role| role.to.is_none()))
     }
 }
 

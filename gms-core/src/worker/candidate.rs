@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::calls::{Answer, Call, Obstacle, Reason};
 use super::claim::OpenClaim;
-use super::context::{Context, Sent};
+use super::context::{Context, SentRequest};
 use super::io::Event;
 use super::outbox::UpdateOutbox;
 use super::spec::JobSpec;
@@ -177,7 +177,9 @@ impl Claimant {
         (self.member, self.open_at) = (0, cx.now + round_pause(spec));
         let is_out_of_time = spec.lock().is_some_and(|lock| {
             lock.is_try && !matches!(reason, Reason::Starting | Reason::Lapsed)
-                || self.searches_since.is_some_and(|began| cx.now.since(began) >= lock.connect_timeout)
+                || self
+                    .searches_since
+                    .is_some_and(|started_at| cx.now.since(started_at) >= lock.connect_timeout)
         });
         if is_final || matches!(reason, Reason::Full | Reason::Denied | Reason::Unsupported) || is_out_of_time
         {
@@ -249,10 +251,10 @@ impl Claimant {
         &mut self,
         cx: &mut Context,
         spec: &JobSpec,
-        sent: Sent,
+        sent: SentRequest,
         response: Result<Answer, Obstacle>,
     ) {
-        let is_unanswered = response.as_ref().is_err_and(|error| error.reason == Reason::Unavailable);
+        let lacks_response = response.as_ref().is_err_and(|error| error.reason == Reason::Unavailable);
         match sent.call {
             Call::Open(id, job, ref report) => {
                 assert!(self.is_opening && self.claim.is_none(), "a job has one claim at a time");
@@ -277,13 +279,13 @@ impl Claimant {
                     && response.is_err()
                     && self.lost_turn.as_ref().is_none_or(|other| other.token < turn.token)
                 {
-                    turn.first_member += usize::from(is_unanswered);
+                    turn.first_member += usize::from(lacks_response);
                     self.lost_turn = Some(turn);
                 }
             }
             Call::ReleaseBySecret(_, token, _) => {
                 self.is_releasing = false;
-                self.lost_turn.take_if(|turn| turn.token == token && !is_unanswered);
+                self.lost_turn.take_if(|turn| turn.token == token && !lacks_response);
             }
             Call::Renew(id, _)
             | Call::Watch(id, ..)
@@ -297,7 +299,7 @@ impl Claimant {
                         cx.now,
                         claim.member_timeout(),
                         entry,
-                        (!is_unanswered && !has_lapsed).then_some(id),
+                        (!lacks_response && !has_lapsed).then_some(id),
                     );
                 }
                 claim.handle_response(cx, sent, response);

@@ -14,7 +14,7 @@
 use std::time::Duration;
 
 use super::calls::{Answer, Call, Obstacle, Reason, Status, TurnStatus};
-use super::context::{Context, Reading, Sent};
+use super::context::{Context, SentRequest, WallClockSample};
 use super::outbox::UpdateOutbox;
 use super::session::{renewal_interval, retry_pause};
 use crate::clients::{ClaimError, ClaimId, TurnDeadline, TurnSecret};
@@ -76,7 +76,7 @@ impl OpenClaim {
     pub(super) fn new(
         cx: &mut Context,
         id: ClaimId,
-        sent: &Sent,
+        sent: &SentRequest,
         reported: Option<Report>,
         status: Status,
     ) -> Self {
@@ -162,7 +162,8 @@ impl OpenClaim {
             given = turn.valid_for.map(|time| (turn.token, time));
             // Only the response to a renewal has a fresh clock reading.
             if turn.progress.is_some() || turn.cluster_time_ms.is_some() {
-                cx.members[self.member].cluster_time = turn.cluster_time_ms.map(|ms| Reading(ms, cx.now));
+                cx.members[self.member].cluster_time =
+                    turn.cluster_time_ms.map(|ms| WallClockSample(ms, cx.now));
             }
         }
         // Responses can arrive out of order.
@@ -228,7 +229,7 @@ impl OpenClaim {
     pub(super) fn handle_response(
         &mut self,
         cx: &mut Context,
-        sent: Sent,
+        sent: SentRequest,
         response: Result<Answer, Obstacle>,
     ) {
         let t = self.member_timeout();

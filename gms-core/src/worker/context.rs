@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::calls::{Call, JobId, Request};
 use super::io::{Event, JobOutput, Output};
-use super::session::ClientSession;
+use super::session::WorkerSession;
 use crate::clients::ClaimId;
 use crate::seat_clocks::owners_time;
 use crate::time::Timestamp;
@@ -18,7 +18,7 @@ use crate::time::Timestamp;
 pub(super) struct Context {
     pub(super) now: Timestamp,
     /// The driver's last reading of the wall clock.
-    pub(super) clock: Reading,
+    pub(super) clock: WallClockSample,
     /// Whether the worker's only member runs in this process.
     pub(super) is_own_member: bool,
     pub(super) uses_sessions: bool,
@@ -29,7 +29,7 @@ pub(super) struct Context {
     pub(super) is_stopped_twice: bool,
     /// The job of each open claim.
     pub(super) claims: BTreeMap<ClaimId, JobId>,
-    pub(super) in_flight: BTreeMap<u64, Sent>,
+    pub(super) in_flight: BTreeMap<u64, SentRequest>,
     pub(super) outputs: VecDeque<Output>,
     /// The job that is being advanced.
     pub(super) job: Option<JobId>,
@@ -49,8 +49,8 @@ pub(super) struct MemberState {
     pub(super) lacks_sessions_until: Timestamp,
     pub(super) member_timeout: Duration,
     /// The last reported cluster time: the wall-clock time that a majority of voters has reached.
-    pub(super) cluster_time: Option<Reading>,
-    pub(super) session: ClientSession,
+    pub(super) cluster_time: Option<WallClockSample>,
+    pub(super) session: WorkerSession,
     /// How many long polls for single claims are open at this member.
     pub(super) watches: usize,
     /// When jobs are due by that member's cluster time, which may step.
@@ -59,11 +59,11 @@ pub(super) struct MemberState {
 
 /// A wall-clock time in milliseconds since 1970, and the monotonic time at which it was received.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Reading(pub(super) u64, pub(super) Timestamp);
+pub(super) struct WallClockSample(pub(super) u64, pub(super) Timestamp);
 
 /// A request in flight.
 #[derive(Debug)]
-pub(super) struct Sent {
+pub(super) struct SentRequest {
     pub(super) job: Option<JobId>,
     pub(super) member: usize,
     pub(super) at: Timestamp,
@@ -78,7 +78,7 @@ impl Context {
 
     pub(super) fn call(&mut self, member: usize, timeout: Duration, call: Call) {
         let id = self.next_id();
-        self.in_flight.insert(id, Sent { job: self.job, member, at: self.now, call: call.clone() });
+        self.in_flight.insert(id, SentRequest { job: self.job, member, at: self.now, call: call.clone() });
         self.outputs.push_back(Output::Request(Request { id, member, timeout, call }));
     }
 
@@ -108,23 +108,23 @@ impl Context {
 
     /// Returns the clock that decides when runs are due: the cluster time, or the local clock if
     /// that is slightly behind.
-    fn schedule_clock(&self, member: &MemberState) -> Reading {
+    fn schedule_clock(&self, member: &MemberState) -> WallClockSample {
         // A member of release 0.1.2 reports no time.
         let Some(reported) = member.cluster_time else { return self.clock };
-        let [cluster, own] =
-            [reported, self.clock].map(|Reading(ms, at)| Duration::from_millis(ms) + self.now.since(at));
+        let [cluster, own] = [reported, self.clock]
+            .map(|WallClockSample(ms, at)| Duration::from_millis(ms) + self.now.since(at));
         // The member may be on another host, and a run must not start early by this host's clock.
         if owners_time(cluster, own, member.member_timeout) == own { self.clock } else { reported }
     }
 
     pub(super) fn now_ms(&self, member: usize) -> u64 {
-        let Reading(ms, at) = self.schedule_clock(&self.members[member]);
+        let WallClockSample(ms, at) = self.schedule_clock(&self.members[member]);
         ms.saturating_add(self.now.since(at).as_millis() as u64)
     }
 
     /// The first alarm at this member: when it rings, and for which job.
     pub(super) fn next_alarm(&self, member: &MemberState) -> Option<(Timestamp, JobId)> {
-        let Reading(ms, at) = self.schedule_clock(member);
+        let WallClockSample(ms, at) = self.schedule_clock(member);
         let (due_ms, job) = member.alarms.first()?;
         Some((at + Duration::from_millis(due_ms.saturating_sub(ms)), *job))
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::calls::{Answer, Call, Obstacle, Reason};
 use super::candidate::Claimant;
 use super::claim::{OpenClaim, TurnLease};
-use super::context::{Context, Sent};
+use super::context::{Context, SentRequest};
 use super::fitness::Fitness;
 use super::io::{Ended, Event, Finish, JobInput};
 use super::program::{AfterTurn, Program, TIMED_OUT};
@@ -43,7 +43,7 @@ pub(super) struct WorkerJob {
     scheduler: Option<Box<Scheduler>>,
     /// Whether the running program has left its work to a background process.
     is_daemonizing: bool,
-    has_asked_for_upgrade: bool,
+    has_requested_upgrade: bool,
     /// Set once it wants no further turn.
     finish: Option<Finish>,
     /// How often it has asked the cluster to forget it, and when it asks next.
@@ -66,7 +66,7 @@ impl WorkerJob {
             program: Program::Idle,
             scheduler: None,
             is_daemonizing: false,
-            has_asked_for_upgrade: false,
+            has_requested_upgrade: false,
             finish: None,
             removal: None,
         }
@@ -117,7 +117,7 @@ impl WorkerJob {
     pub(super) fn handle_response(
         &mut self,
         cx: &mut Context,
-        sent: Sent,
+        sent: SentRequest,
         response: Result<Answer, Obstacle>,
     ) {
         if !matches!(sent.call, Call::Forget(_)) {
@@ -213,7 +213,7 @@ impl WorkerJob {
             }
             JobKind::Scheduled(spec) => {
                 let is_old = claim.progress().is_some_and(|progress| !progress.has_orders);
-                if is_old && spec.needs_orders() && !std::mem::replace(&mut self.has_asked_for_upgrade, true)
+                if is_old && spec.needs_orders() && !std::mem::replace(&mut self.has_requested_upgrade, true)
                 {
                     cx.log(Event::NeedsUpgrade);
                 }

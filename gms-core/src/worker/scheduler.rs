@@ -39,7 +39,7 @@ const PLAN_AGAIN: Duration = Duration::from_secs(60);
 pub(super) struct Scheduler {
     planner: Planner,
     notices: Notifier,
-    began: Timestamp,
+    created_at: Timestamp,
     /// The newest run that this turn has started.
     run: Run,
     started_at: Timestamp,
@@ -73,7 +73,7 @@ impl Scheduler {
         Self {
             planner: spec.planner(turn),
             notices: Notifier::default(),
-            began: now,
+            created_at: now,
             run: Run::default(),
             started_at: now,
             has_killed_work: false,
@@ -198,7 +198,7 @@ impl Scheduler {
         job.outbox.confirm(&progress);
         if job.outbox.result().is_some_and(|entry| entry.turn != job.lease.token) {
             // The result of this host's last turn is on its way. A new attempt would overtake it.
-            if !cx.is_due(self.began + job.claim.member_timeout() / 2) {
+            if !cx.is_due(self.created_at + job.claim.member_timeout() / 2) {
                 return false;
             }
             *job.outbox = UpdateOutbox::default();

@@ -35,7 +35,7 @@ pub(super) fn renewal_interval(remaining: Duration, t: Duration) -> Duration {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct ClientSession {
+pub(super) struct WorkerSession {
     /// Counts the sessions at this member.
     pub(super) number: u64,
     /// Whether the member has responded in this session.
@@ -64,7 +64,7 @@ struct InFlight {
     can_wake: bool,
 }
 
-impl ClientSession {
+impl WorkerSession {
     /// Adds a claim to the session, or sets the turn that it renews.
     pub(super) fn name(&mut self, claim: ClaimId, turn: Option<Token>) {
         let before = self.claims.insert(claim, turn);

@@ -373,15 +373,15 @@ fn a_deaf_member_is_not_checked_for_ever() {
 #[test]
 fn a_checker_with_a_broken_link_backs_off() {
     let mut test = Fixture::new(5, 0);
-    let mut began = Vec::new();
+    let mut started_at = Vec::new();
     for _ in 0..4 {
         while test.lines_with("checked").is_empty() {
             test.pass(10, &[1, 2, 4]);
         }
-        began.push(test.ms());
+        started_at.push(test.ms());
         test.hears_finding(4, 3, Finding::Alive);
     }
-    assert_eq!(began, [1000, 2000, 4000, 8000]);
+    assert_eq!(started_at, [1000, 2000, 4000, 8000]);
 }
 
 #[test]

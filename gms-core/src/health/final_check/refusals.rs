@@ -31,13 +31,13 @@ impl FinalCheck {
 
     /// Returns until when this check is likely to end as `Gone`, so that other removals can wait.
     pub(in crate::health) fn proof_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
-        let begins = match self.outcome {
-            None => self.request.began,
+        let starts = match self.outcome {
+            None => self.request.started_at,
             // A port that refused us will probably refuse the verifiers next.
-            Some(ProbeOutcome::Refused) => self.refused_at.unwrap_or(self.request.began),
+            Some(ProbeOutcome::Refused) => self.refused_at.unwrap_or(self.request.started_at),
             Some(_) => return None,
         };
-        Some((begins + self.grace(facts) + PROOF_MAX).min(self.request.ends))
+        Some((starts + self.grace(facts) + PROOF_MAX).min(self.request.ends))
     }
 
     fn grace(&self, facts: &Facts) -> Duration {
@@ -50,7 +50,7 @@ impl FinalCheck {
     //= docs/protocol.md#fd-21
     pub(super) fn needs_no_grace(&self, facts: &Facts) -> bool {
         let is_proved = facts.view.has(Feature::ProofOfDeath)
-            && self.accusations.iter().any(|a| a.reason == Reason::Disconnected);
+            && self.suspect_reports.iter().any(|a| a.reason == Reason::Disconnected);
         // A member that dies with its watcher leaves no proof. It is enough that both of its ports
         // closed at the moment of the watcher's death.
         is_proved || self.has_lost_watcher && self.is_unreachable
@@ -58,7 +58,7 @@ impl FinalCheck {
 
     /// Records that the suspect's watcher has just died.
     pub(in crate::health) fn handle_watcher_died(&mut self, facts: &Facts) {
-        self.has_lost_watcher |= facts.now < self.request.began + PROOF_MAX;
+        self.has_lost_watcher |= facts.now < self.request.started_at + PROOF_MAX;
         self.consider_grace(facts);
     }
 
@@ -85,10 +85,10 @@ impl FinalCheck {
 
     fn have_others_seen_it_gone(&self, facts: &Facts) -> bool {
         self.verifiers.is_any_refused()
-            || self.accusations.iter().any(|a| a.saw_it_gone && !facts.is_me(&a.by))
+            || self.suspect_reports.iter().any(|a| a.saw_it_gone && !facts.is_me(&a.by))
     }
 
-    pub(super) fn rests_on_one_refusal(&self, facts: &Facts, verdict: Verdict) -> bool {
+    pub(super) fn relies_on_one_refusal(&self, facts: &Facts, verdict: Verdict) -> bool {
         let is_refused_here = verdict == Verdict::Gone && self.outcome == Some(ProbeOutcome::Refused);
         is_refused_here && facts.view.len() <= 2 && !self.have_others_seen_it_gone(facts)
     }

@@ -37,9 +37,9 @@ impl Verifiers {
     }
 
     /// Sends the request to each verifier that has not responded.
-    pub(super) fn ask(&self, out: &mut Outbox) {
+    pub(super) fn send_requests(&self, out: &mut Outbox) {
         for report in self.reports.iter().filter(|r| r.finding.is_none()) {
-            self.ask_one(report.by, out);
+            self.send_request(report.by, out);
         }
     }
 
@@ -61,7 +61,7 @@ impl Verifiers {
         let is_barred = |id: &MemberId| barred.contains(id) || self.reports.iter().any(|r| r.by == *id);
         for by in choose(facts, &self.suspect, accusations, &is_barred, 1, rng) {
             self.reports.push(VerifierReport { by, finding: None });
-            self.ask_one(by, out);
+            self.send_request(by, out);
         }
     }
 
@@ -90,7 +90,7 @@ impl Verifiers {
         &self.reports
     }
 
-    fn ask_one(&self, verifier: MemberId, out: &mut Outbox) {
+    fn send_request(&self, verifier: MemberId, out: &mut Outbox) {
         out.datagram(verifier, DatagramBody::VerifyRequest { check: self.check, suspect: self.suspect });
     }
 }
@@ -116,13 +116,13 @@ fn listeners(
 pub(super) fn choose(
     facts: &Facts,
     suspect: &MemberId,
-    accusations: &[SuspectReport],
+    reports: &[SuspectReport],
     is_barred: &dyn Fn(&MemberId) -> bool,
     count: usize,
     rng: &mut Rng,
 ) -> Vec<MemberId> {
     let is_able = |id: &MemberId| id != suspect && !is_barred(id) && facts.is_heard_lately(id);
-    let is_reporter = |id: &MemberId| accusations.iter().any(|a| a.by == *id);
+    let is_reporter = |id: &MemberId| reports.iter().any(|a| a.by == *id);
     let able: Vec<MemberId> = listeners(facts, suspect, count, &is_able)
         .unwrap_or_else(|| facts.others().map(|m| m.id).filter(is_able).collect());
     let (reporters, mut others): (Vec<_>, Vec<_>) = able.into_iter().partition(is_reporter);

@@ -146,14 +146,14 @@ fn first_contact_and_each_loss_are_reported_once() {
     let mut isolation = Isolation::new(at(100));
     assert_eq!(isolation.update(at(5_000), Timestamp::ZERO, &timing()), None, "it has not joined yet");
     assert_eq!(
-        (isolation.poll_timeout(&timing(), timing().ask_interval()), isolation.ever_connected()),
+        (isolation.poll_timeout(&timing(), timing().request_interval()), isolation.ever_connected()),
         (None, false)
     );
     assert_eq!(isolation.update(at(5_010), at(6_000), &timing()), Some(IsolationChange::FirstContact));
     assert_eq!(isolation.update(at(5_020), at(6_010), &timing()), None);
     assert_eq!(isolation.update(at(6_010), at(6_010), &timing()), Some(IsolationChange::Isolated));
     assert_eq!(isolation.update(at(6_011), at(6_010), &timing()), None);
-    assert_eq!(isolation.poll_timeout(&timing(), timing().ask_interval()), None);
+    assert_eq!(isolation.poll_timeout(&timing(), timing().request_interval()), None);
     assert_eq!(isolation.update(at(6_100), at(6_900), &timing()), Some(IsolationChange::Connected));
     assert_eq!(isolation.update(at(6_200), at(6_900), &timing()), None);
 }
@@ -178,7 +178,7 @@ fn contact_that_runs_out_is_looked_at_again_and_again() {
     let mut isolation = Isolation::new(at(0));
     isolation.update(at(5_000), at(6_000), &timing());
     let mut looks = Vec::new();
-    while let Some(next) = isolation.poll_timeout(&timing(), timing().ask_interval()) {
+    while let Some(next) = isolation.poll_timeout(&timing(), timing().request_interval()) {
         looks.push((next, isolation.runs_out(next, &timing())));
         isolation.update(next, at(6_000), &timing());
     }

@@ -28,7 +28,7 @@ use crate::wire::Feature;
 use super::Health;
 
 /// How long a removal waits for responses to the pings, in addition to four round trips.
-const ANSWER_MAX: Duration = Duration::from_millis(10);
+const RESPONSE_WAIT_MAX: Duration = Duration::from_millis(10);
 
 impl Health {
     /// Handles a watch connection that ended, or could not be opened.
@@ -138,9 +138,9 @@ impl Health {
         let request = RequestId(self.rng.u64(..));
         for target in facts.others().map(|m| m.id).filter(|id| !self.is_suspect(id)) {
             // In a large view, reading all answers would take longer than the wait that they end.
-            let wants_answer =
+            let wants_response =
                 facts.view.len() <= AUTO_RECIPIENTS_VIEW_MAX && self.peers.of(&target).final_check.is_none();
-            let body = if wants_answer {
+            let body = if wants_response {
                 DatagramBody::HeartbeatRequest { target, request, reason: Reason::Requested }
             } else {
                 DatagramBody::Heartbeat { answers: Answers::Nothing }
@@ -151,13 +151,14 @@ impl Health {
 
     /// Returns until when a removal waits for pinged members that have not responded.
     //= docs/protocol.md#vw-1
-    pub(super) fn answers_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
-        let asked = self.pinged_all_at.filter(|at| facts.now.since(*at) < facts.timing().check_timeout)?;
+    pub(super) fn responses_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
+        let requested =
+            self.pinged_all_at.filter(|at| facts.now.since(*at) < facts.timing().check_timeout)?;
         let until = |id: MemberId| {
-            let record = facts.contacts.get(&id).filter(|record| record.acked(|_| true) < Some(asked))?;
-            let wait = if self.crash_signals.is_probing(&id) { PROOF_MAX } else { ANSWER_MAX };
+            let record = facts.contacts.get(&id).filter(|record| record.acked(|_| true) < Some(requested))?;
+            let wait = if self.crash_signals.is_probing(&id) { PROOF_MAX } else { RESPONSE_WAIT_MAX };
             Some(
-                asked
+                requested
                     + (record.link().rtt().unwrap_or_default() * 4 + wait).min(facts.timing().check_timeout),
             )
         };
@@ -182,7 +183,7 @@ impl Health {
     fn should_probe(&self, facts: &Facts, member: MemberId) -> bool {
         let peer = self.peers.of(&member);
         let is_checked = peer.final_check.is_some() || self.verifications.is_running(&member);
-        let is_reported = peer.accusations.is_any_recent(facts.now, facts.timing().heartbeat_interval);
+        let is_reported = peer.suspect_reports.is_any_recent(facts.now, facts.timing().heartbeat_interval);
         // Only the watcher can bring proof, so it goes on whatever the others do.
         self.may_prove(facts, &member) || self.may_suspect(facts, &member) && !is_checked && !is_reported
     }

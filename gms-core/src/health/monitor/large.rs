@@ -112,7 +112,7 @@ pub(super) fn announce_passed(facts: &Facts, member: MemberId, evidence: &Eviden
     let listeners = index.and_then(|index| reach::recipients(&facts.view, index));
     for (index, other) in facts.view.records().enumerate().filter(|(_, other)| !facts.is_me(&other.id)) {
         let listens = listeners.as_ref().is_none_or(|indices| indices.contains(&index));
-        if listens || evidence.accusations.iter().any(|accusation| accusation.by == other.id) {
+        if listens || evidence.accusations.iter().any(|report| report.by == other.id) {
             out.datagram(other.id, DatagramBody::FinalCheckPassed { member });
         }
     }

@@ -129,9 +129,8 @@ impl Health {
     /// Whether a suspect report about `id` is credible, or our own observation supports it.
     //= docs/protocol.md#fd-16
     fn is_credibly_reported(&self, facts: &Facts, id: &MemberId) -> bool {
-        let accusations = &self.peers.of(id).accusations;
-        accusations.credible_since().is_some()
-            || accusations.is_any_in_force() && self.is_silent_for_short(facts, id)
+        let reports = &self.peers.of(id).suspect_reports;
+        reports.credible_since().is_some() || reports.is_any_in_force() && self.is_silent_for_short(facts, id)
     }
 
     fn is_silent_for_short(&self, facts: &Facts, id: &MemberId) -> bool {

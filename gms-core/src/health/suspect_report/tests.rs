@@ -302,7 +302,7 @@ fn a_suspicion_ends_in_three_ways() {
         let mut test = Fixture::new(5, 2);
         test.pass(1300, &[0, 1, 4]);
         assert!(test.health.is_suspect(&id(3)));
-        assert!(test.health.unanswered_since().is_some());
+        assert!(test.health.awaits_response_since().is_some());
         test.lines();
         test
     };
@@ -316,7 +316,7 @@ fn a_suspicion_ends_in_three_ways() {
     let mut removed = suspecting();
     removed.installs_without(&[3]);
     assert!(removed.lines().is_empty());
-    assert_eq!(removed.health.unanswered_since(), None);
+    assert_eq!(removed.health.awaits_response_since(), None);
     let mut nothing = suspecting();
     nothing.pass(20_000, &[0, 1, 4]);
     assert!(nothing.health.is_suspect(&id(3)), "nothing else ends it");

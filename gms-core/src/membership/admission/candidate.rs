@@ -70,7 +70,7 @@ pub(super) struct QueuedJoiner {
     /// Whether the joiner conflicts with a remaining member, as by name. Computed once per view.
     pub(super) is_blocked: bool,
     /// When the current tests started.
-    asked_since: Timestamp,
+    tests_started_at: Timestamp,
     request: RequestId,
     heard_at: Option<Timestamp>,
     connected: Option<Connected>,
@@ -90,7 +90,7 @@ impl QueuedJoiner {
             arrived: now,
             is_reached: join.is_from_its_host(),
             is_blocked: false,
-            asked_since: now,
+            tests_started_at: now,
             request: RequestId::default(),
             heard_at: None,
             connected: None,
@@ -204,7 +204,7 @@ impl QueuedJoiner {
         self.request = RequestId(rng.u64(1..));
         self.heard_at = None;
         self.connected = None;
-        self.asked_since = facts.now;
+        self.tests_started_at = facts.now;
         self.send_tests(facts, out);
     }
 
@@ -228,9 +228,9 @@ impl QueuedJoiner {
 
     pub(super) fn handle_probe_done(&mut self, facts: &Facts, outcome: ProbeOutcome) -> QueueAction {
         let Some(probe) = self.probe.take() else { return QueueAction::Waits };
-        let asked_for_joiner = probe.target == self.member.id;
+        let requested_for_joiner = probe.target == self.member.id;
         match outcome {
-            ProbeOutcome::Ok | ProbeOutcome::Sick if !asked_for_joiner => return self.reject_address(),
+            ProbeOutcome::Ok | ProbeOutcome::Sick if !requested_for_joiner => return self.reject_address(),
             ProbeOutcome::Other(id) if id != self.member.id => return QueueAction::Vanished,
             // It has got into another cluster meanwhile.
             ProbeOutcome::Elsewhere => return QueueAction::Vanished,
@@ -286,7 +286,7 @@ impl QueuedJoiner {
             let request = CheckRequest { cluster: facts.view.cluster(), target, view: facts.view.id() };
             let address = self.member.endpoint.check_addr;
             // Early timeouts are short, so a lost packet costs little. They grow for a slow joiner.
-            let span = timing.check_timeout.max(facts.now.since(self.asked_since));
+            let span = timing.check_timeout.max(facts.now.since(self.tests_started_at));
             let probe = out.start_probe(CheckTarget { address, request }, span);
             self.probe = Some(JoinerProbe { id: probe, started: facts.now, target });
         }
@@ -294,7 +294,7 @@ impl QueuedJoiner {
     }
 
     fn given_up_at(&self, facts: &Facts) -> Timestamp {
-        self.asked_since + facts.timing().member_timeout.max(RESPONSE_TIMEOUT_MIN)
+        self.tests_started_at + facts.timing().member_timeout.max(RESPONSE_TIMEOUT_MIN)
     }
 
     /// Schedules a retest one member timeout after success: the joiner may die in the queue.

@@ -46,12 +46,12 @@ impl World {
     }
 
     fn join(&mut self, now: u64, joiner: &Member) -> Vec<Action> {
-        assert_ne!(self.asked_by(now, joiner, None), AfterJoin::SendView);
+        assert_ne!(self.requested_by(now, joiner, None), AfterJoin::SendView);
         self.out.drain()
     }
 
     /// Takes a join; `redirect` is what a member says that is not the coordinator.
-    fn asked_by(&mut self, now: u64, joiner: &Member, redirect: Option<ClusterInfo>) -> AfterJoin {
+    fn requested_by(&mut self, now: u64, joiner: &Member, redirect: Option<ClusterInfo>) -> AfterJoin {
         let (reply, timing, seeds) =
             (ReplyHandle(now), TimingOverrides::default(), self.facts.view.seeds().clone());
         let from = self.host.unwrap_or(joiner.endpoint.addr);
@@ -70,7 +70,7 @@ impl World {
     }
 
     fn heartbeat(&mut self, now: u64, from: u8, request: RequestId) {
-        self.with(now, |a, facts, _| a.handle_heartbeat_answer(facts, id(from).short(), request));
+        self.with(now, |a, facts, _| a.handle_heartbeat_response(facts, id(from).short(), request));
     }
 
     fn admissible(&mut self, now: u64) -> Admissible {
@@ -352,7 +352,7 @@ fn namesake_of_m1() -> Member {
 fn a_joiner_waits_for_its_namesakes_check() {
     let mut world = World::new(view_of(3));
     world.contact(900, 1);
-    assert_eq!(world.asked_by(1_000, &namesake_of_m1(), None), AfterJoin::Check(id(1)));
+    assert_eq!(world.requested_by(1_000, &namesake_of_m1(), None), AfterJoin::Check(id(1)));
     let actions = world.out.drain();
     world.heartbeat(1_010, 9, request_in(&actions));
     world.probe(1_010, probe_in(&actions).unwrap(), ProbeOutcome::Ok);
@@ -400,14 +400,14 @@ fn other_members_redirect_and_remember_joiners() {
     let mut world = World::new(view_of(3));
     let info = stranger(0);
     let ask = |world: &mut World, now| {
-        world.asked_by(now, &member(9), Some(info.clone()));
+        world.requested_by(now, &member(9), Some(info.clone()));
         let bodies = world.out.drain();
         assert!(
             matches!(&bodies[..], [Action::FrameTo { body: FrameBody::Coordinator(said), .. }] if *said == info)
         );
     };
     ask(&mut world, 100);
-    let oldest = |world: &mut World, now| world.with(now, |a, facts, _| a.oldest_unanswered(facts));
+    let oldest = |world: &mut World, now| world.with(now, |a, facts, _| a.oldest_pending_request(facts));
     assert_eq!(oldest(&mut world, 150), None);
     ask(&mut world, 400);
     assert_eq!(oldest(&mut world, 400), Some(at(100)));
@@ -419,7 +419,7 @@ fn other_members_redirect_and_remember_joiners() {
 #[test]
 fn who_is_in_the_view_gets_it_again() {
     let mut world = World::new(view_of(3));
-    assert_eq!(world.asked_by(0, &seated(1), None), AfterJoin::SendView);
+    assert_eq!(world.requested_by(0, &seated(1), None), AfterJoin::SendView);
     assert_eq!(world.out.drain(), []);
 }
 

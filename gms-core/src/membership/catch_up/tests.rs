@@ -32,21 +32,21 @@ fn a_higher_number_makes_a_member_ask() {
     assert_eq!(catch_up.poll_timeout(), Some(at(120)), "the view itself may be on its way");
     catch_up.handle_timeout(facts.at(119), &mut out);
     assert_eq!(frames(&mut out), []);
-    assert!(!catch_up.is_asked());
+    assert!(!catch_up.is_requested());
     for (now, to) in [(120, 2), (320, 0), (520, 2), (720, 3), (920, 0)] {
         catch_up.handle_timeout(facts.at(now), &mut out);
         assert_eq!(frames(&mut out), [(id(to), request(&facts))], "at {now}");
     }
-    assert!(catch_up.is_asked());
+    assert!(catch_up.is_requested());
 }
 
 #[test]
 //= docs/protocol.md#vw-4
 fn a_gap_is_asked_for_at_once() {
     let (mut facts, mut catch_up, mut out) = test();
-    catch_up.ask_now(facts.at(100), ViewId(4), id(3), &mut out);
+    catch_up.request_now(facts.at(100), ViewId(4), id(3), &mut out);
     assert_eq!(frames(&mut out), [(id(3), request(&facts))]);
-    catch_up.ask_now(facts.at(110), ViewId(5), id(3), &mut out);
+    catch_up.request_now(facts.at(110), ViewId(5), id(3), &mut out);
     assert_eq!(frames(&mut out), []);
     assert_eq!(catch_up.poll_timeout(), Some(at(300)));
 }
@@ -56,7 +56,7 @@ fn a_gap_is_asked_for_at_once() {
 fn strangers_with_a_higher_number_are_asked() {
     let (mut facts, mut catch_up, mut out) = test();
     catch_up.note_non_member(facts.at(100), ViewId(9), addr(7), id(7).short());
-    assert!(!catch_up.is_asked_of(id(7).short()));
+    assert!(!catch_up.is_requested_from(id(7).short()));
     catch_up.handle_timeout(facts.at(120), &mut out);
     let actions = out.drain();
     let [Action::Frame { to, body, .. }, Action::FrameTo { to: stranger, recipient, body: asked, .. }] =
@@ -67,8 +67,8 @@ fn strangers_with_a_higher_number_are_asked() {
     assert_eq!((*to, body), (id(0), &request(&facts)));
     assert_eq!(*stranger, crate::io::Destination::Address(addr(7)));
     assert_eq!((*recipient, asked), (id(7).short(), &request(&facts)));
-    assert!(catch_up.is_asked_of(id(7).short()));
-    assert!(!catch_up.is_asked_of(id(8).short()));
+    assert!(catch_up.is_requested_from(id(7).short()));
+    assert!(!catch_up.is_requested_from(id(8).short()));
 }
 
 #[test]

@@ -374,7 +374,7 @@ fn an_unreachable_joiner_asks_the_others_too() {
     test.passes_in_sight_of_m6(1_002, 6_001);
     test.joins();
     for now in [6_001, 11_001] {
-        test.joining.handle_join_refused(at(now), &refusal, &mut test.out);
+        test.joining.handle_join_rejected(at(now), &refusal, &mut test.out);
         test.passes_in_sight_of_m6(now + 1, now + 5_000);
         assert!(test.joins().iter().filter(|to| **to == addr(0)).count() >= 4, "each time");
     }
@@ -385,7 +385,7 @@ fn an_unreachable_joiner_asks_the_others_too() {
 fn a_final_refusal_ends_joining() {
     for refusal in [JoinRefusal::NameInUse("m9".into()), JoinRefusal::IdInUse] {
         let mut test = asked();
-        test.joining.handle_join_refused(at(1_020), &refusal, &mut test.out);
+        test.joining.handle_join_rejected(at(1_020), &refusal, &mut test.out);
         let failure = JoinFailure {
             refusal: Some(refusal),
             seeds: vec![
@@ -406,7 +406,7 @@ fn other_refusals_are_asked_about_again() {
     let settings = [JoinRefusal::Seeds { joiner, cluster }, JoinRefusal::SeatTaken("a".into())];
     for (refusal, again) in [(JoinRefusal::Busy, 2_001)].into_iter().chain(settings.map(|r| (r, 6_001))) {
         let mut test = asked();
-        test.joining.handle_join_refused(at(1_020), &refusal, &mut test.out);
+        test.joining.handle_join_rejected(at(1_020), &refusal, &mut test.out);
         assert_eq!(test.joining.outcome(), None);
         test.answers(again - 1, 0, in_cluster(0, CLUSTER, 6, 7));
         assert_eq!(test.joins(), [], "{refusal}");
@@ -420,9 +420,9 @@ fn another_cluster_is_asked_after_an_isolated_one() {
     let mut test = asked();
     test.answers(1_010, 1, in_cluster(1, OTHER, 5, 2));
     assert_eq!(test.joins(), []);
-    test.joining.handle_join_refused(at(1_040), &JoinRefusal::Isolated, &mut test.out);
+    test.joining.handle_join_rejected(at(1_040), &JoinRefusal::Isolated, &mut test.out);
     assert_eq!(test.joins(), [addr(5)]);
-    assert_eq!(test.joining.asked_cluster(), Some(OTHER));
+    assert_eq!(test.joining.requested_cluster(), Some(OTHER));
 }
 
 #[test]
@@ -468,8 +468,8 @@ fn whoever_does_not_understand_the_cluster_is_told_so() {
     let mut test = Fixture::with(&Config { join_timeout, ..config() }, 9);
     test.passes(START);
     let refusal = JoinRefusal::Unreachable(addr(9).to_string());
-    test.joining.handle_join_refused(at(24_000), &refusal, &mut test.out);
-    test.joining.joiner.seeds.note_misfit(at(24_000), addr(1), Misfit::Key);
+    test.joining.handle_join_rejected(at(24_000), &refusal, &mut test.out);
+    test.joining.joiner.seeds.note_mismatch(at(24_000), addr(1), Misfit::Key);
     test.passes(25_000);
     let failure = test.failure();
     assert_eq!((failure.refusal, &failure.seeds[1].1), (None, &SeedAnswer::Misfit(Misfit::Key)));
@@ -494,7 +494,7 @@ fn a_process_that_waits_says_for_what() {
     test.answers(5_010, 0, stranger(0));
     assert_eq!(told(&mut test, 7_000), [(answers(SeedAnswer::NotInCluster), None)]);
     let refusal = JoinRefusal::SeatTaken(seed(1).to_string());
-    test.joining.handle_join_refused(at(7_010), &refusal, &mut test.out);
+    test.joining.handle_join_rejected(at(7_010), &refusal, &mut test.out);
     assert_eq!(told(&mut test, 9_000), [(answers(SeedAnswer::NotInCluster), Some(refusal))]);
 }
 
@@ -575,7 +575,7 @@ fn only_a_cluster_ends_a_seed() {
     let (mut test, refusal) = (Fixture::new(1), JoinRefusal::NameInUse("m1".into()));
     test.answers(1_010, 0, stranger(0));
     test.out.drain();
-    test.joining.handle_join_refused(at(1_900), &refusal, &mut test.out);
+    test.joining.handle_join_rejected(at(1_900), &refusal, &mut test.out);
     assert_eq!(test.out.drain(), [], "two seeds that refuse each other would never end");
     test.passes(3_000);
     assert_eq!(test.joining.outcome(), None);
@@ -584,6 +584,6 @@ fn only_a_cluster_ends_a_seed() {
     };
     assert!(test.out.drain().iter().any(says_why));
     test.answers(3_010, 0, in_cluster(0, CLUSTER, 0, 1));
-    test.joining.handle_join_refused(at(3_020), &refusal, &mut test.out);
+    test.joining.handle_join_rejected(at(3_020), &refusal, &mut test.out);
     assert_eq!(test.failure().refusal, Some(refusal));
 }

@@ -209,7 +209,7 @@ impl World {
                     let me = seated(u8::try_from(who).expect("few members"));
                     let mut rng = fastrand::Rng::with_seed(1);
                     let facts = facts(&me, &voter.view);
-                    voter.proposer.handle_refused(&facts, ballot, &why, &mut rng);
+                    voter.proposer.handle_rejected(&facts, ballot, &why, &mut rng);
                 }
                 FrameBody::Install(Installation::Changes(changes)) => {
                     changes

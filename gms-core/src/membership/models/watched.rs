@@ -243,12 +243,14 @@ impl World {
         }
         let mut out = Outbox::default();
         let facts = peer.facts(setting, who, now);
-        peer.fences.handle_fence(&facts, id(numbered(setting.proposer)), &targets, &mut out);
+        peer.fences.handle_vote_request(&facts, id(numbered(setting.proposer)), &targets, &mut out);
         for action in out.drain() {
             if let Action::Frame { body: FrameBody::Fenced { member, check, .. }, .. } = action {
                 let all: Vec<usize> = setting.others().collect();
                 let heard = if setting.flaw == Flaw::OneGrant { all } else { vec![who] };
-                heard.iter().for_each(|by| self.fencing.handle_fenced(id(numbered(*by)), &member, check));
+                heard
+                    .iter()
+                    .for_each(|by| self.fencing.handle_vote_granted(id(numbered(*by)), &member, check));
             }
         }
         self.encode(setting);

@@ -52,9 +52,9 @@ impl Fixture {
         let verdict = VerdictInForce {
             evidence: evidence(verdict, &[]),
             check: CHECK,
-            began: at(1_000),
+            started_at: at(1_000),
             request: RequestId::default(),
-            rests_on_one_refusal: false,
+            relies_on_one_refusal: false,
             late_from: Timestamp::FAR_FUTURE,
         };
         self.verdicts.push((id(n), verdict));
@@ -67,7 +67,7 @@ impl Fixture {
         let silent: Vec<_> =
             silent.map(|(member, _)| FenceTarget { member: *member, check: CHECK, age }).collect();
         self.fencing.sync(&self.facts, &silent, &mut Outbox::default());
-        granters.iter().for_each(|granter| self.fencing.handle_fenced(id(*granter), &id(n), CHECK));
+        granters.iter().for_each(|granter| self.fencing.handle_vote_granted(id(*granter), &id(n), CHECK));
     }
 
     fn ask(&mut self, request: ChangeRequest) {

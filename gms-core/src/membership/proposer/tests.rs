@@ -61,7 +61,7 @@ impl Fixture {
     }
 
     fn refused(&mut self, ballot: Ballot, why: &Refusal) {
-        self.proposer.handle_refused(&self.facts, ballot, why, &mut fastrand::Rng::with_seed(1));
+        self.proposer.handle_rejected(&self.facts, ballot, why, &mut fastrand::Rng::with_seed(1));
     }
 }
 

@@ -72,7 +72,7 @@ fn a_sick_member_votes_on_the_others() {
     assert_eq!(frames(&mut out), expected);
     assert_eq!(state(&fencing, &facts), RemovalVoteState::Pending(at(3_300)));
     for granter in [0, 1, 3] {
-        fencing.handle_fenced(id(granter), &id(SUSPECT), CHECK);
+        fencing.handle_vote_granted(id(granter), &id(SUSPECT), CHECK);
     }
     assert_eq!(state(&fencing, &facts), RemovalVoteState::Ready);
 }
@@ -98,8 +98,8 @@ fn hopeless_fences_are_not_asked_for() {
 fn missing_fences_are_asked_for_again() {
     let (mut facts, mut fencing, mut out) = asking(&[SUSPECT]);
     frames(&mut out);
-    fencing.handle_fenced(id(0), &id(SUSPECT), CHECK);
-    fencing.handle_fenced(id(2), &id(SUSPECT), CHECK);
+    fencing.handle_vote_granted(id(0), &id(SUSPECT), CHECK);
+    fencing.handle_vote_granted(id(2), &id(SUSPECT), CHECK);
     assert_eq!(fencing.poll_timeout(), Some(at(3_450)));
     fencing.handle_timeout(facts.at(3_449), &mut out);
     assert_eq!(frames(&mut out), []);
@@ -114,11 +114,11 @@ fn a_removal_needs_a_majority_without_the_suspect() {
     let (facts, mut fencing, _) = asking(&[SUSPECT]);
     // Grants of the suspect and of a member without a seat do not count.
     for granter in [0, 1, SUSPECT, 5] {
-        fencing.handle_fenced(id(granter), &id(SUSPECT), CHECK);
-        fencing.handle_fenced(id(granter), &id(SUSPECT), CHECK);
+        fencing.handle_vote_granted(id(granter), &id(SUSPECT), CHECK);
+        fencing.handle_vote_granted(id(granter), &id(SUSPECT), CHECK);
         assert_ne!(state(&fencing, &facts), RemovalVoteState::Ready);
     }
-    fencing.handle_fenced(id(2), &id(SUSPECT), CHECK);
+    fencing.handle_vote_granted(id(2), &id(SUSPECT), CHECK);
     assert_eq!(state(&fencing, &facts), RemovalVoteState::Ready);
     assert_eq!(fencing.granted_by(&id(SUSPECT)), [id(0), id(1), id(SUSPECT), id(5), id(2)]);
 }
@@ -128,7 +128,7 @@ fn a_removal_needs_a_majority_without_the_suspect() {
 fn a_grant_for_another_check_is_none() {
     let (facts, mut fencing, _) = asking(&[SUSPECT]);
     for granter in 0..4 {
-        fencing.handle_fenced(id(granter), &id(SUSPECT), CheckId(8));
+        fencing.handle_vote_granted(id(granter), &id(SUSPECT), CheckId(8));
     }
     assert_ne!(state(&fencing, &facts), RemovalVoteState::Ready);
 }
@@ -174,7 +174,7 @@ fn holders_alone_fence_other_members() {
     assert_eq!(frames(&mut out), to_each(&[0, 1, 2, 3, 4], &fence(&facts.view, &[6], 1_250)));
     for granter in [1, 2, 3] {
         assert_ne!(fencing.state(&facts, &id(6)), RemovalVoteState::Ready);
-        fencing.handle_fenced(id(granter), &id(6), CHECK);
+        fencing.handle_vote_granted(id(granter), &id(6), CHECK);
     }
     assert_eq!(fencing.state(&facts, &id(6)), RemovalVoteState::Ready);
 }

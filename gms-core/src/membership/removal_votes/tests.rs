@@ -26,7 +26,7 @@ fn test() -> Fixture {
 impl Fixture {
     fn ask(&mut self, now: u64, age: u64) -> Vec<Action> {
         let target = FenceTarget { member: id(SUSPECT), check: CHECK, age: Duration::from_millis(age) };
-        self.fences.handle_fence(self.facts.at(now), id(ASKER), &[target], &mut self.out);
+        self.fences.handle_vote_request(self.facts.at(now), id(ASKER), &[target], &mut self.out);
         self.out.drain()
     }
 
@@ -190,7 +190,7 @@ fn a_newer_view_lifts_all_fences() {
 fn the_accused_itself_says_that_it_is_heard() {
     let mut test = test();
     let target = FenceTarget { member: id(ME), check: CHECK, age: Duration::ZERO };
-    test.fences.handle_fence(test.facts.at(9), id(ASKER), &[target], &mut test.out);
+    test.fences.handle_vote_request(test.facts.at(9), id(ASKER), &[target], &mut test.out);
     let actions = test.out.drain();
     let expected = FrameBody::Heard { base: test.facts.view.id(), member: id(ME), check: CHECK };
     assert_eq!(frames(&actions), [&expected]);

@@ -45,9 +45,9 @@ fn all_to_each(members: &[u8], requests: &[ChangeRequest]) -> Vec<(MemberId, Fra
 fn requests_are_repeated_until_answered() {
     let mut facts = facts();
     let mut requests = OwnRequests::default();
-    requests.begin(facts.at(100), leave(1));
-    requests.begin(facts.at(110), remove(3, "test"));
-    requests.begin(facts.at(120), remove(3, "test"));
+    requests.start(facts.at(100), leave(1));
+    requests.start(facts.at(110), remove(3, "test"));
+    requests.start(facts.at(120), remove(3, "test"));
     let all = [leave(1), remove(3, "test")];
     assert_eq!(asked(&mut requests, facts.at(120), 0), all_to_each(&[0], &all));
     assert_eq!(asked(&mut requests, facts.at(319), 0), []);
@@ -63,7 +63,7 @@ fn every_holder_hears_of_ignored_requests() {
     let mut facts = facts();
     let mut requests = OwnRequests::default();
     let body = FrameBody::Request(leave(1));
-    requests.begin(facts.at(100), leave(1));
+    requests.start(facts.at(100), leave(1));
     assert_eq!(
         asked(&mut requests, facts.at(100), 2),
         to_each(&[2], &body),
@@ -87,7 +87,7 @@ fn every_holder_hears_of_ignored_requests() {
 fn steady_views_keep_no_request_from_the_holders() {
     let mut facts = facts();
     let mut requests = OwnRequests::default();
-    requests.begin(facts.at(100), leave(1));
+    requests.start(facts.at(100), leave(1));
     for (now, to) in [(100, &[0][..]), (200, &[0]), (300, &[0, 1, 2]), (400, &[0]), (500, &[0, 1, 2])] {
         facts = without(&facts, &[], 1);
         requests.handle_view_installed(facts.at(now));
@@ -140,7 +140,7 @@ fn new_records_are_sent_until_installed() {
 fn a_leaver_waits_a_moment_for_its_record() {
     let mut facts = facts();
     let mut requests = OwnRequests::default();
-    requests.begin(facts.at(100), leave(1));
+    requests.start(facts.at(100), leave(1));
     requests.amend(facts.at(100), |me| me.drains = true);
     let update = ChangeRequest::Update(Arc::new(requests.record(&facts).clone()));
     assert_eq!(asked(&mut requests, facts.at(100), 0), all_to_each(&[0], std::slice::from_ref(&update)));
@@ -240,7 +240,7 @@ fn all_removals_of_a_change_fit_one_frame() {
 //= docs/protocol.md#vw-15
 fn long_reasons_are_cut_before_sending() {
     let mut requests = OwnRequests::default();
-    requests.begin(&facts(), remove(3, &"x".repeat(513)));
+    requests.start(&facts(), remove(3, &"x".repeat(513)));
     let body = FrameBody::Request(remove(3, &"x".repeat(512)));
     assert_eq!(asked(&mut requests, &facts(), 0), to_each(&[0], &body));
 }

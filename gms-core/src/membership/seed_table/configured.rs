@@ -9,7 +9,7 @@ use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 
 use super::SeedTable;
-use super::polling::SEATS_ASKED_MAX;
+use super::polling::SEATS_POLLED_MAX;
 use super::seed::Seed;
 
 impl SeedTable {
@@ -26,7 +26,7 @@ impl SeedTable {
         let names = distant.flat_map(SeedList::names).filter(|name| self.list.seat(name).is_none());
         // A request can carry 16 indexes, and clock polls use two. That leaves at least five for
         // outsiders, and any five of at most nine seeds overlap every majority.
-        names.take(SEATS_ASKED_MAX - 2 - self.list.len()).map(|name| Seed::among(known, name)).collect()
+        names.take(SEATS_POLLED_MAX - 2 - self.list.len()).map(|name| Seed::among(known, name)).collect()
     }
 
     /// Returns the outsiders' names.

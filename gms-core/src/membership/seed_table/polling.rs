@@ -73,7 +73,7 @@ impl SeedTable {
     }
 
     /// Polls every other seed. Returns the frames sent on streams, each with its seed's index.
-    pub(crate) fn ask(
+    pub(crate) fn send_requests(
         &mut self,
         now: Timestamp,
         next_at: Timestamp,
@@ -106,10 +106,10 @@ impl SeedTable {
             let wait = if facts.is_non_voter_in_large_view() {
                 timing.member_timeout / 2
             } else {
-                timing.ask_interval()
+                timing.request_interval()
             };
             // Only responses matter here, so delivery failures are not tracked.
-            self.ask(facts.now, facts.now + wait, out);
+            self.send_requests(facts.now, facts.now + wait, out);
         }
     }
 
@@ -125,17 +125,17 @@ impl SeedTable {
         &mut self,
         facts: &Facts,
         from: SocketAddr,
-        asker: MemberId,
+        requester: MemberId,
         on_stream: bool,
         out: &mut Outbox,
     ) {
-        if facts.view.contains(&asker) {
+        if facts.view.contains(&requester) {
             return;
         }
         let Some(seat) = self.seat_at(from) else { return };
         // Two members that ask each other back without a limit would never end.
         if facts.now >= self.polling.poll_back_from[seat] {
-            self.polling.poll_back_from[seat] = facts.now + facts.timing().ask_interval();
+            self.polling.poll_back_from[seat] = facts.now + facts.timing().request_interval();
             self.poll_seat(facts.now, seat, out);
             if on_stream {
                 self.poll_on_stream(asked(facts.now, seat), out);
@@ -220,14 +220,14 @@ impl SeedTable {
 
     /// Whether we recently sent this request. A forger would have to guess its time to 16 ns.
     //= docs/protocol.md#wr-9
-    pub(super) fn has_asked(&self, asked: Asked) -> bool {
+    pub(super) fn has_sent_request(&self, asked: Asked) -> bool {
         self.polling.asked.contains(&asked)
     }
 
     /// Whether a datagram request is padded to at least the size of our response.
     //= docs/protocol.md#wr-4
-    pub(crate) fn may_answer(&self, asked_by: (&str, &SeedList), padding: Zeros) -> bool {
-        let request = asked_by.0.len() + asked_by.1.bytes() + padding.0;
+    pub(crate) fn may_answer(&self, requested_by: (&str, &SeedList), padding: Zeros) -> bool {
+        let request = requested_by.0.len() + requested_by.1.bytes() + padding.0;
         request >= self.cluster_name.len() + self.list.bytes() + RESPONSE_EXTRA
     }
 }
@@ -240,14 +240,14 @@ pub(crate) enum Channel {
 }
 
 /// For each channel: who answered last, and when it was asked.
-pub(super) type Answered = [Option<(MemberId, Timestamp)>; 2];
+pub(super) type LastResponses = [Option<(MemberId, Timestamp)>; 2];
 
 impl SeedTable {
     /// Records that `channel` works. Unlike its content, this counts even for a reordered response.
     pub(crate) fn note_channel(&mut self, info: &ClusterInfo, channel: Channel) {
-        let is_response = self.has_asked(info.asked) && time_of(info.asked) >= self.numbered_at;
+        let is_response = self.has_sent_request(info.asked) && time_of(info.asked) >= self.numbered_at;
         if is_response && let Some(seed) = self.seeds.get_mut(seat_of(info.asked)) {
-            seed.answered[channel as usize] = Some((info.sender, time_of(info.asked)));
+            seed.responded[channel as usize] = Some((info.sender, time_of(info.asked)));
         }
     }
 
@@ -259,7 +259,7 @@ impl SeedTable {
         occupant: &Occupant<'_>,
         channel: Channel,
     ) -> bool {
-        self.seeds[occupant.seat].answered[channel as usize].is_some_and(|(id, asked)| {
+        self.seeds[occupant.seat].responded[channel as usize].is_some_and(|(id, asked)| {
             id == occupant.info.sender && now.since(asked) < timing.member_timeout / 2
         })
     }
@@ -287,7 +287,7 @@ impl SeedTable {
 /// The low bits of a request's timestamp, which hold the seed's index instead.
 const SEAT_BITS: u64 = 0xf;
 /// How many seats those bits can name.
-pub(super) const SEATS_ASKED_MAX: usize = SEAT_BITS as usize + 1;
+pub(super) const SEATS_POLLED_MAX: usize = SEAT_BITS as usize + 1;
 
 /// Packs a send time and a seed's index.
 pub(crate) fn asked(now: Timestamp, seat: usize) -> Asked {

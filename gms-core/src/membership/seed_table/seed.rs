@@ -13,7 +13,7 @@ use crate::seeds::SeedName;
 use crate::time::Timestamp;
 
 use super::KNOWN_FOR;
-use super::polling::Answered;
+use super::polling::LastResponses;
 
 /// A discovery response from a compatible process, and when it arrived.
 #[derive(Clone, Debug)]
@@ -42,14 +42,14 @@ pub(super) struct Seed {
     pub(super) led_elsewhere: Option<Timestamp>,
     pub(super) answer: SeedAnswer,
     /// When `answer` was last set, by a response or by a failure such as "connection refused".
-    pub(super) answered_at: Timestamp,
+    pub(super) responded_at: Timestamp,
     pub(super) responder: Option<Responder>,
     /// The member that has this seed's vote in our view, and when we learned that.
     pub(super) holder: Option<(MemberId, Timestamp)>,
     pub(super) heard: Option<Heard>,
-    pub(super) answered: Answered,
+    pub(super) responded: LastResponses,
     /// The last configuration mismatch seen in its datagrams. Its streams may work regardless.
-    pub(super) misfit: Option<(Timestamp, Misfit)>,
+    pub(super) mismatch: Option<(Timestamp, Misfit)>,
     /// Whether it last responded from a working cluster with our name but other seeds. Silence
     /// does not clear this, because that cluster may continue behind a partition.
     pub(super) is_rival: bool,
@@ -66,12 +66,12 @@ impl Seed {
             led_back: None,
             led_elsewhere: None,
             answer,
-            answered_at: Timestamp::ZERO,
+            responded_at: Timestamp::ZERO,
             responder: None,
             holder: None,
             heard: None,
-            answered: Answered::default(),
-            misfit: None,
+            responded: LastResponses::default(),
+            mismatch: None,
             is_rival: false,
             is_reported: false,
         }
@@ -96,9 +96,9 @@ impl Seed {
 
     /// Returns the status to show to operators.
     pub(super) fn status(&self, now: Timestamp) -> SeedAnswer {
-        let misfit = self.misfit.filter(|(at, _)| now.since(*at) <= KNOWN_FOR);
-        match misfit {
-            Some((_, misfit)) => SeedAnswer::Misfit(misfit),
+        let mismatch = self.mismatch.filter(|(at, _)| now.since(*at) <= KNOWN_FOR);
+        match mismatch {
+            Some((_, mismatch)) => SeedAnswer::Misfit(mismatch),
             // However old the answer is, it is why this process waits.
             None if self.is_rival => self.answer.clone(),
             None => self.answer(now),
@@ -107,7 +107,7 @@ impl Seed {
 
     /// Returns the last result, or `NoAnswer` if it has expired.
     pub(super) fn answer(&self, now: Timestamp) -> SeedAnswer {
-        let is_new = now.since(self.answered_at) <= KNOWN_FOR || self.addr.is_none();
+        let is_new = now.since(self.responded_at) <= KNOWN_FOR || self.addr.is_none();
         if is_new { self.answer.clone() } else { SeedAnswer::NoAnswer }
     }
 }

@@ -90,7 +90,7 @@ fn answers_to_questions_never_asked_change_nothing() {
         assert!(!table.record(at(1_001), &ClusterInfo { asked, ..other.clone() }));
         table.handle_own_question(asked);
     }
-    assert!(table.answers(at(1_001))[1..].iter().all(|(_, answer)| *answer == SeedAnswer::NoAnswer));
+    assert!(table.responses(at(1_001))[1..].iter().all(|(_, answer)| *answer == SeedAnswer::NoAnswer));
     assert!(table.record(at(1_001), &other));
     assert!(table.take_mismatch(1).is_some());
 }
@@ -101,7 +101,7 @@ fn late_answers_do_not_replace_newer_ones() {
     table.hear(at(1_010), &answer(in_cluster(1, CLUSTER, 1, 7), 1, 1_005));
     table.hear(at(1_020), &answer(stranger(8), 1, 1_000));
     assert_eq!(occupants(&table, 1_020), [(1, id(1))]);
-    assert_eq!(table.answers(at(1_020))[1], (seed(1), SeedAnswer::Coordinator(addr(1))));
+    assert_eq!(table.responses(at(1_020))[1], (seed(1), SeedAnswer::Coordinator(addr(1))));
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_process_sits_where_its_question_comes_back() {
     assert_eq!(table.own_name(), None);
     leads_back(&mut table, 1_000, 1);
     assert_eq!(table.own_name(), Some(&name("b")));
-    assert_eq!(table.answers(at(1_000))[1], (name("b"), SeedAnswer::ThisProcess));
+    assert_eq!(table.responses(at(1_000))[1], (name("b"), SeedAnswer::ThisProcess));
     assert_eq!((table.seat_at(addr(0)), table.seat_at(addr(1))), (Some(0), None));
     assert!(table.resolve(&[(name("b"), addr(7))]));
     assert_eq!(table.own_name(), None, "the name leads elsewhere now");
@@ -131,7 +131,7 @@ fn nobody_sits_where_two_answer_in_turn() {
         } else {
             leads_back(table, from, 1);
         }
-        (table.own_name().is_some(), table.answers(at(from))[1].1.clone())
+        (table.own_name().is_some(), table.responses(at(from))[1].1.clone())
     };
     assert_eq!(ask(&mut table, 1_000, false), (true, SeedAnswer::ThisProcess));
     assert_eq!(ask(&mut table, 1_250, true), (false, SeedAnswer::TwoProcesses));
@@ -166,9 +166,9 @@ fn every_seed_but_oneself_is_asked() {
         };
         Action::DatagramTo { to: addr(seat), recipient: ShortId::default(), body }
     };
-    assert_eq!(table.ask(at(1_000), at(1_050), &mut out), []);
+    assert_eq!(table.send_requests(at(1_000), at(1_050), &mut out), []);
     assert_eq!(out.drain(), [question(0), question(2)]);
-    assert_eq!(table.ask(at(1_000), at(1_050), &mut out), [(FrameToken(1), 0), (FrameToken(2), 2)]);
+    assert_eq!(table.send_requests(at(1_000), at(1_050), &mut out), [(FrameToken(1), 0), (FrameToken(2), 2)]);
     let sent = out.drain();
     assert_eq!([&sent[0], &sent[2]], [&question(0), &question(2)]);
     let Action::FrameTo { body: FrameBody::FindCoordinator { asked: when, asker, .. }, .. } = &sent[3] else {
@@ -309,7 +309,7 @@ fn processes_with_other_seeds_do_not_count() {
     table.hear(at(1_000), &answer(billing, 1, 1_000));
     table.hear(at(1_000), &answer(five, 2, 1_000));
     assert_eq!((occupants(&table, 1_000), best(&table, 1_000)), (vec![], None));
-    let said: Vec<SeedAnswer> = table.answers(at(1_000)).into_iter().map(|(_, answer)| answer).collect();
+    let said: Vec<SeedAnswer> = table.responses(at(1_000)).into_iter().map(|(_, answer)| answer).collect();
     let other_seeds = SeedAnswer::OtherSeeds(seeds_of(5).to_string());
     assert_eq!(said, [SeedAnswer::ThisProcess, SeedAnswer::OtherCluster("billing".into()), other_seeds]);
 }
@@ -339,8 +339,8 @@ fn a_refused_connection_is_an_answer_too() {
     assert!(!table.all_responded(), "that says nothing");
     table.record_failure(at(1_001), 2, SendFailure::Refused);
     assert!(table.all_responded());
-    assert_eq!(table.answers(at(6_001))[2].1, SeedAnswer::Refused);
-    assert_eq!(table.answers(at(6_002))[2].1, SeedAnswer::NoAnswer, "it has said nothing for long");
+    assert_eq!(table.responses(at(6_001))[2].1, SeedAnswer::Refused);
+    assert_eq!(table.responses(at(6_002))[2].1, SeedAnswer::NoAnswer, "it has said nothing for long");
     table.record_failure(at(1_001), 1, SendFailure::Refused);
     assert_eq!(occupants(&table, 1_000), []);
 }
@@ -363,10 +363,10 @@ fn a_process_with_other_settings_is_told_of_once() {
     let mut table = table(0);
     let other = ClusterInfo { cluster_name: "other".into(), ..stranger(1) };
     table.hear(at(1_000), &answer(other.clone(), 1, 999));
-    let misfit = (seed(1), SeedAnswer::OtherCluster("other".into()));
+    let mismatch = (seed(1), SeedAnswer::OtherCluster("other".into()));
     assert_eq!(
         [table.take_mismatch(1), table.take_mismatch(1), table.take_mismatch(2)],
-        [Some(misfit), None, None]
+        [Some(mismatch), None, None]
     );
     table.hear(at(2_000), &answer(stranger(1), 1, 1_999));
     assert_eq!(table.take_mismatch(1), None, "it was started anew");
@@ -377,8 +377,8 @@ fn a_process_with_other_settings_is_told_of_once() {
 #[test]
 fn a_hint_is_told_and_decides_nothing() {
     let mut table = table(0);
-    table.note_misfit(at(1_000), addr(1), Misfit::Key);
-    let told = |now| table.answers(at(now))[1].1.clone();
+    table.note_mismatch(at(1_000), addr(1), Misfit::Key);
+    let told = |now| table.responses(at(now))[1].1.clone();
     assert_eq!((told(6_000), told(6_001)), (SeedAnswer::Misfit(Misfit::Key), SeedAnswer::NoAnswer));
     assert!(!table.is_up(at(1_000), &seed(1)), "anybody can forge it");
 }

@@ -21,8 +21,8 @@ const AHEAD_MAX: u32 = 3;
 
 impl InView {
     /// Records a voter's clock reading, if `info` responds to our poll.
-    pub(super) fn handle_clock_answer(&mut self, info: &ClusterInfo) {
-        if self.clock_poll.handle_answer(&mut self.facts, info) {
+    pub(super) fn handle_clock_response(&mut self, info: &ClusterInfo) {
+        if self.clock_poll.handle_response(&mut self.facts, info) {
             // A run may have come due, or a new schedule may get its owner.
             self.roles.recheck_now(&self.facts);
         }

@@ -28,7 +28,7 @@ impl InView {
         match command {
             Command::SeedAddresses(found) => {
                 self.seeds.resolve(&found);
-                self.ask_for_seat();
+                self.request_seat();
             }
             Command::Leave => self.leave(out),
             Command::Abort => self.end = Some(End::Stop(StopReason::Aborted)),
@@ -38,10 +38,10 @@ impl InView {
             }
             Command::Remove { member, reason } => self.remove(member, reason),
             Command::ChangeSeeds { change, confirmed } => {
-                self.own_requests.begin(&self.facts, ChangeRequest::ChangeSeeds { change, confirmed });
+                self.own_requests.start(&self.facts, ChangeRequest::ChangeSeeds { change, confirmed });
             }
             Command::Recover { lost } => self.recover(&lost),
-            Command::SetSick(sick) => self.facts.hung = sick,
+            Command::SetSick(is_hung) => self.facts.hung = is_hung,
             Command::SetTags(tags) => self.own_requests.amend(&self.facts, |me| me.tags = tags),
             Command::LimitWire(limit) => {
                 let spoken = WireVersions::of_this_build().newest;
@@ -54,7 +54,7 @@ impl InView {
             Command::MoveRole { role, to } => {
                 if let Ok(turn) = roles::can_move(&self.facts.view, &role, &to) {
                     let wanted = Move { role, turn, to };
-                    self.own_requests.begin(&self.facts, ChangeRequest::MoveRole(wanted));
+                    self.own_requests.start(&self.facts, ChangeRequest::MoveRole(wanted));
                 }
             }
             // The node handles these itself, because role requests outlive the view.
@@ -64,7 +64,7 @@ impl InView {
 
     /// Requests the vote of a seed whose address has turned out to be ours.
     //= docs/protocol.md#st-2
-    pub(super) fn ask_for_seat(&mut self) {
+    pub(super) fn request_seat(&mut self) {
         if self.facts.me.seat.is_none()
             && let Some(name) = self.seeds.own_name()
         {
@@ -91,7 +91,7 @@ impl InView {
     }
 
     /// Returns when the pending record update was requested.
-    pub(in crate::node) fn record_asked_at(&self) -> Option<Timestamp> {
+    pub(in crate::node) fn record_requested_at(&self) -> Option<Timestamp> {
         self.own_requests.pending().map(|(since, _)| since)
     }
 
@@ -128,8 +128,8 @@ impl InView {
     }
 
     fn leave(&mut self, out: &mut Outbox) {
-        if self.leaving.begin(&mut self.facts) {
-            self.own_requests.begin(&self.facts, ChangeRequest::Leave(self.facts.me.id));
+        if self.leaving.start(&mut self.facts) {
+            self.own_requests.start(&self.facts, ChangeRequest::Leave(self.facts.me.id));
             // Announce it at once, so that peers stop relying on us as a candidate or a reporter.
             self.heartbeats.hurry(self.facts.now);
             // The lease ends now, whether or not the request succeeds.
@@ -153,13 +153,13 @@ impl InView {
         if self.facts.view.contains(&member) && self.facts.view.is_majority(|id| *id != member) {
             let by = self.facts.me.name.clone();
             let expelled = Expelled { member, reason, by };
-            self.own_requests.begin(&self.facts, ChangeRequest::Remove(expelled));
+            self.own_requests.start(&self.facts, ChangeRequest::Remove(expelled));
         }
     }
 
     /// Returns the response to a liveness probe.
     //= docs/protocol.md#fd-22
-    pub(in crate::node) fn check_answer(&self, request: &CheckRequest) -> CheckAnswer {
+    pub(in crate::node) fn check_response(&self, request: &CheckRequest) -> CheckAnswer {
         if request.target != self.facts.me.id {
             return CheckAnswer::Other(self.facts.me.id);
         }
@@ -194,7 +194,7 @@ impl InView {
 
     /// Abandons a newly bootstrapped one-seed cluster if a request shows that we belong to a larger
     /// one.
-    pub(super) fn handle_asked_as_seed(&mut self, cluster_name: &str, seeds: &SeedList) {
+    pub(super) fn handle_polled_as_seed(&mut self, cluster_name: &str, seeds: &SeedList) {
         let yields =
             self.past.seeds.as_ref().is_some_and(|own| stored_seeds::yields(&self.facts, own, seeds));
         if yields && cluster_name == self.facts.view.cluster_name() {
@@ -236,7 +236,7 @@ impl InView {
             SeedProgress::Changing(change) => {
                 let request =
                     ChangeRequest::ChangeSeeds { change: change.clone(), confirmed: target.confirmed };
-                self.own_requests.begin(&self.facts, request);
+                self.own_requests.start(&self.facts, request);
             }
             SeedProgress::Done | SeedProgress::Settling | SeedProgress::Waiting(_) => {}
         }

@@ -89,18 +89,18 @@ impl InView {
     }
 
     /// Returns a reason if the message is not addressed to this member.
-    pub(super) fn reason_to_drop(&self, head: &Head) -> Option<DropCause> {
+    pub(super) fn reason_to_drop(&self, header: &Head) -> Option<DropCause> {
         let me = self.facts.me.id.short();
-        if head.cluster != self.facts.view.cluster().tag() {
+        if header.cluster != self.facts.view.cluster().tag() {
             Some(DropCause::OtherCluster)
-        } else if head.recipient != me || head.sender == me {
+        } else if header.recipient != me || header.sender == me {
             Some(DropCause::OtherRecipient)
         } else {
             None
         }
     }
 
-    fn handle_body(&mut self, contact: &Contact, head: &Head, body: &DatagramBody, out: &mut Outbox) {
+    fn handle_body(&mut self, contact: &Contact, header: &Head, body: &DatagramBody, out: &mut Outbox) {
         let from = contact.from;
         planted!(HearsayIsContact => if let DatagramBody::FinalCheckPassed { member } = body
             && let Some(record) = self.facts.contacts.get_mut(member) {
@@ -108,7 +108,7 @@ impl InView {
         });
         match body {
             DatagramBody::Heartbeat { answers: Answers::Nothing }
-                if self.heartbeats.answers(&self.facts, from) =>
+                if self.heartbeats.responds_to(&self.facts, from) =>
             {
                 out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Nothing });
             }
@@ -130,7 +130,7 @@ impl InView {
             }
             body if let Some(owner) = body.absent_owner() => {
                 // A report from another view may refer to an outdated record of the role's owner.
-                if head.view == self.facts.view.id() {
+                if header.view == self.facts.view.id() {
                     self.roles.absences.handle_report(&self.facts, from, owner, None);
                 }
             }
@@ -153,18 +153,18 @@ impl InView {
     }
 
     /// Handles the header of any datagram or frame from a member.
-    pub(super) fn handle_contact(&mut self, contact: &Contact, head: &Head, out: &mut Outbox) {
+    pub(super) fn handle_contact(&mut self, contact: &Contact, header: &Head, out: &mut Outbox) {
         self.health.handle_contact(&self.facts, *contact, out);
         self.agreement.removal_votes.handle_contact(&self.facts, contact, out);
         if !contact.fresh {
             return;
         }
-        if head.flags.isolated {
-            self.roles.handle_isolated(&self.facts, contact.from, head.view);
+        if header.flags.isolated {
+            self.roles.handle_isolated(&self.facts, contact.from, header.view);
         }
         //= docs/protocol.md#vw-4
-        if head.view > self.facts.view.id() {
-            self.catch_up.note(&self.facts, head.view, Some(contact.from));
+        if header.view > self.facts.view.id() {
+            self.catch_up.note(&self.facts, header.view, Some(contact.from));
         }
         // A new member needs acks for its first lease, so don't make it wait for our next
         // heartbeat.
@@ -186,14 +186,14 @@ impl InView {
 
     /// Handles a datagram from outside our view: from a joiner, a member of a newer view, or a
     /// removed member.
-    fn handle_non_member(&mut self, from: SocketAddr, head: &Head, body: &DatagramBody, out: &mut Outbox) {
+    fn handle_non_member(&mut self, from: SocketAddr, header: &Head, body: &DatagramBody, out: &mut Outbox) {
         if let DatagramBody::Heartbeat { answers: Answers::Request(request) } = body {
-            self.admission.handle_heartbeat_answer(&self.facts, head.sender, *request);
+            self.admission.handle_heartbeat_response(&self.facts, header.sender, *request);
         }
-        if head.view > self.facts.view.id() {
-            return self.catch_up.note_non_member(&self.facts, head.view, from, head.sender);
+        if header.view > self.facts.view.id() {
+            return self.catch_up.note_non_member(&self.facts, header.view, from, header.sender);
         }
-        self.views.notify_non_member(&self.facts, from, head, out);
+        self.views.notify_non_member(&self.facts, from, header, out);
     }
 }
 

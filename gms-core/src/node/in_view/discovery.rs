@@ -52,7 +52,7 @@ impl InView {
         match body {
             DatagramBody::FindCoordinator { asker, asked, .. } if *asker == self.facts.me.id => {
                 self.seeds.handle_own_question(*asked);
-                self.ask_for_seat();
+                self.request_seat();
             }
             DatagramBody::FindCoordinator { asker, asked, cluster_name, seeds, padding } => {
                 let may_answer = self.seeds.may_answer((cluster_name, seeds), *padding);
@@ -60,7 +60,7 @@ impl InView {
                     let info = Box::new(self.cluster_info(*asked));
                     out.datagram_to(from, asker.short(), DatagramBody::Coordinator(info));
                 }
-                self.handle_asked_as_seed(cluster_name, seeds);
+                self.handle_polled_as_seed(cluster_name, seeds);
                 self.clock_poll.handle_question(&self.facts, &self.seeds, (*asker, *asked), out);
                 self.resend_first_view(*asker, out);
                 // If our proposal is stuck, we may have to bootstrap a new cluster with the sender.
@@ -79,18 +79,18 @@ impl InView {
     pub(super) fn handle_discovery_frame(
         &mut self,
         (from, reply): (SocketAddr, ReplyHandle),
-        head: &Head,
+        header: &Head,
         body: &FrameBody,
         out: &mut Outbox,
     ) -> bool {
         match body {
             FrameBody::FindCoordinator { asker, asked, .. } if *asker == self.facts.me.id => {
                 self.seeds.handle_own_question(*asked);
-                self.ask_for_seat();
+                self.request_seat();
             }
             FrameBody::FindCoordinator { asker, asked, .. } => {
                 self.clock_poll.handle_question(&self.facts, &self.seeds, (*asker, *asked), out);
-                out.reply(reply, head.sender, FrameBody::Coordinator(self.cluster_info(*asked)));
+                out.reply(reply, header.sender, FrameBody::Coordinator(self.cluster_info(*asked)));
             }
             FrameBody::Coordinator(info) => self.handle_cluster_info(info, Channel::Stream),
             FrameBody::Join { cluster_name, member, timing, seeds } => {
@@ -105,12 +105,12 @@ impl InView {
     /// Resends the cluster's first view to a member that missed it. The majority may need that
     /// member.
     //= docs/protocol.md#st-5
-    fn resend_first_view(&mut self, asker: MemberId, out: &mut Outbox) {
+    fn resend_first_view(&mut self, requester: MemberId, out: &mut Outbox) {
         let has_seen_none =
             |id| self.facts.contacts.get(id).is_some_and(|record| record.newest_view() == ViewId::NONE);
-        if self.facts.view.number() == 1 && self.facts.is_coordinator() && has_seen_none(&asker) {
-            let body = self.welcome(&asker);
-            out.frame(asker, body);
+        if self.facts.view.number() == 1 && self.facts.is_coordinator() && has_seen_none(&requester) {
+            let body = self.welcome(&requester);
+            out.frame(requester, body);
         }
     }
 
@@ -152,7 +152,7 @@ impl InView {
     /// Handles a discovery response. Unsolicited ones are ignored.
     //= docs/protocol.md#wr-9
     fn handle_cluster_info(&mut self, info: &ClusterInfo, channel: Channel) {
-        self.handle_clock_answer(info);
+        self.handle_clock_response(info);
         self.seeds.note_channel(info, channel);
         if !self.seeds.record(self.facts.now, info) {
             return;

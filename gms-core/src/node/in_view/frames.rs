@@ -99,15 +99,15 @@ impl InView {
             FrameBody::Fence { base, base_digest, members } => {
                 let is_base = self.check_base(from, base, base_digest, out);
                 if is_base && self.facts.view.is_holder(&self.facts.me.id) {
-                    self.agreement.removal_votes.handle_fence(&self.facts, from, &members, out);
+                    self.agreement.removal_votes.handle_vote_request(&self.facts, from, &members, out);
                 }
             }
             FrameBody::Fenced { base, member, check } if base == installed => {
-                self.agreement.removal_vote_requests.handle_fenced(from, &member, check);
+                self.agreement.removal_vote_requests.handle_vote_granted(from, &member, check);
             }
             FrameBody::NotYet { base, member, check, left } if base == installed => {
-                let fence = (&member, check);
-                self.agreement.removal_vote_requests.handle_not_yet(&self.facts, from, fence, left);
+                let vote_request = (&member, check);
+                self.agreement.removal_vote_requests.handle_not_yet(&self.facts, from, vote_request, left);
             }
             FrameBody::Heard { base, member, .. } if base == installed => {
                 self.health.handle_heard(&self.facts, member, from, out);
@@ -126,9 +126,9 @@ impl InView {
             ref body if let Some(seat) = body.offered_seat(&self.facts.me.id) => self.handle_seat_offer(seat),
             FrameBody::Install(installation) => {
                 self.handle_installation(Some(from), installation, out);
-                for (asker, question) in self.catch_up.take_early(&self.facts) {
+                for (requester, question) in self.catch_up.take_early(&self.facts) {
                     if self.end.is_none() {
-                        self.handle_member_frame(asker, None, question, out);
+                        self.handle_member_frame(requester, None, question, out);
                     }
                 }
             }
@@ -171,12 +171,12 @@ impl InView {
         let installed = self.facts.view.id();
         match body {
             FrameBody::Promise { ballot, base, base_digest } => {
-                let answer = if self.check_base(from, base, base_digest, out) {
+                let response = if self.check_base(from, base, base_digest, out) {
                     self.agreement.acceptor.handle_prepare(&self.facts.view, &from, ballot)
                 } else {
                     Some(FrameBody::Refused { ballot, base, why: Refusal::OtherView(installed) })
                 };
-                send_vote(from, reply, answer, out);
+                send_vote(from, reply, response, out);
             }
             FrameBody::Promised { ballot, base, accepted } if base == installed => {
                 self.agreement.proposer.handle_promise(from, ballot, accepted);
@@ -187,18 +187,18 @@ impl InView {
                 }
                 let Facts { now, view, .. } = &self.facts;
                 let Some(change) = view.expand(change) else { return };
-                let answer = self.agreement.acceptor.handle_accept(*now, view, &from, ballot, change);
-                if matches!(answer, Some(FrameBody::Accepted { .. })) {
+                let response = self.agreement.acceptor.handle_accept(*now, view, &from, ballot, change);
+                if matches!(response, Some(FrameBody::Accepted { .. })) {
                     // If the change removes us, our lease must end before the vote is sent.
                     self.update_quorum_state(out);
                 }
-                send_vote(from, reply, answer, out);
+                send_vote(from, reply, response, out);
             }
             FrameBody::Accepted { ballot, base } if base == installed => {
                 self.agreement.proposer.handle_accepted(from, ballot);
             }
             FrameBody::Refused { ballot, base, why } if base == installed => {
-                self.agreement.handle_refused(&self.facts, ballot, &why);
+                self.agreement.handle_rejected(&self.facts, ballot, &why);
             }
             _ => {}
         }
@@ -212,7 +212,7 @@ impl InView {
         if base < installed {
             self.views.send_newer(&self.facts, from, base, out);
         } else if base > installed {
-            self.catch_up.ask_now(&self.facts, base, from, out);
+            self.catch_up.request_now(&self.facts, base, from, out);
         }
         base == installed && digest == self.facts.view.digest()
     }

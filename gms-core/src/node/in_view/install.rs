@@ -36,7 +36,8 @@ impl InView {
                 for decided in changes {
                     if decided.change.base > self.facts.view.id() {
                         let shown = decided.change.makes();
-                        return from.map_or((), |from| self.catch_up.ask_now(&self.facts, shown, from, out));
+                        return from
+                            .map_or((), |from| self.catch_up.request_now(&self.facts, shown, from, out));
                     }
                     if decided.change.base < self.facts.view.id() {
                         continue;
@@ -72,7 +73,7 @@ impl InView {
             // A delta in the change does not apply. All peers have the same one, so fetch the whole
             // view.
             if let Some(from) = from {
-                self.catch_up.ask_now(&self.facts, change.makes(), from, out);
+                self.catch_up.request_now(&self.facts, change.makes(), from, out);
                 out.frame(from, FrameBody::ViewRequest { held: ViewId::NONE });
             }
             return;
@@ -93,7 +94,7 @@ impl InView {
 
     /// Installs a whole view, but only if we requested one, because no digest links it to ours.
     fn install_whole(&mut self, view: View, out: &mut Outbox) {
-        let acceptable = self.catch_up.is_asked()
+        let acceptable = self.catch_up.is_requested()
             && view.id() > self.facts.view.id()
             && view.cluster() == self.facts.view.cluster()
             && view.is_plausible();
@@ -127,8 +128,8 @@ impl InView {
         self.seeds.note_holders(self.facts.now, &self.facts.view);
         self.catch_up.handle_view_installed(self.facts.view.id());
         if self.has_joined() {
-            let news = ViewChange::between(&old, &self.facts.view, change);
-            out.event(Event::ViewInstalled(Arc::new(news)));
+            let update = ViewChange::between(&old, &self.facts.view, change);
+            out.event(Event::ViewInstalled(Arc::new(update)));
             if let Some(change) = change {
                 roles::explain_waits(&old, change, |owner| self.health.missing_proof(owner), out);
             }
@@ -169,7 +170,7 @@ impl InView {
         if is_new_list {
             self.seeds.adopt(self.facts.now, self.facts.view.seeds());
             // A seed that is given as an address is never resolved, so nothing else would ask.
-            self.ask_for_seat();
+            self.request_seat();
         }
         if self.facts.view.seeds().len() > old.seeds().len() {
             self.leaving.handle_seed_added(&self.facts);
@@ -192,32 +193,32 @@ impl InView {
     pub(super) fn handle_non_member_frame(
         &mut self,
         reply: ReplyHandle,
-        head: Head,
+        header: Head,
         body: FrameBody,
         out: &mut Outbox,
     ) {
         let held = match body {
-            FrameBody::Install(installation) if self.catch_up.is_asked_of(head.sender) => {
+            FrameBody::Install(installation) if self.catch_up.is_requested_from(header.sender) => {
                 return self.handle_installation(None, installation, out);
             }
             // An observer such as `gms doctor` may read the view. It could join and see the same.
-            FrameBody::ViewRequest { held } if held == ViewId::NONE && head.view == held => {
+            FrameBody::ViewRequest { held } if held == ViewId::NONE && header.view == held => {
                 let whole = self.views.changes_since(&self.facts, held);
-                return out.reply(reply, head.sender, FrameBody::Install(whole));
+                return out.reply(reply, header.sender, FrameBody::Install(whole));
             }
             FrameBody::ViewRequest { held } => held,
-            _ => head.view,
+            _ => header.view,
         };
         if held > self.facts.view.id() {
             return self.catch_up.note(&self.facts, held, None);
         }
-        self.views.respond_to_non_member(&self.facts, (&head, reply), held, out);
+        self.views.respond_to_non_member(&self.facts, (&header, reply), held, out);
     }
 
     /// Collects confirmations of the view in which this member has decided its own leave.
-    pub(super) fn handle_while_departing(&mut self, head: &Head, body: &FrameBody, out: &mut Outbox) {
+    pub(super) fn handle_while_departing(&mut self, header: &Head, body: &FrameBody, out: &mut Outbox) {
         if let (FrameBody::Installed { view }, Some(index)) =
-            (body, self.facts.contacts.index_of(head.sender))
+            (body, self.facts.contacts.index_of(header.sender))
         {
             let from = self.facts.contacts.at(index).id();
             self.handle_installed(from, *view, out);

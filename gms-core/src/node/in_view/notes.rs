@@ -22,7 +22,7 @@ impl InView {
     /// The voters get them to reassign the roles. So do the owning members, which may still be
     /// alive.
     //= docs/protocol.md#cl-10
-    pub(in crate::node) fn tell_stopped(&mut self, turns: &[StoppedTurn], out: &mut Outbox) {
+    pub(in crate::node) fn report_stopped(&mut self, turns: &[StoppedTurn], out: &mut Outbox) {
         self.roles.handle_stopped(&self.facts, turns);
         let view = &self.facts.view;
         for turns in turns.chunks(STOPPED_PER_NOTE) {
@@ -60,7 +60,7 @@ impl InView {
         let whole = self.channels.handle_segment(&self.facts, from, segment);
         self.handle_assembled(from, whole, out);
         let held = self.facts.view.id();
-        if held > before && self.catch_up.is_asked() {
+        if held > before && self.catch_up.is_requested() {
             // Later changes have overtaken this one. By the next retry, they could be too many for
             // one answer.
             out.frame(from, FrameBody::ViewRequest { held });
@@ -86,8 +86,8 @@ impl InView {
     fn handle_note(&mut self, from: MemberId, body: NoteBody, out: &mut Outbox) {
         match body {
             NoteBody::AskMemo => self.handle_snapshot_request(from, out),
-            NoteBody::Memo(bytes) => self.handle_memo(from, &bytes),
-            NoteBody::Ask { .. } | NoteBody::Answer { .. } => out.told(from, body),
+            NoteBody::Memo(bytes) => self.handle_snapshot(from, &bytes),
+            NoteBody::Ask { .. } | NoteBody::Answer { .. } => out.deliver_note(from, body),
             NoteBody::NoDatagrams => self.channels.handle_no_datagrams(&self.facts, from),
             NoteBody::Stuck(role) => self.roles.absences.handle_report(&self.facts, from, from, Some(role)),
             NoteBody::Stopped(turns) => self.roles.handle_stopped(&self.facts, &turns),

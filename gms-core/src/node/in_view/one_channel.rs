@@ -26,12 +26,12 @@ const STUCK_ROLES_MAX: usize = 64;
 impl InView {
     /// Sends a role's owner the view changes that it lacks, if it can't request them in datagrams.
     //= docs/protocol.md#vw-25
-    pub(super) fn help_late_owner(&self, from: MemberId, head: &Head, out: &mut Outbox) {
-        let (facts, view, held) = (&self.facts, &self.facts.view, head.view);
+    pub(super) fn help_late_owner(&self, from: MemberId, header: &Head, out: &mut Outbox) {
+        let (facts, view, held) = (&self.facts, &self.facts.view, header.view);
         let needs_help = held < view.id()
             // The missing view may be the one that changes the version.
-            && !(view.has(Feature::Notes) && head.wire.has(Feature::Notes))
-            && held < self.roles.installed_ago(facts, facts.timing().ask_interval())
+            && !(view.has(Feature::Notes) && header.wire.has(Feature::Notes))
+            && held < self.roles.installed_ago(facts, facts.timing().request_interval())
             && view.has(Feature::FramesInDatagrams)
             && view.is_holder(&facts.me.id)
             && view.roles_of(from).next().is_some();
@@ -48,7 +48,7 @@ impl InView {
     pub(super) fn install_pushed_changes(
         &mut self,
         from: MemberId,
-        head: &Head,
+        header: &Head,
         body: FrameBody,
         out: &mut Outbox,
     ) {
@@ -57,7 +57,7 @@ impl InView {
         self.handle_installation(Some(from), changes, out);
         // Confirm only the last change. An earlier heartbeat would make the voters resend the
         // others.
-        if held < head.view && self.facts.view.id() == head.view {
+        if held < header.view && self.facts.view.id() == header.view {
             // The next heartbeat could be too late to keep a role that this view gives.
             for voter in self.facts.view.office().filter(|m| !self.facts.is_me(&m.id)) {
                 out.datagram(voter.id, DatagramBody::Heartbeat { answers: Answers::Nothing });
@@ -94,7 +94,7 @@ impl InView {
         let Some(silent_voters) = self.agreement.missing_voters(facts) else { return };
         let condemned = abandon::unable_to_work(facts, &self.seeds, self.health.verdicts());
         if abandon::is_wedged(facts, &self.seeds, &silent_voters)
-            && roles::has_idle_role(facts, &self.asked_records(), &self.roles, &condemned)
+            && roles::has_idle_role(facts, &self.requested_records(), &self.roles, &condemned)
         {
             self.end.get_or_insert_with(|| End::Excluded(facts.view.id(), ExclusionCause::MajorityElsewhere));
         }

@@ -22,7 +22,7 @@ use super::{End, InView};
 impl InView {
     /// Builds the snapshot. `with_vote` adds the accepted change, for a member that can't vote
     /// again.
-    pub(in crate::node) fn memo(&self, with_vote: bool) -> Option<Memo> {
+    pub(in crate::node) fn build_snapshot(&self, with_vote: bool) -> Option<Memo> {
         let view = &self.facts.view;
         let vote = if with_vote { self.agreement.acceptor.accepted() } else { None };
         let next = vote.and_then(|vote| Some((view.apply(&vote.change).ok()?, vote.ballot)));
@@ -56,7 +56,7 @@ impl InView {
         planted!(WitnessBlocksRuns => return);
         let (me, view) = (&self.facts.me, &self.facts.view);
         if !me.stores_seeds() && view.has_durable_schedules() && view.is_holder(&me.id) {
-            self.handle_memo_stored(view.token());
+            self.handle_snapshot_stored(view.token());
         }
     }
 
@@ -78,26 +78,26 @@ impl InView {
     }
 
     pub(super) fn fetch_snapshots(&mut self, out: &mut Outbox) {
-        self.roles.restorer.fetch(&self.facts, self.heritage.memo.as_ref(), out);
+        self.roles.restorer.fetch(&self.facts, self.heritage.snapshot.as_ref(), out);
         self.roles.recheck_snapshots();
     }
 
     pub(super) fn handle_snapshot_request(&self, from: MemberId, out: &mut Outbox) {
         if self.facts.view.is_holder(&from)
-            && let Some(memo) = &self.heritage.memo
+            && let Some(snapshot) = &self.heritage.snapshot
         {
-            out.note(from, NoteBody::Memo(memo.encode()));
+            out.note(from, NoteBody::Memo(snapshot.encode()));
         }
     }
 
-    pub(super) fn handle_memo(&mut self, from: MemberId, bytes: &[u8]) {
-        self.roles.restorer.handle_memo(&self.facts, from, bytes);
+    pub(super) fn handle_snapshot(&mut self, from: MemberId, bytes: &[u8]) {
+        self.roles.restorer.handle_snapshot(&self.facts, from, bytes);
         self.roles.recheck_snapshots();
     }
 
     /// Publishes that the schedules up to the token `synced` are on disk, if runs wait for that.
     //= docs/protocol.md#sc-9
-    pub(in crate::node) fn handle_memo_stored(&mut self, synced: Token) {
+    pub(in crate::node) fn handle_snapshot_stored(&mut self, synced: Token) {
         let published = Storage::of(self.own_requests.record(&self.facts));
         if self.facts.view.token_to_sync().is_some_and(|needed| published.synced < needed.min(synced)) {
             self.own_requests

@@ -52,13 +52,13 @@ fn memo(test: &Fixture, n: u8, vote: Option<&Change>) -> Memo {
 }
 
 /// A new cluster whose members have brought these memos.
-fn heir(memos: &[(u8, Memo)]) -> Fixture {
+fn heir(snapshots: &[(u8, Memo)]) -> Fixture {
     let mut test = cluster();
-    for (n, memo) in memos {
+    for (n, memo) in snapshots {
         test.install(test.amended(&id(*n), |member| member.set_extension(Some(&memo.summary()))));
     }
-    for (n, memo) in memos {
-        test.tracker.restorer.handle_memo(&test.facts, id(*n), &memo.encode());
+    for (n, memo) in snapshots {
+        test.tracker.restorer.handle_snapshot(&test.facts, id(*n), &memo.encode());
     }
     test
 }
@@ -69,8 +69,8 @@ fn restored(test: &Fixture) -> Option<Progress> {
     jobs[0].state.as_ref()?.1.progress
 }
 
-fn open_slot(memos: &[(u8, Memo)]) -> Option<u64> {
-    restored(&heir(memos)).unwrap().running.map(|run| run.slot_ms)
+fn open_slot(snapshots: &[(u8, Memo)]) -> Option<u64> {
+    restored(&heir(snapshots)).unwrap().running.map(|run| run.slot_ms)
 }
 
 #[test]
@@ -78,9 +78,9 @@ fn open_slot(memos: &[(u8, Memo)]) -> Option<u64> {
 //= docs/protocol.md#sc-8
 fn a_majority_goes_on_from_the_newest_vote() {
     let old = running(false);
-    let memos = [(0, memo(&old, 0, None)), (1, memo(&old, 1, Some(&start(&old, 20))))];
-    assert_eq!(open_slot(&memos), Some(20));
-    let mut new = heir(&memos);
+    let snapshots = [(0, memo(&old, 0, None)), (1, memo(&old, 1, Some(&start(&old, 20))))];
+    assert_eq!(open_slot(&snapshots), Some(20));
+    let mut new = heir(&snapshots);
     assert!(new.facts.view.is_restoring_schedules());
     let change = new.empty();
     decide(&mut new, change);
@@ -103,11 +103,11 @@ fn a_memo_from_before_a_downgrade_locks_no_older_member_out() {
 fn founders_without_a_memo_wait_for_a_missing_seed_while_they_rest() {
     let mut new = cluster();
     new.facts.startup_grace_ends = new.facts.now + new.facts.timing().removal_silence();
-    assert!(!new.tracker.restorer.awaits_memos(&new.facts), "all seeds are there");
+    assert!(!new.tracker.restorer.awaits_snapshots(&new.facts), "all seeds are there");
     new.install(Change { left: vec![id(2)], ..new.empty() });
-    assert!(new.tracker.restorer.awaits_memos(&new.facts));
+    assert!(new.tracker.restorer.awaits_snapshots(&new.facts));
     new.facts.now = new.facts.startup_grace_ends;
-    assert!(!new.tracker.restorer.awaits_memos(&new.facts));
+    assert!(!new.tracker.restorer.awaits_snapshots(&new.facts));
 }
 
 #[test]
@@ -120,14 +120,14 @@ fn no_order_returns_after_a_rollback() {
     let job = JobChange { role: "job".into(), state: Some((Class::Schedule, mark)) };
     old.install(Change { roles: old.facts.view.job_rows(&[job]), ..old.empty() });
     for rolled_back in 1..=3 {
-        let mut memos = [0, 1, 2].map(|n| (n, memo(&old, n, None).for_disk()));
-        memos[..rolled_back].iter_mut().for_each(|(_, memo)| memo.distrust());
-        let it = restored(&heir(&memos)).unwrap();
+        let mut snapshots = [0, 1, 2].map(|n| (n, memo(&old, n, None).for_disk()));
+        snapshots[..rolled_back].iter_mut().for_each(|(_, memo)| memo.distrust());
+        let it = restored(&heir(&snapshots)).unwrap();
         // One seed alone can't have run the job.
         let expected = if rolled_back == 1 { (Some(11), Some(12), false) } else { (None, None, true) };
         assert_eq!((it.paused_ms, it.requested_ms, it.gap.is_some()), expected, "{rolled_back}");
         assert_eq!(
-            (it.finished, it.last_result(), memos[0].1.summary().timing.member_timeout),
+            (it.finished, it.last_result(), snapshots[0].1.summary().timing.member_timeout),
             (10, None, None)
         );
     }

@@ -64,8 +64,9 @@ impl Turns {
         let may_describe = facts.view.has(Feature::Requests) && sent.supports(Feature::Requests);
         if !may_describe {
             // This wire version can't mark a candidate as unfit, so omit its request.
-            let is_eligible =
-                |role: &str| self.asked.get(role).is_none_or(|asked_as| asked_as.is_eligible(None));
+            let is_eligible = |role: &str| {
+                self.requested.get(role).is_none_or(|requested_as| requested_as.is_eligible(None))
+            };
             list.retain(|wish| is_eligible(&wish.role) || self.held(&wish.role).is_some());
         }
         let limit = if may_describe { next_wishes_max(facts.view, &me) } else { WISHES_MAX };
@@ -91,12 +92,12 @@ impl Turns {
     pub(crate) fn join_requests(&self) -> Vec<RoleWish> {
         let wishes = self.wishes(|wanted| wanted.is_wanted && wanted.turn.is_none(), |_, _| false);
         // The cluster may run an old build, so requests with options follow after the join.
-        let is_bare = |asked_as: &RequestOptions| {
-            asked_as.kind == Kind::default() && asked_as.options.candidate.is_plain()
+        let is_bare = |requested_as: &RequestOptions| {
+            requested_as.kind == Kind::default() && requested_as.options.candidate.is_plain()
         };
         wishes
             .into_iter()
-            .filter(|wish| self.asked.get(&wish.role).is_none_or(is_bare))
+            .filter(|wish| self.requested.get(&wish.role).is_none_or(is_bare))
             .take(WISHES_MAX)
             .collect()
     }
@@ -121,7 +122,7 @@ impl Turns {
         let all = wishes
             .iter()
             .enumerate()
-            .filter_map(|(index, wish)| Some((index, self.asked.get(&wish.role)?.candidacies())));
+            .filter_map(|(index, wish)| Some((index, self.requested.get(&wish.role)?.candidacies())));
         let described: Vec<_> =
             all.filter(|(_, all)| all.iter().any(|candidacy| *candidacy != Candidacy::default())).collect();
         // Crontabs keep their details, because status has no other source for an error in a file.
@@ -143,12 +144,12 @@ impl Turns {
     /// Adds a request's published addresses, and the number of clients that share a group.
     //= docs/protocol.md#ro-12
     fn add_request(&self, requests: &mut Requests, index: usize, wish: &RoleWish) {
-        let Some(asked) = self.asked.get(&wish.role) else { return };
+        let Some(requested) = self.requested.get(&wish.role) else { return };
         let roles: Vec<(u16, &Wanted)> = match &wish.shards {
             None => self.roles.get(&wish.role).map(|wanted| (0, wanted)).into_iter().collect(),
             Some(_) => {
-                if asked.weight > 1 {
-                    requests.by_wish.entry(index).or_default().weight = Some(asked.weight);
+                if requested.weight > 1 {
+                    requests.by_wish.entry(index).or_default().weight = Some(requested.weight);
                 }
                 let shards = self.roles.range(shard_names(&wish.role));
                 let own = shards.filter(|(role, _)| super::wish_name(&self.groups, role) == wish.role);
@@ -158,7 +159,7 @@ impl Turns {
         let mut by_address: BTreeMap<&str, Vec<(u16, Token)>> = BTreeMap::new();
         for (shard, wanted) in roles {
             if let Some(turn) = wanted.turn.filter(|turn| turn.ended.is_none())
-                && let Some(address) = wanted.address.as_ref().or(asked.options.address.as_ref())
+                && let Some(address) = wanted.address.as_ref().or(requested.options.address.as_ref())
             {
                 by_address.entry(address).or_default().push((shard, turn.token));
             }

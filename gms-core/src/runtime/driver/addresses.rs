@@ -251,7 +251,7 @@ impl Driver {
         if !std::mem::take(&mut self.seeds_changed) {
             return;
         }
-        if let Err(error) = self.resolver.follow(&self.engine.node().asked_names()) {
+        if let Err(error) = self.resolver.follow(&self.engine.node().polled_names()) {
             tracing::error!(target: "gms::seed_unresolved", %error, "the system gives no thread to resolve names");
         }
         let found = self.resolver.addresses();

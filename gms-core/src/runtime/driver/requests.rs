@@ -61,7 +61,7 @@ impl Driver {
             },
             Request::Client(call, _permit) => self.handle_client_call(now, call),
             Request::Ask { member, question, answer } => {
-                let body = self.questions.ask(member, question, answer);
+                let body = self.questions.register(member, question, answer);
                 self.send_note(now, member, body);
             }
             Request::SendNote(to, body) => self.send_note(now, to, body),
@@ -113,19 +113,19 @@ impl Driver {
     }
 
     pub(super) fn reply_to_job_commands(&mut self) {
-        while let Some((id, answer)) = self.engine.poll_order() {
-            self.orders.remove(&id).expect("each order gets one answer").send(answer);
+        while let Some((id, response)) = self.engine.poll_order() {
+            self.orders.remove(&id).expect("each order gets one answer").send(response);
         }
     }
 
-    pub(super) fn answer_command(&mut self, token: CommandToken, result: CommandResult) {
-        let answer = match result {
+    pub(super) fn respond_to_command(&mut self, token: CommandToken, result: CommandResult) {
+        let response = match result {
             CommandResult::Checked(verdict) => Ok(verdict),
             CommandResult::NoSuchMember => Err(CommandError::NoSuchMember),
             CommandResult::NotNow => Err(CommandError::NotNow),
         };
         if let Some(done) = self.awaiting.remove(&token) {
-            done.send(answer);
+            done.send(response);
         }
     }
 

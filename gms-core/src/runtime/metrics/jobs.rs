@@ -11,7 +11,7 @@ use crate::roles::{JobStatus, Progress};
 use crate::view::View;
 
 /// Each job with the value of its label.
-type Jobs<'a> = [(String, JobStatus<'a>)];
+type LabeledJobs<'a> = [(String, JobStatus<'a>)];
 
 impl List {
     pub(super) fn jobs(&mut self, status: &Status) {
@@ -48,7 +48,7 @@ impl List {
         );
     }
 
-    fn schedules(&mut self, jobs: &Jobs<'_>) {
+    fn schedules(&mut self, jobs: &LabeledJobs<'_>) {
         self.each(
             jobs,
             ("gms_job_missed_runs_total", Kind::Counter),
@@ -97,7 +97,7 @@ impl List {
 
     fn each(
         &mut self,
-        jobs: &Jobs<'_>,
+        jobs: &LabeledJobs<'_>,
         (name, kind): (&'static str, Kind),
         help: &'static str,
         value: &dyn Fn(&JobStatus<'_>) -> Option<f64>,

@@ -95,10 +95,10 @@ mod tests {
 
     #[test]
     fn every_cut_and_wrong_byte_is_noticed() {
-        for place in 0..FORMAT_1.len() {
+        for index in 0..FORMAT_1.len() {
             let mut bytes = FORMAT_1.as_bytes().to_vec();
-            bytes[place] ^= 1;
-            for text in [&FORMAT_1[..place], str::from_utf8(&bytes).unwrap()] {
+            bytes[index] ^= 1;
+            for text in [&FORMAT_1[..index], str::from_utf8(&bytes).unwrap()] {
                 assert!(parse(text, "test").is_err(), "{text}");
             }
         }

@@ -161,10 +161,10 @@ mod tests {
             (parse(&good, "test"), parse(&good, "other")),
             (Ok((7, snapshot(9))), Err(ReadError::Damaged))
         );
-        for place in 0..good.len() {
+        for index in 0..good.len() {
             let mut wrong = good.clone();
-            wrong[place] ^= 1;
-            assert!(parse(&good[..place], "test").is_err() && parse(&wrong, "test").is_err(), "{place}");
+            wrong[index] ^= 1;
+            assert!(parse(&good[..index], "test").is_err() && parse(&wrong, "test").is_err(), "{index}");
         }
     }
 

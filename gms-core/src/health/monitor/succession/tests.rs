@@ -84,12 +84,12 @@ fn a_sweep_grows_linearly_with_the_view() {
 //= docs/protocol.md#lv-12
 fn an_accusation_right_after_a_sweep_passes_over_nobody() {
     let mut test = Fixture::in_view(view_with(200, 3, timing()), 0);
-    let began = test.now;
+    let started_at = test.now;
     LOOK_UPS.set(0);
     test.hears_accusation(60, 1, &[50], Flags::default());
     assert_eq!(test.lines_with("checked").len(), 1);
     assert!(LOOK_UPS.get() < 200, "{} look-ups", LOOK_UPS.get());
-    assert_eq!(test.health.peers.timers.sweep, began + timing().check_timeout / 100);
+    assert_eq!(test.health.peers.timers.sweep, started_at + timing().check_timeout / 100);
 }
 
 #[test]
