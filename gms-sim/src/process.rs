@@ -319,7 +319,8 @@ impl Process {
 
     /// The cluster's timing as it knows it.
     pub fn timing(&self, scenario: &Scenario) -> Timing {
-        self.view()
+        self.node()
+            .view_in_place()
             .map_or_else(|| scenario.timing().resolve().unwrap_or_default(), |view| view.timing().clone())
     }
 

@@ -25,9 +25,10 @@ impl GoneIsGone {
         let Some(process) = look.process_of(subject).map(|index| &look.processes[index]) else {
             return Ok(());
         };
-        // Who is a member of another cluster is no member of this one, and never will be.
+        // A process that has installed another cluster's view never returns to this cluster. That
+        // holds even before it reaches a majority there, while `view()` still shows nothing.
         let [own, judges] =
-            [process, &look.processes[by]].map(|process| process.view().map(|view| view.cluster()));
+            [process, &look.processes[by]].map(|it| it.node().view_in_place().map(|view| view.cluster()));
         if !process.is_up() || own.is_some() && own != judges {
             self.tally.check();
             return Ok(());

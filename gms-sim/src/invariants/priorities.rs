@@ -48,6 +48,12 @@ impl Observer for BestCandidateOwns {
         let Some(own) = own else {
             return if is_new { Err(format!("{name} got the job without a fit candidate")) } else { Ok(()) };
         };
+        // A member wins the role with its best fit client. But a preempting candidate has to beat
+        // the client that has the turn, fit or not, and the record lists that one first (ro-13).
+        let own = match all.iter().find(|(m, _)| m.id == owner) {
+            Some((_, working)) if !is_new => working.priority,
+            _ => own,
+        };
         // A handover that has begun keeps its target.
         if role.to.or_else(|| before?.to).is_some() || self.tally.admit(self.is_calm(look)).is_none() {
             return Ok(());
@@ -56,7 +62,9 @@ impl Observer for BestCandidateOwns {
         let has_right_clock = view.member(&owner).is_some_and(|m| m.clock_error_ms().is_none());
         let better = fit.find(|(m, said)| {
             let is_better = match (m.clock_error_ms().is_none(), has_right_clock) {
-                (other, own_is_right) if other != own_is_right => other,
+                // A right clock alone does not let a failing program take the role (sc-13).
+                (true, false) => is_new || said.preempts || !said.report.failing,
+                (false, true) => false,
                 _ => said.priority > own && (is_new || said.preempts),
             };
             said.schedule == schedule && is_better
