@@ -1,6 +1,6 @@
 //! While a majority of the seeds can talk to each other, a role has an owner, whatever else is cut.
 //!
-//! By default these tests run a sample of their cases. `GMS_SWEEP=full` runs all.
+//! By default these tests run a sample of their cases. `GMS_SWEEP=full` runs all, unless it has a time budget.
 
 mod case;
 mod channels;
@@ -10,34 +10,36 @@ use std::time::Duration;
 use fastrand::Rng;
 use gms_sim::{Fault, World};
 
-use crate::sweep::short_or_full;
+use crate::sweep::{Sweep, short_or_full};
 use case::{Case, Cluster, Cut, T};
 
-/// Runs about `sample` of the cases, each at another phase of the heartbeats. Some run again beside locks.
-#[expect(clippy::print_stdout, reason = "the sweep says how much it covered")]
-fn sweep(cases: Vec<Case>, sample: usize) {
-    let with_kills = cases.into_iter().flat_map(|case| {
-        [None, Some(T / 10), Some(T * 4)].map(|kill_after| Case { kill_after, ..case.clone() })
-    });
-    let mut cases: Vec<_> = (0..).zip(with_kills.filter(Case::leaves_majority)).collect();
-    let all = cases.len();
-    assert!(all >= sample, "only {all} cases");
-    Rng::with_seed(0).shuffle(&mut cases);
-    cases.truncate(short_or_full(sample, all));
-    let (mut gaps, mut failures) = (Vec::new(), Vec::new());
-    for (number, case) in &cases {
-        let wait = T / 5 * (number % 17) / 17;
-        let busy =
-            (number % 8 == 0).then(|| case.run_beside_locks(wait).map_err(|why| why + " beside locks"));
-        for result in [case.run(wait)].into_iter().chain(busy) {
-            match result {
-                Ok(gap) => gaps.push(gap),
-                Err(why) => failures.push(format!("case {number}: {why}: {case:?}")),
-            }
-        }
+/// Returns the case without a kill, with an early one and with a late one, if a majority is left.
+fn with_kills(case: Case) -> impl Iterator<Item = Case> {
+    let kills = [None, Some(T / 10), Some(T * 4)].into_iter();
+    kills.map(move |kill_after| Case { kill_after, ..case.clone() }).filter(Case::leaves_majority)
+}
+
+/// Returns the longest time without an owner. `number` picks the phase of the heartbeats, and
+/// whether the case runs again while clients take locks.
+fn longest_gap(number: u32, case: &Case) -> Duration {
+    let wait = T / 5 * (number % 17) / 17;
+    let gap = case.run(wait).unwrap_or_else(|why| panic!("{why}: {case:?}"));
+    if !number.is_multiple_of(8) {
+        return gap;
     }
-    println!("ran {} of {all} cases; longest time without an owner: {:?}", cases.len(), gaps.iter().max());
-    assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
+    gap.max(case.run_beside_locks(wait).unwrap_or_else(|why| panic!("{why}, with locks: {case:?}")))
+}
+
+#[expect(clippy::print_stderr, reason = "it reports what it covered")]
+fn sweep(cases: Vec<Case>) {
+    let mut cases: Vec<_> = (0..).zip(cases.into_iter().flat_map(with_kills)).collect();
+    let (sample, all) = (15, cases.len() as u64);
+    assert!(all >= sample, "only {all} cases");
+    // After this, any stretch of the list is a fair sample.
+    Rng::with_seed(0).shuffle(&mut cases);
+    let gaps = Sweep { fixed: 0..short_or_full(sample, all), percent: 3 }
+        .run_cases(&cases, |(number, case)| longest_gap(*number, case));
+    eprintln!("ran {} of {all} cases; longest time without an owner: {:?}", gaps.len(), gaps.iter().max());
 }
 
 #[test]
@@ -116,7 +118,7 @@ fn three_seeds_bear_every_cut_at_one() {
             cases.push(Case { cluster, cuts, kill_after: None });
         }
     }
-    sweep(cases, 15);
+    sweep(cases);
 }
 
 #[test]
@@ -131,17 +133,19 @@ fn one_member_is_cut_from_any_others() {
             }
         }
     }
-    sweep(cases, 15);
+    sweep(cases);
 }
 
 /// These are too many to list, so they are drawn.
 #[test]
 fn any_links_outside_a_majority_are_cut() {
-    let (mut cases, mut rng) = (Vec::new(), Rng::with_seed(1));
-    for cluster in Cluster::with_each_owner(5, 3).chain(Cluster::with_each_owner(6, 5)) {
-        cases.extend((0..100).map(|_| draw(cluster, &mut rng)));
-    }
-    sweep(cases, 15);
+    let clusters: Vec<_> = Cluster::with_each_owner(5, 3).chain(Cluster::with_each_owner(6, 5)).collect();
+    let gaps = Sweep { fixed: 0..short_or_full(15, 3_000), percent: 3 }.run(|seed| {
+        let mut rng = Rng::with_seed(seed);
+        let cases: Vec<_> = with_kills(draw(clusters[rng.usize(..clusters.len())], &mut rng)).collect();
+        longest_gap(rng.u32(..), rng.choice(&cases).expect("the cuts spare a majority"))
+    });
+    eprintln!("longest time without an owner: {:?}", gaps.iter().max());
 }
 
 /// Cuts links of up to three kinds, and spares those within one majority.
@@ -160,20 +164,16 @@ fn members_restart_under_any_cuts() {
     let sizes = [(3, 3), (5, 3), (4, 4), (6, 5)];
     let clusters: Vec<_> =
         sizes.iter().flat_map(|(all, seeds)| Cluster::with_each_owner(*all, *seeds)).collect();
-    let (mut gaps, mut failures) = (Vec::new(), Vec::new());
-    for number in 0..short_or_full(10, 1_000) {
-        let mut rng = Rng::with_seed(number);
+    let gaps = Sweep { fixed: 0..short_or_full(10, 1_000), percent: 3 }.run(|seed| {
+        let mut rng = Rng::with_seed(seed);
         let case = draw(clusters[rng.usize(..clusters.len())], &mut rng);
         let count = rng.usize(1..=case.cluster.members).min(rng.usize(1..=case.cluster.members));
         let (hosts, after) =
             (rng.choose_multiple(0..case.cluster.members, count), T.mul_f64(rng.f64() * 3.0));
-        match case.run_with_restarts(&hosts, after) {
-            Ok(gap) => gaps.push(gap),
-            Err(why) => failures.push(format!("case {number}: {why}: {hosts:?} after {after:?}, {case:?}")),
-        }
-    }
-    println!("{} cases passed; longest time without an owner: {:?}", gaps.len(), gaps.iter().max());
-    assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
+        case.run_with_restarts(&hosts, after)
+            .unwrap_or_else(|why| panic!("{why}: {hosts:?} after {after:?}, {case:?}"))
+    });
+    eprintln!("longest time without an owner: {:?}", gaps.iter().max());
 }
 
 /// `gms lead` tells its program to stop when T/5 of the lease is left.

@@ -13,7 +13,7 @@ use gms_sim::network::{Link, StreamMode};
 use gms_sim::{Fault, Look, Observer, Scenario, World, invariants};
 
 use crate::cluster::{Cluster as _, T, plain};
-use crate::sweep::short_or_full;
+use crate::sweep::{Sweep, short_or_full};
 use site::Site;
 
 fn bytes_of_a_run(jobs: u64, wire: u8) -> usize {
@@ -88,7 +88,7 @@ impl Observer for SameRecords {
 #[test]
 //= docs/protocol.md#wr-21
 fn deltas_survive_bad_links_new_coordinators_and_other_versions() {
-    for seed in 0..short_or_full(4, 100) {
+    Sweep { fixed: 0..short_or_full(4, 100), percent: 3 }.run(|seed| {
         let mut observers = invariants::all();
         observers.push(Box::new(SameRecords::default()));
         let scenario = Scenario { roles: 30, rejoin: true, ..plain(seed, 4, 3) };
@@ -115,5 +115,5 @@ fn deltas_survive_bad_links_new_coordinators_and_other_versions() {
         world.inflict(Fault::Heal);
         let owned = |world: &World| world.view(0).roles().iter().filter_map(|role| role.member()).count();
         world.wait(T * 30, |world| world.is_whole(4) && owned(world) == 30);
-    }
+    });
 }

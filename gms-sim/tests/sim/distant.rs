@@ -10,7 +10,7 @@ use gms_sim::{Fault, Scenario, World};
 
 use crate::at;
 use crate::cluster::{Cluster as _, REMOVAL, T, begin, formed, plain, told};
-use crate::sweep::short_or_full;
+use crate::sweep::{Sweep, short_or_full};
 
 const MEMBERS: usize = 33;
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -159,7 +159,7 @@ fn a_distant_member_becomes_a_seed_and_ends_no_lease() {
 /// The days of the mixed workload, with more members. Their removals and returns cross the size at which members become distant.
 #[test]
 fn mixed_days_break_no_invariant() {
-    for seed in short_or_full(1..2, 0..60) {
+    Sweep { fixed: short_or_full(1..2, 0..60), percent: 6 }.run(|seed| {
         let day = gms_sim::mixed::scenario(seed);
         // The day's faults hit its first hosts, and start processes on those that follow.
         let mut faults = day.faults;
@@ -172,5 +172,5 @@ fn mixed_days_break_no_invariant() {
             transport: Transport::Udp,
             ..day
         });
-    }
+    });
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use gms_core::config::CrashDetection;
 use gms_sim::{Fault, Report, Scenario, Transport, run};
 
-use crate::sweep::short_or_full;
+use crate::sweep::{Sweep, short_or_full};
 
 fn in_tests(path: impl AsRef<Path>) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(path)
@@ -31,33 +31,35 @@ fn variants(stored: Scenario) -> Vec<Scenario> {
     variants
 }
 
-/// Runs so many variants of one in `each` of the files in a folder.
-fn all_hold(folder: &str, variants_max: usize, each: usize) {
+/// Loads one in `each` of the files in a folder, and returns their first variants, each with a name.
+fn stored(folder: &str, variants_max: usize, each: usize) -> Vec<(String, Scenario)> {
     let entries = std::fs::read_dir(in_tests(folder)).expect("a readable folder");
     let mut files: Vec<PathBuf> =
         entries.map(|entry| entry.expect("a readable entry").path()).filter(|path| path.is_file()).collect();
     assert!(!files.is_empty());
     files.sort();
-    let mut failures = Vec::new();
+    let mut all = Vec::new();
     for file in files.into_iter().step_by(each) {
         for (number, scenario) in variants(load(&file).0).into_iter().take(variants_max).enumerate() {
-            let violation = run::run(scenario).expect("a valid scenario").violation;
-            failures.extend(
-                violation.map(|violation| format!("{}, variant {number}: {violation}", file.display())),
-            );
+            all.push((format!("{}, variant {number}", file.display()), scenario));
         }
     }
-    assert!(failures.is_empty(), "{failures:#?}");
+    all
+}
+
+fn assert_holds((name, scenario): &(String, Scenario)) {
+    assert_eq!(run::run(scenario.clone()).expect("a valid scenario").violation, None, "{name}");
 }
 
 #[test]
 fn regressions_stay_fixed() {
-    all_hold("regressions", usize::MAX, 1);
+    stored("regressions", usize::MAX, 1).iter().for_each(assert_holds);
 }
 
 #[test]
 fn random_days_that_once_failed_stay_fixed() {
-    all_hold("regressions/days", short_or_full(1, usize::MAX), short_or_full(8, 1));
+    let days = stored("regressions/days", short_or_full(1, usize::MAX), short_or_full(8, 1));
+    Sweep { fixed: 0..days.len() as u64, percent: 8 }.run_cases(&days, assert_holds);
 }
 
 #[test]
@@ -85,7 +87,7 @@ fn strict_detection_survives_a_transparent_proxy() {
 
 #[test]
 fn examples_of_the_first_release_still_run() {
-    all_hold("fixtures/bd52e3c", 1, 1);
+    stored("fixtures/bd52e3c", 1, 1).iter().for_each(assert_holds);
     let (scenario, warnings) = load("fixtures/bd52e3c/hard-day.toml");
     assert_eq!((scenario.members, scenario.faults.len()), (9, 7));
     let said: Vec<&str> = warnings.iter().filter_map(|warning| warning.split(':').next()).collect();

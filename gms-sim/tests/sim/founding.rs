@@ -11,7 +11,7 @@ use gms_sim::network::Host;
 use gms_sim::{Fault, Scenario, World};
 
 use crate::cluster::{Cluster as _, T, begin, empty, seed_list, seed_name};
-use crate::sweep::short_or_full;
+use crate::sweep::{Sweep, short_or_full};
 
 /// Members that let their view go come back.
 fn plain(seed: u64, members: usize, seeds: usize) -> Scenario {
@@ -69,7 +69,7 @@ fn members_come_along_when_all_seeds_restart() {
 
 #[test]
 fn partitions_with_restarts_never_make_two_clusters() {
-    for seed in 0..short_or_full(10, 200) {
+    Sweep { fixed: 0..short_or_full(10, 200), percent: 2 }.run(|seed| {
         let mut world = formed(seed, 5, 3);
         let mut rng = Rng::with_seed(seed);
         for _ in 0..4 {
@@ -83,7 +83,7 @@ fn partitions_with_restarts_never_make_two_clusters() {
             world.pass(T.mul_f64(rng.f64()));
         }
         recovers(&mut world, 5, T * 30);
-    }
+    });
 }
 
 /// A process of another cluster starts at the address of a seed that died.

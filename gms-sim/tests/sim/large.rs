@@ -7,7 +7,7 @@ use gms_sim::network::{Host, Link, StreamMode};
 use gms_sim::{Fault, Scenario, World};
 
 use crate::cluster::{Cluster as _, REMOVAL, T, begin, clear_log, formed, plain, told};
-use crate::sweep::short_or_full;
+use crate::sweep::{Sweep, short_or_full};
 
 const MEMBERS: usize = 135;
 const SEEDS: Range<Host> = 0..3;
@@ -126,7 +126,7 @@ fn further_deaths_hold_a_removal_up_only_briefly() {
 #[test]
 //= docs/protocol.md#lv-12
 fn the_living_among_dead_neighbours_stay() {
-    for seed in 0..short_or_full(1, 12) {
+    Sweep { fixed: 0..short_or_full(1, 12), percent: 2 }.run(|seed| {
         let mut rng = fastrand::Rng::with_seed(seed);
         let network = Link { duplicate: 0.05, reorder: 0.1, ..Link::default() };
         let mut world = begin(Scenario { network, ..plain(seed, MEMBERS, 3) });
@@ -141,13 +141,13 @@ fn the_living_among_dead_neighbours_stay() {
         world.each(stopped(), |host| Fault::Continue { host });
         world.inflict(Fault::Heal);
         world.wait(T * 2, |world| world.is_whole(SEEDS.len() + living.len()));
-    }
+    });
 }
 
 /// Seeds and others stall and die in turn. Each death must be found in time, and no invariant may break.
 #[test]
 fn stalls_hide_no_death() {
-    for seed in 0..short_or_full(1, 6) {
+    Sweep { fixed: 0..short_or_full(1, 6), percent: 2 }.run(|seed| {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut world = begin(Scenario { rejoin: true, ..plain(seed, MEMBERS, 3) });
         for (round, victim) in rng.choose_multiple(3..MEMBERS, short_or_full(1, 4)).into_iter().enumerate() {
@@ -160,5 +160,5 @@ fn stalls_hide_no_death() {
             world.wait(T * 5, |world| world.is_whole(MEMBERS - 1 - round));
             clear_log();
         }
-    }
+    });
 }

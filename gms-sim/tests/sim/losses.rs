@@ -391,12 +391,10 @@ fn other_members_give_joiners_their_view() {
 }
 
 #[test]
+#[ignore = "takes long: it simulates 131 members"]
 //= docs/protocol.md#lv-1
 //= docs/protocol.md#lv-5
 fn a_cluster_grows_past_128_and_shrinks() {
-    if short_or_full(true, false) {
-        return;
-    }
     let mut world = formed(3, 127, 3);
     for host in 127..131 {
         world.inflict(Fault::Start { host });

@@ -6,7 +6,7 @@ use fastrand::Rng;
 use gms_sim::{Fault, Scenario, Step, Takes};
 
 use crate::clients::{keeps, work};
-use crate::sweep::{in_parallel, short_or_full};
+use crate::sweep::{Sweep, short_or_full};
 use crate::{T, at, run, scenario, seconds};
 
 const fn restart(host: usize) -> Fault {
@@ -49,7 +49,7 @@ fn a_mixed_cluster_waits() {
 #[test]
 fn no_word_gives_a_role_two_owners() {
     let t = seconds(1);
-    in_parallel(&Vec::from_iter(0..short_or_full(12_u64, 300)), |&seed| {
+    Sweep { fixed: 0..short_or_full(12, 300), percent: 3 }.run(|seed| {
         let mut rng = Rng::with_seed(seed);
         let takes = [Takes::Role, Takes::Lock, Takes::Shards, Takes::Job][seed as usize % 4];
         let mut faults = Vec::from([0, 1, 3, 3].map(|host| keeps(0, host, takes)));

@@ -15,8 +15,7 @@ use gms_sim::network::Host;
 use gms_sim::{Fault, World};
 
 use self::site::{Damage, PERIOD, Site, T};
-use crate::mixed::chosen;
-use crate::sweep::{in_parallel, short_or_full};
+use crate::sweep::{Sweep, in_parallel, short_or_full};
 
 /// The planted faults that only these days find.
 pub(crate) const PLANTED: [Planted; 2] = [Planted::WitnessBlocksRuns, Planted::StandbysUncounted];
@@ -33,17 +32,16 @@ const KILLED: &str = "a host was killed";
 
 #[test]
 fn jobs_go_on_where_status_says_so() {
-    let seeds: Vec<u64> = chosen().unwrap_or_else(|| 0..short_or_full(8, 1_000)).collect();
-    let (mut counts, mut failures) = (BTreeMap::<_, usize>::new(), Vec::new());
-    for result in in_parallel(&seeds, |seed| play(*seed)) {
-        match result {
-            Ok(seen) => seen.into_iter().for_each(|what| *counts.entry(what).or_default() += 1),
-            Err(failure) => failures.push(failure),
-        }
+    let days = Sweep { fixed: 0..short_or_full(8, 1_000), percent: 6 }
+        .run(|seed| (seed, play(seed).unwrap_or_else(|failure| panic!("{failure}"))));
+    let mut counts = BTreeMap::from([(KILLED, 0)]);
+    days.iter().flat_map(|(_, seen)| seen).for_each(|what| *counts.entry(what).or_default() += 1);
+    eprintln!("{} days: {counts:#?}", days.len());
+    // A small sample of new seeds could have too few kills by chance.
+    let has_fixed_seeds = days.iter().any(|(seed, _)| *seed == 0);
+    if days.len() >= if has_fixed_seeds { 8 } else { 300 } {
+        assert!(2 * counts[KILLED] >= days.len(), "status has promised too little");
     }
-    eprintln!("{} days: {counts:#?}", seeds.len());
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
-    assert!(seeds.len() < 8 || 2 * counts[KILLED] >= seeds.len(), "status has promised too little");
 }
 
 #[test]
@@ -69,7 +67,7 @@ fn play(seed: u64) -> Result<Vec<&'static str>, String> {
     match day.pass() {
         Ok(()) => Ok(day.seen),
         Err(text) => Err(format!(
-            "GMS_SIM_SEED={seed}, after {:?}: {text}\n  {:?}\n  {:?}",
+            "seed {seed}, after {:?}: {text}\n  {:?}\n  {:?}",
             day.world.elapsed(),
             day.damage,
             day.site

@@ -246,17 +246,35 @@ pub(crate) static CASES: &[Case] = &[
     case(&[TurnsForgetProgress], &JOB, 8, "the counts don't add up"),
 ];
 
-/// Faults that another rule makes harmless, as far as anything that a cluster does can tell; `docs/testing.md` says
-/// which.
-pub(crate) static MASKED: &[Planted] = &[
-    BehindForEver,
-    HeardUntold,
-    UnfinishedUnsaid,
-    HeardIsAnswered,
-    ListsWithoutStamps,
-    NewcomersFence,
-    NewerEchoesCount,
-    LeaseResumes,
-    VoterKeepsItsTurn,
-    NextBuild,
+/// A fault that the simulated clusters survive, because another rule covers for the broken one.
+pub(crate) struct Masked {
+    pub(crate) fault: Planted,
+    /// That other rule, by its number in `docs/protocol.md`.
+    pub(crate) by_rule: &'static str,
+    /// A workload close to the broken rule. It must pass with the fault planted.
+    pub(crate) workload: &'static Workload,
+}
+
+pub(crate) static MASKED: &[Masked] = &[
+    // A member that missed a view learns of it in two ways. A case above breaks both.
+    Masked { fault: BehindForEver, by_rule: "vw-23", workload: &BEHIND },
+    Masked { fault: UnfinishedUnsaid, by_rule: "vw-4", workload: &BEHIND },
+    // A voter that hears the suspect still withholds its removal vote, so the suspect stays.
+    // The unit tests of removal votes find this fault.
+    Masked { fault: HeardUntold, by_rule: "st-4", workload: &BEHIND },
+    // A new cluster waits out the old leases, even if a stale response helped to bootstrap it.
+    Masked { fault: HeardIsAnswered, by_rule: "st-7", workload: &APART },
+    // Seeds with different lists don't bootstrap a cluster together, so a stale list only delays it.
+    Masked { fault: ListsWithoutStamps, by_rule: "st-5", workload: &RESTARTS },
+    // A new process counts silence from its first view, so it waits anyway before it votes for a
+    // removal. The model of removal votes finds the remaining case.
+    Masked { fault: NewcomersFence, by_rule: "vw-20", workload: &RESTARTS },
+    // A member that sees a newer view number fetches that view long before its lease runs out.
+    Masked { fault: NewerEchoesCount, by_rule: "vw-4", workload: &EXPELLED },
+    // A member's timer ends the lease before a late ack can extend it. The unit tests of leases
+    // find this fault.
+    Masked { fault: LeaseResumes, by_rule: "st-3", workload: &LATE },
+    // A role passes on only after its owner has stopped or lost its lease. The unit tests of turns
+    // find this fault.
+    Masked { fault: VoterKeepsItsTurn, by_rule: "ro-6", workload: &JOB },
 ];

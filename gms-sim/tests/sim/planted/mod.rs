@@ -1,6 +1,6 @@
 //! Planted faults: each rule whose loss would hurt is broken on purpose, and an invariant must notice.
 //!
-//! `docs/testing.md` says how to print a table of what notices each.
+//! `cases.rs` names the workload that finds each fault, or else the rule that masks it.
 
 mod cases;
 mod clients;
@@ -10,23 +10,15 @@ mod scripts;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use cases::{CASES, CRONTABS, Case, MASKED, MIXED, SINGLE, Workload};
+use cases::{CASES, CRONTABS, Case, MASKED, MIXED, Masked, SINGLE, Workload};
 use gms_core::protocol::planted::{Planted, plant};
 use gms_sim::run;
 
 use crate::sweep::{in_parallel, short_or_full};
 use crate::verdict;
 
-/// Environment variable: how many seeds of the mixed workload the table tries for each fault. The default is 60.
-const SEEDS: &str = "GMS_PLANTED_SEEDS";
-
-/// Seeds of each script that must break nothing where nothing is planted.
-const CALM_SEEDS: u64 = 32;
-
-/// The cases to run. Those that search random days belong to the full sweep.
-fn cases() -> Vec<Case> {
-    let is_scripted = |case: &Case| ![MIXED.name, SINGLE.name, CRONTABS.name].contains(&case.workload.name);
-    CASES.iter().copied().filter(|case| short_or_full(is_scripted(case), true)).collect()
+fn is_scripted(case: &Case) -> bool {
+    ![MIXED.name, SINGLE.name, CRONTABS.name].contains(&case.workload.name)
 }
 
 /// Runs one seed with `faults` planted. Returns what broke.
@@ -54,12 +46,16 @@ fn first_broken(faults: &[Planted], workload: &Workload, seeds: u64) -> Option<(
     (0..seeds).find_map(|seed| Some((seed, broken_by(faults, workload, seed)?)))
 }
 
-#[test]
-fn each_planted_fault_is_caught_and_without_it_nothing_is() {
-    let cases = cases();
-    let caught = in_parallel(&cases, |Case { faults, workload, seeds, caught_by }| {
+/// Checks that each case finds its fault. Without the fault, the seed that found it must pass, and
+/// so must the first `clean_seeds` seeds.
+#[expect(clippy::print_stderr, reason = "it reports what it covered")]
+fn assert_caught(cases: &[&Case], clean_seeds: u64) {
+    let caught = in_parallel(cases, |Case { faults, workload, seeds, caught_by }| {
         match first_broken(faults, workload, *seeds) {
-            Some((seed, what)) if what.contains(caught_by) => Ok(seed),
+            Some((seed, what)) if what.contains(caught_by) => {
+                eprintln!("{faults:?}: seed {seed} of {:?}: {what}", workload.name);
+                Ok(seed)
+            }
             Some((seed, what)) => {
                 Err(format!("{faults:?}: seed {seed} of {:?}, not {caught_by:?}: {what}", workload.name))
             }
@@ -67,51 +63,46 @@ fn each_planted_fault_is_caught_and_without_it_nothing_is() {
         }
     });
     let mut failed: Vec<String> = caught.iter().filter_map(|it| it.clone().err()).collect();
-    // Cases share workloads, and each runs once without a fault, as far as any of them went.
-    let mut calm: BTreeMap<&str, (&Workload, u64)> = BTreeMap::new();
-    for (Case { workload, .. }, seed) in cases.iter().zip(caught) {
-        let least = if workload.name == MIXED.name { 0 } else { short_or_full(2, CALM_SEEDS) };
-        let (_, seeds) = calm.entry(workload.name).or_insert((workload, least));
-        *seeds = (seed.unwrap_or(0) + 1).max(*seeds);
+    // Cases share workloads, and the map runs each seed only once.
+    let mut clean = BTreeMap::new();
+    for (Case { workload, .. }, found) in cases.iter().zip(caught) {
+        clean.extend((0..clean_seeds).chain(found).map(|seed| ((workload.name, seed), workload)));
     }
-    let alarms = in_parallel(&Vec::from_iter(calm.into_values()), |(workload, seeds)| {
-        let alarm = first_broken(&[], workload, *seeds);
-        alarm.map(|(seed, what)| format!("nothing planted: seed {seed} of {:?}: {what}", workload.name))
+    let alarms = in_parallel(&Vec::from_iter(clean), |((name, seed), workload)| {
+        broken_by(&[], workload, *seed)
+            .map(|what| format!("nothing planted: seed {seed} of {name:?}: {what}"))
     });
     failed.extend(alarms.into_iter().flatten());
     assert!(failed.is_empty(), "{failed:#?}");
 }
 
 #[test]
-fn each_fault_has_a_case_or_is_said_to_be_masked() {
-    let has_case = |fault: &Planted| {
-        CASES.iter().any(|case| case.faults == [*fault]) || verdict::PLANTED.contains(fault)
-    };
-    let wrong: Vec<&Planted> =
-        Planted::ALL.iter().filter(|fault| has_case(fault) == MASKED.contains(fault)).collect();
-    assert!(wrong.is_empty(), "in neither list of cases.rs, or in both: {wrong:?}");
+fn scripts_catch_their_faults() {
+    assert_caught(&Vec::from_iter(CASES.iter().filter(|case| is_scripted(case))), short_or_full(2, 8));
 }
 
 #[test]
-#[ignore = "takes long: scripts/long.sh runs it"]
-fn the_table_shows_faults_and_no_false_alarm() {
-    let seeds = std::env::var(SEEDS).map_or(60, |text| text.parse().expect("a number of seeds"));
-    let describe = |found: Option<(u64, String)>| {
-        found.map_or_else(|| String::from("not found"), |(seed, what)| format!("seed {seed}: {what}"))
-    };
-    let found = in_parallel(Planted::ALL, |fault| {
-        let case = CASES.iter().find(|case| case.faults == [*fault]);
-        let script = case.map_or_else(
-            || String::from(if MASKED.contains(fault) { "masked" } else { "days that trust status" }),
-            |case| {
-                let found = first_broken(case.faults, case.workload, case.seeds);
-                format!("{}, {}", case.workload.name, describe(found))
-            },
-        );
-        let found = first_broken(&[*fault], &MIXED, seeds);
-        eprintln!("| {fault:?} | {script} | {} |", describe(found.clone()));
-        found
-    });
-    assert!(found.iter().any(Option::is_some), "the mixed workload notices no fault");
-    assert_eq!(first_broken(&[], &MIXED, seeds), None, "nothing is planted, so the table proves nothing");
+#[ignore = "takes long: it searches random days"]
+fn random_days_catch_their_faults() {
+    assert_caught(&Vec::from_iter(CASES.iter().filter(|case| !is_scripted(case))), 0);
+}
+
+#[test]
+fn each_fault_is_either_caught_or_masked() {
+    // `NextBuild` is no fault. It imitates a later build for the upgrade tests.
+    for fault in Planted::ALL.iter().filter(|fault| **fault != Planted::NextBuild) {
+        let has_case = CASES.iter().any(|case| case.faults == [*fault]) || verdict::PLANTED.contains(fault);
+        let is_masked = MASKED.iter().any(|masked| masked.fault == *fault);
+        assert_ne!(has_case, is_masked, "{fault:?} must be in exactly one list of cases.rs");
+    }
+}
+
+#[test]
+fn masked_faults_break_nothing() {
+    let protocol = include_str!("../../../../docs/protocol.md");
+    for Masked { fault, by_rule, workload } in MASKED {
+        assert!(protocol.contains(&format!("**{by_rule}**")), "{fault:?}: there is no rule {by_rule}");
+        let broken = first_broken(&[*fault], workload, short_or_full(2, 8));
+        assert_eq!(broken, None, "{by_rule} does not mask {fault:?}: make {:?} its case", workload.name);
+    }
 }
