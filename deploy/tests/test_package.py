@@ -5,7 +5,7 @@ import shlex
 from engine import ROOT, attempt, docker, run
 from test_systemd import Host, Systemd, build_package
 
-RELEASE_0_1_3 = "b40744b"
+RELEASES = {"0.1.3": "b40744b", "0.1.4": "b3ec37b"}
 UNITS = ["gms", "gms-cron", "gms-job@task"]
 # Only `gms roles run` starts such a job.
 RARELY = "0 0 29 2 *"
@@ -105,11 +105,18 @@ class Defaults(OneHost):
         self.assertIn("a unit did not restart", host.sh(f"{UPGRADE} 2>&1"))
 
     def test_an_upgrade_from_0_1_3_keeps_access_and_units(self) -> None:
-        program, source = self.path_in("GMS_RELEASED_0_1_3"), self.folder / "source"
+        self.check_an_upgrade("0.1.3", operator="nobody")
+
+    def test_an_upgrade_from_0_1_4_keeps_access_and_units(self) -> None:
+        self.check_an_upgrade("0.1.4", operator="root")
+        self.expect_refusal("nobody", "roles run task")
+
+    def check_an_upgrade(self, version: str, operator: str) -> None:
+        program, source = self.path_in(f"GMS_RELEASED_{version.replace('.', '_')}"), self.folder / "source"
         source.mkdir()
-        run("git", "-C", ROOT, "archive", f"--output={source}.tar", RELEASE_0_1_3)
+        run("git", "-C", ROOT, "archive", f"--output={source}.tar", RELEASES[version])
         run("tar", "-xf", f"{source}.tar", "-C", source)
-        build_package(self.folder / "old.deb", program, "DEB_VERSION=0.1.3", source=source)
+        build_package(self.folder / "old.deb", program, f"DEB_VERSION={version}", source=source)
         host = self.install("old.deb")
         self.write("/etc/gms/jobs/task.conf", f"COMMAND='echo done'\nGMS_SCHEDULE='{RARELY}'")
         defaults = host.sh("cat /etc/default/gms")
@@ -131,7 +138,37 @@ class Defaults(OneHost):
             self.until(lambda old: not old & set(self.pids()), before)
             self.until(lambda wanted: self.states() == wanted, states)
             self.assertEqual(host.sh("cat /etc/default/gms"), defaults)
-            self.until(self.may, "nobody", "roles run task --wait")
+            self.until(self.may, operator, "roles run task --wait")
+
+
+class DropIns(OneHost):
+    def test_a_first_installation_follows_its_drop_ins(self) -> None:
+        host = self.install()
+        host.sh("gms keygen --out /root/key")
+        lines = ["[Service]", "LoadCredential=key:/root/key", "Environment=GMS_KEY=%d/key"]
+        lines += ['Environment="GMS_TAG=site=a\\x20$b" GMS_NAME=%p-1 GMS_TRANSPORT=wrong']
+        lines += ["UnsetEnvironment=GMS_TRANSPORT", "EnvironmentFile=%E/gms/*.env"]
+        self.write("/etc/systemd/system/gms.service.d/site.conf", "\n".join(lines))
+        self.write("/etc/systemd/system/service.d/all.conf", "[Service]\nEnvironment=GMS_LOG=warn")
+        self.write("/etc/gms/site.env", "GMS_CLUSTER=orders")
+        host.sh("chmod 600 /etc/gms/site.env; systemctl daemon-reload")
+        # The credential does not exist yet.
+        host.sh("gms config check; gms doctor; systemctl start gms; gms wait --ready")
+        host.sh("systemctl reload gms; gms config check; gms doctor; runuser -u nobody -- gms doctor")
+        shown = " ".join(host.sh("gms config show").split())
+        for setting in [
+            "key /run/credentials/gms.service/key gms.service",
+            "tag site=a $b gms.service",
+            "name gms-1 gms.service",
+            "log warn gms.service",
+            "transport udp default",
+            "cluster orders /etc/gms/site.env",
+        ]:
+            self.assertIn(setting, shown)
+        # A real mistake still fails, even in a file that only systemd may read.
+        self.write("/etc/gms/site.env", "GMS_KEY=/etc/gms/missing")
+        for command in "systemctl reload gms", "gms config check", "gms doctor":
+            self.assertFalse(host.can(command), command)
 
 
 class Boots(OneHost):

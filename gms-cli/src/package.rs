@@ -1,9 +1,10 @@
 //! The files of the Debian package, for commands that look at its member. A member never reads them unasked.
 
-use std::fs;
 use std::io::ErrorKind::{NotFound, PermissionDenied};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::{env, fs};
 
 use crate::environment_file::assignments;
 use crate::exit::Failure;
@@ -14,9 +15,13 @@ pub(crate) const SOCKET: &str = "/run/gms/gms.sock";
 pub(crate) const SETTINGS: &str = "/etc/gms/gms.toml";
 pub(crate) const USER: &str = "gms";
 const DEFAULTS: &str = "/etc/default/gms";
-/// Where systemd looks for units. An earlier folder hides a file of the same name in a later one.
-const UNITS: [&str; 4] =
-    ["/etc/systemd/system", "/run/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"];
+pub(crate) const STATE_DIR: &str = "/var/lib/gms";
+const UNIT: &str = "gms.service";
+/// Where systemd puts the files of `LoadCredential=`.
+pub(crate) const CREDENTIALS: &str = "/run/credentials/gms.service";
+/// What the unit sets as it is shipped.
+const SHIPPED: [(&str, &str); 3] =
+    [("GMS_NOTIFY_EARLY", "true"), ("GMS_SOCKET", SOCKET), ("GMS_STATE_DIR", STATE_DIR)];
 
 /// Whether `--at` has its default. An address that the user has named must never lead to another member.
 static IS_DEFAULT: AtomicBool = AtomicBool::new(false);
@@ -37,47 +42,83 @@ pub(crate) struct Variable {
     pub(crate) file: PathBuf,
 }
 
-/// What `gms.service`, its drop-ins and their files of variables set. A later one wins.
-pub(crate) fn variables() -> Result<Vec<Variable>, Failure> {
-    let (mut all, mut named) = (Vec::new(), Vec::new());
-    let units = unit_files();
-    if units.is_empty() {
-        named.push(PathBuf::from(DEFAULTS));
+impl Variable {
+    fn new(name: &str, value: &str, file: impl Into<PathBuf>) -> Self {
+        Self { name: name.into(), value: value.into(), file: file.into() }
     }
-    for file in units {
-        for line in read(&file)?.replace("\\\n", " ").lines() {
-            match line.split_once('=').map(|(key, value)| (key.trim(), value.trim())) {
-                Some(("Environment", "")) => all.clear(),
-                Some(("Environment", list)) => all.extend(words(list).iter().filter_map(|word| {
-                    let (name, value) = word.split_once('=')?;
-                    Some(Variable { name: name.into(), value: value.into(), file: file.clone() })
-                })),
-                Some(("EnvironmentFile", "")) => named.clear(),
-                Some(("EnvironmentFile", path)) => named.push(path.trim_start_matches('-').into()),
-                _ => {}
-            }
+}
+
+/// Returns the variables that systemd gives the service. A later one wins.
+pub(crate) fn variables() -> Result<Vec<Variable>, Failure> {
+    if is_reloading() {
+        // systemd has passed them on, even from files that the service's user may not read.
+        let own = env::vars_os()
+            .filter_map(|(name, value)| Some(Variable::new(name.to_str()?, value.to_str()?, UNIT)));
+        return Ok(own.collect());
+    }
+    let Some(properties) = ask_systemd() else { return shipped_variables() };
+    let values = |prefix: &'static str| properties.lines().filter_map(move |line| line.strip_prefix(prefix));
+    let words = |prefix| values(prefix).filter_map(shlex::split).flatten();
+    if values("NeedDaemonReload=").any(|value| value == "yes") {
+        output::warn("systemd has not read the last change to gms.service: run systemctl daemon-reload");
+    }
+    // systemd does not say which drop-in has set a variable.
+    let has_drop_ins = words("DropInPaths=").next().is_some();
+    let unit = if has_drop_ins { UNIT } else { values("FragmentPath=").next().unwrap_or(UNIT) };
+    let mut all = Vec::new();
+    for word in words("Environment=") {
+        all.extend(word.split_once('=').map(|(name, value)| Variable::new(name, value, unit)));
+    }
+    // systemd only names these files, and reads them at each start. They win over `Environment=`.
+    for (pattern, _) in values("EnvironmentFiles=").filter_map(|it| it.rsplit_once(" (ignore_errors=")) {
+        for file in matching(pattern) {
+            all.extend(variables_in(&file)?);
         }
     }
-    // The files win over `Environment=`, wherever that stands: see systemd.exec(5).
-    for file in named {
-        let set = assignments(&read(&file)?).into_iter();
-        all.extend(
-            set.filter_map(|(_, name, value)| Some(Variable { name, value: value?, file: file.clone() })),
-        );
+    for unset in words("UnsetEnvironment=") {
+        all.retain(|it| unset != it.name && unset != format!("{}={}", it.name, it.value));
     }
     Ok(all)
 }
 
-/// The unit, and then its drop-ins by name.
-fn unit_files() -> Vec<PathBuf> {
-    let unit = UNITS.iter().map(|folder| Path::new(folder).join("gms.service")).find(|file| file.exists());
-    let folders =
-        UNITS.iter().filter_map(|folder| fs::read_dir(Path::new(folder).join("gms.service.d")).ok());
-    let mut drop_ins: Vec<_> = folders.flatten().flatten().map(|entry| entry.path()).collect();
-    drop_ins.retain(|file| unit.is_some() && file.extension().is_some_and(|it| it == "conf"));
-    drop_ins.sort_by(|one, other| one.file_name().cmp(&other.file_name()));
-    drop_ins.dedup_by(|one, other| one.file_name() == other.file_name());
-    unit.into_iter().chain(drop_ins).collect()
+/// Whether this process is a command of the service itself, as in `ExecReload=`.
+fn is_reloading() -> bool {
+    let is_in_unit = |groups: String| groups.split(['/', '\n']).any(|name| name == UNIT);
+    env::var_os("MAINPID").is_some() && fs::read_to_string("/proc/self/cgroup").is_ok_and(is_in_unit)
+}
+
+/// Returns the unit's properties, with its drop-ins applied and its specifiers expanded.
+fn ask_systemd() -> Option<String> {
+    let wanted =
+        "LoadState,NeedDaemonReload,FragmentPath,DropInPaths,Environment,EnvironmentFiles,UnsetEnvironment";
+    let output = Command::new("systemctl").args(["show", UNIT, "--property", wanted]).output().ok()?;
+    let properties = String::from_utf8_lossy(&output.stdout).into_owned();
+    // In a chroot, systemctl succeeds without an answer.
+    properties.lines().any(|line| line == "LoadState=loaded").then_some(properties)
+}
+
+/// Returns the package's own variables, for a host without a running systemd, such as an image.
+fn shipped_variables() -> Result<Vec<Variable>, Failure> {
+    let units = ["/etc", "/usr/lib", "/lib"].map(|root| Path::new(root).join("systemd/system").join(UNIT));
+    let mut all = Vec::new();
+    if let Some(unit) = units.iter().find(|unit| unit.exists()) {
+        output::warn("systemctl can't show gms.service, so any changes to that unit are left out");
+        all.extend(SHIPPED.map(|(name, value)| Variable::new(name, value, unit)));
+    }
+    all.extend(variables_in(Path::new(DEFAULTS))?);
+    Ok(all)
+}
+
+/// Expands wildcards. Without a match it returns the pattern, so that reading it tells why.
+fn matching(pattern: &str) -> Vec<PathBuf> {
+    let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
+    let files: Vec<_> = glob::glob_with(pattern, options).into_iter().flatten().flatten().collect();
+    if files.is_empty() { vec![pattern.into()] } else { files }
+}
+
+fn variables_in(file: &Path) -> Result<Vec<Variable>, Failure> {
+    let set = assignments(&read(file)?).into_iter();
+    Ok(set.filter_map(|(_, name, value)| Some(Variable::new(&name, &value?, file))).collect())
 }
 
 fn read(file: &Path) -> Result<String, Failure> {
@@ -94,16 +135,15 @@ fn read(file: &Path) -> Result<String, Failure> {
     }
 }
 
-/// Splits at spaces that are not within quotes.
-fn words(list: &str) -> Vec<String> {
-    let (mut words, mut quote) = (vec![String::new()], None);
-    for c in list.chars() {
-        match (quote, c) {
-            (None, '"' | '\'') => quote = Some(c),
-            (Some(open), _) if c == open => quote = None,
-            (None, ' ' | '\t') => words.push(String::new()),
-            _ => words.last_mut().into_iter().for_each(|word| word.push(c)),
-        }
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_shipped_variables_match_the_unit() {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/systemd/gms.service");
+        let unit = std::fs::read_to_string(file).unwrap();
+        let lists = unit.lines().filter_map(|line| line.strip_prefix("Environment="));
+        let set: Vec<_> =
+            lists.flat_map(|list| list.split(' ')).filter_map(|it| it.split_once('=')).collect();
+        assert_eq!(set, super::SHIPPED);
     }
-    words
 }

@@ -2,7 +2,6 @@
 
 use std::io::ErrorKind::{ConnectionRefused, PermissionDenied};
 use std::net::TcpStream;
-use std::ops::Deref;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
@@ -57,6 +56,7 @@ pub(crate) fn writer(at: &At, secret: &Secret) -> Result<Writer, Failure> {
     Ok(Writer { member, socket: LocalSocket::new(at.timeout, secret) })
 }
 
+/// Hides its plain client, so that no request can miss the fallback to the socket.
 pub(crate) struct Writer {
     member: Blocking,
     socket: LocalSocket,
@@ -69,14 +69,6 @@ impl Writer {
             Err(error) => request(self.socket.instead_of(client, &error).await.ok_or(error)?).await,
             answer => answer,
         })
-    }
-}
-
-impl Deref for Writer {
-    type Target = Blocking;
-
-    fn deref(&self) -> &Blocking {
-        &self.member
     }
 }
 

@@ -74,12 +74,16 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
     let mut wrong = without_effect(&args);
     wrong.extend(check_bounds(&args).err().map(|failure| failure.sentence));
     if !skip_files {
-        let private = if is_service { take_private_files(&mut args) } else { Vec::new() };
-        if !private.is_empty() {
-            output::warn(&format!(
-                "this user may not read {}: to check that too, use sudo",
-                private.join(", ")
-            ));
+        if is_service && let Some((why, next)) = take_private_files(&mut args) {
+            output::warn(&format!("{why}: to check that too, {next}"));
+        }
+        // systemd creates the state directory at the service's first start.
+        let state_dir = Path::new(package::STATE_DIR);
+        if is_service && !state_dir.exists() {
+            for file in [&mut args.outside.history_file, &mut args.outside.trace, &mut args.member.token_file]
+            {
+                file.take_if(|file| file.parent() == Some(state_dir));
+            }
         }
         wrong.extend(named_files::check(&args, matches.get_one("http_ca")));
     }

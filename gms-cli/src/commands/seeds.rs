@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gms_api::client::{Blocking, Client, Error, ErrorKind};
+use gms_api::client::{Client, Error, ErrorKind};
 use gms_api::{Seeds, SeedsRequest, State};
 use gms_core::clock;
 use gms_core::seeds::{SEEDS_MAX, SeedError};
@@ -121,7 +121,11 @@ pub(super) fn names(seeds: &Seeds) -> Vec<String> {
     seeds.seeds.iter().map(|seed| seed.name.clone()).collect()
 }
 
-fn until(member: &Blocking, patience: Duration, done: impl Fn(&Seeds) -> bool) -> Result<Seeds, Failure> {
+fn until(
+    member: &remote::Writer,
+    patience: Duration,
+    done: impl Fn(&Seeds) -> bool,
+) -> Result<Seeds, Failure> {
     let deadline = clock::now() + patience;
     loop {
         let seeds = member.ask(Client::seeds)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gms_api::client::{Blocking, Error, ErrorKind};
+use gms_api::client::{Error, ErrorKind};
 use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
 use gms_core::clock;
 use gms_core::roles::label;
@@ -13,6 +13,7 @@ use super::{heading, text, warn_of_missing};
 use crate::args::LogsArgs;
 use crate::exit::{Code, Failure};
 use crate::output;
+use crate::remote::Writer;
 use crate::render::json;
 
 const PERIOD: Duration = Duration::from_millis(500);
@@ -26,7 +27,7 @@ const DONE_MAX: usize = 4096;
 type Key = (u64, u64, u32);
 
 struct Follower<'a> {
-    member: &'a Blocking,
+    member: &'a Writer,
     args: &'a LogsArgs,
     /// The runs before this one are too old to print.
     first: Option<Key>,
@@ -39,7 +40,7 @@ struct Follower<'a> {
 }
 
 /// Returns only with a failure.
-pub(super) fn follow(member: &Blocking, args: &LogsArgs, mut all: Runs) -> Result<Code, Failure> {
+pub(super) fn follow(member: &Writer, args: &LogsArgs, mut all: Runs) -> Result<Code, Failure> {
     check(member, args, &all)?;
     warn_of_missing(&all);
     if all.running.is_none() {
@@ -60,7 +61,7 @@ pub(super) fn follow(member: &Blocking, args: &LogsArgs, mut all: Runs) -> Resul
 }
 
 /// Refuses now what would otherwise wait for ever, or fail at the next run.
-fn check(member: &Blocking, args: &LogsArgs, all: &Runs) -> Result<(), Failure> {
+fn check(member: &Writer, args: &LogsArgs, all: &Runs) -> Result<(), Failure> {
     let role = member.ask(async |client| client.role(&args.role).await)?;
     if all.runs.is_empty() && role.owner.is_some() && role.job.is_none_or(|job| job.schedule.is_none()) {
         let name = label(&args.role);
@@ -82,14 +83,14 @@ fn check(member: &Blocking, args: &LogsArgs, all: &Runs) -> Result<(), Failure> 
     }
 }
 
-fn fetch(member: &Blocking, args: &LogsArgs, run: &PastRun, from: u64) -> Result<RunOutput, Error> {
+fn fetch(member: &Writer, args: &LogsArgs, run: &PastRun, from: u64) -> Result<RunOutput, Error> {
     let mut request = OutputRequest::from(run);
     request.from = Some(from);
     // An older host sends all that it has.
-    Ok(member.ask(async |client| client.run_output(&args.role, request).await)?.since(from))
+    Ok(member.ask(async |client| client.run_output(&args.role, request.clone()).await)?.since(from))
 }
 
-fn next_list(member: &Blocking, role: &str) -> Result<Runs, Failure> {
+fn next_list(member: &Writer, role: &str) -> Result<Runs, Failure> {
     let (began, mut has_warned) = (clock::now(), false);
     loop {
         std::thread::sleep(PERIOD);

@@ -7,15 +7,18 @@ use std::path::PathBuf;
 use super::settings::may_not_read_state;
 use crate::args::RunArgs;
 use crate::daemon::operators;
-use crate::package::USER;
+use crate::package::{CREDENTIALS, USER};
 
-/// Takes the files out of `args` that this user may not read, and returns their names. The service has another user.
-pub(crate) fn take_private_files(args: &mut RunArgs) -> Vec<String> {
+/// Takes the files out of `args` that only the service can read. Returns why, and what to do.
+pub(crate) fn take_private_files(args: &mut RunArgs) -> Option<(String, &'static str)> {
     // What the service's own user can't read is a mistake.
-    if operators::is_this_user(USER) {
-        return Vec::new();
-    }
-    let state_dir = may_not_read_state(args).then(|| args.member.state_dir.take()).flatten();
+    let is_other_user = !operators::is_this_user(USER);
+    // Credentials exist only while the service runs, and some versions of systemd hide them from
+    // `ExecReload=`. If others are visible, a missing one is a mistake.
+    let sees_credentials = fs::read_dir(CREDENTIALS).is_ok_and(|mut all| all.next().is_some());
+    let state_dir =
+        if is_other_user && may_not_read_state(args) { args.member.state_dir.take() } else { None };
+    args.member.durable_schedules &= state_dir.is_none();
     let (quic, outside) = (&mut args.quic, &mut args.outside);
     let named = [
         &mut args.key,
@@ -32,8 +35,18 @@ pub(crate) fn take_private_files(args: &mut RunArgs) -> Vec<String> {
         Ok(it) => it.is_file() && File::open(file).is_err_and(|error| error.kind() == PermissionDenied),
         Err(error) => error.kind() == PermissionDenied,
     };
-    let private = named.into_iter().filter_map(|file| file.take_if(is_private)).chain(state_dir);
-    let names = private.map(|file| file.display().to_string()).collect();
-    args.member.durable_schedules &= args.member.state_dir.is_some();
-    names
+    let (mut private, mut hidden) = (Vec::new(), Vec::new());
+    for file in named {
+        private.extend(file.take_if(|file| is_other_user && is_private(file)));
+        hidden.extend(file.take_if(|file| !sees_credentials && file.starts_with(CREDENTIALS)));
+    }
+    private.extend(state_dir);
+    let names: Vec<_> = private.iter().chain(&hidden).map(|file| file.display().to_string()).collect();
+    if names.is_empty() {
+        None
+    } else if private.is_empty() {
+        Some((format!("systemd shows {} only to the running member", names.join(", ")), "see gms status"))
+    } else {
+        Some((format!("this user may not read {}", names.join(", ")), "use sudo"))
+    }
 }

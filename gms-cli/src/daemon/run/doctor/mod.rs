@@ -89,7 +89,7 @@ impl Finding {
 
 /// `gms doctor`
 pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
-    let (mut findings, mut readable, mut private) = (Vec::new(), args.clone(), Vec::new());
+    let (mut findings, mut readable, mut private) = (Vec::new(), args.clone(), None);
     if args.config.is_none() && is_packaged() {
         let sources = Settings::of_package()?.sources(package::SETTINGS.as_ref());
         findings.push(Finding::ok("settings", format!("those of {sources}")));
@@ -101,10 +101,9 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         let runtime = runtime.map_err(|error| {
             Failure::fault(format!("no threads can be started ({error}): raise this process's limits"))
         })?;
-        let looked = if private.is_empty() {
-            runtime.block_on(look_around(&settings::with_stored_seeds(args)?))
-        } else {
-            Ok(runtime.block_on(look_from_outside(args, &private)))
+        let looked = match &private {
+            None => runtime.block_on(look_around(&settings::with_stored_seeds(args)?)),
+            Some((why, next)) => Ok(runtime.block_on(look_from_outside(args, why, next))),
         };
         // A name server that hangs may not hold the end.
         runtime.shutdown_background();
@@ -129,10 +128,10 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
     Ok(if is_fine { Code::Success } else { Code::Fault })
 }
 
-/// What a user can find out who may not read the member's `private` files.
-async fn look_from_outside(args: &RunArgs, private: &[String]) -> Vec<Finding> {
-    let what = format!("this user may not read {}, so ports and seeds were not checked", private.join(", "));
-    let mut findings = vec![Finding::new(Grade::Note, "settings", what, "run sudo gms doctor")];
+/// Runs the checks that need none of the member's private files.
+async fn look_from_outside(args: &RunArgs, why: &str, next: &str) -> Vec<Finding> {
+    let what = format!("{why}, so ports and seeds were not checked");
+    let mut findings = vec![Finding::new(Grade::Note, "settings", what, next)];
     let view = rights::ask_member(args).await;
     findings.push(match &view {
         Some(view) if view.state == gms_api::State::Member => Finding::ok("member", "runs, and may act"),
