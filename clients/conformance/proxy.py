@@ -116,6 +116,11 @@ class Proxy:
         """Drops everything silently from now on."""
         self.before = self.after = swallow
 
+    def drop_connections(self) -> None:
+        """Silences the connections that exist, and passes new ones, as a restarted firewall does."""
+        old = set(self._sockets)
+        self.before = self.after = lambda it: swallow(it) if it.sock in old else None
+
     def break_connections(self) -> None:
         for sock in self._sockets:
             with suppress(OSError):

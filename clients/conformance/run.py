@@ -35,7 +35,7 @@ EXEMPT = {
         "rules.a_late_answer_revives_nothing": "gms kills late work, which a case of its own checks",
         "rules.a_late_answer_revives_no_lock": "gms kills late work, which a case of its own checks",
         "rules.little_time_makes_polls_short": "gms renews beside its polls, so they delay nothing",
-        "stopping.a_nested_lock_fails_instead_of_waiting": "a second gms lock is another client, and waits",
+        "stopping.a_nested_lock_is_reported": "a second gms lock is another client, and waits",
         "stopping.work_that_returns_at_once_has_a_pace": "gms doubles its pause, so ten turns take minutes",
     },
 }

@@ -57,13 +57,14 @@ type Config struct {
 
 // Client talks to the members of one cluster. Goroutines may share it.
 type Client struct {
-	endpoints  []*endpoint
-	config     Config
-	warnedOf   sync.Map // The addresses that have refused this client.
-	holders    sync.Map // The *Turn of each holder.
-	sessions   sync.Map // The *session at each member.
-	releases   releases
-	quietUntil atomic.Int64 // Until then, a failure belongs to the last outage.
+	endpoints       []*endpoint
+	config          Config
+	warnedOf        sync.Map // The addresses that have refused this client.
+	holders         sync.Map // The *Turn of each holder.
+	warnedOfNesting atomic.Bool
+	sessions        sync.Map // The *session at each member.
+	releases        releases
+	quietUntil      atomic.Int64 // Until then, a failure belongs to the last outage.
 }
 
 // New checks the settings. The client connects when it is first used.

@@ -161,8 +161,12 @@ func (e *endpoint) decode(response *http.Response, answer any) error {
 	}
 }
 
-// failed describes a request that got no answer.
+// failed handles and describes a request that got no answer.
 func (e *endpoint) failed(err error) *Error {
+	if !errors.Is(err, context.Canceled) {
+		// A firewall may have dropped the idle connections too, and each would cost a timeout.
+		e.transport.CloseIdleConnections()
+	}
 	failure := &Error{Detail: e.address + ": " + err.Error()}
 	switch {
 	case errors.As(err, &x509.UnknownAuthorityError{}), errors.As(err, &x509.HostnameError{}),

@@ -25,19 +25,22 @@ func goroutine() string {
 	return id
 }
 
-func (h holder) holds(ctx context.Context) bool {
+// holds is certain: only the return of this goroutine's work releases the lock.
+func (h holder) holds() bool {
 	own, _ := h.lock.client.holders.Load(h)
-	var inherited any
+	return isRunning(own)
+}
+
+// seemsNested is a guess: the holder may return without waiting for this goroutine.
+func (h holder) seemsNested(ctx context.Context) bool {
 	// A context that was detached from the turn may wait for its end, with or without a time limit.
-	if _, hasLimit := ctx.Deadline(); ctx.Done() != nil && !hasLimit {
-		inherited = ctx.Value(h.lock)
-	}
-	for _, found := range []any{own, inherited} {
-		if t, ok := found.(*Turn); ok && t.Remaining() > 0 {
-			return true
-		}
-	}
-	return false
+	_, hasLimit := ctx.Deadline()
+	return ctx.Done() != nil && !hasLimit && isRunning(ctx.Value(h.lock))
+}
+
+func isRunning(turn any) bool {
+	t, ok := turn.(*Turn)
+	return ok && t.Remaining() > 0
 }
 
 func (h holder) take(t *Turn) (leave func()) {

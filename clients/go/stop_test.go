@@ -189,22 +189,28 @@ func TestAGuardEndsAForeignContextWithTheTurn(t *testing.T) {
 	}
 }
 
-func TestALockInsideItsOwnGoroutinesFails(t *testing.T) {
+func TestOnlyACertainDeadlockIsRefused(t *testing.T) {
+	// This member grants every claim, so a call that is not refused returns.
 	client, nothing := generous(t, func(string) {}), func(*Turn) error { return nil }
+	var warnings atomic.Int32
+	client.config.Logf = func(string, ...any) { warnings.Add(1) }
 	err := client.Lock(context.Background(), "g/0", func(turn *Turn) error {
-		inner := make(chan error)
-		go func() { inner <- client.Lock(turn, "g/1", nothing) }()
-		if err := <-inner; err != nil {
-			t.Errorf("another lock failed: %v", err)
+		beside := func(ctx context.Context, name string, wanted int32) {
+			inner := make(chan error)
+			go func() { inner <- client.Lock(ctx, name, nothing) }()
+			if err := <-inner; err != nil || warnings.Load() != wanted {
+				t.Errorf("%s: %v, with %d warnings instead of %d", name, err, warnings.Load(), wanted)
+			}
 		}
-		limited, cancel := context.WithTimeout(valuesOf{turn}, time.Millisecond)
-		defer cancel()
-		go func() { inner <- client.Lock(limited, "g/0", nothing) }()
-		if err := <-inner; err != nil && strings.Contains(err.Error(), "not reentrant") {
-			t.Errorf("a call that can't hang was refused: %v", err)
-		}
-		go func() { inner <- client.Lock(turn, "g/0", nothing) }()
-		return <-inner
+		limited, cancelLimited := context.WithTimeout(valuesOf{turn}, patience)
+		defer cancelLimited()
+		detached, cancelDetached := context.WithCancel(valuesOf{turn})
+		defer cancelDetached()
+		beside(turn, "g/1", 0)
+		beside(limited, "g/0", 0)
+		beside(detached, "g/0", 1)
+		beside(turn, "g/0", 1)
+		return client.Lock(turn, "g/0", nothing)
 	})
 	if err == nil || !strings.Contains(err.Error(), "not reentrant") {
 		t.Fatal(err)

@@ -68,16 +68,19 @@ func (c *Client) Role(ctx context.Context, name string, work func(*Turn) error, 
 // It returns the error of work, or ErrTurnLost if the lock ran out first.
 // After a [Timeout] it returns ErrHeld, or ErrUnavailable if no member could give locks.
 //
-// Locks are not reentrant. Without a Timeout, Lock fails if this goroutine holds the lock, or if ctx
-// derives from the holder's turn and has no deadline.
+// Locks are not reentrant. Without a Timeout, Lock fails if this goroutine holds the lock. If ctx
+// derives from the holder's turn and has no deadline, Lock waits, and the client warns once.
 func (c *Client) Lock(ctx context.Context, name string, work func(*Turn) error, options ...Option) error {
 	candidate, err := c.candidacy("lock", name, claimRequest{Lock: &name}, work, options)
 	if err != nil {
 		return err
 	}
 	me := holder{heldLock{c, name}, goroutine()}
-	if candidate.timeout == nil && me.holds(ctx) {
+	if candidate.timeout == nil && me.holds() {
 		return &Error{Detail: candidate.name + " is not reentrant, and the caller holds it"}
+	}
+	if candidate.timeout == nil && me.seemsNested(ctx) && !c.warnedOfNesting.Swap(true) {
+		c.config.Logf("gms: %s is not reentrant, and the caller seems to hold it: waiting for its release", candidate.name)
 	}
 	wait := ctx
 	if candidate.timeout != nil && !candidate.request.Try {

@@ -21,6 +21,9 @@ const usesTcp = !addresses.every(socketOf);
 const secret = read(usesTcp && process.env.GMS_HTTP_SECRET);
 const ca = read(usesTcp && process.env.GMS_HTTP_CA);
 const OPEN_TIMEOUT = 2000;
+// The kept connections to each address. A member closes one that is idle for 5 s.
+const agents = new Map();
+const IDLE_MAX = 4000;
 
 // Rule 2: unlike performance.now(), this clock runs while the machine sleeps.
 const clock = () => uptime() * 1000;
@@ -53,8 +56,15 @@ async function request(member, path, body, timeout, signal) {
   if (secret) headers.Authorization = `Bearer ${secret}`;
   const options = { method: body ? "POST" : "GET", socketPath, headers, ca, signal };
   if (member.ip) options.hostname = member.ip;
-  const sent = (url.protocol === "https:" ? https : http).request(url, options);
-  const timer = setTimeout(() => sent.destroy(new Error("the member did not answer in time")), timeout);
+  const protocol = url.protocol === "https:" ? https : http;
+  if (!agents.has(member.at)) agents.set(member.at, new protocol.Agent({ keepAlive: true, timeout: IDLE_MAX }));
+  const agent = agents.get(member.at);
+  const sent = protocol.request(url, { ...options, agent });
+  const timer = setTimeout(() => {
+    // A firewall may have dropped the idle connections too, and each would cost a timeout.
+    for (const idle of Object.values(agent.freeSockets).flat()) idle.destroy();
+    sent.destroy(new Error("the member did not answer in time"));
+  }, timeout);
   try {
     const response = await new Promise((resolve, reject) => {
       sent.on("response", resolve).on("error", reject).end(JSON.stringify(body));

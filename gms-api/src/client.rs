@@ -140,7 +140,8 @@ impl Client {
                 (request, if input.is_null() { String::new() } else { input.to_string() })
             }
         };
-        self.in_time(async {
+        let attempt = self.endpoint.pool.attempt();
+        let exchange = async {
             // A kept connection may turn out to be closed, and only these requests are safe to repeat.
             let keeps = [OPEN_CLAIM.spec, RENEW_ALL.spec, RELEASE_BY_SECRET.spec]
                 .iter()
@@ -156,8 +157,10 @@ impl Client {
                 self.endpoint.pool.put(connection);
             }
             Ok(answer)
-        })
-        .await
+        };
+        let result = self.in_time(exchange).await;
+        attempt.end(matches!(result, Ok(_) | Err(Error { kind: ErrorKind::Refused(_), .. })));
+        result
     }
 
     fn request(&self, path: &str) -> Builder {

@@ -1,6 +1,7 @@
 """Members and clients that are killed, frozen or cut off. The audit after each case looks for overlaps."""
 
 import socket
+import time
 
 from members import eventually, free_address
 from world import NAME, T, needs
@@ -63,6 +64,25 @@ def test_a_holder_stops_when_it_is_cut_off(w):
     rival = w.rival(m1)
     proxy.cut()
     assert rival.next("started").at > proxy.deadline()
+
+
+def test_turns_outlive_silently_dropped_connections(w):
+    proxy = w.proxy(w.member())
+    client = w.client(proxy)
+    # Slow answers make the requests overlap, which fills the client's pool.
+    proxy.after = lambda it: time.sleep(T / 10) if it.verb == "open" else None
+    jobs = [client.role(f"job{n}", shared=1) for n in range(10)]
+    for job in jobs:
+        job.running()
+    if "sessions" not in w.features:
+        # Each claim keeps its connection busy until it ends.
+        for job in jobs[1:]:
+            job.send("cancel")
+        assert {job.outcome() for job in jobs[1:]} == {"ok"}
+        del jobs[1:]
+    proxy.drop_connections()
+    jobs[0].has("told", 1.25 * T)
+    assert not any(job.has("told") for job in jobs), "Rule 6: a retry needs a new connection"
 
 
 def test_a_holder_stops_when_its_member_loses_the_majority(w):

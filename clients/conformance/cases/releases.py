@@ -1,6 +1,6 @@
 """The release by secret, for turns whose member has died."""
 
-from members import eventually
+from members import RELEASED_0_1_4, eventually
 from proxy import now
 from world import NAME, T, needs
 
@@ -49,3 +49,21 @@ def test_another_member_takes_a_turn_back(w):
     m2.process.kill()
     holder.send("finish")
     assert rival.next("started").at < killed + LONG, "the rival had to wait for an expiry"
+
+
+@needs("secrets")
+def test_members_of_0_1_4_renew_turns_and_take_them_back(w):
+    w.need("released", RELEASED_0_1_4)
+    m1, m2 = w.pair(timeout=LONG, program=RELEASED_0_1_4)
+    proxy, spare = w.proxy(m2), w.proxy(m1)
+    client = w.client(proxy, spare)
+    holder, _ = [client.role(name, shared=1).running() for name in (NAME, "other")]
+    rival = w.rival(m1)
+    assert not holder.has("told", LONG)
+    if "sessions" in w.features:
+        assert any(it.granted for it in proxy.seen("renewals")), "the member refused the session"
+    killed = now()
+    m2.process.kill()
+    holder.send("finish")
+    winners = eventually(lambda: [job for job in (rival, holder) if job.has("started")], 0.05)
+    assert winners[0].next("started").at < killed + LONG, "the role had to wait for an expiry"

@@ -102,11 +102,17 @@ def test_work_that_returns_at_once_has_a_pace(w):
 
 
 @needs("locks")
-def test_a_nested_lock_fails_instead_of_waiting(w):
+def test_a_nested_lock_is_reported(w):
     client = w.client(w.member())
-    assert client.lock(nested=1).outcome() == "refused -"
-    assert any("not reentrant" in line for line in client.warnings())
-    client.lock().next("started", SOON, "The outer lock was not released")
+    job = client.lock(nested=1)
+    eventually(lambda: any("not reentrant" in line for line in client.warnings()), 0.1)
+    if "scoped" in w.features:
+        assert job.outcome() == "refused -"
+        client.lock().next("started", SOON, "The outer lock was not released")
+    else:
+        assert not job.has("ended", T / 2), "another thread may still release the outer lock"
+        assert not job.has("started")
+        assert sum("not reentrant" in line for line in client.warnings()) == 1
 
 
 @needs("kill")

@@ -1,5 +1,6 @@
 """Real members and client processes for the tests. GMS_TEST_PROGRAM names the `gms` to run."""
 
+import asyncio
 import atexit
 import itertools
 import json
@@ -11,12 +12,13 @@ import sys
 import tempfile
 import textwrap
 import unittest
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
 
 from gms_client import Client
+from gms_client._failover import log, warn_once
 
 # The conformance suite starts members in the same way.
 sys.path.append(str(Path(__file__).resolve().parents[2] / "conformance"))
@@ -115,3 +117,28 @@ class Case(unittest.TestCase):
             os.close(os.pidfd_open(os.getpid()))
         except (AttributeError, OSError):
             self.need("pidfd", False)
+
+
+@contextmanager
+def at_nesting_warning(action):
+    """Expects one warning of a nested lock, and calls `action` when it comes."""
+
+    def hear(record):
+        if "not reentrant" in record.getMessage():
+            heard.append(action())
+
+    heard = []
+    warn_once.cache_clear()
+    log.addFilter(hear)
+    try:
+        yield
+    finally:
+        log.removeFilter(hear)
+    assert len(heard) == 1, f"{len(heard)} warnings"
+
+
+async def expect_nested_wait(work):
+    """Awaits `work` until it warns of a nested lock, and then cancels the task that waits."""
+    with at_nesting_warning(lambda: asyncio.current_task().cancel()), suppress(asyncio.CancelledError):
+        await work
+        raise AssertionError("the nested lock did not wait")

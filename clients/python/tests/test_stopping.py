@@ -11,7 +11,7 @@ import unittest
 
 from gms_client import AsyncClient, Client, TurnLost
 from gms_client.testing import AsyncFakeTurn, FakeTurn
-from support import DEADLINE, ROOT, SOON, Case, T, eventually
+from support import DEADLINE, ROOT, SOON, Case, T, at_nesting_warning, eventually, expect_nested_wait
 
 
 class Fakes(unittest.TestCase):
@@ -100,14 +100,15 @@ class Members(Case):
 
         self.assertRaisesRegex(TurnLost, "cancelled", asyncio.run, test(AsyncClient(self.member().at)))
 
-    def test_a_decorated_function_that_takes_its_lock_again_fails(self):
+    def test_a_decorated_function_that_takes_its_lock_again_warns(self):
         client = self.client(self.member())
         inner = client.lock(self.job)(self.fail)
-        self.assertRaisesRegex(RuntimeError, "not reentrant", client.lock(self.job)(lambda: inner()))
+        with self.assertRaises(SystemExit), at_nesting_warning(sys.exit):
+            client.lock(self.job)(lambda: inner())()
         with client.lock(self.job), client.lock(self.job + "b") as other:
             self.assertTrue(other.active)
 
-    def test_work_that_takes_the_lock_around_it_fails(self):
+    def test_work_that_takes_the_lock_around_it_warns(self):
         client = AsyncClient(self.member().at)
         again = client.lock(self.job)(self.fail)
 
@@ -119,8 +120,7 @@ class Members(Case):
                     lambda: turn.run(lambda _: asyncio.gather(again())),
                     lambda: asyncio.create_task(turn.run(lambda _: other.run(again))),
                 ):
-                    with self.assertRaisesRegex(RuntimeError, "not reentrant"):
-                        await run()
+                    await expect_nested_wait(run())
 
         asyncio.run(asyncio.wait_for(test(), 3 * SOON))
 
@@ -144,7 +144,6 @@ class Members(Case):
     def test_a_timeout_waits_for_a_turn_that_another_thread_releases(self):
         client = self.client(self.member())
         with client.lock(self.job) as first:
-            self.assertRaisesRegex(RuntimeError, "pass a timeout", client.lock(self.job).__enter__)
             threading.Timer(0.05, first.release).start()
             with client.lock(self.job, timeout=math.inf) as second:
                 self.assertGreater(second.token, first.token)

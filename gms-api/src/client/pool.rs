@@ -31,7 +31,34 @@ struct Idle {
 #[derive(Clone, Default)]
 pub(super) struct Pool(Arc<Mutex<Vec<Idle>>>);
 
+/// A request under way. If it gets no response, or its caller gives up, the idle connections close.
+///
+/// A firewall that has dropped one connection has probably dropped them all. Trying each would
+/// cost a timeout, and the client's turns would expire meanwhile.
+pub(super) struct Attempt<'a> {
+    pool: &'a Pool,
+    is_answered: bool,
+}
+
+impl Attempt<'_> {
+    pub(super) fn end(mut self, is_answered: bool) {
+        self.is_answered = is_answered;
+    }
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        if !self.is_answered {
+            self.pool.lock().clear();
+        }
+    }
+}
+
 impl Pool {
+    pub(super) fn attempt(&self) -> Attempt<'_> {
+        Attempt { pool: self, is_answered: false }
+    }
+
     /// Takes the newest connection to `peer`. Without a peer, a name gets none, and so is looked up again.
     pub(super) fn take(&self, peer: Option<SocketAddr>) -> Option<Connection> {
         let (mut idle, runtime) = (self.lock(), Handle::current().id());

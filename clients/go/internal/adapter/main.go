@@ -34,7 +34,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("ready locks shards events members options proof pidfd grace kill sessions secrets")
+	fmt.Println("ready locks scoped shards events members options proof pidfd grace kill sessions secrets")
 	jobs := map[string]*job{}
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		words := strings.Fields(input.Text())

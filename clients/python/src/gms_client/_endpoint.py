@@ -136,6 +136,8 @@ class Endpoint:
             raise Unavailable(f"{self.address}: {error}") from error
 
     def note_failure(self, error: Exception) -> None:
+        # A firewall may have dropped the idle connections too, and each would cost a timeout.
+        self._close_idle()
         # A drain reaches only the local member's clients, so avoid that member only if asking is slow.
         if not self.socket_path or isinstance(error, socket.timeout):
             self.failed_at = now()
@@ -143,6 +145,9 @@ class Endpoint:
     def close(self) -> None:
         """Stops keeping connections. Requests still work, so that running turns can be released."""
         self.closed_at = now()
+        self._close_idle()
+
+    def _close_idle(self) -> None:
         while connection := self._take_idle():
             connection.close()
 

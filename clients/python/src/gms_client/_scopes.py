@@ -17,6 +17,7 @@ from types import FrameType
 from typing import Any, Generic, TypeVar, cast
 
 from ._base import BaseTurn
+from ._failover import warn_once
 
 T = TypeVar("T", bound=BaseTurn)
 S = TypeVar("S")
@@ -151,13 +152,14 @@ class _BaseLock(Generic[S]):
         # Oldest first. A block that lost the lock may overlap the next.
         self._blocks: list[_Block[S]] = []
 
-    def _refuse_deadlock(self, owner: object, caller: FrameType) -> None:
+    def _warn_if_nested(self, owner: object, caller: FrameType) -> None:
         for block in self._held.copy():
             is_same = block in self._blocks or block.turn.role == self._name
             if self._timeout is None and is_same and block.turn.remaining and block.encloses(owner, caller):
-                raise RuntimeError(
-                    f"lock {block.turn.role!r} is not reentrant, and the caller holds it: "
-                    "if another thread or task releases it, pass a timeout"
+                # Another thread or task may release the turn, so this proves no deadlock.
+                warn_once(
+                    "lock %r is not reentrant, and the caller seems to hold it: waiting for its release",
+                    block.turn.role,
                 )
 
     def _begin_block(self, block: _Block[S]) -> None:
@@ -182,7 +184,7 @@ class Lock(_BaseLock[AbstractContextManager[T]]):
     """Holds a lock during each `with` block, or each call of a decorated function. Threads may share it."""
 
     def __enter__(self) -> T:
-        self._refuse_deadlock(threading.current_thread(), sys._getframe(1))
+        self._warn_if_nested(threading.current_thread(), sys._getframe(1))
         hold = self._hold()
         turn = hold.__enter__()
         self._begin_block(_Block(threading.current_thread(), sys._getframe(1), turn, hold))
@@ -207,7 +209,7 @@ class AsyncLock(_BaseLock[AbstractAsyncContextManager[T]]):
     """`Lock` for asyncio. It decorates functions whose result can be awaited."""
 
     async def __aenter__(self) -> T:
-        self._refuse_deadlock(asyncio.current_task(), sys._getframe(1))
+        self._warn_if_nested(asyncio.current_task(), sys._getframe(1))
         hold = self._hold()
         turn = await hold.__aenter__()
         self._begin_block(_Block(asyncio.current_task(), sys._getframe(1), turn, hold))

@@ -2,7 +2,8 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Instant;
 
@@ -17,6 +18,14 @@ use super::{children, is_running, wait_until};
 
 /// Passes requests on to the host's member as `edit` returns them. Tells each, with the number of its connection.
 pub(super) fn proxy(host: &Host, edit: fn(&str) -> String) -> (String, mpsc::Receiver<(usize, String)>) {
+    numbering_proxy(host, move |_, request| edit(request))
+}
+
+/// The same, but `edit` also gets the number of the connection.
+fn numbering_proxy(
+    host: &Host,
+    edit: impl Fn(usize, &str) -> String + Clone + Send + 'static,
+) -> (String, mpsc::Receiver<(usize, String)>) {
     let (listener, member) = (TcpListener::bind("127.0.0.1:0").unwrap(), host.member.http.clone());
     let (at, (tell, requests)) = (listener.local_addr().unwrap().to_string(), mpsc::channel());
     thread::spawn(move || {
@@ -25,10 +34,11 @@ pub(super) fn proxy(host: &Host, edit: fn(&str) -> String) -> (String, mpsc::Rec
             let (mut from, mut to, tell) =
                 (far.try_clone().unwrap(), near.try_clone().unwrap(), tell.clone());
             thread::spawn(move || std::io::copy(&mut from, &mut to));
+            let edit = edit.clone();
             thread::spawn(move || {
                 let mut bytes = vec![0; 1 << 16];
                 while let Ok(length @ 1..) = near.read(&mut bytes) {
-                    let request = edit(&String::from_utf8_lossy(&bytes[..length]));
+                    let request = edit(number, &String::from_utf8_lossy(&bytes[..length]));
                     let _ = (far.write_all(request.as_bytes()), tell.send((number, request)));
                 }
             });
@@ -65,6 +75,28 @@ fn a_crontab_renews_each_claim_at_an_older_member() {
     assert!(
         ["/v1/unknown", "/renew HTTP"].iter().all(|path| requests.iter().any(|(_, it)| it.contains(path)))
     );
+}
+
+#[test]
+fn runs_outlive_silently_dropped_connections() {
+    let (timeout, jobs) = (2 * T, 10);
+    let host = Host::with_timeout(timeout);
+    let dropped = Arc::new(AtomicUsize::new(0));
+    let below = Arc::clone(&dropped);
+    let (at, requests) = numbering_proxy(&host, move |number, request| {
+        // Slow requests overlap, which fills the client's pool.
+        thread::sleep(timeout / 40);
+        if number < below.load(SeqCst) { String::new() } else { request.into() }
+    });
+    let run = format!("echo >> begun; sleep {}; echo $GMS_ATTEMPT >> ends", 2 * timeout.as_secs());
+    let lines: Vec<_> = (0..jobs).map(|n| format!("# gms: name=j{n}\n@every 1s {run}")).collect();
+    write(&host, "jobs", &lines.join("\n"));
+    let _cron = host.spawn(&format!("gms cron jobs --at {at}"));
+    wait_until("all jobs run", || host.read("begun").lines().count() >= jobs);
+    dropped.store(requests.try_iter().map(|(number, _)| number + 1).max().unwrap(), SeqCst);
+    wait_until("all runs have ended", || host.read("ends").lines().count() >= jobs);
+    assert!(requests.try_iter().any(|(_, request)| request.is_empty()), "no request was dropped");
+    assert!(host.read("ends").lines().all(|attempt| attempt == "1"), "a run lost its turn");
 }
 
 //= docs/protocol.md#cl-10

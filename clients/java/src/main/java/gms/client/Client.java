@@ -15,6 +15,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.Collectors;
 import java.util.zip.CRC32;
@@ -54,6 +55,7 @@ public final class Client implements AutoCloseable {
     private final Set<Candidacy> candidacies = ConcurrentHashMap.newKeySet();
     private final Set<Events> streams = ConcurrentHashMap.newKeySet();
     private final Set<Endpoint> warnedOf = ConcurrentHashMap.newKeySet();
+    private final AtomicBoolean warnedOfNesting = new AtomicBoolean();
     private volatile boolean isClosed;
 
     /** Makes a client from GMS_AT, GMS_HTTP_SECRET and GMS_HTTP_CA. It connects when it is first used. */
@@ -106,16 +108,15 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Waits for a lock without limit. A thread counts as the holder until its {@link LockTurn} is closed.
-     * If it has handed that to another thread, it must ask again with {@link #lock(String, Duration)}.
-     *
-     * @throws IllegalStateException if this thread holds the lock, which is not reentrant
+     * Waits for a lock without limit. Locks are not reentrant: if this thread has an open {@link LockTurn}
+     * of that lock, the call waits until another thread closes it. The client warns of that once.
      */
     public LockTurn lock(String name) throws InterruptedException {
         String title = title("lock", name);
-        if (candidacies.stream().anyMatch(candidacy -> candidacy.isHeldByCaller(title))) {
-            throw new IllegalStateException(title + " is not reentrant, and this thread holds it: "
-                    + "if another thread closes it, pass a timeout");
+        // The caller may have handed its turn to another thread, so this proves no deadlock.
+        if (candidacies.stream().anyMatch(candidacy -> candidacy.isHeldByCaller(title))
+                && !warnedOfNesting.getAndSet(true)) {
+            warn(title + " is not reentrant, and this thread took it: waiting until another thread closes it");
         }
         return lock(name, Duration.ofMillis(Clock.FOREVER));
     }

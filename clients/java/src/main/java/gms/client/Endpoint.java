@@ -157,11 +157,13 @@ final class Endpoint {
                 : new GmsException(message, status, code);
     }
 
-    /** Describes a request that got no answer. */
+    /** Handles and describes a request that got no answer. */
     GmsException failed(IOException error) throws InterruptedException {
         if (Thread.interrupted()) {
             throw new InterruptedException();
         }
+        // A firewall may have dropped the idle connections too, and each would cost a timeout.
+        closeIdle(0);
         avoid(error instanceof SocketTimeoutException);
         String message = address + ": " + (error.getMessage() == null ? error : error.getMessage());
         for (Throwable cause = error; cause != null; cause = cause.getCause()) {

@@ -101,7 +101,6 @@ class ClientTest {
     @Test
     void aHolderMayAskAgainWithATimeout() throws InterruptedException {
         try (LockTurn first = client.lock("x")) {
-            assertTrue(assertThrows(IllegalStateException.class, () -> client.lock("x")).getMessage().contains("pass a timeout"));
             try (LockTurn second = client.lock("x", ChronoUnit.FOREVER.getDuration())) {
                 assertEquals(first.name(), second.name());
             }

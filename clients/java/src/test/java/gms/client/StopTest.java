@@ -69,6 +69,17 @@ class StopTest {
         client = new Client(new Settings().at("127.0.0.1:" + member.getAddress().getPort()).grace(grace));
     }
 
+    @Test
+    void anExecutorMayCloseEachLock() throws Exception {
+        connect(Duration.ZERO);
+        // This member grants every claim, so the second call returns while the first turn is open.
+        LockTurn first = client.lock("x");
+        LockTurn second = client.lock("x");
+        pool.submit(first::close).get();
+        assertTrue(second.isActive());
+        pool.submit(second::close).get();
+    }
+
     private void slowStep() {
         try {
             Thread.sleep(200); // Gives an early release the chance to show.
