@@ -30,7 +30,7 @@ pub use blocking::Blocking;
 pub use error::{Error, ErrorKind};
 pub use events::Events;
 
-use crate::routes::{JSON, Method, OPEN_CLAIM, RELEASE_BY_SECRET, RENEW_ALL, Route, Spec};
+use crate::routes::{JSON, Method, OPEN_CLAIM, RELEASE_BY_SECRET, RENEW, RENEW_ALL, Route, Spec};
 use endpoint::Endpoint;
 use failover::Round;
 use homes::Homes;
@@ -130,6 +130,10 @@ impl Client {
 
     async fn exchange_once(&self, spec: Spec, name: &str, input: &Value) -> Result<Bytes, Error> {
         let path = spec.path.replace("{name}", &escape(name));
+        // A client repeats a late renewal before that times out, and starts a new session for it.
+        let may_be_retry =
+            spec.path == RENEW.spec.path || spec.path == RENEW_ALL.spec.path && input["session"].is_null();
+        let attempt = self.endpoint.pool.attempt(&path, may_be_retry);
         let (request, body) = match spec.method {
             Method::Get => (self.request(&(path + &query(input))), String::new()),
             Method::Post => {
@@ -140,7 +144,6 @@ impl Client {
                 (request, if input.is_null() { String::new() } else { input.to_string() })
             }
         };
-        let attempt = self.endpoint.pool.attempt();
         let exchange = async {
             // A kept connection may turn out to be closed, and only these requests are safe to repeat.
             let keeps = [OPEN_CLAIM.spec, RENEW_ALL.spec, RELEASE_BY_SECRET.spec]

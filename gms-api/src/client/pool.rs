@@ -1,5 +1,6 @@
 //! The idle connections to one address.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -29,7 +30,14 @@ struct Idle {
 
 /// Clones share the connections.
 #[derive(Clone, Default)]
-pub(super) struct Pool(Arc<Mutex<Vec<Idle>>>);
+pub(super) struct Pool(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    idle: Vec<Idle>,
+    /// The number of requests under way, by path.
+    pending: BTreeMap<String, usize>,
+}
 
 /// A request under way. If it gets no response, or its caller gives up, the idle connections close.
 ///
@@ -37,6 +45,7 @@ pub(super) struct Pool(Arc<Mutex<Vec<Idle>>>);
 /// cost a timeout, and the client's turns would expire meanwhile.
 pub(super) struct Attempt<'a> {
     pool: &'a Pool,
+    path: String,
     is_answered: bool,
 }
 
@@ -48,20 +57,30 @@ impl Attempt<'_> {
 
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
+        let mut state = self.pool.lock();
+        if let Some((path, count @ 2..)) = state.pending.remove_entry(&self.path) {
+            state.pending.insert(path, count - 1);
+        }
         if !self.is_answered {
-            self.pool.lock().clear();
+            state.idle.clear();
         }
     }
 }
 
 impl Pool {
-    pub(super) fn attempt(&self) -> Attempt<'_> {
-        Attempt { pool: self, is_answered: false }
+    /// Starts a request. If it repeats one that is still under way, the idle connections close now.
+    pub(super) fn attempt(&self, path: &str, may_be_retry: bool) -> Attempt<'_> {
+        let mut state = self.lock();
+        if may_be_retry && state.pending.contains_key(path) {
+            state.idle.clear();
+        }
+        *state.pending.entry(path.into()).or_default() += 1;
+        Attempt { pool: self, path: path.into(), is_answered: false }
     }
 
     /// Takes the newest connection to `peer`. Without a peer, a name gets none, and so is looked up again.
     pub(super) fn take(&self, peer: Option<SocketAddr>) -> Option<Connection> {
-        let (mut idle, runtime) = (self.lock(), Handle::current().id());
+        let (idle, runtime) = (&mut self.lock().idle, Handle::current().id());
         idle.retain(|it| it.since.elapsed() < IDLE_TIMEOUT && !it.connection.sender.is_closed());
         let place = idle.iter().rposition(|it| it.runtime == runtime && it.connection.peer == peer)?;
         Some(idle.remove(place).connection)
@@ -69,14 +88,14 @@ impl Pool {
 
     /// Keeps a connection whose last answer was read to its end.
     pub(super) fn put(&self, connection: Connection) {
-        let mut idle = self.lock();
+        let idle = &mut self.lock().idle;
         if idle.len() == IDLE_MAX {
             idle.remove(0);
         }
         idle.push(Idle { connection, since: Instant::now(), runtime: Handle::current().id() });
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Idle>> {
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -79,6 +79,16 @@ fn a_crontab_renews_each_claim_at_an_older_member() {
 
 #[test]
 fn runs_outlive_silently_dropped_connections() {
+    drop_connections(|it| it.into());
+}
+
+#[test]
+fn single_renewals_outlive_silently_dropped_connections() {
+    drop_connections(|it| it.replace("/v1/renewals", "/v1/unknown"));
+}
+
+/// Silences a crontab's connections while its jobs run, and passes new ones.
+fn drop_connections(edit: fn(&str) -> String) {
     let (timeout, jobs) = (2 * T, 10);
     let host = Host::with_timeout(timeout);
     let dropped = Arc::new(AtomicUsize::new(0));
@@ -86,17 +96,18 @@ fn runs_outlive_silently_dropped_connections() {
     let (at, requests) = numbering_proxy(&host, move |number, request| {
         // Slow requests overlap, which fills the client's pool.
         thread::sleep(timeout / 40);
-        if number < below.load(SeqCst) { String::new() } else { request.into() }
+        if number < below.load(SeqCst) { String::new() } else { edit(request) }
     });
-    let run = format!("echo >> begun; sleep {}; echo $GMS_ATTEMPT >> ends", 2 * timeout.as_secs());
+    // No run ends, so a job starts again only if it has lost its turn.
+    let run = format!("echo >> begun; sleep {}; echo >> lasted; sleep 600", 2 * timeout.as_secs());
     let lines: Vec<_> = (0..jobs).map(|n| format!("# gms: name=j{n}\n@every 1s {run}")).collect();
     write(&host, "jobs", &lines.join("\n"));
     let _cron = host.spawn(&format!("gms cron jobs --at {at}"));
     wait_until("all jobs run", || host.read("begun").lines().count() >= jobs);
     dropped.store(requests.try_iter().map(|(number, _)| number + 1).max().unwrap(), SeqCst);
-    wait_until("all runs have ended", || host.read("ends").lines().count() >= jobs);
+    wait_until("all runs have lasted", || host.read("lasted").lines().count() >= jobs);
     assert!(requests.try_iter().any(|(_, request)| request.is_empty()), "no request was dropped");
-    assert!(host.read("ends").lines().all(|attempt| attempt == "1"), "a run lost its turn");
+    assert_eq!(host.read("begun").lines().count(), jobs, "a run lost its turn");
 }
 
 //= docs/protocol.md#cl-10
