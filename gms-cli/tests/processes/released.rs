@@ -27,10 +27,11 @@ const V0_1_0: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/bd52e3
 const V0_1_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/5488347");
 const V0_1_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/88f92a1");
 const V0_1_3: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/b40744b");
+const V0_1_4: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/b3ec37b");
 /// The releases that have records, oldest first.
-const RELEASES: [&str; 3] = [V0_1_1, V0_1_2, V0_1_3];
+const RELEASES: [&str; 4] = [V0_1_1, V0_1_2, V0_1_3, V0_1_4];
 /// The version of the last one. Only a program that has it may write records.
-const NEWEST: &str = "0.1.3";
+const NEWEST: &str = "0.1.4";
 
 /// The releases from `first` on.
 fn since(first: &str) -> impl Iterator<Item = &'static str> {

@@ -3,13 +3,17 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use super::{V0_1_3, assert_kept, command, recorded_json, since, stdout};
+use super::{V0_1_3, V0_1_4, assert_kept, command, recorded_json, since, stdout};
 
 /// Compares each job's name, schedule, command, input, variables and next times. The file's `version` is a checksum
 /// that covers the options too, and hosts compare it.
 fn is_read_alike(name: &str, flags: &str) {
-    for release in since(V0_1_3) {
-        let check = format!("cron {name}.crontab --check --json --after 2026-03-28T00:00Z --times 3 {flags}");
+    is_read_alike_since(V0_1_3, name, &format!("{name}.crontab {flags}"));
+}
+
+fn is_read_alike_since(first: &str, name: &str, arguments: &str) {
+    for release in since(first) {
+        let check = format!("cron {arguments} --check --json --after 2026-03-28T00:00Z --times 3");
         let read = stdout(command(&check).env("GMS_TIME_ZONE", "UTC").current_dir(release));
         assert_kept(name, &recorded_json(release, &format!("{name}.json")), &read.parse().unwrap());
     }
@@ -23,6 +27,11 @@ fn a_crontab_keeps_its_names_times_and_options() {
 #[test]
 fn a_system_crontab_keeps_its_names_and_users() {
     is_read_alike("system", "--system");
+}
+
+#[test]
+fn jobs_in_a_folder_keep_their_names() {
+    is_read_alike_since(V0_1_4, "folder", "system.crontab cron.d --system");
 }
 
 #[test]

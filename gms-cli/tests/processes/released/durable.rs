@@ -20,7 +20,17 @@ const JOBS: &str = "MAILTO=\"\"
 
 #[test]
 fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_3() {
-    let Some(old) = &released("GMS_RELEASED_0_1_3") else { return };
+    there_and_back("GMS_RELEASED_0_1_3", 3);
+}
+
+#[test]
+fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_4() {
+    there_and_back("GMS_RELEASED_0_1_4", 4);
+}
+
+/// `version` is the newest wire version of the release that `variable` names.
+fn there_and_back(variable: &str, version: u64) {
+    let Some(old) = &released(variable) else { return };
     let mut site = Site::start(old);
     (0..3).for_each(|n| site.replace(n, CURRENT));
     site.wait_wire_version(4);
@@ -28,8 +38,8 @@ fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_3() {
     site.kill_all_and_start(old);
     site.kill_all_and_start(CURRENT);
     site.wait_wire_version(4);
-    stdout(build(CURRENT, &["versions", "limit", "3", "--at"]).arg(&site.members[2].http));
-    site.wait_wire_version(3);
+    stdout(build(CURRENT, &["versions", "limit", &version.to_string(), "--at"]).arg(&site.members[2].http));
+    site.wait_wire_version(version);
     (0..3).for_each(|n| site.replace(n, old));
 
     let ticks = site.ticks();

@@ -5,8 +5,8 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::{
-    RELEASES, V0_1_0, V0_1_2, V0_1_3, alone, assert_kept, command, recorded, recorded_json, since, stdout,
-    until,
+    RELEASES, V0_1_0, V0_1_2, V0_1_3, V0_1_4, alone, assert_kept, command, recorded, recorded_json, since,
+    stdout, until,
 };
 use crate::support::{Guard, Member, free_addr};
 
@@ -53,10 +53,16 @@ fn a_state_directory_opens_with_its_memo_and_its_runs() {
     since(V0_1_3).for_each(state_opens);
 }
 
-fn state_opens(release: &str) {
+/// Starts a member on a copy of the release's state directory.
+fn open_state(release: &str) -> (tempfile::TempDir, Member) {
     let dir = tempfile::tempdir().unwrap();
     stdout(Command::new("cp").arg("-r").arg(format!("{release}/state")).arg(dir.path()));
-    let mut member = Member::spawn("a", alone("--durable-schedules --state-dir state").current_dir(&dir));
+    let member = Member::spawn("a", alone("--durable-schedules --state-dir state").current_dir(&dir));
+    (dir, member)
+}
+
+fn state_opens(release: &str) {
+    let (_dir, mut member) = open_state(release);
     // There is no token file and no member timeout here, so both come from the memo.
     let stored: u64 = recorded(release, "token").trim().parse().unwrap();
     assert!(member.wait_event("joined")["token"].as_u64().unwrap() > stored);
@@ -81,6 +87,36 @@ fn state_opens(release: &str) {
     let after = until("a run", || job("tick")["progress"].take(), has_run);
     assert!(after["missed"].as_u64() > before["missed"].as_u64(), "{after}");
     assert_eq!(after["from_ms"], before["from_ms"]);
+}
+
+#[test]
+fn a_kept_result_closes_its_run() {
+    for release in since(V0_1_4) {
+        // The memo has this run as open. Its result is only among those appended to the memo.
+        let (_dir, member) = open_state(release);
+        let progress = || member.http("GET /v1/roles/kept", "").1["job"]["progress"].take();
+        let closed = until("the result", progress, |progress| progress["last"].is_object());
+        let last = json!({ "attempt": 1, "outcome": "exited", "exit_code": 0 });
+        assert_kept("kept", &json!({ "running": null, "last": last }), &closed);
+    }
+}
+
+#[test]
+fn an_older_crontab_revives_no_removed_job() {
+    for release in since(V0_1_4) {
+        let (dir, member) = open_state(release);
+        let start = |name: &str| {
+            let file = tempfile::NamedTempFile::new_in(&dir).unwrap().keep().unwrap().1;
+            std::fs::write(&file, recorded(release, name)).unwrap();
+            let mut cron = command("cron --crontab-name site --time-zone UTC --log error --at");
+            Guard(cron.arg(&member.http).arg(file).spawn().unwrap())
+        };
+        let _newer = start("after.crontab");
+        member.wait_answer("GET /v1/roles/stays", |role| role["owner"].is_string());
+        // Only the memo says that this version is older. An unknown one would count as an edit.
+        let _older = start("before.crontab");
+        member.wait_answer("GET /v1/roles/removed", |role| role["job"]["state"] == "dropped");
+    }
 }
 
 #[test]

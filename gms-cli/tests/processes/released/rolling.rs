@@ -1,6 +1,6 @@
 //! Upgrades and downgrades a cluster member by member while its job runs, as `docs/upgrades.md` describes.
 //!
-//! `GMS_RELEASED_0_1_1`, `GMS_RELEASED` and `GMS_RELEASED_0_1_3` are the absolute paths of 0.1.1, 0.1.2 and 0.1.3.
+//! Variables such as `GMS_RELEASED_0_1_4` hold the absolute path of each release. `GMS_RELEASED` is 0.1.2.
 //! `scripts/released.sh` builds them.
 
 use gms_lab::send_signal;
@@ -45,6 +45,16 @@ fn upgrade_and_downgrade_with_release_0_1_3_over_udp() {
 #[test]
 fn upgrade_and_downgrade_with_release_0_1_3_over_quic() {
     there_and_back("GMS_RELEASED_0_1_3", 3, QUIC);
+}
+
+#[test]
+fn upgrade_and_downgrade_with_release_0_1_4_over_udp() {
+    there_and_back("GMS_RELEASED_0_1_4", 4, UDP);
+}
+
+#[test]
+fn upgrade_and_downgrade_with_release_0_1_4_over_quic() {
+    there_and_back("GMS_RELEASED_0_1_4", 4, QUIC);
 }
 
 #[test]

@@ -67,6 +67,19 @@ impl Tour {
             self.ask(line, 0);
         }
         self.ask("roles run unknown", 1);
+        // These came with 0.1.4.
+        self.http("GET /v1/status", &Value::Null, 200);
+        self.http("POST /v1/roles/busy/stop", &json!({}), 202);
+        self.ask("jobs stop good", 1);
+        for line in [
+            "jobs --json",
+            "jobs show good --json",
+            "jobs pause --all",
+            "jobs resume --all",
+            "jobs forget-standbys --all",
+        ] {
+            self.ask(line, 0);
+        }
     }
 
     fn runs(&mut self) {
